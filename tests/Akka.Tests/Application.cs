@@ -1,5 +1,3 @@
-using System.Net;
-using System.Net.Sockets;
 using Akka;
 using Akka.Actor;
 using Akka.Hosting;
@@ -32,22 +30,6 @@ internal sealed class Application(IHost host) : IAsyncDisposable
             .Build();
         await host.StartAsync();
         return new Application(host);
-    }
-
-    /// <summary>Returns an offset at which the ports of three nodes are free, and those of the sample.</summary>
-    public static int FreePortOffset()
-    {
-        int[] ports = [2379, 2551, 5001, 8111, 20160, 20180];
-        return Enumerable
-            .Range(0, 100)
-            .Select(_ => Random.Shared.Next(10_000, 12_000))
-            .First(offset => ports.SelectMany(port => Enumerable.Range(port + offset, 3)).All(IsFree));
-
-        static bool IsFree(int port)
-        {
-            using var listener = new TcpListener(IPAddress.Loopback, port);
-            return Record.Exception(listener.Start) is null;
-        }
     }
 
     public Entity Entity(string id, string plugin = "tikv") => new(System, id, plugin);

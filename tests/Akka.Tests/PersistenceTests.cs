@@ -113,8 +113,8 @@ public sealed class PersistenceTests(SharedCluster shared)
     [Fact]
     public async Task Recoveries_and_queries_wait_for_a_store_that_starts_later()
     {
-        var offset = Application.FreePortOffset();
-        var directory = Directory.CreateTempSubdirectory("tikv-test-");
+        var offset = Ports.FreeOffset();
+        using var directory = new TemporaryDirectory();
         await using (
             var early = await Application.StartAsync(a =>
                 a.WithTikvPersistence($"127.0.0.1:{2379 + offset},connectTimeout=1s")
@@ -129,7 +129,7 @@ public sealed class PersistenceTests(SharedCluster shared)
                 akka.WithTikvPersistence()
                     .WithTikv(node =>
                     {
-                        node.DataDirectory = directory.FullName;
+                        node.DataDirectory = directory.Path;
                         node.Port = 2551 + offset;
                         node.ClientPortOffset = offset;
                     })
@@ -138,8 +138,6 @@ public sealed class PersistenceTests(SharedCluster shared)
             Assert.Equal(["first"], await embedded.Entity("a").RecoveredAsync());
             Assert.Equal([HealthStatus.Healthy, HealthStatus.Healthy], await early.CheckPluginsAsync());
         }
-
-        directory.Delete(recursive: true);
     }
 
     [Theory]

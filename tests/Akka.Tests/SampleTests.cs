@@ -1,5 +1,4 @@
 using System.Collections.Concurrent;
-using System.Diagnostics;
 using System.Net.Http.Json;
 using Xunit.Abstractions;
 
@@ -8,15 +7,15 @@ namespace TiKvActors.Akka.Tests;
 /// <summary>Runs samples/PersistentEntities as three processes.</summary>
 [Trait("Tier", "Full")]
 [Collection(nameof(SharedCluster))]
-public sealed class SampleTests(ITestOutputHelper output) : IDisposable
+public sealed class SampleTests(ITestOutputHelper output) : IAsyncLifetime
 {
     private const int Accounts = 10_000;
 
     private static readonly int[] _nodes = [1, 2, 3];
 
-    private readonly DirectoryInfo _directory = Directory.CreateTempSubdirectory("tikv-test-");
-    private readonly int _offset = Application.FreePortOffset();
-    private readonly Dictionary<int, Process> _processes = [];
+    private readonly TemporaryDirectory _directory = new();
+    private readonly int _offset = Ports.FreeOffset();
+    private readonly Dictionary<int, TestProcess> _processes = [];
     private readonly HttpClient _http = new();
     private readonly ConcurrentDictionary<int, int[]> _acknowledged = [];
     private int _lastAmount;
@@ -32,7 +31,7 @@ public sealed class SampleTests(ITestOutputHelper output) : IDisposable
             {
                 var amount = Interlocked.Increment(ref _lastAmount);
                 if (amount == killAt)
-                    _processes[victim].Kill();
+                    await StopAsync(victim);
                 return await CallAsync(HttpMethod.Post, (victim % 3) + 1, account, $"/{amount}");
             });
             output.WriteLine($"{DateTime.Now:T}: node {victim} was killed; {_lastAmount} deposits were sent so far");
@@ -59,17 +58,13 @@ public sealed class SampleTests(ITestOutputHelper output) : IDisposable
         }
     }
 
-    public void Dispose()
-    {
-        foreach (var process in _processes.Values)
-        {
-            process.Kill();
-            process.WaitForExit();
-        }
+    public Task InitializeAsync() => Task.CompletedTask;
 
-        foreach (var log in _directory.GetFiles("*.log"))
-            output.WriteLine($"{log.Name}:\n{string.Join('\n', File.ReadLines(log.FullName).TakeLast(40))}");
-        _directory.Delete(recursive: true);
+    public async Task DisposeAsync()
+    {
+        foreach (var node in _nodes)
+            await StopAsync(node);
+        _directory.Dispose();
         _http.Dispose();
     }
 
@@ -100,14 +95,22 @@ public sealed class SampleTests(ITestOutputHelper output) : IDisposable
     private Task StartAsync(int node)
     {
         var program = Path.Combine(AppContext.BaseDirectory, "PersistentEntities.dll");
-        var command = $"exec dotnet '{program}' --node {node} --port-offset {_offset} >>{node}.log 2>&1";
-        _processes[node] = Process.Start(
-            new ProcessStartInfo("sh", ["-c", command]) { WorkingDirectory = _directory.FullName }
-        )!;
+        _processes[node] = new TestProcess(
+            ["dotnet", program, "--node", $"{node}", "--port-offset", $"{_offset}"],
+            directory: _directory.Path
+        );
         return Eventually.TrueAsync(
             async () => await Record.ExceptionAsync(() => _http.GetStringAsync(Url(node, "health"))) is null,
             $"the start of node {node}"
         );
+    }
+
+    private async Task StopAsync(int node)
+    {
+        if (!_processes.Remove(node, out var process))
+            return;
+        await process.DisposeAsync();
+        output.WriteLine($"node {node}:\n{string.Join('\n', process.Output.Split('\n').TakeLast(40))}");
     }
 
     private string Url(int node, string path) => $"http://127.0.0.1:{5000 + _offset + node}/{path}";

@@ -1,4 +1,4 @@
 namespace TiKvActors.Backup.Tests;
 
-[CollectionDefinition(nameof(BackupCluster))]
-public sealed class BackupClusterCollection : ICollectionFixture<BackupCluster>;
+[CollectionDefinition(nameof(SharedPlayground))]
+public sealed class SharedPlaygroundCollection : ICollectionFixture<SharedPlayground>;

@@ -1,6 +1,7 @@
-using System.CommandLine;
+using System.Net;
 using System.Text.Json;
-using TiKvActors.Host.Commands;
+using Grpc.Net.Client;
+using TiKvActors.Client;
 using Xunit.Abstractions;
 
 namespace TiKvActors.ClusterSupport;
@@ -9,7 +10,7 @@ namespace TiKvActors.ClusterSupport;
 internal sealed class ServerCluster : IAsyncDisposable
 {
     private readonly TemporaryDirectory _directory = new();
-    private readonly int _portOffset = PlaygroundProcess.FreePortOffset();
+    private readonly HttpClient _http = new() { Timeout = TimeSpan.FromSeconds(10) };
     private readonly TkvProcess?[] _nodes;
 
     private readonly TapNetwork? _network;
@@ -23,10 +24,13 @@ internal sealed class ServerCluster : IAsyncDisposable
         _nodes = new TkvProcess?[nodes];
         _print = print;
         _network = network;
+        Members = Math.Min(nodes, 3);
     }
 
+    public int PortOffset { get; } = Ports.FreeOffset();
+
     /// <summary>The number of members of the meta group. They are the first nodes of the cluster.</summary>
-    public int Members { get; init; } = 3;
+    public int Members { get; init; }
 
     /// <summary>Additional arguments for every node.</summary>
     public string Settings { get; init; } = "";
@@ -52,16 +56,16 @@ internal sealed class ServerCluster : IAsyncDisposable
         _nodes[node] ?? throw new InvalidOperationException($"node {node} does not run");
 
     /// <summary>Returns the address of a node's actor protocol.</summary>
-    public string AddressOf(int node) => AddressOf(node, 2551);
+    public string AddressOf(int node) => AddressOf(node, Ports.Node);
 
     /// <summary>Returns the gRPC address of PD on a node. Only members of the meta group have one.</summary>
-    public string PdOf(int node) => AddressOf(node, 2379);
+    public string PdOf(int node) => AddressOf(node, Ports.Pd);
 
     /// <summary>Returns the gRPC address of a node's store.</summary>
-    public string StoreOf(int node) => AddressOf(node, 20160);
+    public string StoreOf(int node) => AddressOf(node, Ports.Store);
 
     /// <summary>Returns the address of a node's management pages.</summary>
-    public string ManagementOf(int node) => AddressOf(node, 8558);
+    public string ManagementOf(int node) => AddressOf(node, Ports.Management);
 
     /// <summary>Returns the actor protocol's address of the node whose store has this gRPC address.</summary>
     public string AddressOfStore(string address) =>
@@ -70,22 +74,23 @@ internal sealed class ServerCluster : IAsyncDisposable
     public int NodeAt(string address) => Enumerable.Range(0, _nodes.Length).Single(n => AddressOf(n) == address);
 
     private string AddressOf(int node, int port) =>
-        _network is null ? $"127.0.0.1:{port + _portOffset + node}" : $"{_network.AddressOf(node + 1)}:{port}";
+        _network is null ? $"127.0.0.1:{port + PortOffset + node}" : $"{_network.AddressOf(node + 1)}:{port}";
 
     /// <param name="seeds">
     /// The nodes that the node contacts to join the cluster. Null: the members of the meta group. Empty: none.
     /// </param>
-    public TkvProcess Launch(int node, string arguments = "", string? seeds = null)
+    /// <param name="within">A command that executes the server, such as <c>prlimit</c>.</param>
+    public TkvProcess Launch(int node, string arguments = "", string? seeds = null, string? within = null)
     {
         var seed = (seeds ?? Seeds) is { Length: > 0 } given ? $"--seed {given}" : "";
         var place = _network is null
-            ? $"--port-offset {_portOffset + node}"
+            ? $"--port-offset {PortOffset + node}"
             : $"--host {_network.AddressOf(node + 1)} --allow-plaintext";
         return _nodes[node] = new TkvProcess(
             $"server {place} --data \"{Path.Combine(Root ?? _directory.Path, $"node-{node}")}\" {seed} {Settings} {arguments} "
-                + $"--set tikv.management.enabled={(HasManagement ? "on" : "off")}",
+                + (HasManagement ? "" : "--set tikv.management.enabled=off"),
             Environment(node),
-            _network?.On(node + 1)
+            within ?? _network?.On(node + 1)
         );
     }
 
@@ -93,15 +98,33 @@ internal sealed class ServerCluster : IAsyncDisposable
     public async Task<TkvProcess> LaunchMemberAsync(int node, string seeds)
     {
         var process = Launch(node, seeds: seeds);
-        await Eventually.TrueAsync(
-            () => process.Output.Contains("TKA421", StringComparison.Ordinal),
-            () => process.Output
-        );
+        await process.PrintsAsync("TKA421");
         return process;
     }
 
     /// <returns>A task that completes when all these nodes are ready.</returns>
     public Task StartAsync(params int[] nodes) => Task.WhenAll(nodes.Select(n => Launch(n).ReadyAsync()));
+
+    public Task<TikvClient> ConnectAsync(TikvClientOptions? options = null) =>
+        TikvClient.ConnectAsync(Endpoints, options);
+
+    public static GrpcChannel ChannelTo(string address) =>
+        GrpcChannel.ForAddress($"http://{address}", new GrpcChannelOptions { MaxReceiveMessageSize = null });
+
+    /// <summary>Requests a management endpoint of the first node. Successive calls share a connection.</summary>
+    /// <returns>No status if the server does not answer.</returns>
+    public async Task<(HttpStatusCode? Status, string Text)> GetAsync(string path)
+    {
+        try
+        {
+            using var response = await _http.GetAsync($"http://{ManagementOf(0)}{path}");
+            return (response.StatusCode, await response.Content.ReadAsStringAsync());
+        }
+        catch (Exception e) when (e is HttpRequestException or TaskCanceledException)
+        {
+            return (null, e.Message);
+        }
+    }
 
     /// <summary>Runs a command that must succeed, and returns its output.</summary>
     public async Task<string> RunAsync(params string[] arguments)
@@ -113,13 +136,8 @@ internal sealed class ServerCluster : IAsyncDisposable
 
     public async Task<(int ExitCode, string Output, string Error)> TryAsync(params string[] arguments)
     {
-        using var output = new StringWriter();
-        using var error = new StringWriter();
-        var exitCode = await Tkv.RunAsync(
-            [.. arguments, "--endpoint", Endpoints],
-            new InvocationConfiguration { Output = output, Error = error }
-        );
-        return (exitCode, output.ToString().TrimEnd(), error.ToString());
+        var (exitCode, output, error) = await Programs.TryTkvAsync([.. arguments, "--endpoint", Endpoints]);
+        return (exitCode, output.TrimEnd(), error);
     }
 
     /// <summary>
@@ -128,15 +146,19 @@ internal sealed class ServerCluster : IAsyncDisposable
     /// </summary>
     public async Task<(IReadOnlyList<string> Up, int All, string Pd)> ShowAsync(int from)
     {
-        using var output = new StringWriter();
-        using var error = new StringWriter();
-        await Tkv.RunAsync(
-            ["ctl", "cluster", "show", "--json", "--timeout", "5", "--endpoint", PdOf(Math.Min(from, Members - 1))],
-            new InvocationConfiguration { Output = output, Error = error }
-        );
-        if (output.ToString().Length == 0)
+        var (_, output, _) = await Programs.TryTkvAsync([
+            "ctl",
+            "cluster",
+            "show",
+            "--json",
+            "--timeout",
+            "5",
+            "--endpoint",
+            PdOf(Math.Min(from, Members - 1)),
+        ]);
+        if (output.Length == 0)
             return ([], 0, "");
-        using var json = JsonDocument.Parse(output.ToString());
+        using var json = JsonDocument.Parse(output);
         var members = json.RootElement.GetProperty("members");
         var up = members
             .EnumerateArray()
@@ -168,6 +190,7 @@ internal sealed class ServerCluster : IAsyncDisposable
             _print?.WriteLine(
                 $"---- {AddressOf(node)}\n{string.Join('\n', (_nodes[node]?.Output ?? "").Split('\n').TakeLast(60))}"
             );
+        _http.Dispose();
         _directory.Dispose();
     }
 }

@@ -1,25 +1,18 @@
 namespace TiKvActors.ClusterSupport;
 
 /// <summary>
-/// The playground of all tests that only need some cluster. They run one after the other, each with keys of its own.
+/// The playground of a project's tests that only need some cluster. They run one after the other, each with keys of its
+/// own. xUnit requires each project to define the collection itself.
 /// </summary>
-public sealed class SharedPlayground : IAsyncLifetime
+public sealed class SharedPlayground()
+    : PlaygroundProcess($"--ephemeral {Settings}", Ports.FreeOffset()),
+        IAsyncLifetime
 {
-    private PlaygroundProcess _playground = null!;
+    /// <summary>Tests check how these settings are shown.</summary>
+    private const string Settings =
+        "--set tikv.pd.replica-schedule-limit=63 --set akka.persistence.journal.redis.configuration-string=hunter2";
 
-    public string Endpoint => _playground.Endpoint;
+    Task IAsyncLifetime.InitializeAsync() => ReadyAsync();
 
-    public string ActorAddress => _playground.ActorAddress;
-
-    public int PortOffset => _playground.PortOffset;
-
-    public string Management => _playground.Management;
-
-    public async Task InitializeAsync() =>
-        _playground = await PlaygroundProcess.StartAsync(
-            "--ephemeral --set tikv.pd.replica-schedule-limit=63 --set akka.persistence.journal.redis.configuration-string=hunter2",
-            PlaygroundProcess.FreePortOffset()
-        );
-
-    public async Task DisposeAsync() => await _playground.DisposeAsync();
+    Task IAsyncLifetime.DisposeAsync() => DisposeAsync().AsTask();
 }

@@ -209,14 +209,7 @@ internal sealed class TapNetwork : IAsyncDisposable
         }
     }
 
-    private static void Ip(string arguments)
-    {
-        using var ip = Process.Start(new ProcessStartInfo("ip", arguments) { RedirectStandardError = true })!;
-        var error = ip.StandardError.ReadToEnd();
-        ip.WaitForExit();
-        if (ip.ExitCode != 0)
-            throw new InvalidOperationException($"ip {arguments}: {error.Trim()}");
-    }
+    private static void Ip(string arguments) => Programs.Run(["ip", .. arguments.Split(' ')]);
 
     /// <summary>
     /// A network device whose frames this process reads and writes, even after the device was moved to another

@@ -14,7 +14,7 @@ internal sealed class TestApplication : ILoggerProvider
 
     private readonly TemporaryDirectory _directory = new();
 
-    public int PortOffset { get; } = PlaygroundProcess.FreePortOffset();
+    public int PortOffset { get; } = Ports.FreeOffset();
 
     public ConcurrentQueue<(string Category, LogLevel Level, int Id, string Text)> Log { get; } = new();
 

@@ -8,12 +8,15 @@ namespace TiKvActors.Conformance;
 /// </summary>
 public sealed class GrpcurlTests
 {
-    [GrpcurlFact]
+    [ProgramFact("grpcurl")]
     public async Task Grpcurl_lists_and_calls_the_services_on_the_client_ports()
     {
-        var offset = PlaygroundProcess.FreePortOffset();
-        await using var playground = await QuietPlayground.StartAsync("v1", offset);
-        var (pds, stores, _) = ClusterPorts.At(offset);
+        var offset = Ports.FreeOffset();
+        await using var playground = await PlaygroundProcess.StartAsync(
+            $"--ephemeral --api v1 {PlaygroundProcess.NoSchedulers}",
+            offset
+        );
+        var (pds, stores, _) = Ports.At(offset);
 
         var services = (await RunAsync(pds[0], "list")).Split('\n');
         Assert.Superset(
@@ -71,27 +74,7 @@ public sealed class GrpcurlTests
     private static async Task<string> RunAsync(string address, string what, object? request = null)
     {
         string[] data = request is null ? [] : ["-d", JsonSerializer.Serialize(request)];
-        var (exitCode, output, errors) = await ProgramRun.RunAsync(
-            ".",
-            GrpcurlFactAttribute.Program,
-            ["-plaintext", .. data, address, what]
-        );
-        Assert.True(exitCode == 0, $"grpcurl {what}: exit status {exitCode}: {errors}");
+        var output = await Programs.RunAsync(["grpcurl", "-plaintext", .. data, address, what]);
         return output.TrimEnd();
-    }
-
-    /// <summary>A test that needs grpcurl on the PATH.</summary>
-    [AttributeUsage(AttributeTargets.Method)]
-    private sealed class GrpcurlFactAttribute : FactAttribute
-    {
-        public const string Program = "grpcurl";
-
-        public GrpcurlFactAttribute()
-        {
-            var folders = Environment.GetEnvironmentVariable("PATH")?.Split(Path.PathSeparator) ?? [];
-            if (!folders.Any(f => File.Exists(Path.Combine(f, Program))))
-                Skip =
-                    "grpcurl is not on the PATH: install it from conda-forge or https://github.com/fullstorydev/grpcurl";
-        }
     }
 }

@@ -20,8 +20,8 @@ public sealed class KvTests
         using var directory = new TemporaryDirectory();
         var config = directory.File("limits.conf");
         await File.WriteAllTextAsync(config, "tikv.grpc.max-response-size = 4 MiB");
-        var offset = PlaygroundProcess.FreePortOffset();
-        var (pds, stores, _) = ClusterPorts.At(offset);
+        var offset = Ports.FreeOffset();
+        var (pds, stores, _) = Ports.At(offset);
         string[] playground =
         [
             "dotnet",

@@ -20,23 +20,13 @@ internal static class NodePackages
             return null;
         try
         {
-            // Blocks, because test discovery is synchronous.
-#pragma warning disable VSTHRD002
-            if (
-                Task.Run(() => ProgramRun.RunAsync(Directory, "node", "--version")).GetAwaiter().GetResult()
-                    is not
-                    (0, var version, _)
-                || !IsRecent(version)
-            )
+            if (!IsRecent(Programs.Run(["node", "--version"])))
                 return "the foreign client of gRPC needs Node.js 20 or later";
-            var (exitCode, _, errors) = Task.Run(() =>
-                    ProgramRun.RunAsync(Directory, "npm", "ci", "--ignore-scripts", "--no-audit", "--no-fund")
-                )
-                .GetAwaiter()
-                .GetResult();
-#pragma warning restore VSTHRD002
-            if (exitCode != 0)
-                return $"npm could not install the foreign client of gRPC: {errors.Trim()}";
+            Programs.Run(["npm", "ci", "--ignore-scripts", "--no-audit", "--no-fund"], Directory);
+        }
+        catch (InvalidOperationException e)
+        {
+            return $"the foreign client of gRPC could not be installed: {e.Message.Trim()}";
         }
         catch (System.ComponentModel.Win32Exception)
         {

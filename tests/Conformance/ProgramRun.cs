@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using System.Text.Json;
 using System.Text.RegularExpressions;
 
@@ -11,8 +10,6 @@ namespace TiKvActors.Conformance;
 /// </summary>
 internal sealed partial class ProgramRun
 {
-    private static readonly TimeSpan _patience = TimeSpan.FromMinutes(8);
-
     private readonly Dictionary<string, string?> _outcomes = [];
     private string _output = "";
 
@@ -31,11 +28,9 @@ internal sealed partial class ProgramRun
     public static async Task<ProgramRun> OfAsync(string program, object settings)
     {
         var (directory, interpreter) = InterpreterOf(program);
-        var (exitCode, output, errors) = await RunAsync(
-            directory,
-            interpreter,
-            program,
-            JsonSerializer.Serialize(settings)
+        var (exitCode, output, errors) = await Programs.TryAsync(
+            [interpreter, program, JsonSerializer.Serialize(settings)],
+            directory
         );
         var run = new ProgramRun { _output = output + errors };
         foreach (var line in output.Split('\n').Where(l => l.StartsWith('{')))
@@ -55,38 +50,6 @@ internal sealed partial class ProgramRun
     {
         Assert.True(_outcomes.TryGetValue(name, out var failure), $"not run: {_output}");
         Assert.True(failure is null, failure);
-    }
-
-    public static async Task<(int ExitCode, string Output, string Errors)> RunAsync(
-        string directory,
-        string program,
-        params string[] arguments
-    )
-    {
-        using var process = Process.Start(
-            new ProcessStartInfo(program, arguments)
-            {
-                WorkingDirectory = directory,
-                RedirectStandardOutput = true,
-                RedirectStandardError = true,
-                RedirectStandardInput = true,
-            }
-        )!;
-        process.StandardInput.Close();
-        var output = process.StandardOutput.ReadToEndAsync();
-        var errors = process.StandardError.ReadToEndAsync();
-        using var patience = new CancellationTokenSource(_patience);
-        try
-        {
-            await process.WaitForExitAsync(patience.Token);
-        }
-        catch (OperationCanceledException)
-        {
-            process.Kill(entireProcessTree: true);
-            return (-1, await output, await errors + $"killed after {_patience}");
-        }
-
-        return (process.ExitCode, await output, await errors);
     }
 
     private static (string Directory, string Interpreter) InterpreterOf(string program) =>

@@ -18,21 +18,15 @@ internal static class PythonPackages
 
     private static string? Find()
     {
-        if (File.Exists(Interpreter))
+        try
         {
-            // Blocks, because test discovery is synchronous.
-#pragma warning disable VSTHRD002
-            var (exitCode, _, _) = Task.Run(() =>
-                    ProgramRun.RunAsync(Directory, Interpreter, "-c", "import grpc, google.protobuf")
-                )
-                .GetAwaiter()
-                .GetResult();
-#pragma warning restore VSTHRD002
-            if (exitCode == 0)
-                return null;
+            Programs.Run([Interpreter, "-c", "import grpc, google.protobuf"]);
+            return null;
         }
-
-        return $"{Interpreter} has no gRPC: apt-get install python3-grpcio python3-protobuf";
+        catch (Exception e) when (e is InvalidOperationException or System.ComponentModel.Win32Exception)
+        {
+            return $"{Interpreter} has no gRPC: apt-get install python3-grpcio python3-protobuf";
+        }
     }
 }
 

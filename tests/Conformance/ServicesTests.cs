@@ -22,9 +22,12 @@ public sealed class ServicesTests
 
     private static async Task<(ProgramRun Stores, ProgramRun Pd)> RunAsync()
     {
-        var offset = PlaygroundProcess.FreePortOffset();
-        await using var playground = await QuietPlayground.StartAsync("v1", offset);
-        var (pds, stores, statuses) = ClusterPorts.At(offset);
+        var offset = Ports.FreeOffset();
+        await using var playground = await PlaygroundProcess.StartAsync(
+            $"--ephemeral --api v1 {PlaygroundProcess.NoSchedulers}",
+            offset
+        );
+        var (pds, stores, statuses) = Ports.At(offset);
         var settings = new
         {
             pds,

@@ -16,7 +16,9 @@ public sealed class TidbPdTests
     [Fact]
     public async Task PD_answers_what_TiDB_needs_and_refuses_what_it_lacks()
     {
-        await using var playground = await QuietPlayground.StartAsync("v1", PlaygroundProcess.FreePortOffset());
+        await using var playground = await PlaygroundProcess.StartAsync(
+            $"--ephemeral --api v1 {PlaygroundProcess.NoSchedulers}"
+        );
         using var http = new HttpClient { BaseAddress = new Uri($"http://{playground.Endpoint}/pd/api/v1/") };
         Assert.True((long)(await PageAsync("GET", "status"))["start_timestamp"]! > 0);
         await PageAsync(
@@ -93,7 +95,9 @@ public sealed class TidbPdTests
     [Fact]
     public async Task PD_leaves_garbage_collection_to_TiDB_until_its_keys_are_deleted()
     {
-        await using var playground = await QuietPlayground.StartAsync("v1", PlaygroundProcess.FreePortOffset());
+        await using var playground = await PlaygroundProcess.StartAsync(
+            $"--ephemeral --api v1 {PlaygroundProcess.NoSchedulers}"
+        );
         using var channel = GrpcChannel.ForAddress($"http://{playground.Endpoint}");
         var pd = new PD.PDClient(channel);
         var kv = new KV.KVClient(channel);

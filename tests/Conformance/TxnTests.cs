@@ -53,15 +53,14 @@ public sealed class TxnTests
     /// <summary>Runs the programs whose interpreter is installed, one after the other on one playground.</summary>
     private static async Task<Dictionary<string, ProgramRun>> RunAsync(string api, params string[] programs)
     {
-        var offset = PlaygroundProcess.FreePortOffset();
+        var offset = Ports.FreeOffset();
         // Some cases make other calls while a lock request waits. That wait must last until they end it, not for the
         // default of a second.
-        await using var playground = await QuietPlayground.StartAsync(
-            api,
-            offset,
-            "--set tikv.region.max-lock-wait=20s"
+        await using var playground = await PlaygroundProcess.StartAsync(
+            $"--ephemeral --api {api} {PlaygroundProcess.NoSchedulers} --set tikv.region.max-lock-wait=20s",
+            offset
         );
-        var (pds, stores, _) = ClusterPorts.At(offset);
+        var (pds, stores, _) = Ports.At(offset);
         var runs = new Dictionary<string, ProgramRun>();
         foreach (var program in programs.Where(ProgramRun.IsPossible))
             runs.Add(

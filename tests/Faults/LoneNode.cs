@@ -19,7 +19,6 @@ internal sealed class LoneNode : IAsyncDisposable
         var environment = Clock.Start();
         Cluster = new ServerCluster(1, print)
         {
-            Members = 1,
             Root = Data,
             Settings = "--api v2",
             Environment = _ => environment,
@@ -36,7 +35,7 @@ internal sealed class LoneNode : IAsyncDisposable
 
     private string Copy => _folder.File("copy");
 
-    public Task<TikvClient> ConnectAsync() => TikvClient.ConnectAsync(Cluster.Endpoints);
+    public Task<TikvClient> ConnectAsync() => Cluster.ConnectAsync();
 
     /// <param name="whileRunning">
     /// If true, the copy is like a snapshot of the disk. Otherwise the node is stopped for it.
@@ -45,9 +44,7 @@ internal sealed class LoneNode : IAsyncDisposable
     {
         await (whileRunning ? Cluster[0].SignalAsync("STOP") : Cluster[0].TerminateAsync());
         // File.Copy would respect the node's locks.
-        using var copying = System.Diagnostics.Process.Start("cp", ["-a", Data, Copy]);
-        await copying.WaitForExitAsync();
-        Assert.Equal(0, copying.ExitCode);
+        await Programs.RunAsync("cp", "-a", Data, Copy);
         await (whileRunning ? Cluster[0].SignalAsync("CONT") : Cluster.StartAsync(0));
     }
 

@@ -13,10 +13,7 @@ public class LargeTransactionTests
     [Fact]
     public async Task Large_transaction_of_a_killed_client_is_never_seen_and_leaves_no_locks()
     {
-        await using var playground = await PlaygroundProcess.StartAsync(
-            "--ephemeral",
-            PlaygroundProcess.FreePortOffset()
-        );
+        await using var playground = await PlaygroundProcess.StartAsync("--ephemeral");
         await using var tikv = await TikvClient.ConnectAsync(playground.Endpoint);
         var client = tikv.Transactions;
         await client.RunAsync(old => old.PutAsync(Key(Keys / 2), "old"u8.ToArray()));
@@ -56,10 +53,7 @@ public class LargeTransactionTests
     [Fact]
     public async Task Large_transaction_that_outlives_its_locks_is_seen_completely_or_not_at_all()
     {
-        await using var playground = await PlaygroundProcess.StartAsync(
-            "--ephemeral",
-            PlaygroundProcess.FreePortOffset()
-        );
+        await using var playground = await PlaygroundProcess.StartAsync("--ephemeral");
         await using var tikv = await TikvClient.ConnectAsync(
             playground.Endpoint,
             new TikvClientOptions { LockTtl = TimeSpan.FromSeconds(1) }

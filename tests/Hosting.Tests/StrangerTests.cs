@@ -18,7 +18,7 @@ public sealed class StrangerTests
     [Fact]
     public async Task Foreign_messages_cannot_stop_a_node_or_its_actors_or_remove_members()
     {
-        await using var cluster = new ServerCluster(1) { Members = 1 };
+        await using var cluster = new ServerCluster(1);
         await cluster.StartAsync(0);
         await cluster.RunAsync("raw", "put", "key", "value");
         var node = cluster.AddressOf(0);

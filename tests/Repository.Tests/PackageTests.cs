@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using System.IO.Compression;
 using System.Net.Http.Json;
 using System.Runtime.InteropServices;
@@ -56,7 +55,7 @@ public sealed class PackageTests(PackageTests.Feed feed) : IClassFixture<Package
         );
         File.WriteAllText(feed.File("hello/Program.cs"), program.Replace("127.0.0.1:2379", feed.Endpoint));
         await using var web = await feed.StartAsync("hello", "--urls http://127.0.0.1:0");
-        using var http = new HttpClient { BaseAddress = await web.UrlAsync() };
+        using var http = new HttpClient { BaseAddress = await UrlOfAsync(web) };
         Assert.Equal("not found", await http.GetStringAsync("/hello"));
         (await http.PutAsync("/hello/world", null)).EnsureSuccessStatusCode();
         Assert.Equal("world", await http.GetStringAsync("/hello"));
@@ -83,7 +82,7 @@ public sealed class PackageTests(PackageTests.Feed feed) : IClassFixture<Package
             feed.CopySample("WebApi"),
             $"--urls http://127.0.0.1:0 --ConnectionStrings:Tikv={feed.Endpoint}"
         );
-        using var http = new HttpClient { BaseAddress = await web.UrlAsync() };
+        using var http = new HttpClient { BaseAddress = await UrlOfAsync(web) };
         (await http.PutAsJsonAsync("/notes/1", new { Text = "Buy pears" })).EnsureSuccessStatusCode();
         Assert.Equal("""[{"text":"Buy pears"}]""", await http.GetStringAsync("/notes"));
         Assert.Equal("Healthy", await http.GetStringAsync("/health"));
@@ -100,12 +99,13 @@ public sealed class PackageTests(PackageTests.Feed feed) : IClassFixture<Package
     [Fact]
     public async Task Embedded_sample_runs_a_node_and_its_entities()
     {
-        var offset = PlaygroundProcess.FreePortOffset();
+        var offset = Ports.FreeOffset();
         await using var sample = await feed.StartAsync(
             feed.CopySample("EmbeddedNode"),
             $"--Tikv:Port={2551 + offset} --Tikv:ClientPortOffset={offset}"
         );
-        Assert.Contains("ada greets grace, greeting number 1", await sample.SucceedsAsync());
+        Assert.True(await sample.ExitAsync() == 0, sample.Output);
+        Assert.Contains("ada greets grace, greeting number 1", sample.Output);
     }
 
     [Fact]
@@ -116,7 +116,7 @@ public sealed class PackageTests(PackageTests.Feed feed) : IClassFixture<Package
     public async Task Program_in_the_archive_stores_a_key_with_its_own_copy_of_dotnet()
     {
         var name = $"tkv-{Feed.Version}-{Feed.Runtime}";
-        var offset = PlaygroundProcess.FreePortOffset();
+        var offset = Ports.FreeOffset();
         await feed.RunAsync($"tar -xzf packages/{name}.tar.gz && test -f {name}/LICENSE");
         var tkv = $"env -i DOTNET_ROOT=/nowhere {name}/tkv";
         Assert.StartsWith(Feed.Version, await feed.RunAsync($"{tkv} --version"));
@@ -130,14 +130,20 @@ public sealed class PackageTests(PackageTests.Feed feed) : IClassFixture<Package
         Assert.Contains("includedFrameworks", File.ReadAllText(feed.File($"{name}/tkv.runtimeconfig.json")));
     }
 
+    private static async Task<Uri> UrlOfAsync(TestProcess web)
+    {
+        await web.PrintsAsync("Now listening on");
+        return new Uri(Regex.Match(web.Output, @"Now listening on: (\S+)").Groups[1].Value);
+    }
+
     /// <summary>A folder with the packages, the installed tool, and a playground that the tool runs.</summary>
     public sealed class Feed : IAsyncLifetime
     {
         public const string Version = "0.0.0-test";
 
         private readonly TemporaryDirectory _directory = new();
-        private readonly int _portOffset = PlaygroundProcess.FreePortOffset();
-        private Shell? _playground;
+        private readonly int _portOffset = Ports.FreeOffset();
+        private TestProcess? _playground;
 
         public static string Runtime => RuntimeInformation.RuntimeIdentifier;
 
@@ -151,8 +157,7 @@ public sealed class PackageTests(PackageTests.Feed feed) : IClassFixture<Package
         {
             // The archives for other systems can't be run here, and each takes a minute.
             var command = $"./tkv pack --output {Packages} --version {Version} --runtimes {Runtime}";
-            await using (var pack = new Shell(command, Checkout.Root))
-                await pack.SucceedsAsync();
+            await Programs.RunAsync(Bash(command));
             // This adds to the machine's sources. The packages are unpacked here, so that no later run finds them in
             // the machine's cache.
             var cache = Environment.GetEnvironmentVariable("NUGET_PACKAGES")
@@ -168,7 +173,7 @@ public sealed class PackageTests(PackageTests.Feed feed) : IClassFixture<Package
                 """
             );
             await RunAsync($"dotnet tool install TiKvActors.Tool --version {Version} --tool-path tools");
-            _playground = Start($"exec tools/tkv playground --ephemeral --port-offset {_portOffset}");
+            _playground = Start($"exec tools/tkv playground --data playground-data --port-offset {_portOffset}");
             await _playground.PrintsAsync("ready in");
         }
 
@@ -180,14 +185,10 @@ public sealed class PackageTests(PackageTests.Feed feed) : IClassFixture<Package
         }
 
         /// <returns>The output of the command.</returns>
-        public async Task<string> RunAsync(string command)
-        {
-            await using var shell = Start(command);
-            return await shell.SucceedsAsync();
-        }
+        public Task<string> RunAsync(string command) => Programs.RunAsync(Bash(command), _directory.Path);
 
         /// <summary>Builds a project, and starts it.</summary>
-        public async Task<Shell> StartAsync(string project, string arguments)
+        public async Task<TestProcess> StartAsync(string project, string arguments)
         {
             await RunAsync($"dotnet build {project} -o {project}/out --disable-build-servers");
             return Start($"cd {project} && exec out/{project} {arguments}");
@@ -223,58 +224,11 @@ public sealed class PackageTests(PackageTests.Feed feed) : IClassFixture<Package
             return name;
         }
 
-        public Shell Start(string command) => new(command, _directory.Path);
-    }
+        public TestProcess Start(string command) => new(Bash(command), directory: _directory.Path);
 
-    /// <summary>A command that bash runs. Disposal ends it.</summary>
-    public sealed class Shell : IAsyncDisposable
-    {
-        private readonly Process _process;
-        private string _output = "";
-
-        public Shell(string command, string directory)
-        {
-            var start = new ProcessStartInfo("bash", ["-c", $"exec 2>&1; {command}"])
-            {
-                WorkingDirectory = directory,
-                RedirectStandardInput = true,
-                RedirectStandardOutput = true,
-                // A build server that outlives the command would keep its output open.
-                Environment = { ["MSBUILDDISABLENODEREUSE"] = "1", ["UseSharedCompilation"] = "false" },
-            };
-            _process = Process.Start(start)!;
-            _process.OutputDataReceived += (_, line) =>
-                Volatile.Write(ref _output, line.Data is null ? _output : $"{_output}{line.Data}\n");
-            _process.BeginOutputReadLine();
-        }
-
-        private string Output => Volatile.Read(ref _output);
-
-        /// <returns>The output.</returns>
-        public async Task<string> SucceedsAsync()
-        {
-            await _process.WaitForExitAsync().WaitAsync(TimeSpan.FromMinutes(9));
-            Assert.True(_process.ExitCode == 0, Output);
-            return Output;
-        }
-
-        public Task PrintsAsync(string text) =>
-            Eventually.TrueAsync(() => Output.Contains(text), () => $"\"{text}\" in:\n{Output}");
-
-        public async Task<Uri> UrlAsync()
-        {
-            await PrintsAsync("Now listening on");
-            return new Uri(Regex.Match(Output, @"Now listening on: (\S+)").Groups[1].Value);
-        }
-
-        public async ValueTask DisposeAsync()
-        {
-            // A playground deletes its data if it is asked to end.
-            if (!_process.HasExited)
-                Process.Start("kill", $"-TERM {_process.Id}").Dispose();
-            await _process.WaitForExitAsync().WaitAsync(TimeSpan.FromMinutes(1));
-            _process.Dispose();
-        }
+        // A build server that outlives the command would keep its output open.
+        private static string[] Bash(string command) =>
+            ["env", "MSBUILDDISABLENODEREUSE=1", "UseSharedCompilation=false", "bash", "-c", $"exec 2>&1; {command}"];
     }
 }
 

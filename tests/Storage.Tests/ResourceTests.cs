@@ -66,15 +66,8 @@ public sealed class ResourceTests
     [Fact]
     public void Lock_file_that_cannot_be_opened_is_not_blamed_on_another_process()
     {
-        var directory = Directory.CreateTempSubdirectory("tkv-lock-");
-        try
-        {
-            File.CreateSymbolicLink(Path.Combine(directory.FullName, "LOCK"), "LOCK");
-            Assert.Throws<StorageException>(() => StoreEngines.Open(directory.FullName));
-        }
-        finally
-        {
-            directory.Delete(recursive: true);
-        }
+        using var directory = new TemporaryDirectory();
+        File.CreateSymbolicLink(directory.File("LOCK"), "LOCK");
+        Assert.Throws<StorageException>(() => StoreEngines.Open(directory.Path));
     }
 }

@@ -4,23 +4,23 @@ namespace TiKvActors.Storage.Tests;
 
 public sealed class RocksDbLibraryTests : IDisposable
 {
-    private readonly DirectoryInfo _working = Directory.CreateTempSubdirectory("tkv-library-");
+    private readonly TemporaryDirectory _working = new();
 
-    public void Dispose() => _working.Delete(recursive: true);
+    public void Dispose() => _working.Dispose();
 
     [Theory]
     [InlineData("librocksdb.so")]
     [InlineData("native/librocksdb-11-jemalloc.so")]
     public void Library_in_the_working_directory_is_refused(string name)
     {
-        _working.CreateSubdirectory("native");
-        RocksDbLibrary.RefuseForeignLibrary(_working.FullName);
-        var file = Path.GetFullPath(name, _working.FullName);
+        Directory.CreateDirectory(_working.File("native"));
+        RocksDbLibrary.RefuseForeignLibrary(_working.Path);
+        var file = Path.GetFullPath(name, _working.Path);
         File.WriteAllText(file, "");
 
         Assert.Contains(
             file,
-            Assert.Throws<StorageException>(() => RocksDbLibrary.RefuseForeignLibrary(_working.FullName)).Message
+            Assert.Throws<StorageException>(() => RocksDbLibrary.RefuseForeignLibrary(_working.Path)).Message
         );
     }
 }

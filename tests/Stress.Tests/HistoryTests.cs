@@ -75,10 +75,11 @@ public class HistoryTests
     }
 
     [Fact]
+    [Trait("Tier", "Full")]
     public async Task Recorded_history_is_read_back_as_it_was_written()
     {
         using var directory = new TemporaryDirectory();
-        var offset = PlaygroundProcess.FreePortOffset();
+        var offset = Ports.FreeOffset();
         await using var playground = await PlaygroundProcess.StartAsync("--ephemeral --stores 1", offset);
         await using (var tikv = await TikvClient.ConnectAsync(playground.Endpoint))
         {

@@ -12,11 +12,10 @@ namespace TiKvActors.Support;
 /// <summary>A store with transactional rows that tests write record by record, without transactions.</summary>
 internal sealed class MvccRows : IDisposable
 {
-    private readonly DirectoryInfo _folder = Directory.CreateTempSubdirectory("mvcc-rows-");
+    private readonly TemporaryDirectory _folder = new();
     private readonly StoreEngines _engines;
 
-    public MvccRows() =>
-        _engines = StoreEngines.Open(Path.Combine(_folder.FullName, "store"), new StoreEnginesOptions());
+    public MvccRows() => _engines = StoreEngines.Open(_folder.File("store"), new StoreEnginesOptions());
 
     public static byte[] Key(string userKey) => Memcomparable.Encode(Encoding.UTF8.GetBytes(userKey));
 
@@ -72,7 +71,7 @@ internal sealed class MvccRows : IDisposable
     public void Dispose()
     {
         _engines.Dispose();
-        _folder.Delete(recursive: true);
+        _folder.Dispose();
     }
 
     private void Store(ColumnFamily family, byte[] key, byte[] value)

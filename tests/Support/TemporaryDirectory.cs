@@ -3,7 +3,7 @@ namespace TiKvActors.Support;
 /// <summary>A temporary directory that is deleted on disposal.</summary>
 internal sealed class TemporaryDirectory : IDisposable
 {
-    private readonly DirectoryInfo _directory = Directory.CreateTempSubdirectory("tkv-host-tests-");
+    private readonly DirectoryInfo _directory = Directory.CreateTempSubdirectory("tkv-tests-");
 
     public string Path => _directory.FullName;
 

@@ -11,7 +11,7 @@ namespace TiKvActors.Support;
 /// <summary>A temporary directory with the engines of a store. A test can close and reopen the engines.</summary>
 internal sealed class TestStore : IDisposable
 {
-    private readonly DirectoryInfo _folder = System.IO.Directory.CreateTempSubdirectory("storage-tests-");
+    private readonly TemporaryDirectory _folder = new();
     private StoreEngines? _engines;
 
     public TestStore(bool open = true)
@@ -20,7 +20,7 @@ internal sealed class TestStore : IDisposable
             Reopen();
     }
 
-    public string Directory => Path.Combine(_folder.FullName, "store");
+    public string Directory => _folder.File("store");
 
     public StoreEnginesOptions Options { get; set; } = new();
 
@@ -95,6 +95,6 @@ internal sealed class TestStore : IDisposable
     public void Dispose()
     {
         Close();
-        _folder.Delete(true);
+        _folder.Dispose();
     }
 }

@@ -6,24 +6,19 @@ namespace TiKvActors.WebConsole.Tests;
 /// <summary>A page in a headless Chromium. Disposing of it fails the test if a script has failed.</summary>
 internal sealed class Browser(IPlaywright playwright, IBrowser browser, IPage page) : IAsyncDisposable
 {
+    public const string Program = "chromium";
+
     /// <summary>As long as <c>Eventually</c> waits.</summary>
     private const float PatienceMillis = 60_000;
 
     private readonly ConcurrentQueue<string> _errors = new();
-
-    /// <summary>The path of the browser; null if it is not installed.</summary>
-    public static string? Program { get; } =
-        (Environment.GetEnvironmentVariable("PATH") ?? "")
-            .Split(Path.PathSeparator)
-            .Select(folder => Path.Combine(folder, "chromium"))
-            .FirstOrDefault(File.Exists);
 
     public IPage Page => page;
 
     public static async Task<Browser> OpenAsync(string url)
     {
         var playwright = await Playwright.CreateAsync();
-        var chromium = await playwright.Chromium.LaunchAsync(new() { ExecutablePath = Program });
+        var chromium = await playwright.Chromium.LaunchAsync(new() { ExecutablePath = Programs.Find(Program) });
         var context = await chromium.NewContextAsync(
             new()
             {
@@ -70,10 +65,4 @@ internal sealed class Browser(IPlaywright playwright, IBrowser browser, IPage pa
 
     private static ILocator Link(ILocator within, string name) =>
         within.GetByRole(AriaRole.Link, new() { Name = name, Exact = true });
-}
-
-/// <summary>A test that is skipped without Chromium.</summary>
-internal sealed class BrowserFactAttribute : FactAttribute
-{
-    public BrowserFactAttribute() => Skip = Browser.Program is null ? "chromium is not on the PATH" : null;
 }

@@ -12,7 +12,7 @@ namespace TiKvActors.WebConsole.Tests;
 [Trait("Tier", "Full")]
 public sealed class ConsoleBrowserTests
 {
-    [BrowserFact]
+    [ProgramFact(Browser.Program)]
     public async Task Operator_finds_a_hot_key_range()
     {
         await using var playground = await StartAsync("");
@@ -44,7 +44,7 @@ public sealed class ConsoleBrowserTests
         await load;
     }
 
-    [BrowserFact]
+    [ProgramFact(Browser.Program)]
     public async Task Operator_finds_the_transaction_that_blocks_others()
     {
         await using var playground = await StartAsync("");
@@ -82,7 +82,7 @@ public sealed class ConsoleBrowserTests
         await Expect(browser.Page.GetByText("No transaction is waiting")).ToBeVisibleAsync();
     }
 
-    [BrowserFact]
+    [ProgramFact(Browser.Program)]
     public async Task Operator_sees_a_killed_node_and_its_regions_recover()
     {
         await using var playground = await StartAsync("--processes --pds 3");
@@ -119,7 +119,7 @@ public sealed class ConsoleBrowserTests
 
         // The console's own node freezes, so its requests get neither an answer nor an error.
         var own = $"{report.Nodes[(index + 1) % 3].Resources.ProcessId}";
-        await Process.Start("kill", ["-STOP", own]).WaitForExitAsync();
+        await Programs.RunAsync("kill", "-STOP", own);
         try
         {
             await Expect(browser.Page.Locator("#offline"))
@@ -127,13 +127,13 @@ public sealed class ConsoleBrowserTests
         }
         finally
         {
-            await Process.Start("kill", ["-CONT", own]).WaitForExitAsync();
+            await Programs.RunAsync("kill", "-CONT", own);
         }
 
         await Expect(browser.Page.Locator("#offline")).ToBeHiddenAsync();
     }
 
-    [BrowserFact]
+    [ProgramFact(Browser.Program)]
     public async Task Operator_drains_a_store_and_removes_it()
     {
         await using var playground = await StartAsync("--stores 4 --set tikv.pd.low-space-ratio=0.99");
@@ -160,7 +160,7 @@ public sealed class ConsoleBrowserTests
             .ToContainTextAsync([$"Remove store {id}: requested by 127.0.0.1", $"Drain store {id}"]);
     }
 
-    [BrowserFact]
+    [ProgramFact(Browser.Program)]
     public async Task Operator_splits_a_region_moves_its_leader_and_changes_a_key()
     {
         await using var playground = await StartAsync("--set tikv.management.data=write");
@@ -198,7 +198,7 @@ public sealed class ConsoleBrowserTests
         await Expect(browser.Rows("Versions")).ToContainTextAsync(["delete", "put"]);
     }
 
-    [BrowserFact]
+    [ProgramFact(Browser.Program)]
     public async Task Pages_are_accessible_in_both_themes_and_need_no_other_host()
     {
         await using var playground = await StartAsync("--demo");
@@ -304,7 +304,7 @@ public sealed class ConsoleBrowserTests
     }
 
     private static Task<PlaygroundProcess> StartAsync(string arguments) =>
-        PlaygroundProcess.StartAsync($"--ephemeral {arguments}", PlaygroundProcess.FreePortOffset());
+        PlaygroundProcess.StartAsync($"--ephemeral {arguments}");
 
     private static Task SplitAsync(TikvClient client) =>
         client.Admin.Regions.SplitAsync(

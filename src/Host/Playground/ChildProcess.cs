@@ -3,38 +3,33 @@ using System.Reflection;
 
 namespace TiKvActors.Host.Playground;
 
-/// <summary>Starts a .NET program as a child process whose standard streams are pipes.</summary>
+/// <summary>Starts child processes whose standard streams are pipes.</summary>
 internal static class ChildProcess
 {
-    /// <param name="assembly">The assembly with the program's entry point.</param>
     /// <param name="environment">Variables in addition to those of this process.</param>
+    public static Process Start(ProcessStartInfo info, IEnumerable<KeyValuePair<string, string>>? environment = null)
+    {
+        info.RedirectStandardInput = true;
+        info.RedirectStandardOutput = true;
+        info.RedirectStandardError = true;
+        foreach (var (name, value) in environment ?? [])
+            info.Environment[name] = value;
+        return Process.Start(info)!;
+    }
+
+    /// <summary>Starts a .NET program, with the executable of this process if that can run it.</summary>
     public static Process Start(
         Assembly assembly,
         IEnumerable<string> arguments,
         IEnumerable<KeyValuePair<string, string>>? environment = null
     )
     {
-        var program = assembly.Location;
-        var info =
-            Environment.ProcessPath is { } path
-            && Path.GetFileNameWithoutExtension(path) == Path.GetFileNameWithoutExtension(program)
-                ? new ProcessStartInfo(path)
-                : new ProcessStartInfo(
-                    Environment.ProcessPath is { } host && Path.GetFileNameWithoutExtension(host) == "dotnet"
-                        ? host
-                        : "dotnet"
-                )
-                {
-                    ArgumentList = { program },
-                };
-        info.RedirectStandardInput = true;
-        info.RedirectStandardOutput = true;
-        info.RedirectStandardError = true;
-        foreach (var argument in arguments)
-            info.ArgumentList.Add(argument);
-        foreach (var (name, value) in environment ?? [])
-            info.Environment[name] = value;
-        return Process.Start(info)!;
+        var executable = Environment.ProcessPath ?? "dotnet";
+        var name = Path.GetFileNameWithoutExtension(executable);
+        if (name == Path.GetFileNameWithoutExtension(assembly.Location))
+            return Start(new ProcessStartInfo(executable, arguments), environment);
+        var dotnet = name == "dotnet" ? executable : "dotnet";
+        return Start(new ProcessStartInfo(dotnet, [assembly.Location, .. arguments]), environment);
     }
 
     /// <summary>Sends a Unix signal, such as TERM.</summary>

@@ -55,15 +55,7 @@ internal sealed class TidbProcess(string program, string directory, int portOffs
             + $"-status {StatusPort} -socket= -temp-dir temp -log-file tidb.log -initialize-sql-file init.sql";
         try
         {
-            _process = Process.Start(
-                new ProcessStartInfo(program, arguments)
-                {
-                    WorkingDirectory = directory,
-                    RedirectStandardInput = true,
-                    RedirectStandardOutput = true,
-                    RedirectStandardError = true,
-                }
-            )!;
+            _process = ChildProcess.Start(new ProcessStartInfo(program, arguments) { WorkingDirectory = directory });
         }
         catch (Win32Exception e)
         {

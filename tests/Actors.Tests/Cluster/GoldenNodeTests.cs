@@ -23,7 +23,7 @@ public sealed class GoldenNodeTests
     {
         await using var cluster = await TestCluster.StartAsync(1, $"tikv.pd.api-version = {mode}", c =>
         {
-            Copy(Path.Combine(AppContext.BaseDirectory, "golden", name), c.Node(1).DataDirectory);
+            TemporaryDirectory.Copy(Path.Combine(AppContext.BaseDirectory, "golden", name), c.Node(1).DataDirectory);
             c.Node(1).RunsPd = false;
         });
         var node = cluster.Node(1);
@@ -136,14 +136,4 @@ public sealed class GoldenNodeTests
         await client.GetAsync(Bytes(key)) is { } value ? Encoding.UTF8.GetString(value) : null;
 
     private static byte[] Bytes(string text) => Encoding.UTF8.GetBytes(text);
-
-    private static void Copy(string from, string to)
-    {
-        foreach (var file in Directory.GetFiles(from, "*", SearchOption.AllDirectories))
-        {
-            var copy = Path.Combine(to, Path.GetRelativePath(from, file));
-            Directory.CreateDirectory(Path.GetDirectoryName(copy)!);
-            File.Copy(file, copy);
-        }
-    }
 }

@@ -9,7 +9,9 @@ using TiKvActors.Regions.Peers;
 
 namespace TiKvActors.Actors.Tests.Cluster;
 
-/// <summary>A cluster in one process. Nodes are numbered from 1, and node 1 runs PD.</summary>
+/// <summary>
+/// Nodes in this process, numbered from 1, with real remoting and directories that survive a restart.
+/// </summary>
 internal sealed class TestCluster : IAsyncDisposable
 {
     /// <summary>
@@ -21,38 +23,36 @@ internal sealed class TestCluster : IAsyncDisposable
 
     private static int _lastPort = Random.Shared.Next(2_600);
 
-    private readonly string _directory;
-    private readonly ActorSystem _clientSystem;
+    private readonly TemporaryDirectory _directory = new();
+    private readonly List<TestNode> _nodes = [];
+    private readonly List<(int Id, int Port)> _members;
+    private readonly string _settings;
+    private ActorSystem? _clientSystem;
 
-    private TestCluster(string directory, IReadOnlyList<TestNode> nodes)
+    /// <summary>Creates nodes without starting them. They don't run PD unless a test enables it.</summary>
+    /// <param name="members">How many of the first nodes form the meta group. Null: all.</param>
+    public TestCluster(string config = "", int nodes = 3, int? members = null)
     {
-        _directory = directory;
-        Nodes = nodes;
-        _clientSystem = ActorSystem.Create(
-            "client",
-            ConfigurationFactory
-                .ParseString(
-                    """
-                    akka {
-                      loglevel = ERROR
-                      actor.provider = remote
-                      remote.dot-netty.tcp { hostname = "127.0.0.1", port = 0 }
-                    }
-                    """
-                )
-                .WithFallback(ConfigurationFactory.ParseString(ProtocolHocon.Reference))
-        );
-        Client = new TestClient(_clientSystem, this);
+        var ports = FreePorts(nodes);
+        _settings = config;
+        _members = [.. ports.Take(members ?? nodes).Select((port, i) => (i + 1, port))];
+        foreach (var port in ports)
+            Add(_nodes.Count + 1, isMember: false, port);
     }
 
-    public IReadOnlyList<TestNode> Nodes { get; }
+    /// <summary>The configuration of a node that knows the first members.</summary>
+    public string Config => $"{MemberList(_members)}\n{_settings}";
 
-    public TestClient Client { get; }
+    public IReadOnlyList<TestNode> Nodes => _nodes;
+
+    /// <summary>The client of a cluster from <see cref="StartAsync"/>.</summary>
+    public TestClient Client { get; private set; } = null!;
 
     public TestNode Node(int number) => Nodes[number - 1];
 
     public IEnumerable<TestNode> Running => Nodes.Where(n => n.IsRunning);
 
+    /// <summary>Starts a cluster in which node 1 runs PD.</summary>
     /// <param name="prepare">Called before any node starts.</param>
     /// <param name="allAreMembers">
     /// Whether all nodes are members of the meta group. Otherwise node 1 is its only member.
@@ -69,23 +69,42 @@ internal sealed class TestCluster : IAsyncDisposable
         int later = 0
     )
     {
-        var directory = Directory.CreateTempSubdirectory("tikv-cluster-").FullName;
-        var ports = FreePorts(nodes);
-        config = $"tikv.pd.initial-stores = {nodes - later}\n{MembersAt(allAreMembers ? ports : ports[..1])}\n{config}";
         var cluster = new TestCluster(
-            directory,
-            [
-                .. Enumerable
-                    .Range(1, nodes)
-                    .Select(n => new TestNode(n, ports[n - 1], ports[0], Path.Combine(directory, $"node-{n}"), config)),
-            ]
+            $"tikv.pd.initial-stores = {nodes - later}\n{config}",
+            nodes,
+            members: allAreMembers ? nodes : 1
         );
+        cluster.Node(1).RunsPd = true;
+        cluster._clientSystem = StartClientSystem();
+        cluster.Client = new TestClient(cluster._clientSystem, cluster);
         prepare?.Invoke(cluster);
         foreach (var node in cluster.Nodes.SkipLast(later))
             node.Start();
         await cluster.LeaderOfAsync("a");
         return cluster;
     }
+
+    /// <summary>Adds a node without starting it.</summary>
+    /// <param name="isMember">Whether the node adds itself to its member list, with its number as its id.</param>
+    /// <param name="port">The port of a node that will not start again; null for a new port.</param>
+    public TestNode Add(int number, bool isMember = true, int? port = null)
+    {
+        var at = port ?? FreePorts(1)[0];
+        var members = isMember ? _members.Where(member => member.Port != at).Append((number, at)) : _members;
+        var config = $"{MemberList(members)}\n{_settings}";
+        var pdPort = _nodes.FirstOrDefault()?.Port ?? at;
+        var node = new TestNode(number, at, pdPort, _directory.File($"node-{number}"), config) { RunsPd = false };
+        _nodes.Add(node);
+        return node;
+    }
+
+    public void Start()
+    {
+        foreach (var node in Nodes.Where(n => !n.IsRunning))
+            node.Start();
+    }
+
+    public Task StopAsync() => Task.WhenAll(Nodes.Select(n => n.StopAsync()));
 
     public Task<Protocol.NodeReport> ReportAsync(TestNode node, Protocol.NodeReportRequest request) =>
         Client.Selection(node, "monitor").Ask<Protocol.NodeReport>(request, TimeSpan.FromSeconds(30));
@@ -193,16 +212,16 @@ internal sealed class TestCluster : IAsyncDisposable
 
     public async ValueTask DisposeAsync()
     {
-        await _clientSystem.Terminate();
-        await Task.WhenAll(Nodes.Select(n => n.StopAsync()));
-        Directory.Delete(_directory, true);
+        if (_clientSystem is not null)
+            await _clientSystem.Terminate();
+        await StopAsync();
+        _directory.Dispose();
     }
 
     /// <summary>
     /// Returns the setting that forms a meta group of the nodes at these ports. The members are numbered from 1.
     /// </summary>
-    public static string MembersAt(IEnumerable<int> ports) =>
-        $"tikv.meta.members = [{string.Join(", ", ports.Select((port, i) => $"\"{i + 1}@127.0.0.1:{port}\""))}]";
+    public static string MembersAt(IEnumerable<int> ports) => MemberList(ports.Select((port, i) => (i + 1, port)));
 
     /// <summary>
     /// Returns ports that no other call gets. They are above the ports of other test projects, and below the range from
@@ -231,6 +250,25 @@ internal sealed class TestCluster : IAsyncDisposable
 
         return free;
     }
+
+    private static string MemberList(IEnumerable<(int Id, int Port)> members) =>
+        $"tikv.meta.members = [{string.Join(", ", members.Select(m => $"\"{m.Id}@127.0.0.1:{m.Port}\""))}]";
+
+    private static ActorSystem StartClientSystem() =>
+        ActorSystem.Create(
+            "client",
+            ConfigurationFactory
+                .ParseString(
+                    """
+                    akka {
+                      loglevel = ERROR
+                      actor.provider = remote
+                      remote.dot-netty.tcp { hostname = "127.0.0.1", port = 0 }
+                    }
+                    """
+                )
+                .WithFallback(ConfigurationFactory.ParseString(ProtocolHocon.Reference))
+        );
 
     internal sealed record Leadership(TestNode Node, PeerStatus Status);
 }

@@ -21,7 +21,7 @@ public sealed class RequestRouterTests : IAsyncLifetime
     [Fact]
     public async Task Write_that_was_sent_to_no_store_is_not_reported_as_undetermined()
     {
-        var time = new Watch();
+        var time = new VirtualTime();
         var pd = _system.ActorOf(Props.Create(() => new Late(time)));
         var settings = new GatewaySettings(1, 1, 1, 1, 1, TimeSpan.FromSeconds(1), TimeSpan.FromSeconds(1));
         var router = new RequestRouter(
@@ -34,20 +34,11 @@ public sealed class RequestRouterTests : IAsyncLifetime
         Assert.NotEqual(RegionErrorKind.UndeterminedResult, response.RegionError.Kind());
     }
 
-    private sealed class Watch : TimeProvider
-    {
-        public long Seconds { get; set; }
-
-        public override long TimestampFrequency => 1;
-
-        public override long GetTimestamp() => Seconds;
-    }
-
-    private sealed class Late(Watch time) : UntypedActor
+    private sealed class Late(VirtualTime time) : UntypedActor
     {
         protected override void OnReceive(object message)
         {
-            time.Seconds = 2;
+            time.Pass(TimeSpan.FromSeconds(2));
             Sender.Tell(
                 new ScanRegionsResponse
                 {

@@ -6,7 +6,6 @@ using TiKvActors.Actors.Membership;
 using TiKvActors.Actors.Meta;
 using TiKvActors.Actors.Regions;
 using TiKvActors.Actors.Tests.Cluster;
-using TiKvActors.Actors.Tests.Meta;
 using TiKvActors.Protocol;
 using TiKvActors.Regions;
 using TiKvActors.Regions.Peers;
@@ -44,11 +43,11 @@ public sealed class ClusterFormationTests : IAsyncLifetime
         }
         """;
 
-    private readonly MetaNodes _nodes = new(Config);
+    private readonly TestCluster _group = new(Config);
 
     public Task InitializeAsync() => Task.CompletedTask;
 
-    public Task DisposeAsync() => _nodes.DisposeAsync().AsTask();
+    public Task DisposeAsync() => _group.DisposeAsync().AsTask();
 
     [Fact]
     public async Task Nodes_that_start_together_form_one_cluster_and_clients_join_it()
@@ -63,15 +62,15 @@ public sealed class ClusterFormationTests : IAsyncLifetime
                     akka.remote.dot-netty.tcp { hostname = "127.0.0.1", port = 0 }
                     """
                 )
-                .WithFallback(ConfigurationFactory.ParseString(_nodes.Config))
+                .WithFallback(ConfigurationFactory.ParseString(_group.Config))
                 .WithFallback(TikvSettings.Reference())
         );
         try
         {
             var membership = TikvMembership.Get(client);
-            _nodes.Start();
-            await AreOneClusterAsync([.. _nodes.Select(n => n.System), client]);
-            Assert.Equal(1ul, (await NewestAsync(_nodes[0])).Revision);
+            _group.Start();
+            await AreOneClusterAsync([.. _group.Nodes.Select(n => n.System), client]);
+            Assert.Equal(1ul, (await NewestAsync(_group.Nodes[0])).Revision);
             Assert.False(membership.RestartNeeded.IsCompleted);
             NobodyHasToRestart();
         }
@@ -88,18 +87,18 @@ public sealed class ClusterFormationTests : IAsyncLifetime
     [Trait("Tier", "Full")]
     public async Task Any_majority_forms_one_cluster_after_a_full_stop_and_the_third_node_joins_it()
     {
-        _nodes.Start();
-        await AreOneClusterAsync(_nodes);
+        _group.Start();
+        await AreOneClusterAsync(_group.Nodes);
         for (var late = 0; late < 2; late++)
         {
-            await _nodes.StopAsync();
-            var majority = _nodes.Where(n => n != _nodes[late]).ToList();
+            await _group.StopAsync();
+            var majority = _group.Nodes.Where(n => n != _group.Nodes[late]).ToList();
             foreach (var node in majority)
                 node.Start();
             await AreOneClusterAsync(majority);
             Assert.Equal((ulong)(late + 2), (await NewestAsync(majority[0])).Revision);
-            _nodes[late].Start();
-            await AreOneClusterAsync(_nodes);
+            _group.Nodes[late].Start();
+            await AreOneClusterAsync(_group.Nodes);
             Assert.Equal((ulong)(late + 2), (await NewestAsync(majority[0])).Revision);
             NobodyHasToRestart();
         }
@@ -110,24 +109,24 @@ public sealed class ClusterFormationTests : IAsyncLifetime
     [Trait("Tier", "Full")]
     public async Task Added_members_vote_on_forming_a_cluster_and_removed_members_do_not()
     {
-        _nodes.Start();
-        await AreOneClusterAsync(_nodes);
-        var one = _nodes[0];
-        var two = _nodes[1];
-        var three = _nodes[2];
-        var four = _nodes.Add(4);
+        _group.Start();
+        await AreOneClusterAsync(_group.Nodes);
+        var one = _group.Nodes[0];
+        var two = _group.Nodes[1];
+        var three = _group.Nodes[2];
+        var four = _group.Add(4);
         four.Start();
-        await AreOneClusterAsync(_nodes);
+        await AreOneClusterAsync(_group.Nodes);
         await ChangeAsync(one, MemberChanges.Replace(1, 4, four.Tikv.Address), m => m is { Id: 1, Role: Role.Removed });
-        await _nodes.StopAsync();
-        four.Config = _nodes.Config;
+        await _group.StopAsync();
+        four.Config = _group.Config;
         // Start a majority of the current members (3 and 4), and the removed member 1.
         foreach (var node in new[] { one, three, four })
             node.Start();
         await AreOneClusterAsync([one, three, four]);
         Assert.Equal(2ul, (await NewestAsync(one)).Revision);
         two.Start();
-        await AreOneClusterAsync(_nodes);
+        await AreOneClusterAsync(_group.Nodes);
     }
 
     /// <summary>
@@ -138,15 +137,17 @@ public sealed class ClusterFormationTests : IAsyncLifetime
     [Trait("Tier", "Full")]
     public async Task Voters_form_a_cluster_although_a_learner_is_down()
     {
-        _nodes.Start();
-        await AreOneClusterAsync(_nodes);
-        var four = _nodes.Add(4);
+        _group.Start();
+        await AreOneClusterAsync(_group.Nodes);
+        var four = _group.Add(4);
         four.Start();
         await four.Tikv.Started;
         four.Tikv.FailPoints.Set(StoreFailPoints.BeforePeerCreation, () => throw new IOException("the test's"));
-        await ChangeAsync(_nodes[0], MemberChanges.Add(4, four.Tikv.Address), m => m is { Id: 4, Role: Role.Learner });
-        await _nodes.StopAsync();
-        var majority = _nodes.Take(2).ToList();
+        await ChangeAsync(_group.Nodes[0], MemberChanges.Add(4, four.Tikv.Address), m =>
+            m is { Id: 4, Role: Role.Learner }
+        );
+        await _group.StopAsync();
+        var majority = _group.Nodes.Take(2).ToList();
         foreach (var node in majority)
             node.Start();
         await AreOneClusterAsync(majority);
@@ -156,13 +157,13 @@ public sealed class ClusterFormationTests : IAsyncLifetime
     [Trait("Tier", "Full")]
     public async Task Downed_member_joins_again_with_a_new_actor_system()
     {
-        _nodes.Start();
-        await AreOneClusterAsync(_nodes);
-        var one = _nodes[0];
-        var downed = _nodes[2];
+        _group.Start();
+        await AreOneClusterAsync(_group.Nodes);
+        var one = _group.Nodes[0];
+        var downed = _group.Nodes[2];
         AkkaCluster.Get(one.System).Down(AkkaCluster.Get(downed.System).SelfAddress);
         await StartAgainAsync(downed, RestartCause.Downed);
-        await AreOneClusterAsync(_nodes);
+        await AreOneClusterAsync(_group.Nodes);
         Assert.Equal(1ul, (await NewestAsync(one)).Revision);
         NobodyHasToRestart();
     }
@@ -171,14 +172,14 @@ public sealed class ClusterFormationTests : IAsyncLifetime
     [Trait("Tier", "Full")]
     public async Task Member_that_a_voter_has_quarantined_joins_again_with_a_new_actor_system()
     {
-        _nodes.Start();
-        await AreOneClusterAsync(_nodes);
-        var one = _nodes[0];
-        var quarantined = _nodes[2];
+        _group.Start();
+        await AreOneClusterAsync(_group.Nodes);
+        var one = _group.Nodes[0];
+        var quarantined = _group.Nodes[2];
         var id = AkkaCluster.Get(quarantined.System).SelfUniqueAddress;
         ((IRemoteActorRefProvider)((ExtendedActorSystem)one.System).Provider).Quarantine(id.Address, id.Uid);
         await StartAgainAsync(quarantined, RestartCause.Quarantined);
-        await AreOneClusterAsync(_nodes);
+        await AreOneClusterAsync(_group.Nodes);
         Assert.Equal(1ul, (await NewestAsync(one)).Revision);
     }
 
@@ -187,20 +188,20 @@ public sealed class ClusterFormationTests : IAsyncLifetime
     [Trait("Tier", "Full")]
     public async Task Crashed_members_are_removed_without_waiting_for_the_failure_detector()
     {
-        await using var nodes = new MetaNodes($"{Config}\n{TestCluster.NoFailureDetector}");
-        nodes.Start();
-        await AreOneClusterAsync(nodes);
+        await using var group = new TestCluster($"{Config}\n{TestCluster.NoFailureDetector}");
+        group.Start();
+        await AreOneClusterAsync(group.Nodes);
         // The second node to stop is the one that removed the first.
         for (var round = 0; round < 2; round++)
         {
-            var leader = await LeaderAsync(nodes);
+            var leader = await LeaderAsync(group.Nodes);
             await leader.StopAsync();
-            await AreOneClusterAsync(nodes.Running);
+            await AreOneClusterAsync(group.Running);
             leader.Start();
-            await AreOneClusterAsync(nodes);
+            await AreOneClusterAsync(group.Nodes);
         }
 
-        Assert.All(nodes, n => Assert.False(TikvMembership.Get(n.System).RestartNeeded.IsCompleted));
+        Assert.All(group.Nodes, n => Assert.False(TikvMembership.Get(n.System).RestartNeeded.IsCompleted));
     }
 
     /// <summary>The test records a newer incarnation, whose founder stopped before it could form a cluster.</summary>
@@ -208,23 +209,23 @@ public sealed class ClusterFormationTests : IAsyncLifetime
     [Trait("Tier", "Full")]
     public async Task Members_of_an_outdated_cluster_restart_and_form_a_new_one()
     {
-        _nodes.Start();
-        await AreOneClusterAsync(_nodes);
+        _group.Start();
+        await AreOneClusterAsync(_group.Nodes);
         var other = new ClusterIncarnation
         {
             Id = 7,
-            Founder = new SystemAddress { Address = $"127.0.0.1:{_nodes[0].Port}", Uid = 7 },
+            Founder = new SystemAddress { Address = $"127.0.0.1:{_group.Nodes[0].Port}", Uid = 7 },
         };
         Assert.True(
-            await MetaClient.Get(_nodes[0].System).PutRecordAsync(MembershipActor.Record, 1, other.ToByteString())
+            await MetaClient.Get(_group.Nodes[0].System).PutRecordAsync(MembershipActor.Record, 1, other.ToByteString())
         );
         Assert.False(
-            await MetaClient.Get(_nodes[0].System).PutRecordAsync(MembershipActor.Record, 0, other.ToByteString())
+            await MetaClient.Get(_group.Nodes[0].System).PutRecordAsync(MembershipActor.Record, 0, other.ToByteString())
         );
-        foreach (var node in _nodes)
+        foreach (var node in _group.Nodes)
             await StartAgainAsync(node, RestartCause.OutdatedIncarnation);
-        await AreOneClusterAsync(_nodes);
-        Assert.Equal(3ul, (await NewestAsync(_nodes[0])).Revision);
+        await AreOneClusterAsync(_group.Nodes);
+        Assert.Equal(3ul, (await NewestAsync(_group.Nodes[0])).Revision);
     }
 
     [Fact]
@@ -232,7 +233,7 @@ public sealed class ClusterFormationTests : IAsyncLifetime
     public async Task Leader_that_was_paused_while_founding_joins_the_cluster_of_its_successor()
     {
         var actors = new Dictionary<TestNode, IInternalActorRef>();
-        foreach (var node in _nodes)
+        foreach (var node in _group.Nodes)
         {
             node.Start();
             // The meta group needs the third node, and a founder needs an answer from another node, so no node founds a
@@ -241,7 +242,7 @@ public sealed class ClusterFormationTests : IAsyncLifetime
             actors[node].Suspend();
         }
 
-        var leader = await LeaderAsync(_nodes);
+        var leader = await LeaderAsync(_group.Nodes);
         var paused = actors[leader];
         paused.Resume();
         await Eventually.TrueAsync(
@@ -253,13 +254,13 @@ public sealed class ClusterFormationTests : IAsyncLifetime
             "the leader asks the voters"
         );
         paused.Suspend();
-        var others = _nodes.Where(n => n != leader).ToList();
+        var others = _group.Nodes.Where(n => n != leader).ToList();
         foreach (var node in others)
             actors[node].Resume();
         await Eventually.TrueAsync(
             async () =>
             {
-                var now = await LeaderAsync(_nodes);
+                var now = await LeaderAsync(_group.Nodes);
                 if (now == leader)
                     await LeaderTransfer.StartAsync(await PeerAsync(leader), (ulong)others[0].Number, Patience);
                 return now != leader;
@@ -268,7 +269,7 @@ public sealed class ClusterFormationTests : IAsyncLifetime
         );
         await AreOneClusterAsync(others);
         paused.Resume();
-        await AreOneClusterAsync(_nodes);
+        await AreOneClusterAsync(_group.Nodes);
         Assert.Equal(1ul, (await NewestAsync(leader)).Revision);
         NobodyHasToRestart();
     }
@@ -289,7 +290,7 @@ public sealed class ClusterFormationTests : IAsyncLifetime
                     akka.remote.dot-netty.tcp { hostname = "127.0.0.1", port = 0 }
                     """
                 )
-                .WithFallback(ConfigurationFactory.ParseString(_nodes.Config))
+                .WithFallback(ConfigurationFactory.ParseString(_group.Config))
                 .WithFallback(TikvSettings.Reference())
         );
         try
@@ -355,7 +356,7 @@ public sealed class ClusterFormationTests : IAsyncLifetime
         [.. AkkaCluster.Get(system).State.Members.Select(m => $"{m.UniqueAddress} {m.Status}").Order()];
 
     private void NobodyHasToRestart() =>
-        Assert.All(_nodes, n => Assert.False(TikvMembership.Get(n.System).RestartNeeded.IsCompleted));
+        Assert.All(_group.Nodes, n => Assert.False(TikvMembership.Get(n.System).RestartNeeded.IsCompleted));
 
     private static async Task StartAgainAsync(TestNode node, RestartCause cause)
     {

@@ -8,31 +8,18 @@ namespace TiKvActors.Actors.Tests.Meta;
 /// </summary>
 public sealed class GroupPlugins : IAsyncLifetime
 {
-    private readonly string _directory = Directory.CreateTempSubdirectory("group-plugins-").FullName;
+    // The chunk size is so small that the journal splits writes, and answers to a recovering actor, after about three
+    // events.
+    private readonly TestCluster _group = new(
+        """
+        tikv.store.tick-interval = 20ms
+        tikv.meta.retry-backoff = 10ms
+        akka.persistence.journal.replicated.chunk-size = 60
+        """,
+        nodes: 1
+    );
 
-    public GroupPlugins()
-    {
-        var port = TestCluster.FreePorts(1)[0];
-        // The chunk size is so small that the journal splits writes, and answers to a recovering actor, after about
-        // three events.
-        Node = new TestNode(
-            1,
-            port,
-            port,
-            Path.Combine(_directory, "node-1"),
-            $"""
-            tikv.meta.members = ["1@127.0.0.1:{port}"]
-            tikv.store.tick-interval = 20ms
-            tikv.meta.retry-backoff = 10ms
-            akka.persistence.journal.replicated.chunk-size = 60
-            """
-        )
-        {
-            RunsPd = false,
-        };
-    }
-
-    internal TestNode Node { get; }
+    internal TestNode Node => _group.Node(1);
 
     public ActorSystem System => Node.System;
 
@@ -48,9 +35,5 @@ public sealed class GroupPlugins : IAsyncLifetime
         Node.Start();
     }
 
-    public async Task DisposeAsync()
-    {
-        await Node.StopAsync();
-        Directory.Delete(_directory, true);
-    }
+    public async Task DisposeAsync() => await _group.DisposeAsync();
 }

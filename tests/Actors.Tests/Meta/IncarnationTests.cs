@@ -1,6 +1,7 @@
 using System.Threading.Channels;
 using Akka.Actor;
 using Akka.Persistence;
+using TiKvActors.Actors.Tests.Cluster;
 using TiKvActors.Protocol;
 using TiKvActors.Regions.Meta;
 
@@ -14,18 +15,18 @@ public sealed class IncarnationTests : IAsyncLifetime
 {
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(30);
 
-    private readonly MetaNodes _nodes = new();
+    private readonly TestCluster _group = new();
 
-    public IncarnationTests() => _nodes.Start();
+    public IncarnationTests() => _group.Start();
 
     /// <summary>
     /// Waits until the group is founded, which needs all members. An actor that starts earlier may stop, because its
     /// calls time out.
     /// </summary>
     public Task InitializeAsync() =>
-        Eventually.TrueAsync(() => Counter.Start(_nodes[0].System).StartsAsync(), "the group is founded");
+        Eventually.TrueAsync(() => Counter.Start(_group.Nodes[0].System).StartsAsync(), "the group is founded");
 
-    public Task DisposeAsync() => _nodes.DisposeAsync().AsTask();
+    public Task DisposeAsync() => _group.DisposeAsync().AsTask();
 
     /// <summary>
     /// The older incarnation is fenced at its next write, so it acknowledges nothing that the younger one does not
@@ -34,10 +35,10 @@ public sealed class IncarnationTests : IAsyncLifetime
     [Fact]
     public async Task Older_of_two_live_incarnations_is_fenced_and_stops()
     {
-        var old = Counter.Start(_nodes[0].System);
+        var old = Counter.Start(_group.Nodes[0].System);
         await old.AddAsync(1);
         await old.AddAsync(2);
-        var young = Counter.Start(_nodes[1].System);
+        var young = Counter.Start(_group.Nodes[1].System);
         Assert.Equal([1, 2], await young.StateAsync());
         await young.AddAsync(3);
 
@@ -45,7 +46,7 @@ public sealed class IncarnationTests : IAsyncLifetime
         Assert.IsType<FencedException>((await old.FailureAsync()).GetBaseException());
         await old.StoppedAsync();
         await young.AddAsync(5);
-        Assert.Equal([1, 2, 3, 5], await Counter.Start(_nodes[2].System).StateAsync());
+        Assert.Equal([1, 2, 3, 5], await Counter.Start(_group.Nodes[2].System).StateAsync());
     }
 
     /// <summary>
@@ -56,11 +57,11 @@ public sealed class IncarnationTests : IAsyncLifetime
     [Trait("Tier", "Full")]
     public async Task Recovery_fails_when_another_incarnation_deletes_events_meanwhile()
     {
-        var old = Counter.Start(_nodes[0].System);
+        var old = Counter.Start(_group.Nodes[0].System);
         for (var i = 1; i <= 5; i++)
             await old.AddAsync(i);
         var snapshots = Akka
-            .Persistence.Persistence.Instance.Apply(_nodes[1].System)
+            .Persistence.Persistence.Instance.Apply(_group.Nodes[1].System)
             .SnapshotStoreFor(Counter.SnapshotPlugin);
         var loaded = await snapshots.Ask<LoadSnapshotResult>(
             new LoadSnapshot(Counter.Id, SnapshotSelectionCriteria.Latest, long.MaxValue),
@@ -70,14 +71,16 @@ public sealed class IncarnationTests : IAsyncLifetime
         await old.SaveAndDeleteAsync();
         await old.AddAsync(6);
         // The recovery has found no snapshot. Its next step is to replay the events.
-        var journal = Akka.Persistence.Persistence.Instance.Apply(_nodes[1].System).JournalFor(Counter.JournalPlugin);
+        var journal = Akka
+            .Persistence.Persistence.Instance.Apply(_group.Nodes[1].System)
+            .JournalFor(Counter.JournalPlugin);
         var failure = await journal.Ask<ReplayMessagesFailure>(
             self => new ReplayMessages(1, long.MaxValue, long.MaxValue, Counter.Id, self),
             Patience,
             CancellationToken.None
         );
         Assert.Contains("were deleted while it recovered", failure.Cause.GetBaseException().Message);
-        Assert.Equal([1, 2, 3, 4, 5, 6], await Counter.Start(_nodes[1].System).StateAsync());
+        Assert.Equal([1, 2, 3, 4, 5, 6], await Counter.Start(_group.Nodes[1].System).StateAsync());
     }
 
     /// <summary>
@@ -87,11 +90,11 @@ public sealed class IncarnationTests : IAsyncLifetime
     [Trait("Tier", "Full")]
     public async Task Writes_continue_while_any_one_of_three_members_is_stopped()
     {
-        var counter = Counter.Start(_nodes[0].System);
+        var counter = Counter.Start(_group.Nodes[0].System);
         // The first start of the group needs all three members.
         Assert.Empty(await counter.StateAsync());
         var expected = 0;
-        foreach (var away in new[] { _nodes[1], _nodes[2] })
+        foreach (var away in new[] { _group.Nodes[1], _group.Nodes[2] })
         {
             await away.StopAsync();
             for (var i = 0; i < 20; i++)
@@ -99,12 +102,12 @@ public sealed class IncarnationTests : IAsyncLifetime
             away.Start();
         }
 
-        await _nodes[0].StopAsync();
-        var next = Counter.Start(_nodes[1].System);
+        await _group.Nodes[0].StopAsync();
+        var next = Counter.Start(_group.Nodes[1].System);
         Assert.Equal(Enumerable.Range(1, expected), await next.StateAsync());
         await next.AddAsync(++expected);
-        _nodes[0].Start();
-        Assert.Equal(Enumerable.Range(1, expected), await Counter.Start(_nodes[2].System).StateAsync());
+        _group.Nodes[0].Start();
+        Assert.Equal(Enumerable.Range(1, expected), await Counter.Start(_group.Nodes[2].System).StateAsync());
     }
 
     /// <summary>
@@ -115,18 +118,18 @@ public sealed class IncarnationTests : IAsyncLifetime
     [Trait("Tier", "Full")]
     public async Task Incarnation_stops_without_a_majority_and_its_successor_recovers_what_is_stored()
     {
-        var counter = Counter.Start(_nodes[0].System);
+        var counter = Counter.Start(_group.Nodes[0].System);
         await counter.AddAsync(1);
-        await _nodes[1].StopAsync();
-        await _nodes[2].StopAsync();
+        await _group.Nodes[1].StopAsync();
+        await _group.Nodes[2].StopAsync();
         counter.Actor.Tell(new Counter.Add(2));
         Assert.Contains(
             "whether it has stored the change is unknown",
             (await counter.FailureAsync()).GetBaseException().Message
         );
         await counter.StoppedAsync();
-        _nodes[1].Start();
-        var state = await Counter.Start(_nodes[0].System).StateAsync();
+        _group.Nodes[1].Start();
+        var state = await Counter.Start(_group.Nodes[0].System).StateAsync();
         Assert.True(state is [1] or [1, 2], $"[{string.Join(", ", state)}]");
     }
 

@@ -31,16 +31,15 @@ public sealed class MemberCacheTests
     [Fact]
     public void Stored_table_that_knows_none_of_the_configured_members_is_ignored()
     {
-        var directory = Directory.CreateTempSubdirectory("member-cache-");
+        using var directory = new TemporaryDirectory();
         var book = new MetaMemberBook { Revision = 4, Table = MemberTable.Of(Members("a", "b")) };
-        File.WriteAllBytes(Path.Combine(directory.FullName, "members"), book.ToByteArray());
+        File.WriteAllBytes(directory.File("members"), book.ToByteArray());
         List<MetaMember> founder = [new() { Id = 101, Address = "x" }];
         Assert.Equal(
             Members("a", "b"),
-            new MemberCache(Members("old"), directory.FullName, NoLogger.Instance).Current.Members
+            new MemberCache(Members("old"), directory.Path, NoLogger.Instance).Current.Members
         );
-        Assert.Equal(founder, new MemberCache(founder, directory.FullName, NoLogger.Instance).Current.Members);
-        directory.Delete(recursive: true);
+        Assert.Equal(founder, new MemberCache(founder, directory.Path, NoLogger.Instance).Current.Members);
     }
 
     private static List<MetaMember> Members(params string[] addresses) =>

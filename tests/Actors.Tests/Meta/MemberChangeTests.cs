@@ -27,12 +27,12 @@ public sealed class MemberChangeTests : IAsyncLifetime
         tikv.meta.member-check-interval = 100ms
         """;
 
-    private MetaNodes _nodes = new(Config);
+    private TestCluster _group = new(Config);
     private long _written;
 
     public Task InitializeAsync() => Task.CompletedTask;
 
-    public Task DisposeAsync() => _nodes.DisposeAsync().AsTask();
+    public Task DisposeAsync() => _group.DisposeAsync().AsTask();
 
     /// <summary>
     /// The new member waits until it is added. It receives everything that was written before, and counts towards the
@@ -41,12 +41,12 @@ public sealed class MemberChangeTests : IAsyncLifetime
     [Fact]
     public async Task Fourth_member_is_added_while_writes_and_PD_continue()
     {
-        _nodes[0].RunsPd = true;
-        _nodes.Start();
-        await WriteAsync(_nodes[0], 5);
-        var pd = _nodes[0].System.ActorSelection("/user/tikv/pd");
+        _group.Nodes[0].RunsPd = true;
+        _group.Start();
+        await WriteAsync(_group.Nodes[0], 5);
+        var pd = _group.Nodes[0].System.ActorSelection("/user/tikv/pd");
         var cluster = await pd.ClusterIdAsync();
-        var four = _nodes.Add(4);
+        var four = _group.Add(4);
         four.Start();
         await Eventually.TrueAsync(() => four.Log.Of("TKA421").Count > 0, "the new node is told to wait");
         Assert.Contains(
@@ -57,19 +57,19 @@ public sealed class MemberChangeTests : IAsyncLifetime
         Assert.False(four.Tikv.Engines!.MetaMembership!.Added);
 
         var add = MemberChanges.Add(4, four.Tikv.Address);
-        Assert.Equal(Verdict.Accepted, (await AskAsync(_nodes[1], add)).Verdict);
+        Assert.Equal(Verdict.Accepted, (await AskAsync(_group.Nodes[1], add)).Verdict);
         await BecomesAsync(4, Role.Voter, async () =>
         {
-            await WriteAsync(_nodes[2], 1);
+            await WriteAsync(_group.Nodes[2], 1);
             await pd.AllocateIdAsync(cluster);
         });
         // A repeated request is accepted, too, whichever node receives it.
         var again = await AskAsync(four, add);
         Assert.Equal((Verdict.Accepted, 4), (again.Verdict, again.Members.Count));
         Assert.Equal([true, true, true, true], again.Members.Select(m => m.Listed));
-        Assert.Equal([true, true, true, false], (await AskAsync(_nodes[0], add)).Members.Select(m => m.Listed));
+        Assert.Equal([true, true, true, false], (await AskAsync(_group.Nodes[0], add)).Members.Select(m => m.Listed));
         await WriteAsync(four, 1);
-        await AllAreEqualAsync(_nodes);
+        await AllAreEqualAsync(_group.Nodes);
         var url = Member.PeerUrlOf(four.Tikv.Address);
         await Eventually.TrueAsync(
             async () =>
@@ -80,7 +80,7 @@ public sealed class MemberChangeTests : IAsyncLifetime
         );
 
         // One of the four members stops. A majority needs the remaining three, including the new one.
-        await _nodes[2].StopAsync();
+        await _group.Nodes[2].StopAsync();
         await WriteAsync(four, 1);
         await pd.AllocateIdAsync(cluster);
     }
@@ -89,8 +89,8 @@ public sealed class MemberChangeTests : IAsyncLifetime
     [Trait("Tier", "Full")]
     public async Task Leader_is_removed_from_the_group_and_its_node_keeps_running()
     {
-        _nodes.Start();
-        await WriteAsync(_nodes[0], 3);
+        _group.Start();
+        await WriteAsync(_group.Nodes[0], 3);
         var leader = await LeaderAsync();
         var id = (ulong)leader.Number;
         Assert.Equal(Verdict.Accepted, (await AskAsync(leader, MemberChanges.Remove(id))).Verdict);
@@ -111,9 +111,9 @@ public sealed class MemberChangeTests : IAsyncLifetime
         Assert.Equal(Verdict.NotFound, (await AskAsync(leader, MemberChanges.Remove(9))).Verdict);
 
         // The group has two members left, and a majority needs both.
-        var away = _nodes.First(n => n != leader && n.IsRunning);
+        var away = _group.Nodes.First(n => n != leader && n.IsRunning);
         await away.StopAsync();
-        var last = _nodes.First(n => n != leader && n.IsRunning);
+        var last = _group.Nodes.First(n => n != leader && n.IsRunning);
         await Eventually.TrueAsync(
             async () => (await AskAsync(last, MemberChanges.Remove((ulong)away.Number))).Verdict == Verdict.Unknown,
             "there is no majority"
@@ -128,38 +128,38 @@ public sealed class MemberChangeTests : IAsyncLifetime
     [Trait("Tier", "Full")]
     public async Task Member_that_lost_its_directory_is_replaced_by_one_with_another_id()
     {
-        _nodes.Start();
-        await WriteAsync(_nodes[0], 3);
-        var lost = _nodes[2];
+        _group.Start();
+        await WriteAsync(_group.Nodes[0], 3);
+        var lost = _group.Nodes[2];
         await lost.StopAsync();
         Directory.Delete(lost.DataDirectory, true);
         await Eventually.TrueAsync(
-            async () => (await ListAsync(_nodes[0]))?.Single(m => m.Id == 3).Answers == false,
+            async () => (await ListAsync(_group.Nodes[0]))?.Single(m => m.Id == 3).Answers == false,
             "the lost member is missed"
         );
-        var refused = await AskAsync(_nodes[0], MemberChanges.Remove(2));
+        var refused = await AskAsync(_group.Nodes[0], MemberChanges.Remove(2));
         Assert.Equal(Verdict.Refused, refused.Verdict);
         Assert.Contains("no majority would be left", refused.Why, StringComparison.Ordinal);
 
-        var four = _nodes.Add(4, port: lost.Port);
+        var four = _group.Add(4, port: lost.Port);
         var address = $"127.0.0.1:{lost.Port}";
-        Assert.Equal(Verdict.Accepted, (await AskAsync(_nodes[1], MemberChanges.Replace(3, 4, address))).Verdict);
+        Assert.Equal(Verdict.Accepted, (await AskAsync(_group.Nodes[1], MemberChanges.Replace(3, 4, address))).Verdict);
         four.Start();
-        await BecomesAsync(3, Role.Removed, () => WriteAsync(_nodes[0], 1));
+        await BecomesAsync(3, Role.Removed, () => WriteAsync(_group.Nodes[0], 1));
         await BecomesAsync(4, Role.Voter, () => WriteAsync(four, 1));
-        await _nodes[0].StopAsync();
+        await _group.Nodes[0].StopAsync();
         await WriteAsync(four, 1);
-        _nodes[0].Start();
-        await AllAreEqualAsync([_nodes[0], _nodes[1], four]);
+        _group.Nodes[0].Start();
+        await AllAreEqualAsync([_group.Nodes[0], _group.Nodes[1], four]);
 
         // Start member 4 with the original member list, which names member 3 at this address.
         await four.StopAsync();
         var list = four.Config;
-        four.Config = _nodes.Config;
+        four.Config = _group.Config;
         four.Start();
-        await _nodes[0].StopAsync();
+        await _group.Nodes[0].StopAsync();
         await WriteAsync(four, 1);
-        _nodes[0].Start();
+        _group.Nodes[0].Start();
 
         // Member 4 loses its directory as well.
         await four.StopAsync();
@@ -169,10 +169,10 @@ public sealed class MemberChangeTests : IAsyncLifetime
         await Eventually.TrueAsync(() => four.Log.Of("TKA404").Count > 0, "the lost member hears that it is refused");
         Assert.Contains("tkv ctl member replace 4 ", four.Log.Of("TKA404")[0], StringComparison.Ordinal);
         Assert.Null(State(four));
-        await WriteAsync(_nodes[0], 1);
+        await WriteAsync(_group.Nodes[0], 1);
 
         // A directory that was refused as member 4 can still become member 5.
-        Assert.Equal(Verdict.Accepted, (await AskAsync(_nodes[0], MemberChanges.Replace(4, 5, address))).Verdict);
+        Assert.Equal(Verdict.Accepted, (await AskAsync(_group.Nodes[0], MemberChanges.Replace(4, 5, address))).Verdict);
         await four.StopAsync();
         four.Config = list.Replace("\"4@", "\"5@", StringComparison.Ordinal);
         four.Start();
@@ -187,18 +187,18 @@ public sealed class MemberChangeTests : IAsyncLifetime
     [Trait("Tier", "Full")]
     public async Task Nodes_with_the_original_member_list_find_the_members_that_were_added_later()
     {
-        _nodes.Start();
-        await WriteAsync(_nodes[0], 3);
-        var four = _nodes.Add(4);
-        var five = _nodes.Add(5);
-        var user = _nodes.Add(6, isMember: false);
+        _group.Start();
+        await WriteAsync(_group.Nodes[0], 3);
+        var four = _group.Add(4);
+        var five = _group.Add(5);
+        var user = _group.Add(6, isMember: false);
         foreach (var node in new[] { four, five, user })
         {
             node.Start();
             await node.Tikv.Started;
         }
 
-        foreach (var (old, next) in new[] { (_nodes[0], four), (_nodes[1], five) })
+        foreach (var (old, next) in new[] { (_group.Nodes[0], four), (_group.Nodes[1], five) })
         {
             var replace = MemberChanges.Replace((ulong)old.Number, (ulong)next.Number, next.Tikv.Address);
             Assert.Equal(Verdict.Accepted, (await AskAsync(user, replace)).Verdict);
@@ -214,10 +214,10 @@ public sealed class MemberChangeTests : IAsyncLifetime
                 && MetaClient.Get(user.System).Members.All(m => m.Id >= 3),
             "the node that only uses the group knows its members"
         );
-        await _nodes.StopAsync();
+        await _group.StopAsync();
         foreach (var node in new[] { four, five, user })
         {
-            node.Config = _nodes.Config;
+            node.Config = _group.Config;
             node.Start();
         }
 
@@ -226,31 +226,31 @@ public sealed class MemberChangeTests : IAsyncLifetime
         await AllAreEqualAsync([four, five]);
         var seen = await Eventually.NotNullAsync(() => ListAsync(user), "the group says whom it has");
         Assert.Equal([Role.Removed, Role.Removed, Role.Voter, Role.Voter, Role.Voter], seen.Select(m => m.Role));
-        _nodes[2].Start();
-        await AllAreEqualAsync([_nodes[2], four, five]);
+        _group.Nodes[2].Start();
+        await AllAreEqualAsync([_group.Nodes[2], four, five]);
     }
 
     [Fact]
     [Trait("Tier", "Full")]
     public async Task Only_member_of_a_group_is_replaced()
     {
-        await _nodes.DisposeAsync();
-        _nodes = new MetaNodes(Config, members: 1);
-        _nodes.Start();
-        await WriteAsync(_nodes[0], 3);
+        await _group.DisposeAsync();
+        _group = new TestCluster(Config, nodes: 1);
+        _group.Start();
+        await WriteAsync(_group.Nodes[0], 3);
         Assert.Contains(
             "last voter",
-            (await AskAsync(_nodes[0], MemberChanges.Remove(1))).Why,
+            (await AskAsync(_group.Nodes[0], MemberChanges.Remove(1))).Why,
             StringComparison.Ordinal
         );
-        var two = _nodes.Add(2);
+        var two = _group.Add(2);
         two.Start();
         Assert.Equal(
             Verdict.Accepted,
-            (await AskAsync(_nodes[0], MemberChanges.Replace(1, 2, two.Tikv.Address))).Verdict
+            (await AskAsync(_group.Nodes[0], MemberChanges.Replace(1, 2, two.Tikv.Address))).Verdict
         );
-        await BecomesAsync(1, Role.Removed, () => WriteAsync(_nodes[0], 1));
-        await _nodes[0].StopAsync();
+        await BecomesAsync(1, Role.Removed, () => WriteAsync(_group.Nodes[0], 1));
+        await _group.Nodes[0].StopAsync();
         await WriteAsync(two, 1);
         await two.StopAsync();
         two.Start();
@@ -265,30 +265,30 @@ public sealed class MemberChangeTests : IAsyncLifetime
     [Trait("Tier", "Full")]
     public async Task Group_grows_from_three_members_to_five_and_shrinks_again()
     {
-        _nodes.Start();
-        await WriteAsync(_nodes[0], 3);
-        var four = _nodes.Add(4);
-        var five = _nodes.Add(5);
+        _group.Start();
+        await WriteAsync(_group.Nodes[0], 3);
+        var four = _group.Add(4);
+        var five = _group.Add(5);
         four.Start();
         // Node 5 is added before it starts.
         var added = await Task.WhenAll(
-            AskAsync(_nodes[1], MemberChanges.Add(4, four.Tikv.Address)),
-            AskAsync(_nodes[2], MemberChanges.Add(5, $"127.0.0.1:{five.Port}"))
+            AskAsync(_group.Nodes[1], MemberChanges.Add(4, four.Tikv.Address)),
+            AskAsync(_group.Nodes[2], MemberChanges.Add(5, $"127.0.0.1:{five.Port}"))
         );
         Assert.All(added, a => Assert.Equal(Verdict.Accepted, a.Verdict));
-        await BecomesAsync(4, Role.Voter, () => WriteAsync(_nodes[0], 1));
+        await BecomesAsync(4, Role.Voter, () => WriteAsync(_group.Nodes[0], 1));
         five.Start();
-        await BecomesAsync(5, Role.Voter, () => WriteAsync(_nodes[0], 1));
-        await AllAreEqualAsync(_nodes);
-        foreach (var away in new[] { new[] { _nodes[0], four }, [five, _nodes[1]] })
+        await BecomesAsync(5, Role.Voter, () => WriteAsync(_group.Nodes[0], 1));
+        await AllAreEqualAsync(_group.Nodes);
+        foreach (var away in new[] { new[] { _group.Nodes[0], four }, [five, _group.Nodes[1]] })
         {
             await Task.WhenAll(away.Select(n => n.StopAsync()));
-            await WriteAsync(_nodes[2], 2);
+            await WriteAsync(_group.Nodes[2], 2);
             foreach (var node in away)
                 node.Start();
         }
 
-        await AllAreEqualAsync(_nodes);
+        await AllAreEqualAsync(_group.Nodes);
         await Eventually.TrueAsync(
             async () => await ListAsync(four) is { } list && list.All(m => m.Answers),
             "the leader has heard from all of them"
@@ -296,14 +296,14 @@ public sealed class MemberChangeTests : IAsyncLifetime
         // Removals work whichever member leads, and whichever member receives the request.
         var removed = await Task.WhenAll(
             AskAsync(four, MemberChanges.Remove(4)),
-            AskAsync(_nodes[0], MemberChanges.Remove(5)),
+            AskAsync(_group.Nodes[0], MemberChanges.Remove(5)),
             AskAsync(five, MemberChanges.Remove(5))
         );
         Assert.All(removed, r => Assert.Equal((Verdict.Accepted, ""), (r.Verdict, r.Why)));
         await BecomesAsync(4, Role.Removed, () => WriteAsync(four, 1));
         await BecomesAsync(5, Role.Removed, () => WriteAsync(five, 1));
-        await AllAreEqualAsync(_nodes.Take(3));
-        await _nodes[1].StopAsync();
+        await AllAreEqualAsync(_group.Nodes.Take(3));
+        await _group.Nodes[1].StopAsync();
         await WriteAsync(four, 1);
     }
 
@@ -314,9 +314,9 @@ public sealed class MemberChangeTests : IAsyncLifetime
     [Trait("Tier", "Full")]
     public async Task Member_that_fails_right_after_its_admission_becomes_a_voter_in_the_end()
     {
-        _nodes.Start();
-        await WriteAsync(_nodes[0], 3);
-        var four = _nodes.Add(4);
+        _group.Start();
+        await WriteAsync(_group.Nodes[0], 3);
+        var four = _group.Add(4);
         four.Start();
         await four.Tikv.Started;
         var failures = 0;
@@ -325,15 +325,18 @@ public sealed class MemberChangeTests : IAsyncLifetime
             Interlocked.Increment(ref failures);
             throw new IOException("the test's");
         });
-        Assert.Equal(Verdict.Accepted, (await AskAsync(_nodes[0], MemberChanges.Add(4, four.Tikv.Address))).Verdict);
+        Assert.Equal(
+            Verdict.Accepted,
+            (await AskAsync(_group.Nodes[0], MemberChanges.Add(4, four.Tikv.Address))).Verdict
+        );
         await Eventually.TrueAsync(
             () => Volatile.Read(ref failures) >= 2,
             "it has failed with and without having failed before"
         );
-        Assert.Equal(Role.Learner, (await ListAsync(_nodes[0]))!.Single(m => m.Id == 4).Role);
+        Assert.Equal(Role.Learner, (await ListAsync(_group.Nodes[0]))!.Single(m => m.Id == 4).Role);
         four.Tikv.FailPoints.Clear(StoreFailPoints.BeforePeerCreation);
-        await BecomesAsync(4, Role.Voter, () => WriteAsync(_nodes[0], 1));
-        await AllAreEqualAsync(_nodes);
+        await BecomesAsync(4, Role.Voter, () => WriteAsync(_group.Nodes[0], 1));
+        await AllAreEqualAsync(_group.Nodes);
     }
 
     /// <summary>A node that starts at a new address tells the other members.</summary>
@@ -341,23 +344,26 @@ public sealed class MemberChangeTests : IAsyncLifetime
     [Trait("Tier", "Full")]
     public async Task Added_member_that_restarts_at_another_address_is_found()
     {
-        _nodes.Start();
-        await WriteAsync(_nodes[0], 1);
-        var four = _nodes.Add(4);
+        _group.Start();
+        await WriteAsync(_group.Nodes[0], 1);
+        var four = _group.Add(4);
         four.Start();
-        Assert.Equal(Verdict.Accepted, (await AskAsync(_nodes[0], MemberChanges.Add(4, four.Tikv.Address))).Verdict);
-        await BecomesAsync(4, Role.Voter, () => WriteAsync(_nodes[0], 1));
+        Assert.Equal(
+            Verdict.Accepted,
+            (await AskAsync(_group.Nodes[0], MemberChanges.Add(4, four.Tikv.Address))).Verdict
+        );
+        await BecomesAsync(4, Role.Voter, () => WriteAsync(_group.Nodes[0], 1));
         await four.StopAsync();
-        var moved = _nodes.Add(4);
+        var moved = _group.Add(4);
         moved.Start();
         await Eventually.TrueAsync(
             async () =>
-                (await ListAsync(_nodes[1]))?.Single(m => m.Id == 4) is { Answers: true } member
+                (await ListAsync(_group.Nodes[1]))?.Single(m => m.Id == 4) is { Answers: true } member
                 && member.Address == moved.Tikv.Address,
             "the others find it"
         );
         await WriteAsync(moved, 1);
-        await AllAreEqualAsync([_nodes[0], _nodes[1], _nodes[2], moved]);
+        await AllAreEqualAsync([_group.Nodes[0], _group.Nodes[1], _group.Nodes[2], moved]);
     }
 
     /// <summary>
@@ -368,22 +374,22 @@ public sealed class MemberChangeTests : IAsyncLifetime
     [Trait("Tier", "Full")]
     public async Task Member_that_moves_is_found_and_listed_though_members_never_changed()
     {
-        _nodes.Start();
-        await WriteAsync(_nodes[0], 1);
-        var moved = _nodes[2];
+        _group.Start();
+        await WriteAsync(_group.Nodes[0], 1);
+        var moved = _group.Nodes[2];
         await moved.StopAsync();
         var port = TestCluster.FreePorts(1)[0];
-        moved.Config = _nodes.Config.Replace($":{moved.Port}\"", $":{port}\"", StringComparison.Ordinal);
+        moved.Config = _group.Config.Replace($":{moved.Port}\"", $":{port}\"", StringComparison.Ordinal);
         moved.Port = port;
         moved.Start();
         await Eventually.TrueAsync(
             async () =>
-                (await ListAsync(_nodes[1]))?.Single(m => m.Id == 3) is { Answers: true } member
+                (await ListAsync(_group.Nodes[1]))?.Single(m => m.Id == 3) is { Answers: true } member
                 && member.Address == moved.Tikv.Address,
             "the other members find it"
         );
         await WriteAsync(moved, 1);
-        await AllAreEqualAsync(_nodes);
+        await AllAreEqualAsync(_group.Nodes);
     }
 
     /// <summary>
@@ -394,14 +400,14 @@ public sealed class MemberChangeTests : IAsyncLifetime
     [Trait("Tier", "Full")]
     public async Task Members_that_move_together_find_each_other_by_their_configured_lists()
     {
-        _nodes.Start();
-        await WriteAsync(_nodes[0], 1);
+        _group.Start();
+        await WriteAsync(_group.Nodes[0], 1);
         // The first change creates the table of members. Member 4 never starts.
-        Assert.Equal(Verdict.Accepted, (await AskAsync(_nodes[0], MemberChanges.Add(4, "127.0.0.1:1"))).Verdict);
-        await AllAreEqualAsync(_nodes);
-        await _nodes.StopAsync();
-        var list = _nodes.Config;
-        foreach (var (node, port) in _nodes.Take(2).Zip(TestCluster.FreePorts(2)))
+        Assert.Equal(Verdict.Accepted, (await AskAsync(_group.Nodes[0], MemberChanges.Add(4, "127.0.0.1:1"))).Verdict);
+        await AllAreEqualAsync(_group.Nodes);
+        await _group.StopAsync();
+        var list = _group.Config;
+        foreach (var (node, port) in _group.Nodes.Take(2).Zip(TestCluster.FreePorts(2)))
         {
             list = list.Replace($":{node.Port}\"", $":{port}\"", StringComparison.Ordinal);
             node.Port = port;
@@ -410,19 +416,19 @@ public sealed class MemberChangeTests : IAsyncLifetime
             File.Delete(Path.Combine(node.DataDirectory, "members"));
         }
 
-        foreach (var node in _nodes)
+        foreach (var node in _group.Nodes)
             node.Config = list;
-        _nodes.Start();
-        await WriteAsync(_nodes[0], 1);
+        _group.Start();
+        await WriteAsync(_group.Nodes[0], 1);
         await Eventually.TrueAsync(
             async () =>
-                (await ListAsync(_nodes[2]))
+                (await ListAsync(_group.Nodes[2]))
                     ?.Take(3)
                     .Select(m => m.Address)
-                    .SequenceEqual(_nodes.Select(n => n.Tikv.Address)) == true,
+                    .SequenceEqual(_group.Nodes.Select(n => n.Tikv.Address)) == true,
             "the table names the new addresses"
         );
-        await AllAreEqualAsync(_nodes);
+        await AllAreEqualAsync(_group.Nodes);
     }
 
     /// <summary>
@@ -491,7 +497,7 @@ public sealed class MemberChangeTests : IAsyncLifetime
             async () =>
             {
                 await meanwhile();
-                var members = await ListAsync(_nodes.Running.First());
+                var members = await ListAsync(_group.Running.First());
                 last = members is null
                     ? "no answer"
                     : string.Join(", ", members.Select(m => $"{m.Id} {m.Role} {m.Behind}"));
@@ -504,8 +510,8 @@ public sealed class MemberChangeTests : IAsyncLifetime
     private Task<TestNode> LeaderAsync() =>
         Eventually.NotNullAsync(
             async () =>
-                await ListAsync(_nodes.Running.First()) is { } list && list.FirstOrDefault(m => m.Leads) is { } leader
-                    ? _nodes.First(n => (ulong)n.Number == leader.Id)
+                await ListAsync(_group.Running.First()) is { } list && list.FirstOrDefault(m => m.Leads) is { } leader
+                    ? _group.Nodes.First(n => (ulong)n.Number == leader.Id)
                     : null,
             "a member leads"
         );

@@ -15,7 +15,7 @@ public sealed class MetaGroupTests : IAsyncLifetime
 {
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(20);
 
-    private readonly MetaNodes _nodes = new(
+    private readonly TestCluster _group = new(
         """
         tikv.region.log-compaction-threshold = 16 KiB
         tikv.region.log-limit = 64 KiB
@@ -24,7 +24,7 @@ public sealed class MetaGroupTests : IAsyncLifetime
 
     public Task InitializeAsync() => Task.CompletedTask;
 
-    public Task DisposeAsync() => _nodes.DisposeAsync().AsTask();
+    public Task DisposeAsync() => _group.DisposeAsync().AsTask();
 
     /// <summary>
     /// The first start needs all members, and later starts need any majority. No acknowledged event is lost, whichever
@@ -33,9 +33,9 @@ public sealed class MetaGroupTests : IAsyncLifetime
     [Fact]
     public async Task Meta_group_serves_with_any_majority_after_all_members_have_met_once()
     {
-        var one = _nodes[0];
-        var two = _nodes[1];
-        var three = _nodes[2];
+        var one = _group.Nodes[0];
+        var two = _group.Nodes[1];
+        var three = _group.Nodes[2];
         one.Start();
         two.Start();
         await Eventually.TrueAsync(() => Recorded(one) == 1 && Recorded(two) == 1, "two members have met");
@@ -66,7 +66,7 @@ public sealed class MetaGroupTests : IAsyncLifetime
             leader.Start();
         }
 
-        await _nodes.StopAsync();
+        await _group.StopAsync();
         three.Start();
         two.Start();
         Assert.Equal([1, 2, 3, 4], (await DoAsync(ReadAll())).Answer.Events.Select(e => e.SequenceNr));
@@ -77,10 +77,10 @@ public sealed class MetaGroupTests : IAsyncLifetime
     [Fact]
     public async Task Member_behind_the_compacted_log_catches_up_by_a_snapshot()
     {
-        _nodes.Start();
+        _group.Start();
         await DoAsync(Append(1, "A"));
         var leader = await LeaderAsync();
-        var lagging = _nodes.First(n => n != leader);
+        var lagging = _group.Nodes.First(n => n != leader);
         var last = (await StatusAsync(lagging))!.LastIndex;
         await lagging.StopAsync();
         var written = 1;
@@ -101,9 +101,9 @@ public sealed class MetaGroupTests : IAsyncLifetime
     [Trait("Tier", "Full")]
     public async Task Member_that_lost_its_directory_is_refused()
     {
-        _nodes.Start();
+        _group.Start();
         await DoAsync(Append(1, "A"));
-        var lost = _nodes[2];
+        var lost = _group.Nodes[2];
         await lost.StopAsync();
         Directory.Delete(lost.DataDirectory, true);
         lost.Start();
@@ -117,13 +117,13 @@ public sealed class MetaGroupTests : IAsyncLifetime
     [Trait("Tier", "Full")]
     public async Task Member_of_an_earlier_group_takes_no_part_in_a_new_group_at_the_same_addresses()
     {
-        var one = _nodes[0];
-        var two = _nodes[1];
-        var three = _nodes[2];
-        _nodes.Start();
+        var one = _group.Nodes[0];
+        var two = _group.Nodes[1];
+        var three = _group.Nodes[2];
+        _group.Start();
         for (var n = 1; n <= 5; n++)
             await DoAsync(Append(n, "old"));
-        await _nodes.StopAsync();
+        await _group.StopAsync();
         foreach (var node in new[] { one, two })
         {
             Directory.Delete(node.DataDirectory, true);
@@ -153,14 +153,20 @@ public sealed class MetaGroupTests : IAsyncLifetime
     [InlineData(true)]
     public async Task Copy_of_a_member_ends_when_the_original_answers(bool copyIsFirst)
     {
-        _nodes.Start();
+        _group.Start();
         await DoAsync(Append(1, "A"));
-        var original = _nodes[1];
+        var original = _group.Nodes[1];
         await original.StopAsync();
         original.TakeImage();
         var directory = original.DataDirectory + ".copy";
         Directory.Move(original.DataDirectory + ".image", directory);
-        await using var copy = new TestNode(2, TestCluster.FreePorts(1)[0], _nodes[0].Port, directory, _nodes.Config)
+        await using var copy = new TestNode(
+            2,
+            TestCluster.FreePorts(1)[0],
+            _group.Nodes[0].Port,
+            directory,
+            _group.Config
+        )
         {
             RunsPd = false,
         };
@@ -173,7 +179,7 @@ public sealed class MetaGroupTests : IAsyncLifetime
         var why = await copy.Tikv.Removed.WaitAsync(TimeSpan.FromSeconds(60));
         Assert.Contains($"member 2 of the meta group runs at 127.0.0.1:{original.Port}", why, StringComparison.Ordinal);
         // After this stop, there is a majority only with the original member 2.
-        await _nodes[2].StopAsync();
+        await _group.Nodes[2].StopAsync();
         Assert.NotNull((await DoAsync(Append(2, "A"))).Result.Done);
         Assert.False(original.Tikv.Removed.IsCompleted);
     }
@@ -215,7 +221,7 @@ public sealed class MetaGroupTests : IAsyncLifetime
         Eventually.NotNullAsync(
             async () =>
             {
-                foreach (var node in _nodes.Where(n => n.IsRunning && n.Tikv.Engines is not null))
+                foreach (var node in _group.Nodes.Where(n => n.IsRunning && n.Tikv.Engines is not null))
                 {
                     if (await AskAsync(node, request) is { Error: null } response)
                         return response;
@@ -230,7 +236,7 @@ public sealed class MetaGroupTests : IAsyncLifetime
         Eventually.NotNullAsync(
             async () =>
             {
-                foreach (var node in _nodes.Where(n => n.IsRunning))
+                foreach (var node in _group.Nodes.Where(n => n.IsRunning))
                 {
                     if (await StatusAsync(node) is { } status && status.Leader?.Id == status.Self.Id)
                         return node;
@@ -260,7 +266,7 @@ public sealed class MetaGroupTests : IAsyncLifetime
         Eventually.TrueAsync(
             () =>
             {
-                var rows = _nodes.Select(Rows).ToList();
+                var rows = _group.Nodes.Select(Rows).ToList();
                 return rows[0] is not null && rows.All(r => r == rows[0]);
             },
             "all members have the same rows at the same applied index"

@@ -1,4 +1,3 @@
-using System.Runtime.CompilerServices;
 using System.Text.RegularExpressions;
 using Akka.Configuration;
 
@@ -55,9 +54,7 @@ public sealed partial class TikvSettingsTests
     [Fact]
     public void Code_reads_exactly_the_keys_of_the_reference_configuration()
     {
-        var source = File.ReadAllText(
-            Path.Combine(Path.GetDirectoryName(Here())!, "../../../src/Actors/TikvSettings.cs")
-        );
+        var source = File.ReadAllText(Path.Combine(Checkout.Root, "src/Actors/TikvSettings.cs"));
         var read = Read()
             .Matches(source)
             .Select(m =>
@@ -79,8 +76,6 @@ public sealed partial class TikvSettingsTests
 
     private static IEnumerable<string> Leaves(string key, Akka.Configuration.Hocon.HoconValue value) =>
         value.IsObject() ? value.GetObject().Items.SelectMany(i => Leaves($"{key}.{i.Key}", i.Value)) : [key];
-
-    private static string Here([CallerFilePath] string path = "") => path;
 
     [GeneratedRegex("""\b(?<section>config|pd|store|raft|region)(\.(?!Section)\w+\(|, )"(?<key>[a-z.-]+)"[,)]""")]
     private static partial Regex Read();

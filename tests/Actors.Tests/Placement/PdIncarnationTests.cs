@@ -1,7 +1,7 @@
 using Akka.Actor;
 using Google.Protobuf;
 using TiKvActors.Actors.Placement;
-using TiKvActors.Actors.Tests.Meta;
+using TiKvActors.Actors.Tests.Cluster;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Pdpb;
 
@@ -13,7 +13,7 @@ namespace TiKvActors.Actors.Tests.Placement;
 public sealed class PdIncarnationTests : IAsyncLifetime
 {
     // PD persists an event for every id that it allocates, because it reserves only one id at a time.
-    private readonly MetaNodes _nodes = new(
+    private readonly TestCluster _group = new(
         """
         tikv.pd.id-window = 1
         tikv.pd.snapshot-interval = 10
@@ -22,16 +22,16 @@ public sealed class PdIncarnationTests : IAsyncLifetime
         """
     );
 
-    public PdIncarnationTests() => _nodes.Start();
+    public PdIncarnationTests() => _group.Start();
 
     public Task InitializeAsync() => Task.CompletedTask;
 
-    public Task DisposeAsync() => _nodes.DisposeAsync().AsTask();
+    public Task DisposeAsync() => _group.DisposeAsync().AsTask();
 
     [Fact]
     public async Task PD_resumes_on_another_node_with_everything_that_it_has_acknowledged()
     {
-        var first = _nodes[0].StartPd();
+        var first = _group.Nodes[0].StartPd();
         var cluster = await first.ClusterIdAsync();
         var last = 0ul;
         for (var store = 1ul; store <= 20; store++)
@@ -42,21 +42,21 @@ public sealed class PdIncarnationTests : IAsyncLifetime
             last = id;
         }
 
-        await _nodes[0].StopAsync();
-        var second = _nodes[1].StartPd();
+        await _group.Nodes[0].StopAsync();
+        var second = _group.Nodes[1].StartPd();
         Assert.Equal(cluster, await second.ClusterIdAsync());
         Assert.Equal(Enumerable.Range(1, 20).Select(n => (ulong)n), await second.StoresAsync(cluster));
         Assert.True(await second.AllocateIdAsync(cluster) > last);
-        var events = await _nodes[1].PdEventsAsync();
+        var events = await _group.Nodes[1].PdEventsAsync();
         // PD has deleted the events that its snapshot contains.
         Assert.True(events.Count < 20);
-        Assert.Equal($"127.0.0.1:{_nodes[1].Port}", events.OfType<IncarnationStarted>().Last().Address);
+        Assert.Equal($"127.0.0.1:{_group.Nodes[1].Port}", events.OfType<IncarnationStarted>().Last().Address);
     }
 
     [Fact]
     public async Task Safe_points_survive_a_move_of_PD_to_another_node()
     {
-        var first = _nodes[0].StartPd();
+        var first = _group.Nodes[0].StartPd();
         var header = new RequestHeader { ClusterId = await first.ClusterIdAsync() };
         for (var store = 1ul; store <= 3; store++)
             await first.RegisterAsync(header.ClusterId, store);
@@ -78,8 +78,8 @@ public sealed class PdIncarnationTests : IAsyncLifetime
             before = await StateAsync(first);
         }
 
-        await _nodes[0].StopAsync();
-        var after = await StateAsync(_nodes[1].StartPd());
+        await _group.Nodes[0].StopAsync();
+        var after = await StateAsync(_group.Nodes[1].StartPd());
         Assert.Equal((15ul, 0ul), (after.TxnSafePoint, after.GcSafePoint));
         Assert.Equal(
             before.GcBarriers.Select(b => (b.BarrierId, b.BarrierTs)),
@@ -96,7 +96,7 @@ public sealed class PdIncarnationTests : IAsyncLifetime
     public async Task Question_about_thousands_of_regions_is_answered()
     {
         const int Regions = 5000;
-        var pd = _nodes[0].StartPd();
+        var pd = _group.Nodes[0].StartPd();
         var header = new RequestHeader { ClusterId = await pd.ClusterIdAsync() };
         for (var store = 1ul; store <= 3; store++)
             await pd.RegisterAsync(header.ClusterId, store);
@@ -126,11 +126,11 @@ public sealed class PdIncarnationTests : IAsyncLifetime
     [Fact]
     public async Task Older_of_two_live_PDs_stops_when_it_persists()
     {
-        var older = _nodes[0].StartPd();
+        var older = _group.Nodes[0].StartPd();
         var cluster = await older.ClusterIdAsync();
         await older.RegisterAsync(cluster, 1);
         var incarnation = await older.IncarnationAsync();
-        var younger = _nodes[1].StartPd();
+        var younger = _group.Nodes[1].StartPd();
         Assert.Equal(cluster, await younger.ClusterIdAsync());
 
         var ended = incarnation.WatchAsync();
@@ -144,7 +144,7 @@ public sealed class PdIncarnationTests : IAsyncLifetime
         await ended;
         Assert.False(refused.IsCompleted);
         await Eventually.TrueAsync(
-            () => _nodes[0].Log.Of("TKA405").Count == 1,
+            () => _group.Nodes[0].Log.Of("TKA405").Count == 1,
             "the older one says that it is superseded"
         );
         Assert.Equal([1ul], await younger.StoresAsync(cluster));
@@ -155,7 +155,7 @@ public sealed class PdIncarnationTests : IAsyncLifetime
     [Trait("Tier", "Full")]
     public async Task Ids_stay_unique_while_two_PDs_supersede_each_other()
     {
-        var pds = new[] { _nodes[0].StartPd(), _nodes[1].StartPd() };
+        var pds = new[] { _group.Nodes[0].StartPd(), _group.Nodes[1].StartPd() };
         var cluster = await pds[0].ClusterIdAsync();
         Assert.Equal(cluster, await pds[1].ClusterIdAsync());
         var ids = await Task.WhenAll(
@@ -169,7 +169,7 @@ public sealed class PdIncarnationTests : IAsyncLifetime
         );
         Assert.All(ids, mine => Assert.Equal(mine.Order(), mine));
         Assert.Equal(30, ids.SelectMany(mine => mine).Distinct().Count());
-        await Eventually.TrueAsync(() => _nodes.Any(n => n.Log.Of("TKA405").Count > 0), "one was overtaken");
+        await Eventually.TrueAsync(() => _group.Nodes.Any(n => n.Log.Of("TKA405").Count > 0), "one was overtaken");
     }
 
     /// <summary>
@@ -180,7 +180,7 @@ public sealed class PdIncarnationTests : IAsyncLifetime
     [Trait("Tier", "Full")]
     public async Task Two_PDs_that_supersede_each_other_in_turn_both_answer()
     {
-        var pds = new[] { _nodes[0].StartPd(), _nodes[1].StartPd() };
+        var pds = new[] { _group.Nodes[0].StartPd(), _group.Nodes[1].StartPd() };
         var cluster = await pds[0].ClusterIdAsync();
         Assert.Equal(cluster, await pds[1].ClusterIdAsync());
         var request = new AllocIDRequest
@@ -205,14 +205,14 @@ public sealed class PdIncarnationTests : IAsyncLifetime
     [Trait("Tier", "Full")]
     public async Task PD_records_its_release_when_it_shuts_down()
     {
-        var first = _nodes[0].StartPd();
+        var first = _group.Nodes[0].StartPd();
         var cluster = await first.ClusterIdAsync();
         var ended = first.WatchAsync();
         first.Tell(Pd.Release.Instance);
         Assert.True(await ended);
-        var second = _nodes[1].StartPd();
+        var second = _group.Nodes[1].StartPd();
         Assert.Equal(cluster, await second.ClusterIdAsync());
-        var events = await _nodes[1].PdEventsAsync();
+        var events = await _group.Nodes[1].PdEventsAsync();
         var starts = events.OfType<IncarnationStarted>().ToList();
         Assert.Equal(
             [
@@ -232,12 +232,12 @@ public sealed class PdIncarnationTests : IAsyncLifetime
     [Trait("Tier", "Full")]
     public async Task Node_that_shuts_down_releases_PD()
     {
-        await _nodes[0].StopAsync();
-        _nodes[0].RunsPd = true;
-        _nodes[0].Start();
-        await _nodes[0].System.ActorSelection("/user/tikv/pd").ClusterIdAsync();
-        await _nodes[0].StopAsync(handsOver: true);
-        Assert.IsType<IncarnationReleased>((await _nodes[1].PdEventsAsync())[^1]);
+        await _group.Nodes[0].StopAsync();
+        _group.Nodes[0].RunsPd = true;
+        _group.Nodes[0].Start();
+        await _group.Nodes[0].System.ActorSelection("/user/tikv/pd").ClusterIdAsync();
+        await _group.Nodes[0].StopAsync(handsOver: true);
+        Assert.IsType<IncarnationReleased>((await _group.Nodes[1].PdEventsAsync())[^1]);
     }
 
     /// <summary>
@@ -249,11 +249,11 @@ public sealed class PdIncarnationTests : IAsyncLifetime
     [InlineData(false)]
     public async Task PD_restarts_on_the_same_node_after_a_failed_journal_write(bool rejects)
     {
-        var pd = _nodes[0].StartPd();
+        var pd = _group.Nodes[0].StartPd();
         var cluster = await pd.ClusterIdAsync();
         await pd.RegisterAsync(cluster, 1);
         var ended = (await pd.IncarnationAsync()).WatchAsync();
-        RefusingJournal.RefuseNext(_nodes[0].System, rejects);
+        RefusingJournal.RefuseNext(_group.Nodes[0].System, rejects);
         var refused = pd.Ask<PutStoreResponse>(
             new PutStoreRequest
             {
@@ -265,13 +265,14 @@ public sealed class PdIncarnationTests : IAsyncLifetime
         Assert.False(refused.IsCompleted);
         await Eventually.TrueAsync(
             () =>
-                _nodes[0].Log.Of("TKA402") is [var line] && line.Contains("the test refuses", StringComparison.Ordinal),
+                _group.Nodes[0].Log.Of("TKA402") is [var line]
+                && line.Contains("the test refuses", StringComparison.Ordinal),
             "it says why it ends"
         );
         Assert.Equal([1ul], await pd.StoresAsync(cluster));
         await pd.RegisterAsync(cluster, 2);
         Assert.Equal([1ul, 2ul], await pd.StoresAsync(cluster));
-        Assert.Equal(2, (await _nodes[0].PdEventsAsync()).OfType<IncarnationStarted>().Count());
+        Assert.Equal(2, (await _group.Nodes[0].PdEventsAsync()).OfType<IncarnationStarted>().Count());
     }
 
     /// <summary>
@@ -281,11 +282,11 @@ public sealed class PdIncarnationTests : IAsyncLifetime
     [Trait("Tier", "Full")]
     public async Task PD_persists_nothing_without_a_majority_and_resumes_when_there_is_one()
     {
-        var pd = _nodes[0].StartPd();
+        var pd = _group.Nodes[0].StartPd();
         var cluster = await pd.ClusterIdAsync();
         var ended = (await pd.IncarnationAsync()).WatchAsync();
-        await _nodes[1].StopAsync();
-        await _nodes[2].StopAsync();
+        await _group.Nodes[1].StopAsync();
+        await _group.Nodes[2].StopAsync();
         var unknown = pd.Ask<PutStoreResponse>(
             new PutStoreRequest
             {
@@ -295,7 +296,7 @@ public sealed class PdIncarnationTests : IAsyncLifetime
         );
         Assert.True(await ended);
         Assert.False(unknown.IsCompleted);
-        _nodes.Start();
+        _group.Start();
         await pd.RegisterAsync(cluster, 2);
         Assert.Contains(2ul, await pd.StoresAsync(cluster));
     }

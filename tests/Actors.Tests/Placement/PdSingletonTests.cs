@@ -3,7 +3,6 @@ using System.Text;
 using Akka.Actor;
 using Akka.Cluster;
 using TiKvActors.Actors.Tests.Cluster;
-using TiKvActors.Actors.Tests.Meta;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Pdpb;
 using Xunit.Abstractions;
@@ -17,7 +16,7 @@ namespace TiKvActors.Actors.Tests.Placement;
 /// </summary>
 public sealed class PdSingletonTests(ITestOutputHelper output) : IAsyncLifetime
 {
-    private readonly MetaNodes _nodes = new(
+    private readonly TestCluster _group = new(
         $$"""
         {{TestCluster.NoFailureDetector}}
         tikv.pd.initial-stores = 3
@@ -35,19 +34,20 @@ public sealed class PdSingletonTests(ITestOutputHelper output) : IAsyncLifetime
 
     public async Task InitializeAsync()
     {
-        foreach (var node in _nodes)
+        foreach (var node in _group.Nodes)
             node.PdPort = node.Port;
-        _nodes.Start();
+        _group.Start();
         await Eventually.TrueAsync(
             () =>
-                _nodes.All(n =>
-                    AkkaCluster.Get(n.System).State.Members.Count(m => m.Status == MemberStatus.Up) == _nodes.Count
+                _group.Nodes.All(n =>
+                    AkkaCluster.Get(n.System).State.Members.Count(m => m.Status == MemberStatus.Up)
+                    == _group.Nodes.Count
                 ),
             "all nodes are members of one cluster"
         );
     }
 
-    public Task DisposeAsync() => _nodes.DisposeAsync().AsTask();
+    public Task DisposeAsync() => _group.DisposeAsync().AsTask();
 
     [Fact]
     public async Task PD_moves_when_its_node_leaves_and_every_node_finds_it()
@@ -95,8 +95,11 @@ public sealed class PdSingletonTests(ITestOutputHelper output) : IAsyncLifetime
 
     private async Task<(TestNode Pd, TestNode[] Others)> PdNodeAsync()
     {
-        var address = await AddressAsync(_nodes[0]);
-        return (_nodes.Single(n => n.Tikv.Address == address), [.. _nodes.Where(n => n.Tikv.Address != address)]);
+        var address = await AddressAsync(_group.Nodes[0]);
+        return (
+            _group.Nodes.Single(n => n.Tikv.Address == address),
+            [.. _group.Nodes.Where(n => n.Tikv.Address != address)]
+        );
     }
 
     /// <summary>Waits until PD serves on another node than before, and returns the address of that node.</summary>

@@ -14,7 +14,7 @@ namespace TiKvActors.Actors.Tests.Placement;
 /// </summary>
 public sealed class PdTimestampTests : IAsyncLifetime
 {
-    private readonly MetaNodes _nodes = new(
+    private readonly TestCluster _group = new(
         """
         tikv.pd.restart-backoff = 50ms
         tikv.pd.tso.lease = 1s
@@ -22,18 +22,18 @@ public sealed class PdTimestampTests : IAsyncLifetime
         """
     );
 
-    public PdTimestampTests() => _nodes.Start();
+    public PdTimestampTests() => _group.Start();
 
     public Task InitializeAsync() => Task.CompletedTask;
 
-    public Task DisposeAsync() => _nodes.DisposeAsync().AsTask();
+    public Task DisposeAsync() => _group.DisposeAsync().AsTask();
 
     [Theory]
     [InlineData(true)]
     [InlineData(false)]
     public async Task Timestamps_increase_from_one_PD_incarnation_to_the_next(bool released)
     {
-        var pd = _nodes[0].StartPd();
+        var pd = _group.Nodes[0].StartPd();
         var cluster = await pd.ClusterIdAsync();
         var last = 0L;
         for (var node = 1; node <= 4; node++)
@@ -48,7 +48,7 @@ public sealed class PdTimestampTests : IAsyncLifetime
             var ended = pd.WatchAsync();
             pd.Tell(released ? Pd.Release.Instance : PoisonPill.Instance);
             Assert.True(await ended);
-            pd = _nodes[node % 3].StartPd();
+            pd = _group.Nodes[node % 3].StartPd();
         }
     }
 
@@ -57,7 +57,7 @@ public sealed class PdTimestampTests : IAsyncLifetime
     [Trait("Tier", "Full")]
     public async Task Every_member_of_the_meta_group_notices_the_last_event_of_PD()
     {
-        var pd = _nodes[0].StartPd();
+        var pd = _group.Nodes[0].StartPd();
         await pd.TimestampAsync(await pd.ClusterIdAsync());
         var read = new MetaQuery
         {
@@ -66,7 +66,7 @@ public sealed class PdTimestampTests : IAsyncLifetime
                 PersistenceId = PdSettings.PersistenceId,
             },
         };
-        foreach (var node in _nodes)
+        foreach (var node in _group.Nodes)
         {
             var group = MetaClient.Get(node.System);
             await Eventually.TrueAsync(
@@ -84,7 +84,7 @@ public sealed class PdTimestampTests : IAsyncLifetime
     [Fact]
     public async Task Minimum_timestamp_is_a_new_timestamp_of_the_only_oracle()
     {
-        var pd = _nodes[0].StartPd();
+        var pd = _group.Nodes[0].StartPd();
         var cluster = await pd.ClusterIdAsync();
         var before = await pd.TimestampAsync(cluster);
         var answer = await pd.AskPdAsync<GetMinTSResponse>(
@@ -107,10 +107,10 @@ public sealed class PdTimestampTests : IAsyncLifetime
     [Trait("Tier", "Full")]
     public async Task Timestamps_stay_in_order_while_two_PDs_are_live()
     {
-        var older = _nodes[0].StartPd();
+        var older = _group.Nodes[0].StartPd();
         var cluster = await older.ClusterIdAsync();
         var last = await older.TimestampAsync(cluster);
-        var younger = _nodes[1].StartPd();
+        var younger = _group.Nodes[1].StartPd();
         var answersOfOlder = 0;
         var first = younger.TimestampAsync(cluster);
         while (!first.IsCompleted)
@@ -145,19 +145,19 @@ public sealed class PdTimestampTests : IAsyncLifetime
     [Fact]
     public async Task Timestamps_start_above_the_transaction_safe_point()
     {
-        var pd = _nodes[0].StartPd();
+        var pd = _group.Nodes[0].StartPd();
         var cluster = await pd.ClusterIdAsync();
         var ended = pd.WatchAsync();
         pd.Tell(Pd.Release.Instance);
         Assert.True(await ended);
         var ahead = TimestampLayout.Compose(DateTimeOffset.UtcNow.AddHours(1).ToUnixTimeMilliseconds(), 0);
-        var journal = _nodes[0].System.ActorOf(Props.Create(() => new PdJournal()));
+        var journal = _group.Nodes[0].System.ActorOf(Props.Create(() => new PdJournal()));
         await journal.Ask<SafePointsChanged>(
             new SafePointsChanged { TxnSafePoint = (ulong)ahead },
             TimeSpan.FromSeconds(10)
         );
 
-        pd = _nodes[1].StartPd();
+        pd = _group.Nodes[1].StartPd();
         var last = await pd.TimestampAsync(cluster);
         Assert.True(last > ahead);
 
@@ -178,7 +178,7 @@ public sealed class PdTimestampTests : IAsyncLifetime
     [Fact]
     public async Task Raise_of_the_timestamps_survives_a_crash_of_PD_and_moves_its_time()
     {
-        var pd = _nodes[0].StartPd();
+        var pd = _group.Nodes[0].StartPd();
         var header = new RequestHeader { ClusterId = await pd.ClusterIdAsync() };
         var time = DateTimeOffset.UtcNow.AddDays(30).ToUnixTimeMilliseconds();
         var raise = new RaiseTimestampsRequest { Header = header, Timestamp = (ulong)TimestampLayout.Compose(time, 5) };
@@ -187,7 +187,7 @@ public sealed class PdTimestampTests : IAsyncLifetime
         pd.Tell(PoisonPill.Instance);
         Assert.True(await ended);
 
-        pd = _nodes[1].StartPd();
+        pd = _group.Nodes[1].StartPd();
         Assert.True((ulong)await pd.TimestampAsync(header.ClusterId) > raise.Timestamp);
         for (var store = 1ul; store <= 3; store++)
             await pd.RegisterAsync(header.ClusterId, store);
@@ -198,7 +198,7 @@ public sealed class PdTimestampTests : IAsyncLifetime
     [Fact]
     public async Task Request_with_an_invalid_count_or_for_another_cluster_is_refused()
     {
-        var pd = _nodes[0].StartPd();
+        var pd = _group.Nodes[0].StartPd();
         var cluster = await pd.ClusterIdAsync();
         foreach (var count in new[] { 0u, 262_145u })
         {

@@ -1,4 +1,4 @@
-using TiKvActors.Actors.Tests.Meta;
+using TiKvActors.Actors.Tests.Cluster;
 using TiKvActors.Protocol;
 
 namespace TiKvActors.Actors.Tests.Placement;
@@ -6,27 +6,27 @@ namespace TiKvActors.Actors.Tests.Placement;
 public sealed class TimestampWindowTests : IAsyncLifetime
 {
     // PD must not take a snapshot during the test, because it would delete the events.
-    private readonly MetaNodes _nodes = new(
+    private readonly TestCluster _group = new(
         """
         tikv.pd.tso.lease = 1s
         tikv.pd.snapshot-interval = 1000
         """
     );
 
-    public TimestampWindowTests() => _nodes.Start();
+    public TimestampWindowTests() => _group.Start();
 
     public Task InitializeAsync() => Task.CompletedTask;
 
-    public Task DisposeAsync() => _nodes.DisposeAsync().AsTask();
+    public Task DisposeAsync() => _group.DisposeAsync().AsTask();
 
     [Fact]
     public async Task Timestamp_window_is_persisted_before_a_timestamp_is_issued()
     {
-        var pd = _nodes[0].StartPd();
+        var pd = _group.Nodes[0].StartPd();
         var cluster = await pd.ClusterIdAsync();
-        Assert.Empty((await _nodes[0].PdEventsAsync()).OfType<TimestampWindowExtended>());
+        Assert.Empty((await _group.Nodes[0].PdEventsAsync()).OfType<TimestampWindowExtended>());
         var timestamp = await pd.TimestampAsync(cluster);
-        var events = await _nodes[0].PdEventsAsync();
+        var events = await _group.Nodes[0].PdEventsAsync();
         var window = Assert.Single(events.OfType<TimestampWindowExtended>());
         Assert.True(TimestampLayout.Physical(timestamp) < window.End);
         Assert.Equal(1000ul, window.LeaseMillis);

@@ -3,8 +3,8 @@ using TiKvActors.Client;
 namespace TiKvActors.Backup.Tests.Imports;
 
 /// <summary>Bulk loads, and what they share with restores: the closed range, resuming and aborting.</summary>
-[Collection(nameof(BackupCluster))]
-public sealed class ImportTests(BackupCluster cluster) : BackupTestBase
+[Collection(nameof(SharedPlayground))]
+public sealed class ImportTests(SharedPlayground cluster) : BackupTestBase
 {
     [Fact]
     public async Task Interrupted_restore_keeps_its_range_closed_until_it_is_aborted_or_resumed()

@@ -7,8 +7,8 @@ using TiKvActors.Client;
 namespace TiKvActors.Backup.Tests.Imports;
 
 /// <summary>Backups and logs of a keyspace or a cluster in which an import has closed some keys.</summary>
-[Collection(nameof(BackupCluster))]
-public sealed class UnfinishedImportTests(BackupCluster cluster) : BackupTestBase
+[Collection(nameof(SharedPlayground))]
+public sealed class UnfinishedImportTests(SharedPlayground cluster) : BackupTestBase
 {
     [Fact]
     public async Task Backup_has_the_keys_around_imports_that_began_before_it_or_while_it_ran()
@@ -45,7 +45,7 @@ public sealed class UnfinishedImportTests(BackupCluster cluster) : BackupTestBas
     [Trait("Tier", "Full")]
     public async Task Log_of_the_cluster_goes_on_during_an_import_and_gets_its_rows_when_it_is_committed()
     {
-        await using var source = await BackupCluster.StartAsync();
+        await using var source = await PlaygroundProcess.StartAsync("--ephemeral --stores 1");
         var (name, scratch) = await source.CreateKeyspaceAsync();
         Directory.CreateDirectory($"{Location}/unreadable/manifest.json");
         await source.RunAsync(0, "backup", "log", "start", $"{Location}");
@@ -160,7 +160,7 @@ public sealed class UnfinishedImportTests(BackupCluster cluster) : BackupTestBas
         await client.Imports.AbortAsync((await client.Imports.ListAsync())[^1].Id);
 
     private async Task<List<(string Key, string Value)>> RestoreAsync(
-        BackupCluster target,
+        PlaygroundProcess target,
         string keyspace,
         ulong timestamp,
         string? backup = null

@@ -158,16 +158,19 @@ public sealed class BackupScheduleTests(ITestOutputHelper print) : IDisposable
     {
         using var s3 = new TcpListener(IPAddress.Loopback, 0);
         s3.Start();
-        await using var server = new SingleServer(print);
-        await server.StartAsync(
-            environment: new()
+        await using var server = new ServerCluster(1, print)
+        {
+            Settings = "--api v1",
+            HasManagement = true,
+            Environment = _ => new Dictionary<string, string>
             {
                 ["AWS_ACCESS_KEY_ID"] = "id",
                 ["AWS_SECRET_ACCESS_KEY"] = "secret",
                 // The same thread polls the sockets of S3 and of the client.
                 ["DOTNET_SYSTEM_NET_SOCKETS_THREAD_COUNT"] = "1",
-            }
-        );
+            },
+        };
+        await server.StartAsync(0);
         await using var client = await server.ConnectAsync(
             new TikvClientOptions { CallTimeout = TimeSpan.FromSeconds(20) }
         );
@@ -194,7 +197,7 @@ public sealed class BackupScheduleTests(ITestOutputHelper print) : IDisposable
     [Fact]
     public async Task PD_opens_the_keys_of_an_aborted_import_whose_client_was_killed()
     {
-        await using var cluster = new ServerCluster(1, print) { Members = 1, Settings = "--api v2" };
+        await using var cluster = new ServerCluster(1, print) { Settings = "--api v2" };
         await cluster.StartAsync(0);
         await using var client = await TikvClient.ConnectAsync(cluster.Endpoints);
         using var location = BackupLocation.Open(_folder.Path);
@@ -203,7 +206,7 @@ public sealed class BackupScheduleTests(ITestOutputHelper print) : IDisposable
         await using var restore = new TkvProcess(
             $"restore \"{_folder.Path}\" --keyspace DEFAULT --into copy --rate 1KiB --endpoint {cluster.Endpoints}"
         );
-        using var channel = SingleServer.ChannelTo(IPEndPoint.Parse(cluster.PdOf(0)).Port);
+        using var channel = ServerCluster.ChannelTo(cluster.PdOf(0));
         var (pd, header) = await ConnectAsync(channel);
         var import = await Eventually.NotNullAsync(
             async () =>
@@ -238,11 +241,11 @@ public sealed class BackupScheduleTests(ITestOutputHelper print) : IDisposable
     [Fact]
     public async Task Store_accepts_transactions_right_after_timestamps_were_raised_by_a_month()
     {
-        await using var server = new SingleServer(print);
-        await server.StartAsync();
+        await using var server = new ServerCluster(1, print) { Settings = "--api v1", HasManagement = true };
+        await server.StartAsync(0);
         await using var client = await server.ConnectAsync();
         await FillAsync(client);
-        using var channel = SingleServer.ChannelTo(server.PdPort);
+        using var channel = ServerCluster.ChannelTo(server.PdOf(0));
         var (pd, header) = await ConnectAsync(channel);
         var ahead = (ulong)TimestampLayout.Compose(DateTimeOffset.UtcNow.AddDays(30).ToUnixTimeMilliseconds(), 0);
         await pd.RaiseTimestampsAsync(new RaiseTimestampsRequest { Header = header, Timestamp = ahead });

@@ -6,8 +6,8 @@ using TiKvActors.Protocol.Kvrpcpb;
 namespace TiKvActors.Backup.Tests.Jobs;
 
 /// <summary>Backups, restores and flashbacks within one cluster.</summary>
-[Collection(nameof(BackupCluster))]
-public sealed class BackupTests(BackupCluster cluster) : BackupTestBase
+[Collection(nameof(SharedPlayground))]
+public sealed class BackupTests(SharedPlayground cluster) : BackupTestBase
 {
     [Fact]
     public async Task Backup_that_is_deleted_while_it_runs_fails_and_leaves_nothing()

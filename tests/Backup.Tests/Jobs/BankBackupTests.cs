@@ -59,7 +59,7 @@ public sealed class BankBackupTests(ITestOutputHelper print) : BackupTestBase
         await stop.CancelAsync();
         await load;
 
-        await using var target = await BackupCluster.StartAsync();
+        await using var target = await PlaygroundProcess.StartAsync("--ephemeral --stores 1");
         await target.RunAsync(0, "restore", $"{Location}", "--to", $"{moment.Timestamp}");
         Assert.Single(await Location.ListAsync());
         Assert.Equal(await ScanAsync(moment), await ScanTransactionalAsync(await target.OpenAsync("bank")));
@@ -126,7 +126,7 @@ public sealed class BankBackupTests(ITestOutputHelper print) : BackupTestBase
 
     private async Task<List<(string Key, string Value)>> RestoreAsync()
     {
-        await using var cluster = new ServerCluster(1, print) { Members = 1 };
+        await using var cluster = new ServerCluster(1, print);
         await cluster.Launch(0, seeds: "").ReadyAsync();
         await using var client = await TikvClient.ConnectAsync(cluster.Endpoints);
         await client.Backups.RestoreAsync(Location, new() { Kinds = KeyKinds.Raw });

@@ -14,7 +14,7 @@ public sealed class ClusterRestoreTests : BackupTestBase
     [Fact]
     public async Task New_cluster_gets_the_keyspaces_settings_timestamps_and_the_keys_of_V1_clients()
     {
-        await using var source = await BackupCluster.StartAsync();
+        await using var source = await PlaygroundProcess.StartAsync("--ephemeral --stores 1");
         var (unused, _) = await source.CreateKeyspaceAsync();
         var (name, client) = await source.CreateKeyspaceAsync();
         await FillAsync(client);
@@ -52,7 +52,7 @@ public sealed class ClusterRestoreTests : BackupTestBase
             backup.Sections!.Where(s => s.Keyspace is null).Sum(s => s.Bytes)
         );
 
-        await using var target = await BackupCluster.StartAsync();
+        await using var target = await PlaygroundProcess.StartAsync("--ephemeral --stores 1");
         await target.RunAsync(0, "restore", $"{Location}", "--with-settings");
 
         var admin = target.Client.Admin;
@@ -78,7 +78,7 @@ public sealed class ClusterRestoreTests : BackupTestBase
     [InlineData("v1ttl", KeyKinds.Raw)]
     public async Task Cluster_without_keyspaces_is_restored_with_all_column_families(string mode, KeyKinds kind)
     {
-        await using var source = await BackupCluster.StartAsync(mode);
+        await using var source = await PlaygroundProcess.StartAsync($"--ephemeral --stores 1 --api {mode}");
         Assert.Equal(0, (await source.Client.Backups.CreateAsync(Location)).Keys);
         await FillAsync(source.Client, kind);
         await source.Client.Admin.Regions.SplitAsync(
@@ -93,7 +93,7 @@ public sealed class ClusterRestoreTests : BackupTestBase
         var backup = await source.Client.Backups.CreateAsync(Location);
         Assert.Equal(Rows.Count + families.Length, backup.Keys);
 
-        await using var target = await BackupCluster.StartAsync(mode);
+        await using var target = await PlaygroundProcess.StartAsync($"--ephemeral --stores 1 --api {mode}");
         var golden = Path.Combine(Checkout.Root, "tests/Backup.Tests/golden");
         var (_, refusal) = await target.RunAsync(1, "restore", golden, "v1-plain");
         Assert.Contains($"is of API mode v2, but this cluster has API mode {mode}:", refusal);
@@ -111,7 +111,7 @@ public sealed class ClusterRestoreTests : BackupTestBase
     [Fact]
     public async Task Bulk_load_refuses_a_range_with_keys_in_another_column_family_because_an_abort_would_delete_them()
     {
-        await using var cluster = await BackupCluster.StartAsync("v1");
+        await using var cluster = await PlaygroundProcess.StartAsync("--ephemeral --stores 1 --api v1");
         await PutAsync(cluster.Client, "write");
         await Assert.ThrowsAsync<TargetNotEmptyException>(() => cluster.Client.Imports.LoadAsync(RowsToLoad));
     }
@@ -119,7 +119,7 @@ public sealed class ClusterRestoreTests : BackupTestBase
     [Fact]
     public async Task Backup_begins_again_if_its_versions_were_released_during_an_interruption()
     {
-        await using var cluster = await BackupCluster.StartAsync();
+        await using var cluster = await PlaygroundProcess.StartAsync("--ephemeral --stores 1");
         var client = cluster.Client;
         await FillAsync(client, KeyKinds.Transactional);
         await InterruptAsync(

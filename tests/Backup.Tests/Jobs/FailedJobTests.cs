@@ -10,8 +10,8 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Backup.Tests.Jobs;
 
 /// <summary>What a job leaves when it fails, and how far the next attempt trusts that.</summary>
-[Collection(nameof(BackupCluster))]
-public sealed class FailedJobTests(BackupCluster cluster) : BackupTestBase
+[Collection(nameof(SharedPlayground))]
+public sealed class FailedJobTests(SharedPlayground cluster) : BackupTestBase
 {
     private string[] DataFiles => Directory.GetFiles($"{Location}", "*.rows", SearchOption.AllDirectories);
 

@@ -3,8 +3,8 @@ using TiKvActors.Client.Admin;
 
 namespace TiKvActors.Backup.Tests.Logs;
 
-[Collection(nameof(BackupCluster))]
-public sealed class LogBackupTests(BackupCluster cluster) : BackupTestBase
+[Collection(nameof(SharedPlayground))]
+public sealed class LogBackupTests(SharedPlayground cluster) : BackupTestBase
 {
     [Fact]
     public async Task Log_restores_the_keys_of_every_moment()
@@ -125,7 +125,7 @@ public sealed class LogBackupTests(BackupCluster cluster) : BackupTestBase
     [Trait("Tier", "Full")]
     public async Task Restore_gives_a_keyspace_the_state_that_it_had_at_that_time()
     {
-        await using var source = await BackupCluster.StartAsync();
+        await using var source = await PlaygroundProcess.StartAsync("--ephemeral --stores 1");
         var (name, client) = await source.CreateKeyspaceAsync();
         await source.RunAsync(0, "backup", "log", "start", $"{Location}");
         await CommitAsync(client, ("k", "v"));
@@ -134,7 +134,7 @@ public sealed class LogBackupTests(BackupCluster cluster) : BackupTestBase
         await ReachesPresentAsync(source.Client, "log");
         await source.RunAsync(0, "backup", "log", "stop");
 
-        await using var target = await BackupCluster.StartAsync();
+        await using var target = await PlaygroundProcess.StartAsync("--ephemeral --stores 1");
         await target.RunAsync(0, "restore", $"{Location}", "--to", $"{whileEnabled}");
 
         Assert.Equal([("k", "v")], await ScanTransactionalAsync(await target.OpenAsync(name)));

@@ -11,19 +11,21 @@ public sealed class EtcdComparisonTests(ITestOutputHelper output)
     private const int Rounds = 50;
     private const int RequestsPerRound = 200;
 
-    [EtcdFact]
+    [ProgramFact("etcd")]
     public async Task Random_requests_get_the_same_answers_and_events_as_from_etcd()
     {
         using var directory = new TemporaryDirectory();
-        await using var playground = await QuietPlayground.StartAsync("v1", PlaygroundProcess.FreePortOffset());
-        var ports = ClusterPorts.At(PlaygroundProcess.FreePortOffset()).Pds;
-        using var etcd = new EtcdProgram(
+        await using var playground = await PlaygroundProcess.StartAsync(
+            $"--ephemeral --api v1 {PlaygroundProcess.NoSchedulers}"
+        );
+        var ports = Ports.At(Ports.FreeOffset()).Pds;
+        await using var etcd = new TestProcess([
             "etcd",
             $"--data-dir={directory.File("etcd")}",
             $"--listen-client-urls=http://{ports[0]}",
             $"--advertise-client-urls=http://{ports[0]}",
-            $"--listen-peer-urls=http://{ports[1]}"
-        );
+            $"--listen-peer-urls=http://{ports[1]}",
+        ]);
         await etcd.PrintsAsync("ready to serve client requests");
         using var theirs = new EtcdConnection(ports[0]);
         using var ours = new EtcdConnection(playground.Endpoints.Split(',')[1]);

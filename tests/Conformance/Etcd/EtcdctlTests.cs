@@ -13,13 +13,11 @@ public sealed class EtcdctlTests
 {
     private string[] _endpoints = [];
 
-    [EtcdFact]
+    [ProgramFact("etcdctl")]
     public async Task Keys_watches_locks_and_elections_survive_a_kill_of_the_PD_node()
     {
-        await using var playground = await QuietPlayground.StartAsync(
-            "v1",
-            PlaygroundProcess.FreePortOffset(),
-            "--processes"
+        await using var playground = await PlaygroundProcess.StartAsync(
+            $"--ephemeral --api v1 {PlaygroundProcess.NoSchedulers} --processes"
         );
         _endpoints = playground.Endpoints.Split(',');
         using var channel = GrpcChannel.ForAddress($"http://{playground.Endpoint}");
@@ -38,16 +36,16 @@ public sealed class EtcdctlTests
             await new KV.KVClient(channel).PutAsync(large);
         var revision = (await new KV.KVClient(channel).PutAsync(large)).Header.Revision;
 
-        using var holder = Start("lock --ttl=30 mutex");
-        using var leader = Start("elect office first");
+        await using var holder = Start("lock --ttl=30 mutex");
+        await using var leader = Start("elect office first");
         await Task.WhenAll(holder.PrintsAsync("mutex/"), leader.PrintsAsync("first"));
-        using var waiter = Start("lock --ttl=30 mutex");
-        using var candidate = Start("elect office second");
+        await using var waiter = Start("lock --ttl=30 mutex");
+        await using var candidate = Start("elect office second");
         await Eventually.TrueAsync(
             async () => (await RunAsync("get --from-key m --keys-only")).Count('/') == 4,
             "the waiter and the candidate have queued up"
         );
-        using var watcher = Start($"watch --prefix k --rev={revision}");
+        await using var watcher = Start($"watch --prefix k --rev={revision}");
         await RunAsync("put k1 before");
         await watcher.PrintsAsync("before");
 
@@ -66,28 +64,24 @@ public sealed class EtcdctlTests
         await RunAsync($"put k2 after --lease={lease}");
         await Eventually.TrueAsync(() => watcher.Lines.Count >= 9, "the lease expires");
         Assert.Equal(["PUT", "k1", "before", "PUT", "k2", "after", "DELETE", "k2", ""], watcher.Lines);
-        Assert.All([holder, leader, waiter, candidate], program => program.AssertRunning());
+        Assert.All([holder, leader, waiter, candidate], program => Assert.False(program.HasExited, program.Output));
         Assert.Empty(waiter.Lines.Concat(candidate.Lines));
 
         await RunAsync($"lease revoke {leader.Lines[0].Split('/')[1]}");
-        holder.Kill();
+        await holder.KillAsync();
         await Task.WhenAll(waiter.PrintsAsync("mutex/"), candidate.PrintsAsync("second"));
     }
 
     private string[] Arguments(string command) =>
         [
+            "etcdctl",
             $"--endpoints={string.Join(',', _endpoints)}",
             "--command-timeout=60s",
             "--dial-timeout=30s",
             .. command.Split(' '),
         ];
 
-    private EtcdProgram Start(string command) => new("etcdctl", Arguments(command));
+    private TestProcess Start(string command) => new(Arguments(command));
 
-    private async Task<string> RunAsync(string command)
-    {
-        var (exitCode, output, errors) = await ProgramRun.RunAsync(".", "etcdctl", Arguments(command));
-        Assert.True(exitCode == 0, $"etcdctl {command}: {errors}");
-        return output.TrimEnd();
-    }
+    private async Task<string> RunAsync(string command) => (await Programs.RunAsync(Arguments(command))).TrimEnd();
 }

@@ -7,7 +7,7 @@ namespace TiKvActors.Conformance.Tidb;
 /// </summary>
 public sealed class TidbServer : IAsyncLifetime
 {
-    private readonly int _offset = PlaygroundProcess.FreePortOffset();
+    private readonly int _offset = Ports.FreeOffset();
     private PlaygroundProcess? _playground;
 
     public static string? Program => Environment.GetEnvironmentVariable("TIDB_SERVER");

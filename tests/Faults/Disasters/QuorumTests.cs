@@ -1,7 +1,5 @@
-using System.CommandLine;
 using System.Text;
 using TiKvActors.Client;
-using TiKvActors.Host.Commands;
 using TiKvActors.Host.Terminal;
 using TiKvActors.Stress;
 
@@ -87,16 +85,18 @@ public class QuorumTests
         Eventually.NotNullAsync(
             async () =>
             {
-                using var output = new StringWriter();
-                using var error = new StringWriter();
-                var exitCode = await Tkv.RunAsync(
-                    ["raw", .. arguments, "--timeout", "8", "--endpoint", cluster.Endpoints],
-                    new InvocationConfiguration { Output = output, Error = error }
-                );
+                var (exitCode, output, error) = await Programs.TryTkvAsync([
+                    "raw",
+                    .. arguments,
+                    "--timeout",
+                    "8",
+                    "--endpoint",
+                    cluster.Endpoints,
+                ]);
                 if (exitCode == ExitCode.Undetermined)
                     return null;
-                Assert.Equal((ExitCode.Failed, ""), (exitCode, output.ToString()));
-                return error.ToString();
+                Assert.Equal((ExitCode.Failed, ""), (exitCode, output));
+                return error;
             },
             "a command fails for want of a quorum"
         );

@@ -24,8 +24,7 @@ public class ReplicaRepairTests(ITestOutputHelper print)
     {
         using var data = new TemporaryDirectory();
         await using var playground = await PlaygroundProcess.StartAsync(
-            $"--data \"{data.Path}\" --set tikv.pd.verify-interval=0",
-            PlaygroundProcess.FreePortOffset()
+            $"--data \"{data.Path}\" --set tikv.pd.verify-interval=0"
         );
         await using var tikv = await TikvClient.ConnectAsync(playground.Endpoints);
         await tikv.Raw.PutAsync("key"u8.ToArray(), "value"u8.ToArray());
@@ -43,15 +42,15 @@ public class ReplicaRepairTests(ITestOutputHelper print)
         foreach (var number in new[] { 2, 3 })
         {
             await playground.TypeAsync($"stop {number}");
-            await SaidAsync($"node {number} is stopped");
+            await playground.PrintsAsync($"node {number} is stopped");
             Delete(Path.Combine(data.Path, $"store-{number}"), "key"u8);
             await playground.TypeAsync($"start {number}");
-            await SaidAsync($"node {number} is running");
+            await playground.PrintsAsync($"node {number} is running");
         }
 
         Assert.Equal(0, (await CtlAsync("config", "set", "verify-interval", "200ms")).ExitCode);
         var finding = $"its replicas differ: stores {string.Join(", ", stores[1..].Order())} against store {stores[0]}";
-        await SaidAsync($"TKA450 Region {region} has failed a verification, because {finding}");
+        await playground.PrintsAsync($"TKA450 Region {region} has failed a verification, because {finding}");
         using var http = new HttpClient();
         Assert.Contains($"region {region}: {finding}", await http.GetStringAsync($"{playground.Management}/ready"));
         Assert.Matches(
@@ -69,7 +68,7 @@ public class ReplicaRepairTests(ITestOutputHelper print)
             0,
             (await CtlAsync("region", "replace-replica", $"{region}", $"{stores[1]}", $"{stores[2]}")).ExitCode
         );
-        await SaidAsync($"TKA451 Region {region} ");
+        await playground.PrintsAsync($"TKA451 Region {region} ");
         await Eventually.TrueAsync(
             async () => (await CtlAsync("region", "check")).ExitCode == 0,
             "the region has all replicas again"
@@ -79,12 +78,6 @@ public class ReplicaRepairTests(ITestOutputHelper print)
         Assert.Equal([1ul, 1, 1], repaired.Replicas.Select(r => r.Rows));
         Assert.Equal("value"u8.ToArray(), await tikv.Raw.GetAsync("key"u8.ToArray()));
         Assert.Equal(0, await playground.TerminateAsync());
-
-        Task SaidAsync(string text) =>
-            Eventually.TrueAsync(
-                () => playground.Output.Contains(text, StringComparison.Ordinal),
-                () => $"{text}\n{playground.Output}"
-            );
 
         async Task<(int ExitCode, string Output)> CtlAsync(params string[] arguments)
         {

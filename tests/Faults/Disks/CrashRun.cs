@@ -42,7 +42,7 @@ internal sealed class CrashRun : IDisposable
     private readonly Load _load;
     private readonly TemporaryDirectory _folder = new();
     private readonly FaultFs? _fs;
-    private readonly int _portOffset = PlaygroundProcess.FreePortOffset();
+    private readonly int _portOffset = Ports.FreeOffset();
     private string _lastLoss = "";
     private int _killedAtStart;
     private long _files;

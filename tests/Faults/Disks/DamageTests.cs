@@ -206,10 +206,7 @@ public sealed class DamageTests
 
     private static async Task ServesWithoutAsync(int store, string root)
     {
-        await using var processes = PlaygroundProcess.Launch(
-            $"--data \"{root}\" --processes",
-            PlaygroundProcess.FreePortOffset()
-        );
+        await using var processes = PlaygroundProcess.Launch($"--data \"{root}\" --processes");
         await Eventually.TrueAsync(() => processes.Ready.IsCompleted, () => processes.Output);
         var file = Path.Combine(root, $"store-{store}", "raft", "CURRENT");
         Assert.Contains($"node {store} is down: corruption in {file}: ", processes.Output, StringComparison.Ordinal);
@@ -221,7 +218,7 @@ public sealed class DamageTests
 
     private static async Task RefusedAsync(string root, string why, params int[] stores)
     {
-        await using var playground = PlaygroundProcess.Launch($"--data \"{root}\"", PlaygroundProcess.FreePortOffset());
+        await using var playground = PlaygroundProcess.Launch($"--data \"{root}\"");
         Assert.Equal(1, await playground.ExitAsync());
         Assert.Contains(why, playground.Output, StringComparison.Ordinal);
         foreach (var store in stores)

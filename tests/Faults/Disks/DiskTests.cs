@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using System.Globalization;
 using System.Text;
 using TiKvActors.Client;
@@ -90,8 +89,7 @@ public sealed class DiskTests
         );
         await using var playground = await PlaygroundProcess.StartAsync(
             $"--data \"{disk.Path}\" --config \"{folder.File("disk.conf")}\"",
-            PlaygroundProcess.FreePortOffset(),
-            null
+            environment: null
         );
         await using var tikv = await TikvClient.ConnectAsync(
             playground.Endpoint,
@@ -136,7 +134,7 @@ public sealed class DiskTests
             Assert.Equal(0, await playground.TerminateAsync());
         using var disk = new Tmpfs("64m");
         var store = data.File("store-2");
-        Tmpfs.Run("mv", store, disk.Path);
+        Programs.Run(["mv", store, disk.Path]);
         Directory.CreateSymbolicLink(store, Path.Combine(disk.Path, "store-2"));
         var ballast = Path.Combine(disk.Path, "ballast");
         Assert.ThrowsAny<IOException>(() => File.WriteAllBytes(ballast, new byte[64 << 20]));
@@ -229,8 +227,7 @@ public sealed class DiskTests
         );
         return PlaygroundProcess.StartAsync(
             $"--data \"{root}\" --config \"{folder.File("disk.conf")}\"",
-            PlaygroundProcess.FreePortOffset(),
-            environment
+            environment: environment
         );
     }
 
@@ -284,18 +281,18 @@ internal sealed class Tmpfs : IDisposable
 {
     private readonly TemporaryDirectory _folder = new();
 
-    public Tmpfs(string size) => Run("mount", "-t", "tmpfs", "-o", $"size={size}", "tkv-tests", Path);
+    public Tmpfs(string size) => Programs.Run(["mount", "-t", "tmpfs", "-o", $"size={size}", "tkv-tests", Path]);
 
     public string Path => _folder.Path;
 
     public static string? Unavailable { get; } =
         TryMount() ? null : "a small disk can only be mounted by root on Linux";
 
-    public void Resize(string size) => Run("mount", "-o", $"remount,size={size}", Path);
+    public void Resize(string size) => Programs.Run(["mount", "-o", $"remount,size={size}", Path]);
 
     public void Dispose()
     {
-        Run("umount", "-l", Path);
+        Programs.Run(["umount", "-l", Path]);
         _folder.Dispose();
     }
 
@@ -312,15 +309,6 @@ internal sealed class Tmpfs : IDisposable
         {
             return false;
         }
-    }
-
-    public static void Run(string program, params string[] arguments)
-    {
-        using var process = Process.Start(new ProcessStartInfo(program, arguments) { RedirectStandardError = true })!;
-        var errors = process.StandardError.ReadToEnd();
-        process.WaitForExit();
-        if (process.ExitCode != 0)
-            throw new InvalidOperationException($"{program} {string.Join(' ', arguments)}: {errors}");
     }
 }
 

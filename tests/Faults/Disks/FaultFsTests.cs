@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using System.Text;
+using TiKvActors.Host.Playground;
 using TiKvActors.Storage;
 using TiKvActors.Storage.Stores;
 
@@ -211,17 +212,8 @@ public sealed class FaultFsTests
         return await probe.StandardError.ReadToEndAsync();
     }
 
-    private static Process Start(FaultFs fs, IEnumerable<string> steps)
-    {
-        var start = new ProcessStartInfo("dotnet", [typeof(Probe).Assembly.Location, "probe", fs.Root, .. steps])
-        {
-            RedirectStandardOutput = true,
-            RedirectStandardError = true,
-        };
-        foreach (var (name, value) in fs.Environment)
-            start.Environment[name] = value;
-        return Process.Start(start)!;
-    }
+    private static Process Start(FaultFs fs, IEnumerable<string> steps) =>
+        ChildProcess.Start(typeof(Probe).Assembly, ["probe", fs.Root, .. steps], fs.Environment);
 
     private static async Task<string> ErrorsAsync(Process probe, string? said) =>
         said == "done" ? "" : await probe.StandardError.ReadToEndAsync();

@@ -1,7 +1,5 @@
-using System.CommandLine;
 using System.Net;
 using System.Security.Cryptography.X509Certificates;
-using TiKvActors.Host.Commands;
 
 namespace TiKvActors.Faults.Networks;
 
@@ -12,7 +10,7 @@ public sealed class AddressTests : IDisposable
     private const string Name = "Node.tkv.test";
 
     private readonly TemporaryDirectory _directory = new();
-    private readonly int _offset = PlaygroundProcess.FreePortOffset();
+    private readonly int _offset = Ports.FreeOffset();
 
     public AddressTests() => File.WriteAllText(_directory.File("nsswitch.conf"), "hosts: files\n");
 
@@ -59,9 +57,9 @@ public sealed class AddressTests : IDisposable
         var seed = $"--seed {Name}:{Port(2551, 0)}";
         await using var store = WithHosts($"{Server(1)} --role store --host store.tkv.test {seed}");
         await using var pd = WithHosts($"{Server(0)} --host {Name} --set tikv.management.host={Name} {seed}");
-        await SaysAsync(pd, $"waiting: this node's name {Name} does not resolve yet");
+        await pd.PrintsAsync($"waiting: this node's name {Name} does not resolve yet");
         await WriteHostsAsync($"::1 store.tkv.test\n2001:db8::7 {Name}");
-        await SaysAsync(pd, "resolves to 2001:db8::7, which is not an address of this machine");
+        await pd.PrintsAsync("resolves to 2001:db8::7, which is not an address of this machine");
         await WriteHostsAsync($"::1 store.tkv.test {Name}");
         await Task.WhenAll(pd.ReadyAsync(), store.ReadyAsync());
 
@@ -81,10 +79,10 @@ public sealed class AddressTests : IDisposable
         await using var network = new TapNetwork(0);
         await WriteHostsAsync("");
         await using var node = WithHosts($"{Server(0)} --set tikv.management.host={Name}");
-        await SaysAsync(node, "does not resolve yet");
+        await node.PrintsAsync("does not resolve yet");
         await WriteHostsAsync($"{network.AddressOf(0)} {Name}");
         Assert.Equal(2, await node.ExitAsync());
-        await SaysAsync(node, "would be open without TLS");
+        await node.PrintsAsync("would be open without TLS");
     }
 
     private int Port(int first, int node) => first + _offset + node;
@@ -121,18 +119,10 @@ public sealed class AddressTests : IDisposable
         return new TkvProcess(arguments, within: $"unshare --mount sh -c \"{mounts} && exec \\\"$@\\\"\" sh");
     }
 
-    private static Task SaysAsync(TkvProcess process, string text) =>
-        Eventually.TrueAsync(
-            () => process.Output.Contains(text, StringComparison.Ordinal),
-            () => $"\"{text}\" in {process.Output}"
-        );
-
     private static async Task<string> RunAsync(string[] arguments)
     {
-        using var output = new StringWriter();
-        using var error = new StringWriter();
-        var exitCode = await Tkv.RunAsync(arguments, new InvocationConfiguration { Output = output, Error = error });
-        Assert.True(exitCode == 0, error.ToString());
-        return output.ToString().TrimEnd();
+        var (exitCode, output, error) = await Programs.TryTkvAsync(arguments);
+        Assert.True(exitCode == 0, error);
+        return output.TrimEnd();
     }
 }

@@ -197,7 +197,7 @@ public class NetworkTests(ITestOutputHelper print)
     public async Task Put_on_an_abandoned_connection_does_not_arrive_when_the_network_is_back()
     {
         await using var network = new TapNetwork(1);
-        await using var cluster = new ServerCluster(1, print, network) { Members = 1 };
+        await using var cluster = new ServerCluster(1, print, network);
         await cluster.StartAsync(0);
         await using var client = await TikvClient.ConnectAsync(cluster.Endpoints);
         var key = "key"u8.ToArray();

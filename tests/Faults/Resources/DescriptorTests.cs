@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using System.Net;
 using System.Net.Sockets;
 using System.Text;
@@ -19,21 +18,21 @@ public sealed class DescriptorTests(ITestOutputHelper print)
 
     private static readonly byte[] _value = new byte[100_000];
 
-    [PrlimitFact]
+    [ProgramFact("prlimit")]
     public async Task Idle_connections_on_any_port_leave_the_engines_their_descriptors()
     {
-        await using var server = new SingleServer(print);
-        await server.StartAsync(SmallBuffers, within: LowLimit);
+        await using var server = new ServerCluster(1, print) { Settings = "--api v1", HasManagement = true };
+        await server.Launch(0, SmallBuffers, within: LowLimit).ReadyAsync();
         await using var client = await server.ConnectAsync();
         await WriteAsync(client);
         foreach (
             var port in new[]
             {
-                server.StorePort,
-                server.PdPort,
-                server.StatusPort,
-                server.ManagementPort,
-                server.NodePort,
+                Ports.Store + server.PortOffset,
+                Ports.Pd + server.PortOffset,
+                Ports.Status + server.PortOffset,
+                Ports.Management + server.PortOffset,
+                Ports.Node + server.PortOffset,
             }
         )
         {
@@ -46,7 +45,7 @@ public sealed class DescriptorTests(ITestOutputHelper print)
             );
         }
 
-        using (await Flood.OpenAsync(server.StorePort))
+        using (await Flood.OpenAsync(Ports.Store + server.PortOffset))
         {
             // Administrators are still served, and a new client takes the place of connections that never made a
             // request.
@@ -55,39 +54,39 @@ public sealed class DescriptorTests(ITestOutputHelper print)
             await WriteAsync(late);
         }
 
-        await Eventually.TrueAsync(() => server.Process.Output.Contains("TKA175"), "the node logs the refusals");
-        Assert.DoesNotContain("TKA103", server.Process.Output);
-        Assert.Equal(0, await server.Process.TerminateAsync());
+        await server[0].PrintsAsync("TKA175");
+        Assert.DoesNotContain("TKA103", server[0].Output);
+        Assert.Equal(0, await server[0].TerminateAsync());
     }
 
     /// <summary>Lowering the limit has the effect of an application that opens too many files itself.</summary>
-    [PrlimitFact]
+    [ProgramFact("prlimit")]
     public async Task Node_without_descriptors_is_not_ready_says_why_and_recovers_or_ends()
     {
-        await using var server = new SingleServer(print);
-        await server.StartAsync(SmallBuffers, within: LowLimit);
+        await using var server = new ServerCluster(1, print) { Settings = "--api v1", HasManagement = true };
+        await server.Launch(0, SmallBuffers, within: LowLimit).ReadyAsync();
         await using (
             var client = await server.ConnectAsync(new TikvClientOptions { CallTimeout = TimeSpan.FromSeconds(3) })
         )
         {
             await client.Raw.PutAsync("kept"u8.ToArray(), _value);
             Assert.Equal(HttpStatusCode.OK, (await server.GetAsync("/ready")).Status);
-            await SetLimitAsync(server.Process, 3);
+            await SetLimitAsync(server[0], 3);
             await Assert.ThrowsAnyAsync<TikvException>(() => WriteAsync(client));
         }
 
         Assert.NotEqual(HttpStatusCode.OK, (await server.GetAsync("/ready")).Status);
-        await SetLimitAsync(server.Process, 1024);
+        await SetLimitAsync(server[0], 1024);
         await Eventually.TrueAsync(
-            async () => server.Process.HasExited || (await server.GetAsync("/ready")).Status == HttpStatusCode.OK,
+            async () => server[0].HasExited || (await server.GetAsync("/ready")).Status == HttpStatusCode.OK,
             "the node recovers or ends"
         );
-        Assert.Matches("(?i)too many open files|ran out of file descriptors", server.Process.Output);
-        Assert.DoesNotContain("is in use", server.Process.Output);
-        if (server.Process.HasExited)
+        Assert.Matches("(?i)too many open files|ran out of file descriptors", server[0].Output);
+        Assert.DoesNotContain("is in use", server[0].Output);
+        if (server[0].HasExited)
         {
-            Assert.NotEqual(0, await server.Process.ExitAsync());
-            await server.StartAsync();
+            Assert.NotEqual(0, await server[0].ExitAsync());
+            await server.StartAsync(0);
         }
 
         await using var later = await server.ConnectAsync();
@@ -95,12 +94,14 @@ public sealed class DescriptorTests(ITestOutputHelper print)
         await WriteAsync(later);
     }
 
-    [PrlimitFact]
+    [ProgramFact("prlimit")]
     public async Task Node_refuses_to_start_with_a_limit_that_is_too_low()
     {
-        await using var server = new SingleServer(print);
-        await Assert.ThrowsAsync<InvalidOperationException>(() => server.StartAsync(within: "prlimit --nofile=512"));
-        Assert.Contains("may open only 512 files, but a node needs 1024", server.Process.Output);
+        await using var server = new ServerCluster(1, print) { Settings = "--api v1", HasManagement = true };
+        await Assert.ThrowsAsync<InvalidOperationException>(
+            server.Launch(0, within: "prlimit --nofile=512").ReadyAsync
+        );
+        Assert.Contains("may open only 512 files, but a node needs 1024", server[0].Output);
     }
 
     private static async Task WriteAsync(TikvClient client)
@@ -110,11 +111,8 @@ public sealed class DescriptorTests(ITestOutputHelper print)
     }
 
     /// <summary>Changes the soft limit of a process. Does nothing if the process has ended.</summary>
-    private static async Task SetLimitAsync(TkvProcess process, int limit)
-    {
-        using var prlimit = Process.Start("prlimit", $"--pid {process.Id} --nofile={limit}:");
-        await prlimit.WaitForExitAsync();
-    }
+    private static Task SetLimitAsync(TkvProcess process, int limit) =>
+        Programs.TryAsync("prlimit", $"--pid={process.Id}", $"--nofile={limit}:");
 
     /// <summary>More idle connections than the server has descriptors.</summary>
     private sealed class Flood : IDisposable
@@ -142,10 +140,4 @@ public sealed class DescriptorTests(ITestOutputHelper print)
 
         public void Dispose() => _sockets.ForEach(socket => socket.Dispose());
     }
-}
-
-[AttributeUsage(AttributeTargets.Method)]
-internal sealed class PrlimitFactAttribute : FactAttribute
-{
-    public PrlimitFactAttribute() => Skip = File.Exists("/usr/bin/prlimit") ? null : "needs prlimit from util-linux";
 }

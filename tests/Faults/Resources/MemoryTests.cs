@@ -2,6 +2,7 @@ using System.Net;
 using Google.Protobuf;
 using Grpc.Core;
 using TiKvActors.Protocol.Kvrpcpb;
+using TiKvActors.Protocol.Pdpb;
 using TiKvActors.Protocol.Tikvpb;
 using Xunit.Abstractions;
 
@@ -21,12 +22,12 @@ public sealed class MemoryTests(ITestOutputHelper print)
     [Fact]
     public async Task Large_reads_are_refused_as_busy_before_the_heap_is_full()
     {
-        await using var server = new SingleServer(print);
-        await server.StartAsync(environment: new() { ["DOTNET_GCHeapHardLimit"] = "0x60000000" });
+        await using var server = ServerWith("DOTNET_GCHeapHardLimit", "0x60000000");
+        await server.StartAsync(0);
         await using var client = await server.ConnectAsync();
         foreach (var key in _keys)
             await client.Raw.PutAsync(key.Memory, new byte[1_000_000]);
-        var context = await server.ContextAsync();
+        var context = await ContextAsync(server);
         var scan = new RawScanRequest { Context = context, Limit = 100 };
 
         await ReadAtOnceAsync(server, async store => await store.RawScanAsync(scan));
@@ -47,7 +48,7 @@ public sealed class MemoryTests(ITestOutputHelper print)
 
         // Clients that don't read their responses keep their memory, but only until they leave. Others are served
         // meanwhile.
-        using (var channel = SingleServer.ChannelTo(server.StorePort))
+        using (var channel = ServerCluster.ChannelTo(server.StoreOf(0)))
         {
             var store = new Tikv.TikvClient(channel);
             for (var i = 0; i < Readers; i++)
@@ -72,12 +73,12 @@ public sealed class MemoryTests(ITestOutputHelper print)
     [Fact]
     public async Task Unary_response_keeps_its_memory_reserved_until_the_client_has_read_it()
     {
-        await using var server = new SingleServer(print);
-        await server.StartAsync(environment: new() { ["DOTNET_GCHeapHardLimit"] = "0x60000000" });
+        await using var server = ServerWith("DOTNET_GCHeapHardLimit", "0x60000000");
+        await server.StartAsync(0);
         await using var client = await server.ConnectAsync();
         foreach (var key in _keys)
             await client.Raw.PutAsync(key.Memory, new byte[1_000_000]);
-        var scan = new RawScanRequest { Context = await server.ContextAsync(), Limit = 100 };
+        var scan = new RawScanRequest { Context = await ContextAsync(server), Limit = 100 };
 
         // As a stream, the method's response is read only on demand.
         var method = new Method<RawScanRequest, byte[]>(
@@ -87,7 +88,7 @@ public sealed class MemoryTests(ITestOutputHelper print)
             Marshallers.Create(r => r.ToByteArray(), RawScanRequest.Parser.ParseFrom),
             Marshallers.Create<byte[]>(bytes => bytes, bytes => bytes)
         );
-        using (var channel = SingleServer.ChannelTo(server.StorePort))
+        using (var channel = ServerCluster.ChannelTo(server.StoreOf(0)))
         {
             for (var i = 0; i < Readers; i++)
                 await channel
@@ -105,16 +106,16 @@ public sealed class MemoryTests(ITestOutputHelper print)
     [Fact]
     public async Task Node_in_a_small_container_derives_its_limits_and_survives_many_large_writes()
     {
-        await using var server = new SingleServer(print);
-        await server.StartAsync(environment: new() { ["DOTNET_GCTotalPhysicalMemory"] = "0x30000000" });
-        var context = await server.ContextAsync();
+        await using var server = ServerWith("DOTNET_GCTotalPhysicalMemory", "0x30000000");
+        await server.StartAsync(0);
+        var context = await ContextAsync(server);
         var put = new RawPutRequest
         {
             Context = context,
             Key = _keys[0],
             Value = ByteString.CopyFrom(new byte[7 << 20]),
         };
-        using var channel = SingleServer.ChannelTo(server.StorePort);
+        using var channel = ServerCluster.ChannelTo(server.StoreOf(0));
         var store = new Tikv.TikvClient(channel);
         var outcomes = await Task.WhenAll(
             Enumerable
@@ -138,14 +139,14 @@ public sealed class MemoryTests(ITestOutputHelper print)
         );
         Assert.Equal(["busy", "written"], outcomes.Distinct().Order());
         Assert.Null((await store.RawPutAsync(put)).RegionError);
-        Assert.Contains("plans with 691 MiB of memory: 86 MiB for the block cache", server.Process.Output);
+        Assert.Contains("plans with 691 MiB of memory: 86 MiB for the block cache", server[0].Output);
         await AssertUnharmedAsync(server);
     }
 
     /// <summary>
     /// Lets many clients read everything at the same time. Each must get all rows, or be told that the node is busy.
     /// </summary>
-    private static async Task ReadAtOnceAsync(SingleServer server, Func<Tikv.TikvClient, Task<IPairsResponse>> read)
+    private static async Task ReadAtOnceAsync(ServerCluster server, Func<Tikv.TikvClient, Task<IPairsResponse>> read)
     {
         var rows = await Task.WhenAll(Enumerable.Range(0, Readers).Select(_ => ReadAsync()));
         Assert.All(rows, count => Assert.True(count is null || count == _keys.Length));
@@ -154,13 +155,13 @@ public sealed class MemoryTests(ITestOutputHelper print)
 
         async Task<int?> ReadAsync()
         {
-            using var channel = SingleServer.ChannelTo(server.StorePort);
+            using var channel = ServerCluster.ChannelTo(server.StoreOf(0));
             var response = await read(new Tikv.TikvClient(channel));
             return response.RegionError?.ServerIsBusy is null ? response.Rows.Count : null;
         }
     }
 
-    private static async Task<long> ResponseBytesAsync(SingleServer server) =>
+    private static async Task<long> ResponseBytesAsync(ServerCluster server) =>
         long.Parse(
             (await server.GetAsync("/metrics"))
                 .Text.Split('\n')
@@ -168,10 +169,36 @@ public sealed class MemoryTests(ITestOutputHelper print)
                 .Split(' ')[1]
         );
 
-    private static async Task AssertUnharmedAsync(SingleServer server)
+    private static async Task AssertUnharmedAsync(ServerCluster server)
     {
         Assert.Equal(HttpStatusCode.OK, (await server.GetAsync("/ready")).Status);
-        Assert.DoesNotContain("OutOfMemory", server.Process.Output);
-        Assert.Equal(0, await server.Process.TerminateAsync());
+        Assert.DoesNotContain("OutOfMemory", server[0].Output);
+        Assert.Equal(0, await server[0].TerminateAsync());
+    }
+
+    private ServerCluster ServerWith(string variable, string value) =>
+        new(1, print)
+        {
+            Settings = "--api v1",
+            HasManagement = true,
+            Environment = _ => new Dictionary<string, string> { [variable] = value },
+        };
+
+    /// <summary>Returns the context of requests to the first region.</summary>
+    private static async Task<Context> ContextAsync(ServerCluster server)
+    {
+        using var channel = ServerCluster.ChannelTo(server.PdOf(0));
+        var pd = new PD.PDClient(channel);
+        var header = new RequestHeader
+        {
+            ClusterId = (await pd.GetMembersAsync(new GetMembersRequest())).Header.ClusterId,
+        };
+        var found = await pd.GetRegionAsync(new GetRegionRequest { Header = header });
+        return new Context
+        {
+            RegionId = found.Region.Id,
+            RegionEpoch = found.Region.RegionEpoch,
+            Peer = found.Leader,
+        };
     }
 }

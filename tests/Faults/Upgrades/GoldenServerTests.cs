@@ -1,4 +1,3 @@
-using System.Runtime.CompilerServices;
 using TiKvActors.Client;
 using TiKvActors.Client.Admin;
 using TiKvActors.Protocol;
@@ -24,7 +23,7 @@ public class GoldenServerTests(ITestOutputHelper print)
             await WriteAsync();
         using var root = new TemporaryDirectory();
         Copy(Golden("meta-group"), root.File("node-0"));
-        await using var cluster = new ServerCluster(1, print) { Members = 1, Root = root.Path };
+        await using var cluster = new ServerCluster(1, print) { Root = root.Path };
         await cluster.StartAsync(0);
         Assert.Equal("first", await cluster.RunAsync("raw", "get", "a"));
         Assert.Equal("second", await cluster.RunAsync("raw", "get", "z"));
@@ -109,7 +108,7 @@ public class GoldenServerTests(ITestOutputHelper print)
     private async Task WriteAsync()
     {
         using var root = new TemporaryDirectory();
-        await using var cluster = new ServerCluster(1, print) { Members = 1, Root = root.Path };
+        await using var cluster = new ServerCluster(1, print) { Root = root.Path };
         await cluster.StartAsync(0);
         await cluster.RunAsync("raw", "put", "a", "first");
         await cluster.RunAsync("raw", "put", "z", "second");
@@ -130,8 +129,7 @@ public class GoldenServerTests(ITestOutputHelper print)
         Copy(root.File("node-0"), Golden("meta-group"));
     }
 
-    private static string Golden(string name, [CallerFilePath] string here = "") =>
-        Path.Combine(Path.GetDirectoryName(here)!, "golden", name);
+    private static string Golden(string name) => Path.Combine(Checkout.Root, "tests/Faults/Upgrades/golden", name);
 
     /// <summary>
     /// Copies a directory without the files that only a running process needs, and those that RocksDB does not need.

@@ -261,7 +261,7 @@ public sealed class UpgradeTests(ITestOutputHelper print) : IAsyncLifetime
     {
         foreach (var node in nodes)
         {
-            await PrintsAsync(node, Greetings.Off);
+            await _cluster[node].PrintsAsync(Greetings.Off);
             Assert.DoesNotContain(Greetings.GreetedBy, _cluster[node].Output, StringComparison.Ordinal);
         }
     }
@@ -270,12 +270,6 @@ public sealed class UpgradeTests(ITestOutputHelper print) : IAsyncLifetime
         Task.WhenAll(
             from node in nodes
             from other in nodes
-            select PrintsAsync(node, $"{Greetings.GreetedBy} {_cluster.AddressOf(other)}")
-        );
-
-    private Task PrintsAsync(int node, string text) =>
-        Eventually.TrueAsync(
-            () => _cluster[node].Output.Contains(text, StringComparison.Ordinal),
-            $"node {node} prints \"{text}\""
+            select _cluster[node].PrintsAsync($"{Greetings.GreetedBy} {_cluster.AddressOf(other)}")
         );
 }

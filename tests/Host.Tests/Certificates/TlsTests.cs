@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using System.Net;
 using System.Net.Sockets;
 using System.Security.Cryptography.X509Certificates;
@@ -25,12 +24,9 @@ public sealed class TlsTests(ITestOutputHelper print) : IDisposable
         var settings = Settings();
         WritePem(_authority, "client");
         WritePem(CertificateAuthority.Create("Elsewhere"), "stranger");
-        await using var playground = await PlaygroundProcess.StartAsync(
-            $"--ephemeral --config \"{settings}\"",
-            PlaygroundProcess.FreePortOffset()
-        );
+        await using var playground = await PlaygroundProcess.StartAsync($"--ephemeral --config \"{settings}\"");
         Assert.Equal((0, ""), await TkvAsync(playground, "raw put hello world", "client"));
-        Assert.Equal((0, "world\n"), await TkvAsync(playground, "raw get hello", "client"));
+        Assert.Equal((0, "world"), await TkvAsync(playground, "raw get hello", "client"));
 
         foreach (var certificate in new[] { "stranger", null })
         {
@@ -39,7 +35,7 @@ public sealed class TlsTests(ITestOutputHelper print) : IDisposable
             Assert.Contains("no answer from", output, StringComparison.Ordinal);
         }
 
-        Assert.Equal((0, "world\n"), await TkvAsync(playground, "raw get hello", "client"));
+        Assert.Equal((0, "world"), await TkvAsync(playground, "raw get hello", "client"));
         foreach (var port in new[] { 2379, 20160, 20180, 8558 })
         {
             Assert.True(
@@ -79,8 +75,8 @@ public sealed class TlsTests(ITestOutputHelper print) : IDisposable
             2,
             $"--set tikv.tls.certificate-file={_directory.File("wrong.pem")} --set tikv.tls.key-file={_directory.File("wrong.key")}"
         );
-        await Says(wrong, "the node's certificate is not for its host 127.0.0.1");
-        await Says(cluster[0], "is for another host");
+        await wrong.PrintsAsync("the node's certificate is not for its host 127.0.0.1");
+        await cluster[0].PrintsAsync("is for another host");
         await OthersServeAsync();
 
         await wrong.KillAsync();
@@ -106,7 +102,7 @@ public sealed class TlsTests(ITestOutputHelper print) : IDisposable
         var command = $"console 127.0.0.1:{8558 + playground.PortOffset} --no-browser";
         Assert.Contains("If it uses TLS, give --cacert", (await RunAsync(command)).Output, StringComparison.Ordinal);
         await using var proxy = new TkvProcess($"{command} {TlsArguments("client")}");
-        await Says(proxy, "http://127.0.0.1:");
+        await proxy.PrintsAsync("http://127.0.0.1:");
         var url = new Uri(
             proxy.Output.Split('\n').Single(line => line.StartsWith("http://", StringComparison.Ordinal))
         );
@@ -172,12 +168,9 @@ public sealed class TlsTests(ITestOutputHelper print) : IDisposable
     {
         var settings = Settings();
         File.Delete(_directory.File("node.pem"));
-        await using var playground = PlaygroundProcess.Launch(
-            $"--ephemeral --config \"{settings}\"",
-            PlaygroundProcess.FreePortOffset()
-        );
+        await using var playground = PlaygroundProcess.Launch($"--ephemeral --config \"{settings}\"");
         Assert.Equal(1, await playground.ExitAsync());
-        await Says(playground, $"Could not find file '{_directory.File("node.pem")}'");
+        await playground.PrintsAsync($"Could not find file '{_directory.File("node.pem")}'");
         var (exitCode, output) = await TkvAsync(playground, "raw get hello", "missing");
         Assert.Equal(2, exitCode);
         Assert.Contains(_directory.File("missing.pem"), output, StringComparison.Ordinal);
@@ -239,20 +232,8 @@ public sealed class TlsTests(ITestOutputHelper print) : IDisposable
     /// <summary>Runs the program as a separate process. Its output is what it writes to both streams.</summary>
     private static async Task<(int ExitCode, string Output)> RunAsync(string arguments)
     {
-        var start = new ProcessStartInfo("dotnet", $"\"{PlaygroundProcess.Program}\" {arguments}")
-        {
-            RedirectStandardOutput = true,
-            RedirectStandardError = true,
-        };
-        using var process = Process.Start(start)!;
-        var texts = await Task.WhenAll(process.StandardOutput.ReadToEndAsync(), process.StandardError.ReadToEndAsync());
-        await process.WaitForExitAsync();
-        return (process.ExitCode, string.Concat(texts));
+        await using var process = new TkvProcess(arguments);
+        var exitCode = await process.ExitAsync();
+        return (exitCode, process.Output);
     }
-
-    private static Task Says(TkvProcess process, string text) =>
-        Eventually.TrueAsync(
-            () => process.Output.Contains(text, StringComparison.Ordinal),
-            () => $"\"{text}\" in {process.Output}"
-        );
 }

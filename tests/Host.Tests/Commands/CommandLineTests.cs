@@ -171,10 +171,7 @@ public class CommandLineTests(SharedPlayground cluster)
     {
         await using var reading = new TkvProcess($"txn {command} --endpoint {cluster.Endpoint}");
         await reading.TypeAsync($"{first}\nlock interrupted");
-        await Eventually.TrueAsync(
-            () => reading.Output.Contains("interrupted is absent", StringComparison.Ordinal),
-            () => reading.Output
-        );
+        await reading.PrintsAsync("interrupted is absent");
         Assert.Equal(1, await reading.TerminateAsync());
     }
 
@@ -1214,7 +1211,7 @@ public class CommandLineTests(SharedPlayground cluster)
         using var directory = new TemporaryDirectory();
         var file = directory.File("node.conf");
         await File.WriteAllTextAsync(file, setting);
-        var offset = $"{PlaygroundProcess.FreePortOffset()}";
+        var offset = $"{Ports.FreeOffset()}";
         foreach (
             var node in (string[][])
                 [
@@ -1343,9 +1340,6 @@ public class CommandLineTests(SharedPlayground cluster)
             arguments is ["raw" or "txn" or "ctl" or "bench", ..] && !arguments.Contains("--help")
                 ? [.. arguments, "--endpoint", cluster.Endpoint]
                 : arguments;
-        var output = new StringWriter();
-        var error = new StringWriter();
-        var exitCode = await Tkv.RunAsync(all, new InvocationConfiguration { Output = output, Error = error });
-        return (exitCode, output.ToString(), error.ToString());
+        return await Programs.TryTkvAsync(all);
     }
 }

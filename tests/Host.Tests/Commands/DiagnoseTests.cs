@@ -3,7 +3,6 @@ using System.Globalization;
 using System.Text.Json;
 using System.Text.RegularExpressions;
 using TiKvActors.Client;
-using TiKvActors.Host.Commands;
 using TiKvActors.Host.Playground;
 using TiKvActors.Host.Tests.Bundles;
 using TiKvActors.Protocol;
@@ -20,10 +19,10 @@ public class DiagnoseTests
     [Fact]
     public async Task Demo_splits_spreads_and_fails_over_without_a_false_warning()
     {
-        await using var playground = await PlaygroundProcess.StartAsync("--demo", PlaygroundProcess.FreePortOffset());
+        await using var playground = await PlaygroundProcess.StartAsync("--demo");
         await using var tikv = await TikvClient.ConnectAsync(playground.Endpoints);
-        await PrintsAsync(playground, $"\n\n  Console  {playground.Management} ");
-        await PrintsAsync(playground, "(removed at the end)");
+        await playground.PrintsAsync($"\n\n  Console  {playground.Management} ");
+        await playground.PrintsAsync("(removed at the end)");
         await ReportAsync(tikv, report =>
         {
             Assert.DoesNotContain(report.Findings, f => f.Severity > Severity.Note);
@@ -36,7 +35,7 @@ public class DiagnoseTests
         );
 
         await playground.TypeAsync("stop 2");
-        await PrintsAsync(playground, "node 2 is stopped");
+        await playground.PrintsAsync("node 2 is stopped");
         var stopped = $"127.0.0.1:{2552 + playground.PortOffset}";
         var restored = await ReportAsync(tikv, r => r.Stores.Any(s => s.Store.Address == stopped && s.Regions == 0));
         Assert.Contains(
@@ -69,15 +68,12 @@ public class DiagnoseTests
     [Fact]
     public async Task Killed_nodes_stay_in_the_report_even_without_PD_and_top_goes_on()
     {
-        await using var playground = await PlaygroundProcess.StartAsync(
-            "--ephemeral --processes --stores 4",
-            PlaygroundProcess.FreePortOffset()
-        );
+        await using var playground = await PlaygroundProcess.StartAsync("--ephemeral --processes --stores 4");
         await using var tikv = new TikvClient(playground.Endpoints);
-        await PrintsAsync(playground, "node 4 is process");
+        await playground.PrintsAsync("node 4 is process");
         await ReportAsync(tikv, r => r is { Stores.Count: 4, Findings.Count: 0 });
         await using var top = new TkvProcess($"ctl top --json --interval 1 --endpoint {playground.Endpoints}");
-        await PrintsAsync(top, "\"health\":\"healthy\"");
+        await top.PrintsAsync("\"health\":\"healthy\"");
 
         Kill(playground, 4);
         var report = await ReportAsync(tikv, r => r.Cluster.Members.Count == 3);
@@ -99,10 +95,10 @@ public class DiagnoseTests
             "the bundle lacks regions.json",
             (await RunAsync(playground, "diagnose", "--bundle", directory.File("b"))).Error
         );
-        await PrintsAsync(top, "\"health\":\"critical\"");
+        await top.PrintsAsync("\"health\":\"critical\"");
 
         Kill(playground, 1);
-        await PrintsAsync(top, "\"health\":\"unknown\"");
+        await top.PrintsAsync("\"health\":\"unknown\"");
         Assert.Equal(0, await top.TerminateAsync());
         Assert.Equal(0, await playground.TerminateAsync());
     }
@@ -111,8 +107,7 @@ public class DiagnoseTests
     public async Task Small_cluster_passes_with_a_note_and_its_bundle_has_no_keys()
     {
         await using var playground = await PlaygroundProcess.StartAsync(
-            "--ephemeral --pds 1 --set tikv.monitoring.slow-threshold=1ms",
-            PlaygroundProcess.FreePortOffset()
+            "--ephemeral --pds 1 --set tikv.monitoring.slow-threshold=1ms"
         );
         await using var tikv = await TikvClient.ConnectAsync(playground.Endpoint);
         await tikv.Admin.Regions.SplitAsync([Secrets.Key], KeyKind.Transactional);
@@ -153,12 +148,6 @@ public class DiagnoseTests
         process.Kill();
     }
 
-    private static Task PrintsAsync(TkvProcess process, string text) =>
-        Eventually.TrueAsync(
-            () => process.Output.Contains(text, StringComparison.Ordinal),
-            () => $"\"{text}\" in:\n{process.Output}"
-        );
-
     /// <summary>Returns the first report that satisfies a condition.</summary>
     private static async Task<ClusterReport> ReportAsync(
         TikvClient tikv,
@@ -174,17 +163,8 @@ public class DiagnoseTests
         return report;
     }
 
-    private static async Task<(int ExitCode, string Output, string Error)> RunAsync(
+    private static Task<(int ExitCode, string Output, string Error)> RunAsync(
         PlaygroundProcess playground,
         params string[] arguments
-    )
-    {
-        var output = new StringWriter();
-        var error = new StringWriter();
-        var exitCode = await Tkv.RunAsync(
-            ["ctl", .. arguments, "--endpoint", playground.Endpoints],
-            new InvocationConfiguration { Output = output, Error = error }
-        );
-        return (exitCode, output.ToString(), error.ToString());
-    }
+    ) => Programs.TryTkvAsync(["ctl", .. arguments, "--endpoint", playground.Endpoints]);
 }

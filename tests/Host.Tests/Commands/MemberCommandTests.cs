@@ -1,6 +1,5 @@
 using System.CommandLine;
 using System.Text.Json;
-using TiKvActors.Host.Commands;
 using TiKvActors.Hosting;
 using TiKvActors.Hosting.Nodes;
 
@@ -12,7 +11,7 @@ namespace TiKvActors.Host.Tests.Commands;
 /// </summary>
 public sealed class MemberCommandTests
 {
-    private readonly int _portOffset = PlaygroundProcess.FreePortOffset();
+    private readonly int _portOffset = Ports.FreeOffset();
 
     private string Address => $"127.0.0.1:{2551 + _portOffset}";
 
@@ -66,7 +65,7 @@ public sealed class MemberCommandTests
     public async Task Unreachable_endpoint_is_named() =>
         Assert.Contains(
             "no answer from 127.0.0.1:1",
-            (await TypeAsync(["ctl", "member", "list", "--endpoint", "127.0.0.1:1"])).Error,
+            (await Programs.TryTkvAsync(["ctl", "member", "list", "--endpoint", "127.0.0.1:1"])).Error,
             StringComparison.Ordinal
         );
 
@@ -78,13 +77,5 @@ public sealed class MemberCommandTests
     }
 
     private Task<(int ExitCode, string Output, string Error)> RunAsync(params string[] arguments) =>
-        TypeAsync(["ctl", "member", .. arguments, "--endpoint", $"127.0.0.1:{2379 + _portOffset}"]);
-
-    private static async Task<(int ExitCode, string Output, string Error)> TypeAsync(string[] arguments)
-    {
-        var output = new StringWriter();
-        var error = new StringWriter();
-        var exitCode = await Tkv.RunAsync(arguments, new InvocationConfiguration { Output = output, Error = error });
-        return (exitCode, output.ToString(), error.ToString());
-    }
+        Programs.TryTkvAsync(["ctl", "member", .. arguments, "--endpoint", $"127.0.0.1:{2379 + _portOffset}"]);
 }

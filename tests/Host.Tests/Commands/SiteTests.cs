@@ -1,8 +1,6 @@
-using System.CommandLine;
 using System.Diagnostics;
 using System.Text.Json;
 using TiKvActors.Client;
-using TiKvActors.Host.Commands;
 
 namespace TiKvActors.Host.Tests.Commands;
 
@@ -28,8 +26,7 @@ public sealed class SiteTests
     {
         using var directory = new TemporaryDirectory();
         await using var playground = await PlaygroundProcess.StartAsync(
-            $"--data {directory.Path} --sites a=2,b=2,c=1 --delay a-b=30ms,a-c=80ms,b-c=80ms",
-            PlaygroundProcess.FreePortOffset()
+            $"--data {directory.Path} --sites a=2,b=2,c=1 --delay a-b=30ms,a-c=80ms,b-c=80ms"
         );
         var inB = playground.Endpoints.Split(',')[1];
         await using var tikv = await TikvClient.ConnectAsync(inB);
@@ -97,14 +94,6 @@ public sealed class SiteTests
             );
     }
 
-    private static async Task<(int ExitCode, string Output, string Error)> TryAsync(string command)
-    {
-        using StringWriter output = new(),
-            error = new();
-        var exitCode = await Tkv.RunAsync(
-            command.Split(' '),
-            new InvocationConfiguration { Output = output, Error = error }
-        );
-        return (exitCode, output.ToString(), error.ToString());
-    }
+    private static Task<(int ExitCode, string Output, string Error)> TryAsync(string command) =>
+        Programs.TryTkvAsync(command.Split(' '));
 }

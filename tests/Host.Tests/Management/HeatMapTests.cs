@@ -13,10 +13,7 @@ public class HeatMapTests
     [Fact]
     public async Task Heat_map_has_all_load_of_a_hot_region_and_names_a_stopped_node()
     {
-        await using var playground = await PlaygroundProcess.StartAsync(
-            "--ephemeral",
-            PlaygroundProcess.FreePortOffset()
-        );
+        await using var playground = await PlaygroundProcess.StartAsync("--ephemeral");
         await using var client = await TikvClient.ConnectAsync(playground.Endpoint);
         await client.Admin.Regions.SplitAsync(
             [.. Enumerable.Range(0, 300).Select(i => (TikvBytes)$"key{i:000}")],

@@ -44,7 +44,7 @@ public class ManagementTests
     public async Task Embedded_node_serves_clients_and_HTTP_requests_and_stops_its_application_when_it_leaves()
     {
         using var directory = new TemporaryDirectory();
-        var port = 2551 + PlaygroundProcess.FreePortOffset();
+        var port = 2551 + Ports.FreeOffset();
         using var application = Application(
             new TikvNodeOptions
             {
@@ -121,7 +121,7 @@ public class ManagementTests
     public async Task Embedded_PD_node_with_the_data_of_another_cluster_is_refused_once_its_cluster_answers()
     {
         using var directory = new TemporaryDirectory();
-        var offset = PlaygroundProcess.FreePortOffset();
+        var offset = Ports.FreeOffset();
         var port = 2551 + offset;
         var options = new TikvNodeOptions
         {

@@ -18,14 +18,14 @@ public class PlaygroundProcessesTests
         var client = tikv.Raw;
         await client.PutAsync(Bytes("before"), Bytes("1"));
         var process = await ProcessOfAsync(playground, $"node 2 is process (\\d+)");
-        Kill("KILL", process);
-        await Says(playground, $"node 2 (process {process}) ended with exit status 137");
+        await Programs.RunAsync("kill", "-KILL", $"{process}");
+        await playground.PrintsAsync($"node 2 (process {process}) ended with exit status 137");
         await client.PutAsync(Bytes("meanwhile"), Bytes("2"));
         await playground.TypeAsync("start 2");
         var next = await ProcessOfAsync(playground, "node 2 is running \\(process (\\d+)\\)");
         Assert.NotEqual(process, next);
         await playground.TypeAsync("stop 3");
-        await Says(playground, "node 3 is stopped");
+        await playground.PrintsAsync("node 3 is stopped");
         Assert.Equal([Bytes("1"), Bytes("2")], await client.BatchGetAsync([Bytes("before"), Bytes("meanwhile")]));
         Assert.Equal(0, await playground.TerminateAsync());
         Assert.False(IsAlive(next));
@@ -38,9 +38,9 @@ public class PlaygroundProcessesTests
         await using var tikv = await TikvClient.ConnectAsync(playground.Endpoint);
         var client = tikv.Raw;
         var process = await ProcessOfAsync(playground, "node 3 is process (\\d+)");
-        Kill("STOP", process);
+        await Programs.RunAsync("kill", "-STOP", $"{process}");
         await client.PutAsync(Bytes("k"), Bytes("v"));
-        Kill("CONT", process);
+        await Programs.RunAsync("kill", "-CONT", $"{process}");
         Assert.Equal(Bytes("v"), await client.GetAsync(Bytes("k")));
         Assert.Equal(0, await playground.TerminateAsync());
         Assert.False(IsAlive(process));
@@ -65,10 +65,7 @@ public class PlaygroundProcessesTests
             () => !processes.Exists(IsAlive),
             () => "the end of " + string.Join(", ", processes.Where(IsAlive))
         );
-        await using var inOne = await PlaygroundProcess.StartAsync(
-            $"--data \"{data.Path}\"",
-            PlaygroundProcess.FreePortOffset()
-        );
+        await using var inOne = await PlaygroundProcess.StartAsync($"--data \"{data.Path}\"");
         await using var later = await TikvClient.ConnectAsync(inOne.Endpoint);
         var reader = later.Raw;
         Assert.Equal(Bytes("v"), await reader.GetAsync(Bytes("k")));
@@ -78,7 +75,7 @@ public class PlaygroundProcessesTests
     [Fact]
     public async Task Playground_reports_why_a_store_cannot_start_and_exits()
     {
-        var offset = PlaygroundProcess.FreePortOffset();
+        var offset = Ports.FreeOffset();
         using var occupant = new System.Net.Sockets.TcpListener(System.Net.IPAddress.Loopback, 2553 + offset);
         occupant.Start();
         await using var playground = PlaygroundProcess.Launch("--ephemeral --processes", offset);
@@ -87,13 +84,7 @@ public class PlaygroundProcessesTests
     }
 
     private static Task<PlaygroundProcess> StartAsync(string arguments) =>
-        PlaygroundProcess.StartAsync($"{arguments} --processes", PlaygroundProcess.FreePortOffset());
-
-    private static Task Says(PlaygroundProcess playground, string text) =>
-        Eventually.TrueAsync(
-            () => playground.Output.Contains(text, StringComparison.Ordinal),
-            () => $"\"{text}\" in:\n{playground.Output}"
-        );
+        PlaygroundProcess.StartAsync($"{arguments} --processes");
 
     private static async Task<int> ProcessOfAsync(PlaygroundProcess playground, string pattern)
     {
@@ -102,13 +93,6 @@ public class PlaygroundProcessesTests
             () => $"\"{pattern}\" in:\n{playground.Output}"
         );
         return int.Parse(Regex.Match(playground.Output, pattern).Groups[1].Value, CultureInfo.InvariantCulture);
-    }
-
-    private static void Kill(string signal, int process)
-    {
-        using var kill = Process.Start("kill", $"-{signal} {process}");
-        kill.WaitForExit();
-        Assert.Equal(0, kill.ExitCode);
     }
 
     private static bool IsAlive(int process)

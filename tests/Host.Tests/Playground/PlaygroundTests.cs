@@ -16,10 +16,10 @@ public class PlaygroundTests
     public async Task Every_acknowledged_write_survives_a_kill_under_load()
     {
         using var data = new TemporaryDirectory();
-        var offset = PlaygroundProcess.FreePortOffset();
+        var offset = Ports.FreeOffset();
         var acknowledged = new ConcurrentDictionary<string, int>();
         var attempted = new ConcurrentDictionary<string, int>();
-        for (var round = 0; round < 3; round++)
+        for (var round = 0; round < Tier.Count(1, full: 3); round++)
         {
             await using var playground = await PlaygroundProcess.StartAsync($"--data \"{data.Path}\"", offset);
             await using var tikv = await TikvClient.ConnectAsync(
@@ -54,42 +54,26 @@ public class PlaygroundTests
     [Trait("Tier", "Full")]
     public async Task Store_can_be_stopped_and_started_during_reads_and_writes()
     {
-        await using var playground = await PlaygroundProcess.StartAsync(
-            "--ephemeral",
-            PlaygroundProcess.FreePortOffset()
-        );
+        await using var playground = await PlaygroundProcess.StartAsync("--ephemeral");
         await using var tikv = await TikvClient.ConnectAsync(playground.Endpoint);
         var client = tikv.Raw;
         using var http = new HttpClient();
         var second = $"http://127.0.0.1:{8559 + playground.PortOffset}";
-        await Eventually.TrueAsync(
-            () =>
-                playground.Output.Contains($"also on ports {8559 + playground.PortOffset}, ", StringComparison.Ordinal),
-            () => playground.Output
-        );
+        await playground.PrintsAsync($"also on ports {8559 + playground.PortOffset}, ");
         Assert.Contains(
             "\"ready\":true",
             await http.GetStringAsync(new Uri($"{second}/ready")),
             StringComparison.Ordinal
         );
         await playground.TypeAsync("stop 2");
-        await Eventually.TrueAsync(
-            () => playground.Output.Contains("node 2 is stopped", StringComparison.Ordinal),
-            () => playground.Output
-        );
+        await playground.PrintsAsync("node 2 is stopped");
         await Assert.ThrowsAsync<HttpRequestException>(() => http.GetStringAsync(new Uri($"{second}/alive")));
         for (var i = 0; i < 100; i++)
             await client.PutAsync(Bytes($"key{i}"), Bytes($"value{i}"));
         await playground.TypeAsync("start 2");
-        await Eventually.TrueAsync(
-            () => playground.Output.Contains("node 2 is running", StringComparison.Ordinal),
-            () => playground.Output
-        );
+        await playground.PrintsAsync("node 2 is running");
         await playground.TypeAsync("stop 3");
-        await Eventually.TrueAsync(
-            () => playground.Output.Contains("node 3 is stopped", StringComparison.Ordinal),
-            () => playground.Output
-        );
+        await playground.PrintsAsync("node 3 is stopped");
         for (var i = 0; i < 100; i++)
             Assert.Equal(Bytes($"value{i}"), await client.GetAsync(Bytes($"key{i}")));
         Assert.Equal(0, await playground.TerminateAsync());
@@ -101,7 +85,7 @@ public class PlaygroundTests
     [InlineData(8560)]
     public async Task A_port_in_use_is_named(int port)
     {
-        var offset = PlaygroundProcess.FreePortOffset();
+        var offset = Ports.FreeOffset();
         using var occupant = new TcpListener(IPAddress.Loopback, port + offset);
         occupant.Start();
         await using var playground = PlaygroundProcess.Launch("--ephemeral", offset);
@@ -114,13 +98,10 @@ public class PlaygroundTests
     public async Task Data_directory_in_use_or_of_another_API_mode_is_refused()
     {
         using var data = new TemporaryDirectory();
-        var offset = PlaygroundProcess.FreePortOffset();
+        var offset = Ports.FreeOffset();
         await using (var first = await PlaygroundProcess.StartAsync($"--data \"{data.Path}\" --api v1", offset))
         {
-            await using var second = PlaygroundProcess.Launch(
-                $"--data \"{data.Path}\"",
-                PlaygroundProcess.FreePortOffset()
-            );
+            await using var second = PlaygroundProcess.Launch($"--data \"{data.Path}\"");
             Assert.Equal(1, await second.ExitAsync());
             Assert.Contains("store-1 is in use", second.Output, StringComparison.Ordinal);
             Assert.Equal(0, await first.TerminateAsync());

@@ -97,10 +97,7 @@ public sealed class RequestMonitoringTests : ILoggerFactory, ILogger
             settings,
             $"tikv.monitoring {{ otlp-endpoint = \"{collector.Endpoint}\", trace-sample-ratio = 1 }}"
         );
-        await using var playground = await PlaygroundProcess.StartAsync(
-            $"--ephemeral --config \"{settings}\"",
-            PlaygroundProcess.FreePortOffset()
-        );
+        await using var playground = await PlaygroundProcess.StartAsync($"--ephemeral --config \"{settings}\"");
         await using var client = await TikvClient.ConnectAsync(playground.Endpoint);
         await client.Raw.PutAsync("first", "v");
         await client.Raw.CompareAndSwapAsync("first", "v"u8.ToArray(), "w");

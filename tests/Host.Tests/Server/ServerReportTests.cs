@@ -14,11 +14,11 @@ public sealed class ServerReportTests(ITestOutputHelper print)
     {
         using var directory = new TemporaryDirectory();
         await File.WriteAllTextAsync(directory.File("my.conf"), "tikv.store { appliers = 3, scan-readers = 3 }");
-        await using var server = new SingleServer(print);
-        await server.StartAsync(
-            $"--log-format json --set tikv.store.appliers=1 --config \"{directory.File("my.conf")}\""
-        );
-        var node = $"127.0.0.1:{server.NodePort}";
+        await using var server = new ServerCluster(1, print) { Settings = "--api v1", HasManagement = true };
+        await server
+            .Launch(0, $"--log-format json --set tikv.store.appliers=1 --config \"{directory.File("my.conf")}\"")
+            .ReadyAsync();
+        var node = server.AddressOf(0);
         await using (var tikv = await server.ConnectAsync())
         {
             var report = Assert.Single(
@@ -40,14 +40,11 @@ public sealed class ServerReportTests(ITestOutputHelper print)
             await tikv.Admin.Monitoring.SetLogLevelAsync(node, "debug");
             await tikv.Raw.PutAsync("a", "1");
             await tikv.Admin.Regions.SplitAsync(["m"], KeyKind.Raw);
-            await Eventually.TrueAsync(
-                () => server.Process.Output.Contains("TKA202", StringComparison.Ordinal),
-                "a peer logs its start"
-            );
+            await server[0].PrintsAsync("TKA202");
         }
 
-        Assert.Equal(0, await server.Process.TerminateAsync());
-        var lines = server.Process.Output.Split('\n').ToLookup(line => line.StartsWith('{'));
+        Assert.Equal(0, await server[0].TerminateAsync());
+        var lines = server[0].Output.Split('\n').ToLookup(line => line.StartsWith('{'));
         Assert.All(lines[false], line => Assert.Matches("^(ready in|waiting:|warning:|stopping:) ", line));
         var log = lines[true].Select(line => JsonSerializer.Deserialize<JsonElement>(line)).ToList();
         Assert.All(log, entry => Assert.Equal(node, entry.GetProperty("node").GetString()));

@@ -2,7 +2,6 @@ using System.CommandLine;
 using System.Diagnostics;
 using System.Text.Json;
 using TiKvActors.Client;
-using TiKvActors.Host.Commands;
 using TiKvActors.Protocol.Metapb;
 using TiKvActors.Storage.Stores;
 using Xunit.Abstractions;
@@ -215,14 +214,17 @@ public class ServerTests(ITestOutputHelper print)
         await cluster.AreMembersAsync(0, 1, 2);
         var address = cluster.AddressOf(2);
         var port = cluster.AddressOf(2).Split(':')[1];
-        using var output = new StringWriter();
-        using var error = new StringWriter();
-        var exitCode = await Tkv.RunAsync(
-            ["server", "--data", root.File("other"), "--port", port, "--set", "tikv.management.enabled=off"],
-            new InvocationConfiguration { Output = output, Error = error }
-        );
-        Assert.Equal((1, ""), (exitCode, output.ToString()));
-        Assert.Contains($"port {port} on 127.0.0.1 is in use", error.ToString(), StringComparison.Ordinal);
+        var (exitCode, output, error) = await Programs.TryTkvAsync([
+            "server",
+            "--data",
+            root.File("other"),
+            "--port",
+            port,
+            "--set",
+            "tikv.management.enabled=off",
+        ]);
+        Assert.Equal((1, ""), (exitCode, output));
+        Assert.Contains($"port {port} on 127.0.0.1 is in use", error, StringComparison.Ordinal);
 
         await using var tikv = await TikvClient.ConnectAsync(cluster.PdOf(0));
         var admin = tikv.Admin;
@@ -454,14 +456,16 @@ public class ServerTests(ITestOutputHelper print)
     public async Task Invalid_server_argument_is_named(string expected, params string[] arguments)
     {
         using var directory = new TemporaryDirectory();
-        using var output = new StringWriter();
-        using var error = new StringWriter();
-        var port = PlaygroundProcess.FreePortOffset() + 2551;
-        var exitCode = await Tkv.RunAsync(
-            ["server", "--data", directory.File("data"), "--port", $"{port}", .. arguments],
-            new InvocationConfiguration { Output = output, Error = error }
-        );
-        Assert.Equal((2, ""), (exitCode, output.ToString()));
-        Assert.Contains(expected, error.ToString(), StringComparison.Ordinal);
+        var port = Ports.FreeOffset() + 2551;
+        var (exitCode, output, error) = await Programs.TryTkvAsync([
+            "server",
+            "--data",
+            directory.File("data"),
+            "--port",
+            $"{port}",
+            .. arguments,
+        ]);
+        Assert.Equal((2, ""), (exitCode, output));
+        Assert.Contains(expected, error, StringComparison.Ordinal);
     }
 }

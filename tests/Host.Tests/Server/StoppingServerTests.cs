@@ -15,10 +15,10 @@ public sealed class StoppingServerTests(ITestOutputHelper print)
     [InlineData(true)]
     public async Task Calls_that_begin_while_a_node_stops_are_not_logged_as_errors(bool leaves)
     {
-        await using var server = new SingleServer(print);
-        await server.StartAsync("--set tikv.management.allow-changes=on");
-        using var storeChannel = SingleServer.ChannelTo(server.StorePort);
-        using var pdChannel = SingleServer.ChannelTo(server.PdPort);
+        await using var server = new ServerCluster(1, print) { Settings = "--api v1", HasManagement = true };
+        await server.Launch(0, "--set tikv.management.allow-changes=on").ReadyAsync();
+        using var storeChannel = ServerCluster.ChannelTo(server.StoreOf(0));
+        using var pdChannel = ServerCluster.ChannelTo(server.PdOf(0));
         var store = new Tikv.TikvClient(storeChannel);
         var pd = new PD.PDClient(pdChannel);
         var batch = new BatchCommandsRequest
@@ -33,18 +33,16 @@ public sealed class StoppingServerTests(ITestOutputHelper print)
             options => store.RawGetAsync(new RawGetRequest(), options).ResponseAsync,
             options => pd.GetMembersAsync(new GetMembersRequest(), options).ResponseAsync,
         ];
-        var calling = Task.WhenAll(calls.Concat(calls).Select(call => RepeatAsync(server.Process, call)));
+        var calling = Task.WhenAll(calls.Concat(calls).Select(call => RepeatAsync(server[0], call)));
         using var http = new HttpClient();
         await (
             leaves
-                ? http.DeleteAsync(
-                    $"http://127.0.0.1:{server.ManagementPort}/cluster/members/127.0.0.1:{server.NodePort}"
-                )
-                : server.Process.SignalAsync("TERM")
+                ? http.DeleteAsync($"http://{server.ManagementOf(0)}/cluster/members/{server.AddressOf(0)}")
+                : server[0].SignalAsync("TERM")
         );
-        Assert.Equal(0, await server.Process.ExitAsync());
+        Assert.Equal(0, await server[0].ExitAsync());
         await calling;
-        Assert.DoesNotContain("TKA901", server.Process.Output);
+        Assert.DoesNotContain("TKA901", server[0].Output);
     }
 
     private static async Task ExchangeAsync<TRequest, TResponse>(

@@ -44,12 +44,15 @@ public sealed class SupervisedServerTests(ITestOutputHelper print)
     [Trait("Tier", "Full")]
     public async Task Port_for_probes_shows_only_statuses_and_a_single_node_stops_without_waiting()
     {
-        await using var server = new SingleServer(print);
-        await server.StartAsync("--probes 127.0.0.1:8559 --stop-wait 1h");
-        using var http = new HttpClient { BaseAddress = new Uri($"http://127.0.0.1:{server.ManagementPort + 1}") };
+        await using var server = new ServerCluster(1, print) { Settings = "--api v1", HasManagement = true };
+        await server.Launch(0, "--probes 127.0.0.1:8559 --stop-wait 1h").ReadyAsync();
+        using var http = new HttpClient
+        {
+            BaseAddress = new Uri($"http://127.0.0.1:{Ports.Management + server.PortOffset + 1}"),
+        };
         Assert.Equal(("", ""), (await http.GetStringAsync("/alive"), await http.GetStringAsync("/ready")));
         foreach (var page in new[] { "/", "/config", "/metrics", "/safe-to-stop" })
             Assert.Equal(HttpStatusCode.NotFound, (await http.GetAsync(page)).StatusCode);
-        Assert.Equal(0, await server.Process.TerminateAsync());
+        Assert.Equal(0, await server[0].TerminateAsync());
     }
 }

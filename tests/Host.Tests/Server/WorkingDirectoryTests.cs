@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using System.Runtime.InteropServices;
 
 namespace TiKvActors.Host.Tests.Server;
@@ -18,12 +17,16 @@ public sealed class WorkingDirectoryTests : IDisposable
             Path.Combine(RuntimeEnvironment.GetRuntimeDirectory(), "libSystem.Native.so"),
             _directory.File("librocksdb-jemalloc.so")
         );
-        var arguments =
-            $"\"{TkvProcess.Program}\" server --data data --port-offset {PlaygroundProcess.FreePortOffset()}";
+        string[] command =
+        [
+            "dotnet",
+            TkvProcess.Program,
+            "server",
+            "--data=data",
+            $"--port-offset={Ports.FreeOffset()}",
+        ];
 
-        await using var server = new TkvProcess(
-            new ProcessStartInfo("dotnet", arguments) { WorkingDirectory = _directory.Path }
-        );
+        await using var server = new TkvProcess(command, _directory.Path);
         await server.ReadyAsync();
 
         Assert.DoesNotContain(_directory.File("librocksdb"), await File.ReadAllTextAsync($"/proc/{server.Id}/maps"));

@@ -1,5 +1,3 @@
-using System.Diagnostics;
-using System.Text;
 using TiKvActors.Host.Terminal;
 
 namespace TiKvActors.Host.Tests.Terminal;
@@ -135,30 +133,13 @@ public class ExactBytesTests(SharedPlayground cluster)
         Assert.Contains("not UTF-8", error, StringComparison.Ordinal);
     }
 
-    private async Task<(int ExitCode, string Output, string Error)> ShellAsync(string script)
-    {
-        var start = new ProcessStartInfo("bash")
-        {
-            ArgumentList = { "-c", $"tkv() {{ dotnet '{TkvProcess.Program}' \"$@\"; }}\n{script}" },
-            RedirectStandardOutput = true,
-            RedirectStandardError = true,
-            StandardOutputEncoding = Encoding.UTF8,
-            StandardErrorEncoding = Encoding.UTF8,
-            Environment = { ["TKV_ENDPOINT"] = cluster.Endpoint, ["LC_ALL"] = "C.UTF-8" },
-        };
-        using var shell = Process.Start(start)!;
-        var output = shell.StandardOutput.ReadToEndAsync();
-        var error = shell.StandardError.ReadToEndAsync();
-        try
-        {
-            await shell.WaitForExitAsync().WaitAsync(TimeSpan.FromSeconds(90));
-        }
-        finally
-        {
-            if (!shell.HasExited)
-                shell.Kill(entireProcessTree: true);
-        }
-
-        return (shell.ExitCode, await output, await error);
-    }
+    private Task<(int ExitCode, string Output, string Error)> ShellAsync(string script) =>
+        Programs.TryAsync(
+            "env",
+            $"TKV_ENDPOINT={cluster.Endpoint}",
+            "LC_ALL=C.UTF-8",
+            "bash",
+            "-c",
+            $"tkv() {{ dotnet '{TkvProcess.Program}' \"$@\"; }}\n{script}"
+        );
 }

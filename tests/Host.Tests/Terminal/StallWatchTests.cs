@@ -29,21 +29,12 @@ public sealed class StallWatchTests
     /// <summary>Records one state a second, with a patience of three seconds.</summary>
     private static int FirstStalled(params long[][] states)
     {
-        var clock = new Clock();
+        var clock = new VirtualTime();
         var progress = new StallWatch(TimeSpan.FromSeconds(3), clock);
         return Array.FindIndex(states, state =>
         {
-            clock.Seconds++;
+            clock.Pass(TimeSpan.FromSeconds(1));
             return progress.HasStalled(state);
         });
-    }
-
-    private sealed class Clock : TimeProvider
-    {
-        public long Seconds { get; set; }
-
-        public override long TimestampFrequency => 1;
-
-        public override long GetTimestamp() => Seconds;
     }
 }

@@ -43,7 +43,7 @@ public sealed class AccessClusterTests
         await using var cluster = await SecuredCluster.StartAsync(
             "--stores 3 --pds 3 --set tikv.access.max-staleness=10s"
         );
-        using var stream = new Tikv.TikvClient(cluster.Channel("shop", SecuredCluster.StorePort)).BatchCommands(
+        using var stream = new Tikv.TikvClient(cluster.Channel("shop", Ports.Store)).BatchCommands(
             deadline: DateTime.UtcNow.AddMinutes(2)
         );
         await TypeAsync(cluster, "stop 3", "stopped");
@@ -59,10 +59,7 @@ public sealed class AccessClusterTests
         await TypeAsync(cluster, "stop 1", "stopped");
         await cluster.Playground.TypeAsync("start 1");
         await AnswersAsync(cluster, node: 1, "node", 200);
-        Assert.Equal(
-            503,
-            (int)(await cluster.Http("monitor", SecuredCluster.ManagementPort).GetAsync("/config")).StatusCode
-        );
+        Assert.Equal(503, (int)(await cluster.Http("monitor", Ports.Management).GetAsync("/config")).StatusCode);
 
         await cluster.Playground.TypeAsync("start 2\nstart 3");
         await AnswersAsync(cluster, node: 1, "monitor", 200);
@@ -162,7 +159,7 @@ public sealed class AccessClusterTests
 
     private static Task AnswersAsync(SecuredCluster cluster, int node, string user, int status)
     {
-        var http = cluster.Http(user, SecuredCluster.ManagementPort + node - 1);
+        var http = cluster.Http(user, Ports.Management + node - 1);
         return Eventually.TrueAsync(
             async () =>
             {

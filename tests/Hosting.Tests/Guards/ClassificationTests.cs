@@ -88,7 +88,7 @@ public sealed class ClassificationTests(SecuredCluster cluster)
     {
         var called = 0;
         var context = await cluster.ContextAsync(Key('x', 1));
-        foreach (var port in new[] { PdPort, StorePort })
+        foreach (var port in new[] { Ports.Pd, Ports.Store })
         {
             var invoker = cluster.Channel(user, port).CreateCallInvoker();
             foreach (var method in (await ListServicesAsync(invoker)).SelectMany(service => service.Methods))

@@ -21,8 +21,8 @@ public sealed class InternalFieldTests(SecuredCluster cluster)
             Keys = { Key('r', 1, "k") },
         };
         request.Context.Sender = sender;
-        var store = new Tikv.TikvClient(cluster.Channel("shop", StorePort));
-        var status = cluster.Http("monitor", StatusPort);
+        var store = new Tikv.TikvClient(cluster.Channel("shop", Ports.Store));
+        var status = cluster.Http("monitor", Ports.Status);
         var before = await CountAsync();
 
         await store.RawBatchGetAsync(request);

@@ -16,11 +16,6 @@ namespace TiKvActors.Hosting.Tests.Guards;
 /// </summary>
 public sealed class SecuredCluster : IAsyncLifetime, IAsyncDisposable
 {
-    public const int PdPort = 2379;
-    public const int StorePort = 20160;
-    public const int StatusPort = 20180;
-    public const int ManagementPort = 8558;
-
     private readonly TemporaryDirectory _directory = new();
     private readonly List<TikvClient> _clients = [];
     private readonly List<IDisposable> _connections = [];
@@ -44,8 +39,7 @@ public sealed class SecuredCluster : IAsyncLifetime, IAsyncDisposable
     public async Task InitializeAsync()
     {
         Playground = await PlaygroundProcess.StartAsync(
-            $"--tls --data \"{_directory.Path}\" --set tikv.management.data=write {_arguments}",
-            PlaygroundProcess.FreePortOffset()
+            $"--tls --data \"{_directory.Path}\" --set tikv.management.data=write {_arguments}"
         );
         Client("admin");
         string[] commands =

@@ -103,7 +103,7 @@ public sealed class TenantTests(SecuredCluster cluster)
                 PrimaryLock = Key('x', 2, "k"),
             },
         ];
-        using var stream = new Tikv.TikvClient(cluster.Channel("shop", StorePort)).BatchCommands();
+        using var stream = new Tikv.TikvClient(cluster.Channel("shop", Ports.Store)).BatchCommands();
 
         await stream.RequestStream.WriteAsync(
             new BatchCommandsRequest
@@ -128,7 +128,7 @@ public sealed class TenantTests(SecuredCluster cluster)
     public async Task Tenant_cannot_end_the_locks_of_another_one()
     {
         var (startTs, context) = await PrewriteAsync("foreign", ttl: 60_000);
-        var store = new Tikv.TikvClient(cluster.Channel("blog", StorePort));
+        var store = new Tikv.TikvClient(cluster.Channel("blog", Ports.Store));
 
         var resolved = await store.KvResolveLockAsync(new() { Context = context, StartVersion = startTs });
         var released = await store.KVPessimisticRollbackAsync(
@@ -159,7 +159,7 @@ public sealed class TenantTests(SecuredCluster cluster)
     public async Task Reader_cannot_decide_a_transaction()
     {
         var (startTs, context) = await PrewriteAsync("live", ttl: 60_000);
-        var store = new Tikv.TikvClient(cluster.Channel("reader", StorePort));
+        var store = new Tikv.TikvClient(cluster.Channel("reader", Ports.Store));
 
         await store.KvResolveLockAsync(
             new()
@@ -203,7 +203,7 @@ public sealed class TenantTests(SecuredCluster cluster)
         var (committed, context) = await PrewriteAsync("half", ttl: 1);
         await CommitAsync(context, committed, "half");
         await PrewriteAsync("abandoned", ttl: 1);
-        var store = new Tikv.TikvClient(cluster.Channel("reader", StorePort));
+        var store = new Tikv.TikvClient(cluster.Channel("reader", Ports.Store));
 
         // The reader lies, but the store asks the primary key.
         await store.KvCheckTxnStatusAsync(
@@ -244,7 +244,7 @@ public sealed class TenantTests(SecuredCluster cluster)
     {
         var startTs = await cluster.Admin.Admin.GetTimestampAsync();
         var context = await cluster.ContextAsync(Key('x', 1));
-        var store = new Tikv.TikvClient(cluster.Channel("shop", StorePort));
+        var store = new Tikv.TikvClient(cluster.Channel("shop", Ports.Store));
         var unreachable = new PrewriteRequest(Prewrite("ring-c", "ring-c"))
         {
             UseAsyncCommit = true,
@@ -284,10 +284,10 @@ public sealed class TenantTests(SecuredCluster cluster)
     [Fact]
     public async Task Tenant_has_barriers_of_its_own_which_expire()
     {
-        var pd = new PD.PDClient(cluster.Channel("shop", PdPort));
+        var pd = new PD.PDClient(cluster.Channel("shop", Ports.Pd));
         var now = await cluster.Admin.Admin.GetTimestampAsync();
         var header = new RequestHeader { ClusterId = cluster.Admin.Admin.ClusterId };
-        await new PD.PDClient(cluster.Channel("admin", PdPort)).SetGCBarrierAsync(
+        await new PD.PDClient(cluster.Channel("admin", Ports.Pd)).SetGCBarrierAsync(
             new()
             {
                 Header = header,
@@ -334,7 +334,7 @@ public sealed class TenantTests(SecuredCluster cluster)
         var context = await cluster.ContextAsync(Key('x', 1));
         var start = RegionKeys.FromTxnKey(Key('x', 2));
         var end = RegionKeys.FromTxnKey(Key('x', 3));
-        using var feed = new ChangeData.ChangeDataClient(cluster.Channel("blog", StorePort)).EventFeed();
+        using var feed = new ChangeData.ChangeDataClient(cluster.Channel("blog", Ports.Store)).EventFeed();
 
         foreach (
             var bounds in new[]
@@ -371,7 +371,7 @@ public sealed class TenantTests(SecuredCluster cluster)
         var client = cluster.Client("guest", "blog");
         await client.Raw.PutAsync("guest", "welcome");
         await using var watch = await TestWatch.BeginAsync(client);
-        using var timestamps = new PD.PDClient(cluster.Channel("guest", PdPort)).Tso();
+        using var timestamps = new PD.PDClient(cluster.Channel("guest", Ports.Pd)).Tso();
         await timestamps.RequestStream.WriteAsync(
             new()
             {
@@ -407,24 +407,24 @@ public sealed class TenantTests(SecuredCluster cluster)
 
         async Task<string> PostAsync(string user, string action) =>
             await (
-                await cluster.Http(user, ManagementPort).PostAsync($"/actions/{action}", null)
+                await cluster.Http(user, Ports.Management).PostAsync($"/actions/{action}", null)
             ).Content.ReadAsStringAsync();
     }
 
     [Theory]
-    [InlineData(ManagementPort, "GET /ready", "stranger")]
-    [InlineData(ManagementPort, "GET /metrics", "monitor")]
-    [InlineData(ManagementPort, "GET /access", "monitor")]
-    [InlineData(ManagementPort, "GET /data?keyspace=shop", "admin")]
-    [InlineData(ManagementPort, "GET /key?keyspace=shop&key=k", "admin")]
-    [InlineData(ManagementPort, "GET /watch", "admin")]
-    [InlineData(ManagementPort, "POST /actions/grant?user=monitor&privilege=monitor", "admin")]
-    [InlineData(StatusPort, "GET /status", "stranger")]
-    [InlineData(StatusPort, "GET /config", "monitor")]
-    [InlineData(StatusPort, "GET /metrics", "monitor")]
-    [InlineData(PdPort, "GET /pd/api/v1/min-resolved-ts", "shop")]
-    [InlineData(PdPort, "GET /pd/api/v1/regions", "monitor")]
-    [InlineData(PdPort, "POST /pd/api/v1/config", "admin")]
+    [InlineData(Ports.Management, "GET /ready", "stranger")]
+    [InlineData(Ports.Management, "GET /metrics", "monitor")]
+    [InlineData(Ports.Management, "GET /access", "monitor")]
+    [InlineData(Ports.Management, "GET /data?keyspace=shop", "admin")]
+    [InlineData(Ports.Management, "GET /key?keyspace=shop&key=k", "admin")]
+    [InlineData(Ports.Management, "GET /watch", "admin")]
+    [InlineData(Ports.Management, "POST /actions/grant?user=monitor&privilege=monitor", "admin")]
+    [InlineData(Ports.Status, "GET /status", "stranger")]
+    [InlineData(Ports.Status, "GET /config", "monitor")]
+    [InlineData(Ports.Status, "GET /metrics", "monitor")]
+    [InlineData(Ports.Pd, "GET /pd/api/v1/min-resolved-ts", "shop")]
+    [InlineData(Ports.Pd, "GET /pd/api/v1/regions", "monitor")]
+    [InlineData(Ports.Pd, "POST /pd/api/v1/config", "admin")]
     public async Task Page_answers_only_users_with_its_grant(int port, string request, string leastUser)
     {
         string[] users = ["stranger", "shop", "monitor", "admin"];
@@ -433,7 +433,7 @@ public sealed class TenantTests(SecuredCluster cluster)
             var method = new HttpMethod(request.Split(' ')[0]);
             var url = request.Split(' ')[1];
             using var message = new HttpRequestMessage(method, url);
-            if (port == PdPort && method == HttpMethod.Post)
+            if (port == Ports.Pd && method == HttpMethod.Post)
                 message.Content = new StringContent("""{"leader-schedule-limit":4}""", null, "application/grpc");
             using var response = await cluster.Http(user, port).SendAsync(message);
             var isAllowed = users.IndexOf(user) >= users.IndexOf(leastUser);
@@ -462,7 +462,7 @@ public sealed class TenantTests(SecuredCluster cluster)
         );
         var padded = new StringContent(new string(' ', 3000) + """{ "name": "p\u0061dded" }""");
         (
-            await cluster.Http("admin", PdPort).PostAsync($"/pd/api/v2/keyspaces?{new string('&', 3000)}", padded)
+            await cluster.Http("admin", Ports.Pd).PostAsync($"/pd/api/v2/keyspaces?{new string('&', 3000)}", padded)
         ).EnsureSuccessStatusCode();
         await cluster.RunAsync("intruder", 1, "ctl keyspace create stolen");
 
@@ -473,7 +473,7 @@ public sealed class TenantTests(SecuredCluster cluster)
         Assert.DoesNotContain("hunter2", await ReadAsync("changes"));
         Assert.Contains(
             "user intruder",
-            await cluster.Http("monitor", ManagementPort).GetStringAsync("/events?kind=refusal")
+            await cluster.Http("monitor", Ports.Management).GetStringAsync("/events?kind=refusal")
         );
 
         Task HasLineAsync(string file, params string[] parts) =>
@@ -496,7 +496,7 @@ public sealed class TenantTests(SecuredCluster cluster)
         await cluster.RunAsync("admin", 0, $"ctl keyspace limit blog --requests {Rate} --size 1GiB");
         (
             await cluster
-                .Http("admin", ManagementPort)
+                .Http("admin", Ports.Management)
                 .PostAsync("/actions/limit?keyspace=blog&requests=&mebibytes=0", null)
         ).EnsureSuccessStatusCode();
         var limited = cluster.Client("blog", "blog");
@@ -516,7 +516,7 @@ public sealed class TenantTests(SecuredCluster cluster)
     {
         var startTs = await cluster.Admin.Admin.GetTimestampAsync();
         var context = await cluster.ContextAsync(Key('x', 1));
-        var response = await new Tikv.TikvClient(cluster.Channel("shop", StorePort)).KvPrewriteAsync(
+        var response = await new Tikv.TikvClient(cluster.Channel("shop", Ports.Store)).KvPrewriteAsync(
             new()
             {
                 Context = context,
@@ -540,7 +540,7 @@ public sealed class TenantTests(SecuredCluster cluster)
     private async Task<ulong> CommitAsync(Context context, ulong startTs, params string[] keys)
     {
         var commitTs = await cluster.Admin.Admin.GetTimestampAsync();
-        var response = await new Tikv.TikvClient(cluster.Channel("shop", StorePort)).KvCommitAsync(
+        var response = await new Tikv.TikvClient(cluster.Channel("shop", Ports.Store)).KvCommitAsync(
             new()
             {
                 Context = context,

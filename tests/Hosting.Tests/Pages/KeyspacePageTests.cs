@@ -17,10 +17,7 @@ public sealed class KeyspacePageTests : IDisposable
     [Fact]
     public async Task Keyspace_is_created_shown_listed_and_disabled()
     {
-        await using var playground = await PlaygroundProcess.StartAsync(
-            "--ephemeral --stores 1",
-            PlaygroundProcess.FreePortOffset()
-        );
+        await using var playground = await PlaygroundProcess.StartAsync("--ephemeral --stores 1");
         _http.BaseAddress = new Uri($"http://{playground.Endpoint}/pd/api/");
         var refusal = await SendAsync(
             HttpMethod.Post,

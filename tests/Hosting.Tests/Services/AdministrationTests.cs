@@ -143,7 +143,7 @@ public sealed class AdministrationTests(AdministrationTests.Cluster cluster)
     {
         private readonly TemporaryDirectory _data = new();
 
-        public int Port { get; } = 2551 + PlaygroundProcess.FreePortOffset();
+        public int Port { get; } = 2551 + Ports.FreeOffset();
 
         public IHost Node { get; private set; } = null!;
 

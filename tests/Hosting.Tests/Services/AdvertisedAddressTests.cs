@@ -16,7 +16,7 @@ public sealed class AdvertisedAddressTests : IAsyncLifetime
     private static readonly byte[] _key = "key"u8.ToArray();
 
     private readonly TemporaryDirectory _data = new();
-    private readonly int _offset = PlaygroundProcess.FreePortOffset();
+    private readonly int _offset = Ports.FreeOffset();
     private readonly Dictionary<int, TikvHost> _nodes = [];
     private readonly List<StoreRelay> _relays = [];
 
@@ -89,9 +89,19 @@ public sealed class AdvertisedAddressTests : IAsyncLifetime
     public async Task Every_node_reports_the_addresses_of_all_nodes_on_any_ports()
     {
         await Task.WhenAll(
-            StartAsync(0, [TikvRoles.Pd], members: 3, Ports(pd: 2381, store: 0, status: 0)),
-            StartAsync(1, [TikvRoles.Pd, TikvRoles.Store], members: 3, Ports(pd: 20161, store: 2379, status: 20182)),
-            StartAsync(2, [TikvRoles.Pd, TikvRoles.Store], members: 3, Ports(pd: 2380, store: 20180, status: 20160))
+            StartAsync(0, [TikvRoles.Pd], members: 3, PortSettings(pd: 2381, store: 0, status: 0)),
+            StartAsync(
+                1,
+                [TikvRoles.Pd, TikvRoles.Store],
+                members: 3,
+                PortSettings(pd: 20161, store: 2379, status: 20182)
+            ),
+            StartAsync(
+                2,
+                [TikvRoles.Pd, TikvRoles.Store],
+                members: 3,
+                PortSettings(pd: 2380, store: 20180, status: 20160)
+            )
         );
         await TellAsync([2381, 20161, 2380], [2379, 20180]);
         await using var client = await TikvClient.ConnectAsync(At(2381));
@@ -99,11 +109,21 @@ public sealed class AdvertisedAddressTests : IAsyncLifetime
 
         // The restarted node has other ports. Both stores are needed for a majority.
         await _nodes[2].StopAsync();
-        await StartAsync(2, [TikvRoles.Pd, TikvRoles.Store], members: 3, Ports(pd: 20162, store: 20181, status: 20180));
+        await StartAsync(
+            2,
+            [TikvRoles.Pd, TikvRoles.Store],
+            members: 3,
+            PortSettings(pd: 20162, store: 20181, status: 20180)
+        );
         await TellAsync([2381, 20161, 20162], [2379, 20181]);
         await client.Raw.PutAsync(_key, "second"u8.ToArray());
         await _nodes[1].StopAsync();
-        await StartAsync(1, [TikvRoles.Pd, TikvRoles.Store], members: 3, Ports(pd: 20160, store: 2380, status: 20182));
+        await StartAsync(
+            1,
+            [TikvRoles.Pd, TikvRoles.Store],
+            members: 3,
+            PortSettings(pd: 20160, store: 2380, status: 20182)
+        );
         await TellAsync([2381, 20160, 20162], [2380, 20181]);
         Assert.Equal("second"u8.ToArray(), await client.Raw.GetAsync(_key));
     }
@@ -114,7 +134,7 @@ public sealed class AdvertisedAddressTests : IAsyncLifetime
     {
         const string NoPorts = "tikv.grpc.enabled = off";
         await StartAsync(0, [TikvRoles.Pd], members: 1, NoPorts);
-        await StartAsync(1, [TikvRoles.Store], members: 1, Ports(pd: 2380, store: 20161, status: 20181));
+        await StartAsync(1, [TikvRoles.Store], members: 1, PortSettings(pd: 2380, store: 20161, status: 20181));
         await StartAsync(2, [TikvRoles.Store], members: 1, NoPorts);
         await using var client = await TikvClient.ConnectAsync(At(2380));
         await client.Raw.PutAsync(_key, "value"u8.ToArray());
@@ -139,7 +159,7 @@ public sealed class AdvertisedAddressTests : IAsyncLifetime
 
     private string At(int port) => $"127.0.0.1:{_offset + port}";
 
-    private string Ports(int pd, int store, int status) =>
+    private string PortSettings(int pd, int store, int status) =>
         $"tikv.grpc {{ pd-port = {_offset + pd}, port = {_offset + store}, status-port = {_offset + status} }}";
 
     private async Task StartAsync(int node, string[] roles, int members, string settings)

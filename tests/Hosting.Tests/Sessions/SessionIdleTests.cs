@@ -19,7 +19,7 @@ public sealed class SessionIdleTests
     public async Task Idle_session_loses_its_transaction()
     {
         using var data = new TemporaryDirectory();
-        var port = 2551 + PlaygroundProcess.FreePortOffset();
+        var port = 2551 + Ports.FreeOffset();
         await using var host = await TikvHost.StartAsync(
             new TikvNodeOptions
             {

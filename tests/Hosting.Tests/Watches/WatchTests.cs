@@ -12,8 +12,8 @@ using TiKvActors.Protocol.Kvrpcpb;
 
 namespace TiKvActors.Hosting.Tests.Watches;
 
-[Collection(nameof(BackupCluster))]
-public sealed class WatchTests(BackupCluster cluster) : BackupTestBase
+[Collection(nameof(SharedPlayground))]
+public sealed class WatchTests(SharedPlayground cluster) : RowTestBase
 {
     [Fact]
     public async Task Watch_delivers_the_current_values_and_then_the_changes_of_its_range()

@@ -44,9 +44,9 @@ public sealed class MetaEngineTests : IDisposable
         },
     };
 
-    private readonly DirectoryInfo _folder = Directory.CreateTempSubdirectory("meta-engine");
+    private readonly TemporaryDirectory _folder = new();
 
-    public void Dispose() => _folder.Delete(recursive: true);
+    public void Dispose() => _folder.Dispose();
 
     /// <summary>
     /// The entries come in batches of any size. The engine also has rows of another region, and is closed and opened in
@@ -179,7 +179,7 @@ public sealed class MetaEngineTests : IDisposable
         Assert.Equal(2, told.OfType<PeerMessage.ApplyFailed>().Count());
     }
 
-    private StoreEngines Open(string name) => StoreEngines.Open(Path.Combine(_folder.FullName, name));
+    private StoreEngines Open(string name) => StoreEngines.Open(_folder.File(name));
 
     private static ulong Fill(DataEngine engine, MetaModel model, IEnumerable<MetaStep> steps)
     {

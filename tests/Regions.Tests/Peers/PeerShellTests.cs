@@ -22,14 +22,14 @@ namespace TiKvActors.Regions.Tests.Peers;
 /// </summary>
 public sealed class PeerShellTests : IDisposable
 {
-    private readonly DirectoryInfo _folder = Directory.CreateTempSubdirectory("regions-tests-");
+    private readonly TemporaryDirectory _folder = new();
     private readonly StoreEngines _engines;
     private readonly PeerStart _start;
     private readonly Host _host;
 
     public PeerShellTests()
     {
-        _engines = StoreEngines.Open(Path.Combine(_folder.FullName, "store"));
+        _engines = StoreEngines.Open(_folder.File("store"));
         var state = new RegionLocalState { State = PeerState.Normal, Region = Host.Region };
         _start = new PeerStart(1, Host.Region.Peers[0], state, RegionState.InitialApplyState(), Campaign: true);
         _host = new Host(_engines.Data, _start);
@@ -38,7 +38,7 @@ public sealed class PeerShellTests : IDisposable
     public void Dispose()
     {
         _engines.Dispose();
-        _folder.Delete(true);
+        _folder.Dispose();
     }
 
     [Fact]

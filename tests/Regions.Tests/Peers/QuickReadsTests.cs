@@ -15,15 +15,15 @@ public sealed class QuickReadsTests : IDisposable
         Small = 2,
         Large = 3;
 
-    private readonly DirectoryInfo _folder = Directory.CreateTempSubdirectory("quick-reads");
+    private readonly TemporaryDirectory _folder = new();
     private readonly StoreEngines _engines;
     private readonly QuickReads _reads;
 
     public QuickReadsTests()
     {
-        using (var earlier = StoreEngines.Open(_folder.FullName))
+        using (var earlier = StoreEngines.Open(_folder.Path))
             Put(earlier, OnDisk, 10);
-        _engines = StoreEngines.Open(_folder.FullName);
+        _engines = StoreEngines.Open(_folder.Path);
         Put(_engines, Small, 10);
         Put(_engines, Large, QuickReads.MaxBytes);
         _reads = new QuickReads(
@@ -35,7 +35,7 @@ public sealed class QuickReadsTests : IDisposable
     public void Dispose()
     {
         _engines.Dispose();
-        _folder.Delete(recursive: true);
+        _folder.Dispose();
     }
 
     [Fact]

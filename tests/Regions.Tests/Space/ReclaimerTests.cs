@@ -19,7 +19,7 @@ public sealed class ReclaimerTests : IDisposable, IReclaimerHost
     private const long Little = 200_000;
     private const long Now = 1_700_000_000_000;
 
-    private readonly DirectoryInfo _folder = Directory.CreateTempSubdirectory("regions-tests-");
+    private readonly TemporaryDirectory _folder = new();
     private readonly RegionChanges _changes = new();
     private readonly Random _random = new(1);
     private readonly Dictionary<ulong, RangeSize> _sizes = [];
@@ -40,7 +40,7 @@ public sealed class ReclaimerTests : IDisposable, IReclaimerHost
 
     /// <summary>The size of all files, as the file system reports it.</summary>
     private long DiskBytes =>
-        _folder
+        new DirectoryInfo(_folder.Path)
             .EnumerateFiles("*", SearchOption.AllDirectories)
             .Where(f => f.Extension is ".sst" or ".log" && f.Exists)
             .Sum(f => f.Length);
@@ -54,7 +54,7 @@ public sealed class ReclaimerTests : IDisposable, IReclaimerHost
     public void Dispose()
     {
         _engines.Dispose();
-        _folder.Delete(true);
+        _folder.Dispose();
     }
 
     [Theory]
@@ -283,7 +283,7 @@ public sealed class ReclaimerTests : IDisposable, IReclaimerHost
 
     private void Start()
     {
-        _engines = StoreEngines.Open(Path.Combine(_folder.FullName, "store"));
+        _engines = StoreEngines.Open(_folder.File("store"));
         _reclaimer = new Reclaimer(_engines, this, CancellationToken.None);
     }
 

@@ -13,15 +13,15 @@ public sealed class SplitKeySearchTests : IDisposable
 {
     private static readonly SplitSettings _settings = new() { Bytes = 100_000, Rows = 10_000 };
 
-    private readonly DirectoryInfo _folder = Directory.CreateTempSubdirectory("split-keys-");
+    private readonly TemporaryDirectory _folder = new();
     private readonly StoreEngines _engines;
 
-    public SplitKeySearchTests() => _engines = StoreEngines.Open(Path.Combine(_folder.FullName, "store"));
+    public SplitKeySearchTests() => _engines = StoreEngines.Open(_folder.File("store"));
 
     public void Dispose()
     {
         _engines.Dispose();
-        _folder.Delete(true);
+        _folder.Dispose();
     }
 
     [Fact]

@@ -21,9 +21,9 @@ public sealed class EntryApplierTests : IDisposable
 
     private static readonly RegionEpoch Epoch = new() { ConfVer = 1, Version = 1 };
 
-    private readonly DirectoryInfo _folder = Directory.CreateTempSubdirectory("applier");
+    private readonly TemporaryDirectory _folder = new();
 
-    public void Dispose() => _folder.Delete(recursive: true);
+    public void Dispose() => _folder.Dispose();
 
     /// <summary>
     /// Rows are written together with the applied index that covers them, even if a later entry cannot be applied. See
@@ -32,7 +32,7 @@ public sealed class EntryApplierTests : IDisposable
     [Fact]
     public void Rows_keep_their_applied_index_when_a_later_entry_of_the_batch_fails()
     {
-        using var engines = StoreEngines.Open(_folder.FullName);
+        using var engines = StoreEngines.Open(_folder.Path);
         var told = new List<object>();
         using var applier = new EntryApplier<string>(
             engines.Data,
@@ -61,7 +61,7 @@ public sealed class EntryApplierTests : IDisposable
     [Fact]
     public void Split_is_durable_before_the_peer_of_the_new_region_starts()
     {
-        using var engines = StoreEngines.Open(_folder.FullName);
+        using var engines = StoreEngines.Open(_folder.Path);
         var region = new Region
         {
             Id = 1,
@@ -95,7 +95,7 @@ public sealed class EntryApplierTests : IDisposable
     [Fact]
     public void Entries_are_gathered_while_no_request_waits_for_them()
     {
-        using var engines = StoreEngines.Open(_folder.FullName);
+        using var engines = StoreEngines.Open(_folder.Path);
         List<ulong> told = [];
         var flushes = 0;
         var gathers = 0;
@@ -131,7 +131,7 @@ public sealed class EntryApplierTests : IDisposable
     [Fact]
     public void Lock_that_is_set_and_released_in_one_batch_is_never_written()
     {
-        using var engines = StoreEngines.Open(_folder.FullName);
+        using var engines = StoreEngines.Open(_folder.Path);
         using var applier = new EntryApplier<string>(
             engines.Data,
             1 << 20,
@@ -255,7 +255,7 @@ public sealed class EntryApplierTests : IDisposable
     [Fact]
     public void Split_that_was_rolled_back_is_applied_by_the_restarted_peer()
     {
-        using var engines = StoreEngines.Open(_folder.FullName);
+        using var engines = StoreEngines.Open(_folder.Path);
         var told = new List<object>();
         using var applier = new EntryApplier<string>(
             engines.Data,

@@ -9,17 +9,17 @@ namespace TiKvActors.Regions.Tests.Stores;
 
 public sealed class PeerStatesTests : IDisposable
 {
-    private readonly DirectoryInfo _folder = Directory.CreateTempSubdirectory("actors-tests-");
+    private readonly TemporaryDirectory _folder = new();
     private readonly StoreEngines _engines;
 
-    public PeerStatesTests() => _engines = StoreEngines.Open(Path.Combine(_folder.FullName, "store"));
+    public PeerStatesTests() => _engines = StoreEngines.Open(_folder.File("store"));
 
     private DataEngine Engine => _engines.Data;
 
     public void Dispose()
     {
         _engines.Dispose();
-        _folder.Delete(true);
+        _folder.Dispose();
     }
 
     private static Region RegionOf(ulong id, string start, string end) =>

@@ -26,21 +26,21 @@ public sealed class ReplicaHashesTests : IDisposable
         RegionEpoch = new RegionEpoch { ConfVer = 1, Version = 1 },
     };
 
-    private readonly DirectoryInfo _folder = Directory.CreateTempSubdirectory("hashes-");
+    private readonly TemporaryDirectory _folder = new();
     private readonly MonotonicClock _clock = new(TimeProvider.System);
     private readonly StoreEngines _engines;
     private readonly ulong _now;
 
     public ReplicaHashesTests()
     {
-        _engines = StoreEngines.Open(_folder.FullName);
+        _engines = StoreEngines.Open(_folder.Path);
         _now = _clock.UnixSeconds;
     }
 
     public void Dispose()
     {
         _engines.Dispose();
-        _folder.Delete(recursive: true);
+        _folder.Dispose();
     }
 
     [Fact]

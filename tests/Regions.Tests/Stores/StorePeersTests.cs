@@ -12,7 +12,7 @@ public sealed class StorePeersTests : IDisposable, IStoreHost<StorePeersTests.Ha
 {
     private static readonly TimeSpan Second = TimeSpan.FromSeconds(1);
 
-    private readonly DirectoryInfo _folder = Directory.CreateTempSubdirectory("actors-tests-");
+    private readonly TemporaryDirectory _folder = new();
     private readonly StoreEngines _engines;
     private readonly RegionRanges _ranges = new();
     private readonly StorePeers<Handle> _peers;
@@ -20,7 +20,7 @@ public sealed class StorePeersTests : IDisposable, IStoreHost<StorePeersTests.Ha
 
     public StorePeersTests()
     {
-        _engines = StoreEngines.Open(Path.Combine(_folder.FullName, "store"));
+        _engines = StoreEngines.Open(_folder.File("store"));
         _peers = new StorePeers<Handle>(
             this,
             _engines.Data,
@@ -35,7 +35,7 @@ public sealed class StorePeersTests : IDisposable, IStoreHost<StorePeersTests.Ha
     public void Dispose()
     {
         _engines.Dispose();
-        _folder.Delete(true);
+        _folder.Dispose();
     }
 
     private static PeerStart StartOf(ulong id, string start, string end)

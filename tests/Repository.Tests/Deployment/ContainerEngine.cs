@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using System.Runtime.InteropServices;
 using Xunit.Abstractions;
 using Way = TiKvActors.ClusterSupport.TapNetwork.Way;
@@ -128,8 +127,7 @@ internal sealed class ContainerEngine : IAsyncDisposable
     /// <summary>Starts a command, which runs until it is stopped or the engine is disposed.</summary>
     public Container Launch(ContainerSpec spec, IEnumerable<string> command)
     {
-        var words = CommandOf(spec, command);
-        var container = new Container(spec, new TkvProcess(new ProcessStartInfo(words[0], words[1..])));
+        var container = new Container(spec, new TkvProcess(CommandOf(spec, command)));
         lock (_gate)
             _containers.Add(container);
         return container;

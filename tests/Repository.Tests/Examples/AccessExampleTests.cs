@@ -9,11 +9,11 @@ public sealed class AccessExampleTests
     {
         var page = Page.Read("docs/operating/access.md");
         var tenants = page.Section("Two tenants");
-        var offset = PlaygroundProcess.FreePortOffset();
+        var offset = Ports.FreeOffset();
         using var shell = new Shell();
         await using var playground = shell.Start($"{tenants.Span("playground")} --port-offset {offset}");
         await playground.ReadyAsync();
-        await Eventually.TrueAsync(() => playground.Output.Contains("export "), () => playground.Output);
+        await playground.PrintsAsync("export ");
         var export = playground.Output.Split("export ")[1].Split('\n')[0];
         await shell.RunAsync($"export {export}", $"export TKV_ENDPOINT=127.0.0.1:{2379 + offset}");
 

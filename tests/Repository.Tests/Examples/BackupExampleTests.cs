@@ -12,11 +12,11 @@ namespace TiKvActors.Repository.Tests.Examples;
 public sealed class BackupExampleTests : IAsyncLifetime
 {
     private readonly Shell _shell = new();
-    private BackupCluster _cluster = null!;
+    private PlaygroundProcess _cluster = null!;
 
     public async Task InitializeAsync()
     {
-        _cluster = await BackupCluster.StartAsync();
+        _cluster = await PlaygroundProcess.StartAsync("--ephemeral --stores 1");
         await _shell.RunAsync($"export TKV_ENDPOINT={_cluster.Endpoint}");
     }
 

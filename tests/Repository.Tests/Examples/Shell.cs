@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using System.Text.RegularExpressions;
 
 namespace TiKvActors.Repository.Tests.Examples;
@@ -52,12 +51,7 @@ internal sealed partial class Shell : IDisposable
     public void Dispose() => _directory.Dispose();
 
     private TkvProcess Launch(string line) =>
-        new(
-            new ProcessStartInfo("bash", ["-c", string.Join('\n', ["chmod +x tkv", .. _preamble, Replace(line)])])
-            {
-                WorkingDirectory = _directory.Path,
-            }
-        );
+        new(["bash", "-c", string.Join('\n', ["chmod +x tkv", .. _preamble, Replace(line)])], _directory.Path);
 
     private string Replace(string line) =>
         Replacements.Aggregate(line, (text, pair) => text.Replace(pair.Key, pair.Value));

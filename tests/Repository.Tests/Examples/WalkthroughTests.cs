@@ -5,7 +5,7 @@ namespace TiKvActors.Repository.Tests.Examples;
 public sealed class WalkthroughTests : IDisposable
 {
     private readonly Shell _shell = new();
-    private readonly int _offset = PlaygroundProcess.FreePortOffset();
+    private readonly int _offset = Ports.FreeOffset();
 
     public void Dispose() => _shell.Dispose();
 
@@ -41,7 +41,7 @@ public sealed class WalkthroughTests : IDisposable
         async Task TypeAsync(string line, string answer)
         {
             await playground.TypeAsync(line);
-            await Eventually.TrueAsync(() => playground.Output.Contains(answer), () => playground.Output);
+            await playground.PrintsAsync(answer);
         }
     }
 

@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using System.Text.Json.Nodes;
 using TiKvActors.Client;
 
@@ -6,21 +5,18 @@ namespace TiKvActors.Repository.Tests.Metrics;
 
 /// <summary>Lets a real Prometheus scrape a playground, with the files in deploy/.</summary>
 [Trait("Tier", "Full")]
-public sealed class PrometheusTests : IDisposable
+public sealed class PrometheusTests : IAsyncLifetime
 {
     private const string Program = "prometheus";
 
     private readonly TemporaryDirectory _directory = new();
     private readonly HttpClient _http = new();
-    private Process? _prometheus;
+    private TestProcess? _prometheus;
 
-    [PrometheusFact]
+    [ProgramFact(Program)]
     public async Task Prometheus_evaluates_the_dashboard_and_notices_a_stopped_store()
     {
-        await using var playground = await PlaygroundProcess.StartAsync(
-            "--ephemeral",
-            PlaygroundProcess.FreePortOffset()
-        );
+        await using var playground = await PlaygroundProcess.StartAsync("--ephemeral");
         await using var client = await TikvClient.ConnectAsync(playground.Endpoints);
         await StartPrometheusAsync(playground);
         await MixedLoad.RunAsync(client);
@@ -67,11 +63,12 @@ public sealed class PrometheusTests : IDisposable
         );
     }
 
-    public void Dispose()
+    public Task InitializeAsync() => Task.CompletedTask;
+
+    public async Task DisposeAsync()
     {
-        _prometheus?.Kill();
-        _prometheus?.WaitForExit();
-        _prometheus?.Dispose();
+        if (_prometheus is not null)
+            await _prometheus.DisposeAsync();
         _http.Dispose();
         _directory.Dispose();
     }
@@ -85,7 +82,7 @@ public sealed class PrometheusTests : IDisposable
             .Replace("15s", "1s");
         await File.WriteAllTextAsync(_directory.File("prometheus.yml"), config);
         await File.WriteAllTextAsync(_directory.File("alerts.yml"), DeployFiles.Read("prometheus/alerts.yml"));
-        var address = $"127.0.0.1:{target.Port - playground.PortOffset + PlaygroundProcess.FreePortOffset()}";
+        var address = $"127.0.0.1:{target.Port - playground.PortOffset + Ports.FreeOffset()}";
         _http.BaseAddress = new Uri($"http://{address}");
         string[] arguments =
         [
@@ -93,20 +90,8 @@ public sealed class PrometheusTests : IDisposable
             $"--storage.tsdb.path={_directory.File("data")}",
             $"--web.listen-address={address}",
         ];
-        _prometheus = Process.Start(new ProcessStartInfo(Program, arguments) { RedirectStandardError = true })!;
-        var log = new List<string>();
-        while (await _prometheus.StandardError.ReadLineAsync().WaitAsync(TimeSpan.FromMinutes(1)) is { } line)
-        {
-            if (line.Contains("Server is ready", StringComparison.Ordinal))
-            {
-                _ = _prometheus.StandardError.ReadToEndAsync();
-                return;
-            }
-
-            log.Add(line);
-        }
-
-        Assert.Fail($"Prometheus has ended:\n{string.Join('\n', log)}");
+        _prometheus = new TestProcess([Program, .. arguments]);
+        await _prometheus.PrintsAsync("Server is ready");
     }
 
     private async Task UntilAsync(string query, string value)
@@ -137,15 +122,5 @@ public sealed class PrometheusTests : IDisposable
         var text = await response.Content.ReadAsStringAsync();
         Assert.True(response.IsSuccessStatusCode, $"{Uri.UnescapeDataString(path)}: {text}");
         return JsonNode.Parse(text)!["data"]!;
-    }
-
-    private sealed class PrometheusFactAttribute : FactAttribute
-    {
-        public PrometheusFactAttribute()
-        {
-            var folders = Environment.GetEnvironmentVariable("PATH")?.Split(Path.PathSeparator) ?? [];
-            if (!folders.Any(folder => File.Exists(Path.Combine(folder, Program))))
-                Skip = "prometheus is not on the PATH: install Debian's package, or get it from https://prometheus.io";
-        }
     }
 }

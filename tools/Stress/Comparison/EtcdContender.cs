@@ -5,6 +5,7 @@ using System.Net.Sockets;
 using Google.Protobuf;
 using Grpc.Net.Client;
 using TiKvActors.Host.Bench;
+using TiKvActors.Host.Playground;
 using TiKvActors.Host.Terminal;
 using TiKvActors.Protocol.Etcdserverpb;
 using WatchRange = TiKvActors.Client.WatchRange;
@@ -189,9 +190,7 @@ internal sealed class EtcdContender : IContender, IWatchable
     {
         try
         {
-            return Process.Start(
-                new ProcessStartInfo(program, arguments) { RedirectStandardOutput = true, RedirectStandardError = true }
-            )!;
+            return ChildProcess.Start(new ProcessStartInfo(program, arguments));
         }
         catch (Exception e) when (e is Win32Exception or InvalidOperationException)
         {

@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using System.Text;
+using TiKvActors.Host.Playground;
 
 namespace TiKvActors.Stress.Disks;
 
@@ -35,9 +36,7 @@ internal static class Gcc
     /// <returns>What the program printed.</returns>
     public static string Run(string program, params string[] arguments)
     {
-        using var process = Process.Start(
-            new ProcessStartInfo(program, arguments) { RedirectStandardOutput = true, RedirectStandardError = true }
-        )!;
+        using var process = ChildProcess.Start(new ProcessStartInfo(program, arguments));
         var errors = new StringBuilder();
         process.ErrorDataReceived += (_, line) => errors.AppendLine(line.Data);
         process.BeginErrorReadLine();

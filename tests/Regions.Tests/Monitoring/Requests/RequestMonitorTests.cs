@@ -14,7 +14,7 @@ namespace TiKvActors.Regions.Tests.Monitoring.Requests;
 /// </summary>
 public sealed class RequestMonitorTests : IDisposable
 {
-    private readonly ManualTime _time = new();
+    private readonly VirtualTime _time = new();
     private readonly List<(SlowRequest Request, int NotLogged)> _logged = [];
     private readonly RequestMonitor _monitor;
 
@@ -181,11 +181,11 @@ public sealed class RequestMonitorTests : IDisposable
         );
         foreach (var stage in new[] { RequestStage.Latch, RequestStage.LockWait, RequestStage.Latch })
         {
-            _time.Advance(watched.Timeline.Stage == RequestStage.LockWait ? 400 : 2);
+            _time.Pass(TimeSpan.FromMilliseconds(watched.Timeline.Stage == RequestStage.LockWait ? 400 : 2));
             watched.Timeline.Enter(stage);
         }
 
-        _time.Advance(1);
+        _time.Pass(TimeSpan.FromMilliseconds(1));
         _monitor.End(watched, new PessimisticLockResponse { Errors = { new KeyError { Locked = new() } } });
 
         var slow = Assert.Single(_monitor.SlowRequests());
@@ -204,7 +204,7 @@ public sealed class RequestMonitorTests : IDisposable
     public void Slow_log_keeps_the_newest_requests_and_logs_one_each_second()
     {
         var waiting = Enumerable.Range(1, 300).Select(i => Begin(new GetRequest { Version = (ulong)i })).ToList();
-        _time.Advance(500);
+        _time.Pass(TimeSpan.FromMilliseconds(500));
         waiting.ForEach(watched => _monitor.End(watched, new GetResponse()));
         Serve(new GetRequest { Version = 301 }, new GetResponse(), 1000);
 
@@ -253,7 +253,7 @@ public sealed class RequestMonitorTests : IDisposable
         foreach (var stage in new[] { RequestStage.Latch, RequestStage.Persist, RequestStage.Commit })
         {
             put.Timeline.Enter(stage);
-            _time.Advance(2);
+            _time.Pass(TimeSpan.FromMilliseconds(2));
         }
 
         _monitor.End(put, new RawPutResponse());
@@ -291,7 +291,7 @@ public sealed class RequestMonitorTests : IDisposable
     private void Serve(IRegionRequest request, IMessage response, double milliseconds)
     {
         var watched = Begin(request);
-        _time.Advance(milliseconds);
+        _time.Pass(TimeSpan.FromMilliseconds(milliseconds));
         _monitor.End(watched, response);
     }
 

@@ -16,7 +16,7 @@ public sealed class RequestTraceTests : IDisposable
     private const string ClientSpan = "0123456789abcdef";
     private const string Sampled = $"00-{TraceId}-{ClientSpan}-01";
 
-    private readonly ManualTime _time = new();
+    private readonly VirtualTime _time = new();
     private readonly List<Activity> _spans = [];
     private readonly ActivityListener _listener;
 
@@ -41,7 +41,7 @@ public sealed class RequestTraceTests : IDisposable
         var follower = new ReplicaMonitor(followerNode, 8);
         var put = leaderNode.Begin(Put(Sampled), _time.GetTimestamp())!.Value;
         leader.OnSubmitted(put.Timeline);
-        _time.Advance(1);
+        _time.Pass(TimeSpan.FromMilliseconds(1));
         put.Timeline.EnterLog(7);
         Assert.Null(Send(leader, index: 6).Traces);
 
@@ -49,10 +49,10 @@ public sealed class RequestTraceTests : IDisposable
         follower.OnPersisting(new RaftAdvanced { Entries = { new Entry { Index = 6 } } });
         follower.OnReceived(Send(leader, index: 7).Traces, lastIndex: 6);
         follower.OnReceived(Send(leader, index: 7).Traces, lastIndex: 7);
-        _time.Advance(2);
+        _time.Pass(TimeSpan.FromMilliseconds(2));
         follower.OnPersisted();
         follower.OnPersisting(new RaftAdvanced { Entries = { new Entry { Index = 7 } } });
-        _time.Advance(2);
+        _time.Pass(TimeSpan.FromMilliseconds(2));
         follower.OnPersisted();
         leaderNode.End(put, new RawPutResponse());
 

@@ -8,18 +8,9 @@ using TiKvActors.Protocol.Kvrpcpb;
 
 namespace TiKvActors.ClusterSupport;
 
-/// <summary>Gives each test a location, some rows, and ways to get between the steps of a job.</summary>
-public abstract class BackupTestBase : IDisposable
+/// <summary>Gives tests of backups and watches some rows, and ways to write and read them.</summary>
+public abstract class RowTestBase
 {
-    /// <summary>
-    /// At this rate a page has 4 KiB, so <see cref="Rows"/> take several pages, and yet only a tenth of a second.
-    /// </summary>
-    protected const long SmallPages = 256 << 10;
-
-    private readonly TemporaryDirectory _folder = new();
-
-    protected BackupTestBase() => Location = BackupLocation.Open(_folder.File("backups"));
-
     /// <summary>
     /// Rows with short and long values, which transactions store differently. The golden backups have them, too.
     /// </summary>
@@ -28,21 +19,6 @@ public abstract class BackupTestBase : IDisposable
 
     protected static IAsyncEnumerable<RawKeyValue> RowsToLoad =>
         Rows.Select(r => new RawKeyValue(r.Key, r.Value)).ToAsyncEnumerable();
-
-    protected BackupLocation Location { get; }
-
-    public void Dispose()
-    {
-        Location.Dispose();
-        _folder.Dispose();
-        GC.SuppressFinalize(this);
-    }
-
-    protected string WriteFile(string name, string text)
-    {
-        File.WriteAllText(_folder.File(name), text);
-        return _folder.File(name);
-    }
 
     protected static async Task FillAsync(TikvClient client, KeyKinds kinds = KeyKinds.All)
     {
@@ -71,16 +47,6 @@ public abstract class BackupTestBase : IDisposable
     {
         Assert.Equal(expected, await ScanAsync(client.Raw));
         Assert.Equal(expected, await ScanTransactionalAsync(client));
-    }
-
-    /// <summary>Returns a progress that holds a job after its first pages of rows, for one action each.</summary>
-    protected static IProgress<TransferProgress> Between(params Func<Task>[] actions) => new Interludes(new(actions));
-
-    /// <summary>Cancels a job after its first page of rows.</summary>
-    protected static async Task InterruptAsync(Func<IProgress<TransferProgress>, CancellationToken, Task> job)
-    {
-        using var stop = new CancellationTokenSource();
-        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => job(Between(stop.CancelAsync), stop.Token));
     }
 
     /// <summary>Returns the request key of a transactional key.</summary>
@@ -166,14 +132,5 @@ public abstract class BackupTestBase : IDisposable
         commit.CommitVersion = await client.Admin.GetTimestampAsync();
         if (commitsPrimary)
             await SendAsync(client, primary, commit);
-    }
-
-    private sealed class Interludes(Queue<Func<Task>> actions) : IProgress<TransferProgress>
-    {
-        public void Report(TransferProgress value)
-        {
-            if (value is { Step: "back up" or "write", Keys: > 0 } && actions.TryDequeue(out var action))
-                Task.Run(action).GetAwaiter().GetResult();
-        }
     }
 }
