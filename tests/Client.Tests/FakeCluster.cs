@@ -289,7 +289,12 @@ internal sealed partial class FakeCluster : ITransport
                 var members = Addresses
                     .Take(PdMembers)
                     .Select(address => new Member { ClientUrls = { $"http://{address}" } });
-                return new GetMembersResponse { Header = header, Members = { members } };
+                return new GetMembersResponse
+                {
+                    Header = header,
+                    Members = { members },
+                    Leader = new Member { ClientUrls = { LeaderUrl } },
+                };
             case GetAllStoresRequest:
                 return new GetAllStoresResponse
                 {

@@ -62,6 +62,24 @@ public class OutdatedClientTests
             Assert.Equal("v", await client.Transactions.RunAsync(transaction => transaction.GetStringAsync("k")));
         });
 
+    [Theory]
+    [InlineData(true, "n2:2")]
+    [InlineData(false, "n1:1")]
+    public void Client_follows_PD_to_another_endpoint_if_it_reaches_that(bool isReachable, string asked) =>
+        _time.Run(async () =>
+        {
+            await using var client = await _cluster.ConnectAsync(endpoints: "n1:1,n2:2");
+            _cluster.LeaderUrl = "http://n2:2";
+            _cluster.OnPd = (address, _, _) =>
+                address == "n2:2" && !isReachable
+                    ? throw new NodeUnreachableException(address, "refused")
+                    : Task.FromResult<IPdResponse?>(null);
+            await Task.Delay(TimeSpan.FromSeconds(6), _time);
+
+            await client.Admin.GetTimestampAsync();
+            Assert.Equal(asked, _cluster.PdRequests.Single(r => r.Request is TsoRequest).Address);
+        });
+
     [Fact]
     public void Client_finds_a_store_whose_old_address_is_silent() =>
         _time.Run(async () =>

@@ -21,14 +21,10 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
     /// </summary>
     private const int MaxRefusedRounds = 4;
 
-    private static readonly TimeSpan _followInterval = TimeSpan.FromSeconds(5);
-
-    /// <summary>A slower answer may have been forwarded from another site.</summary>
-    private static readonly TimeSpan _nearAnswer = TimeSpan.FromMilliseconds(10);
+    private static readonly TimeSpan _discoveryInterval = TimeSpan.FromSeconds(5);
 
     private volatile string _current = endpoints[0].ToString();
     private volatile string[] _addresses = [.. endpoints.Select(endpoint => endpoint.ToString()).Distinct()];
-    private long _followedAt = environment.Time.GetTimestamp();
 
     /// <summary>The id of the cluster; 0 until <see cref="ConnectAsync"/> has succeeded.</summary>
     public ulong ClusterId { get; private set; }
@@ -40,7 +36,8 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
     public IReadOnlyList<string> Addresses => _addresses;
 
     /// <summary>
-    /// Keeps <see cref="Addresses"/> up to date. After the last known member has died, it would be too late to ask.
+    /// Keeps <see cref="Addresses"/> up to date, and follows PD when it moves. After the last known member has died, it
+    /// would be too late to ask.
     /// </summary>
     public async Task DiscoverMembersAsync(CancellationToken closing)
     {
@@ -65,6 +62,7 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
                         .Select(AddressOf)
                         .OfType<string>();
                     _addresses = [.. endpoints.Select(endpoint => endpoint.ToString()).Union(members)];
+                    await SwitchToLeaderAsync(call, answer).ConfigureAwait(false);
                 }
             }
             catch (Exception e) when (e is TikvException or OperationCanceledException or ObjectDisposedException)
@@ -72,7 +70,7 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
                 // The known members stay. If PD is unavailable, the application's own calls report that.
             }
 
-            await Task.Delay(_followInterval, environment.Time, closing)
+            await Task.Delay(_discoveryInterval, environment.Time, closing)
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
     }
@@ -169,7 +167,6 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
         {
             call.ThrowIfEnded();
             var address = _current;
-            var askedAt = environment.Time.GetTimestamp();
             var answer = await TryAsync<TResponse>(call, address, build(), environment.Options.PdAttemptTimeout)
                 .ConfigureAwait(false);
             switch (answer.Response)
@@ -197,8 +194,6 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
                         await call.PauseAsync(BackoffKind.Pd).ConfigureAwait(false);
                     break;
                 case { Header.Error: null } response:
-                    if (endpoints.Count > 1 && environment.Time.GetElapsedTime(askedAt) > _nearAnswer)
-                        _ = FollowPdAsync(address);
                     return response;
                 case { Header.Error.Type: ErrorType.NotBootstrapped } waiting:
                     call.Failed(Problem.NotBootstrapped, waiting.Header.Error.Message);
@@ -232,48 +227,15 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
     /// Changes to the endpoint on whose node PD runs by now. The old one would go on forwarding requests without an
     /// error.
     /// </summary>
-    private async Task FollowPdAsync(string asked)
+    private async Task SwitchToLeaderAsync(Call call, GetMembersResponse members)
     {
-        var last = Volatile.Read(ref _followedAt);
-        var now = environment.Time.GetTimestamp();
-        if (
-            environment.Time.GetElapsedTime(last, now) < _followInterval
-            || Interlocked.CompareExchange(ref _followedAt, now, last) != last
-        )
+        var current = _current;
+        var leader = ListedAddressOf(members.Leader?.ClientUrls.FirstOrDefault());
+        if (leader is null || leader == current)
             return;
-        var timeout = environment.Options.PdAttemptTimeout;
-        var call = new Call(
-            new Operation("looking for PD"),
-            CallKind.Read,
-            timeout,
-            environment,
-            CancellationToken.None
-        );
-        try
-        {
-            // This client may be unable to reach that node.
-            if (
-                await FindAsync(asked).ConfigureAwait(false) is { } leader
-                && leader != asked
-                && await FindAsync(leader).ConfigureAwait(false) == leader
-            )
-                Interlocked.CompareExchange(ref _current, leader, asked);
-        }
-        catch (Exception e) when (e is TikvException or ObjectDisposedException)
-        {
-            // The present endpoint works, or the client has been closed.
-        }
-
-        async Task<string?> FindAsync(string address) =>
-            ListedAddressOf(
-                (
-                    await TryAsync<GetClusterIdentityResponse>(call, address, new GetClusterIdentityRequest(), timeout)
-                        .ConfigureAwait(false)
-                )
-                    .Response
-                    ?.LeaderUrl
-                    ?? ""
-            );
+        // Ask that node first: this client may be unable to reach it.
+        if (await LeaderAsync(call, leader).ConfigureAwait(false) == leader)
+            Interlocked.CompareExchange(ref _current, leader, current);
     }
 
     /// <returns>HOST:PORT of the leader; null if this PD does not know it.</returns>
@@ -293,7 +255,7 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
         AddressOf(members?.Leader?.ClientUrls.FirstOrDefault());
 
     /// <returns>HOST:PORT of the URL if it is one of the client's endpoints, otherwise null.</returns>
-    private string? ListedAddressOf(string url) =>
+    private string? ListedAddressOf(string? url) =>
         AddressOf(url) is { } address && endpoints.Any(e => e.ToString() == address) ? address : null;
 
     private static string? AddressOf(string? url) =>
