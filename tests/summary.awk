@@ -1,12 +1,10 @@
 # Prints the end of a test run: what was skipped and why, the slowest classes, and the line 'N passed, N failed, N skipped'.
-# Reads allowed-skips.txt and then the .trx files. Exits with 1 unless tests ran, all passed, and every skip is allowed.
-# Variables: seconds (the duration of the run), failed_areas (those for which `dotnet test` failed).
+# Reads the .trx files. Exits with 1 unless tests ran and none failed.
+# Variables: seconds (the duration of the run), failed_areas (those for which `dotnet test` failed), fail_on_skip.
 
 function attribute(name) {
   return match($0, " " name "=\"[^\"]*\"") ? substr($0, RSTART + length(name) + 3, RLENGTH - length(name) - 4) : ""
 }
-
-NR == FNR { allowed[$0] = 1; next }
 
 /<UnitTestResult / {
   test = attribute("testName")
@@ -14,10 +12,7 @@ NR == FNR { allowed[$0] = 1; next }
   outcome = attribute("outcome")
   if (outcome == "Passed") passed++
   else if (outcome != "NotExecuted") failed++
-  else {
-    skipped++
-    if (!(test in allowed)) unlisted[test] = 1
-  }
+  else skipped++
 
   class = test
   sub(/^TiKvActors\./, "", class)
@@ -28,7 +23,7 @@ NR == FNR { allowed[$0] = 1; next }
 
 outcome == "NotExecuted" && /<Message>/ {
   gsub(/^ *<Message>|<\/Message>.*/, "")
-  reasons[$0]++
+  if (!listed[test]++) reasons[$0] = reasons[$0] "\n  " test
   outcome = ""
 }
 
@@ -44,14 +39,11 @@ END {
   }
 
   print ""
-  for (reason in reasons) printf "%d skipped: %s\n", reasons[reason], reason
-  for (test in unlisted) {
-    print "skipped, but not listed in tests/allowed-skips.txt: " test
-    status = 1
-  }
+  for (reason in reasons) print "skipped: " reason reasons[reason]
+  if (fail_on_skip && skipped) print "--fail-on-skip allows no skipped test"
   if (failed_areas != "") print "failed areas: " failed_areas
   if (passed + failed + skipped == 0) print "no test ran; a test of the full tier needs --full"
   printf "took %d min %d s after the build\n", seconds / 60, seconds % 60
   printf "%d passed, %d failed, %d skipped\n", passed, failed, skipped
-  exit status || failed || failed_areas != "" || !passed
+  exit (fail_on_skip && skipped) || failed || failed_areas != "" || !passed
 }

@@ -24,6 +24,8 @@ jobs:
       - uses: actions/setup-node@v4
         with:
           node-version: 20
+      # ./tkv test installs the programs that tests need with apt-get and micromamba.
+      - uses: mamba-org/setup-micromamba@v2
       - name: Check that the tag names the version
         id: version
         run: |
@@ -33,8 +35,9 @@ jobs:
             exit 1
           fi
           echo "version=$version" >>"$GITHUB_OUTPUT"
+      # No test may be skipped. TidbTests is left out on purpose: it needs a tidb-server, and is run by hand.
       - name: Run the full tier
-        run: sudo --preserve-env env "PATH=$PATH" ./tkv test --full
+        run: sudo --preserve-env env "PATH=$PATH" ./tkv test --full --fail-on-skip --filter 'FullyQualifiedName!~Tidb.TidbTests.'
 
   publish:
     needs: test

@@ -3,7 +3,6 @@ using Akka.Persistence;
 using TiKvActors.Actors.Meta;
 using TiKvActors.Actors.Placement;
 using TiKvActors.Actors.Tests.Cluster;
-using TiKvActors.Actors.Tests.Meta;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Pdpb;
 
