@@ -13,7 +13,7 @@ namespace TiKvActors.Akka.Tests;
 /// <summary>A running application of Akka.Hosting.</summary>
 internal sealed class Application(IHost host) : IAsyncDisposable
 {
-    public static readonly TimeSpan Patience = TimeSpan.FromSeconds(60);
+    public static readonly TimeSpan Timeout = TimeSpan.FromSeconds(60);
 
     public ActorSystem System { get; } = host.Services.GetRequiredService<ActorSystem>();
 
@@ -35,7 +35,7 @@ internal sealed class Application(IHost host) : IAsyncDisposable
     public Entity Entity(string id, string plugin = "tikv") => new(System, id, plugin);
 
     public async Task<List<T>> RunAsync<T>(Source<T, NotUsed> query) =>
-        [.. await query.RunWith(Sink.Seq<T>(), System).WaitAsync(Patience)];
+        [.. await query.RunWith(Sink.Seq<T>(), System).WaitAsync(Timeout)];
 
     public Task<List<object>> EventsAsync(Source<EventEnvelope, NotUsed> query) =>
         RunAsync(query.Select(envelope => envelope.Event));

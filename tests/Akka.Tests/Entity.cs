@@ -44,7 +44,7 @@ internal sealed class Entity(ActorSystem system, string id, string? plugin)
     public Task DeleteSnapshotsAsync() =>
         AskAsync<DeleteSnapshotsSuccess>(actor => actor.DeleteSnapshots(SnapshotSelectionCriteria.Latest));
 
-    private Task<T> AskAsync<T>(Action<Puppet> command) => _actor.Ask<T>(command, Application.Patience);
+    private Task<T> AskAsync<T>(Action<Puppet> command) => _actor.Ask<T>(command, Application.Timeout);
 
     private sealed class Puppet : ReceivePersistentActor
     {

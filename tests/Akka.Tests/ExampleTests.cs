@@ -86,8 +86,8 @@ public sealed class ExampleTests(SharedCluster shared)
 
         var console = new FirstLine();
         await await Task.WhenAny(FollowAsync(app.System, stored: 1), console.Written.Task)
-            .WaitAsync(Application.Patience);
-        Assert.Equal(new OrderPlaced("fig"), await console.Written.Task.WaitAsync(Application.Patience));
+            .WaitAsync(Application.Timeout);
+        Assert.Equal(new OrderPlaced("fig"), await console.Written.Task.WaitAsync(Application.Timeout));
 
         async Task FollowAsync(ActorSystem system, long stored)
         {
@@ -140,7 +140,7 @@ public sealed class ExampleTests(SharedCluster shared)
         // end
 
         Assert.Equal(new JournalCopyTotals(1, 2, 0), totals);
-        Assert.IsType<JournalCopyTotals>(await console.Written.Task.WaitAsync(Application.Patience));
+        Assert.IsType<JournalCopyTotals>(await console.Written.Task.WaitAsync(Application.Timeout));
         Assert.Equal(["pear", "fig"], await app.Entity("ada").RecoveredAsync());
     }
 
@@ -210,12 +210,12 @@ public sealed class ExampleTests(SharedCluster shared)
                 .WithShardRegion<Cart>("cart", cartProps, extractor, new ShardOptions { LeaseImplementation = lease });
             // end
         });
-        await Cluster.Get(app.System).JoinAsync(Cluster.Get(app.System).SelfAddress).WaitAsync(Application.Patience);
+        await Cluster.Get(app.System).JoinAsync(Cluster.Get(app.System).SelfAddress).WaitAsync(Application.Timeout);
 
         var actors = ActorRegistry.For(app.System);
         await Task.WhenAll(
-            actors.Get<Scheduler>().Ask("hi", Application.Patience),
-            actors.Get<Cart>().Ask("hi", Application.Patience)
+            actors.Get<Scheduler>().Ask("hi", Application.Timeout),
+            actors.Get<Cart>().Ask("hi", Application.Timeout)
         );
         using var records = await shared.Cluster.Client.Transactions.SnapshotAsync();
         var prefix = TikvLease.DefaultConfiguration.GetString($"{TikvLease.ConfigPath}.key-prefix");

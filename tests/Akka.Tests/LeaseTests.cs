@@ -38,7 +38,7 @@ public sealed class LeaseTests(SharedCluster shared)
         await shared.Cluster.Client.Transactions.RunAsync(transaction =>
             transaction.DeleteAsync($"{_lease.KeyPrefix}name")
         );
-        Assert.IsType<LeaseException>(await lost.Task.WaitAsync(Application.Patience));
+        Assert.IsType<LeaseException>(await lost.Task.WaitAsync(Application.Timeout));
         Assert.True(!grace.CheckLease() && await grace.Acquire());
     }
 
@@ -83,8 +83,8 @@ public sealed class LeaseTests(SharedCluster shared)
 
         static Task<string[]> AskBothAsync(Application app) =>
             Task.WhenAll(
-                ActorRegistry.For(app.System).Get<Echo>().Ask<string>("hello", Application.Patience),
-                ActorRegistry.For(app.System).Get<ShardRegion>().Ask<string>("hello", Application.Patience)
+                ActorRegistry.For(app.System).Get<Echo>().Ask<string>("hello", Application.Timeout),
+                ActorRegistry.For(app.System).Get<ShardRegion>().Ask<string>("hello", Application.Timeout)
             );
     }
 
@@ -106,7 +106,7 @@ public sealed class LeaseTests(SharedCluster shared)
         );
 
         var ended = await Task.WhenAny(first.System.WhenTerminated, second.System.WhenTerminated)
-            .WaitAsync(Application.Patience);
+            .WaitAsync(Application.Timeout);
         var survivor = Cluster.Get(ended == first.System.WhenTerminated ? second.System : first.System);
         await Eventually.TrueAsync(
             () => survivor.State.Members is [{ Status: MemberStatus.Up }],
@@ -129,7 +129,7 @@ public sealed class LeaseTests(SharedCluster shared)
         LeaseProvider.Get(app.System).GetLease("name", TikvLease.ConfigPath, owner);
 
     private static Task JoinAsync(Application node, Application seed) =>
-        Cluster.Get(node.System).JoinAsync(Cluster.Get(seed.System).SelfAddress).WaitAsync(Application.Patience);
+        Cluster.Get(node.System).JoinAsync(Cluster.Get(seed.System).SelfAddress).WaitAsync(Application.Timeout);
 
     private Task<Application> StartNodeAsync(Action<AkkaConfigurationBuilder> configure) =>
         Application.StartAsync(akka =>

@@ -87,7 +87,7 @@ public sealed class QueryTests(SharedCluster shared)
             .Select(query => query.RunWith(Sink.Queue<EventEnvelope>(), app.System))
             .ToList();
         foreach (var queue in queues)
-            Assert.Equal("paid bob", (await queue.PullAsync().WaitAsync(Application.Patience)).Value.Event);
+            Assert.Equal("paid bob", (await queue.PullAsync().WaitAsync(Application.Timeout)).Value.Event);
 
         await using var client = await TikvClient.ConnectAsync(shared.Cluster.ConnectionString);
         await client.Transactions.RunAsync(async transaction =>
@@ -111,7 +111,7 @@ public sealed class QueryTests(SharedCluster shared)
         );
         foreach (var queue in queues)
         {
-            var error = await Assert.ThrowsAnyAsync<Exception>(() => queue.PullAsync().WaitAsync(Application.Patience));
+            var error = await Assert.ThrowsAnyAsync<Exception>(() => queue.PullAsync().WaitAsync(Application.Timeout));
             Assert.Contains("set back", error.GetBaseException().Message);
         }
     }

@@ -132,12 +132,12 @@ public class AdminApiTests
     {
         var admin = await ConnectAsync(new TikvClientOptions { CallTimeout = TimeSpan.FromMilliseconds(300) });
         _cluster.OnKv = (address, _, _, _) => throw new NodeUnreachableException(address, "connection refused");
-        var patience = TimeSpan.FromSeconds(30);
+        var timeout = TimeSpan.FromSeconds(30);
         await Assert.ThrowsAsync<RegionUnavailableException>(() =>
-            admin.Mvcc.ListOldestLocksAsync(1).WaitAsync(patience)
+            admin.Mvcc.ListOldestLocksAsync(1).WaitAsync(timeout)
         );
         await Assert.ThrowsAsync<RegionUnavailableException>(() =>
-            admin.Mvcc.FindAsync(1).ToListAsync().AsTask().WaitAsync(patience)
+            admin.Mvcc.FindAsync(1).ToListAsync().AsTask().WaitAsync(timeout)
         );
     }
 

@@ -16,7 +16,7 @@ public class RawApiFailureTests
             PdAttemptTimeout = TimeSpan.FromMilliseconds(40),
         };
     private static readonly TimeSpan Soon = TimeSpan.FromMilliseconds(300);
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(20);
+    private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(20);
     private static readonly ReadOnlyMemory<byte> K = "k".B();
 
     private readonly FakeCluster _cluster = new();
@@ -452,7 +452,7 @@ public class RawApiFailureTests
         };
         await Assert
             .ThrowsAnyAsync<OperationCanceledException>(() => client.GetAsync(K, cancellation.Token))
-            .WaitAsync(Patience);
+            .WaitAsync(_timeout);
     }
 
     [Fact]

@@ -240,10 +240,10 @@ internal sealed class TapNetwork : IAsyncDisposable
         }
 
         /// <returns>The frame's length; 0 if no frame arrived in time.</returns>
-        public int Read(byte[] buffer, TimeSpan patience)
+        public int Read(byte[] buffer, TimeSpan timeout)
         {
             var wanted = new PollRequest { File = _file, Events = PollIn };
-            return poll(ref wanted, 1, (int)patience.TotalMilliseconds) > 0
+            return poll(ref wanted, 1, (int)timeout.TotalMilliseconds) > 0
                 ? Math.Max(0, (int)read(_file, buffer, buffer.Length))
                 : 0;
         }

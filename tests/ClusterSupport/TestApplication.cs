@@ -10,7 +10,7 @@ namespace TiKvActors.ClusterSupport;
 /// <summary>Builds hosts with a recorded log, and gives their node a directory and free ports.</summary>
 internal sealed class TestApplication : ILoggerProvider
 {
-    public static readonly TimeSpan Patience = TimeSpan.FromSeconds(60);
+    public static readonly TimeSpan Timeout = TimeSpan.FromSeconds(60);
 
     private readonly TemporaryDirectory _directory = new();
 

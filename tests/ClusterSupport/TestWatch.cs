@@ -5,11 +5,11 @@ namespace TiKvActors.ClusterSupport;
 /// <summary>A watch that a test reads step by step. It fails after a minute.</summary>
 internal sealed class TestWatch : IAsyncDisposable
 {
-    private readonly CancellationTokenSource _patience = new(TimeSpan.FromMinutes(1));
+    private readonly CancellationTokenSource _timeout = new(TimeSpan.FromMinutes(1));
     private readonly IAsyncEnumerator<WatchUpdate> _updates;
 
     public TestWatch(TikvClient client, WatchOptions? options = null, WatchRange range = default) =>
-        _updates = client.WatchAsync(range, options).GetAsyncEnumerator(_patience.Token);
+        _updates = client.WatchAsync(range, options).GetAsyncEnumerator(_timeout.Token);
 
     /// <summary>The updates with changes that were read.</summary>
     public List<WatchUpdate> Seen { get; } = [];
@@ -54,6 +54,6 @@ internal sealed class TestWatch : IAsyncDisposable
     public async ValueTask DisposeAsync()
     {
         await _updates.DisposeAsync();
-        _patience.Dispose();
+        _timeout.Dispose();
     }
 }

@@ -19,7 +19,7 @@ public sealed class ConnectionTests : IAsyncLifetime
     /// <summary>
     /// Shorter than Kestrel's own shutdown timeout: after 30 s Kestrel would cut the remaining connections.
     /// </summary>
-    private static readonly TimeSpan _patience = TimeSpan.FromSeconds(20);
+    private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(20);
 
     private TestServer _server = null!;
 
@@ -262,7 +262,7 @@ public sealed class ConnectionTests : IAsyncLifetime
         await stream.Content.ReadAsByteArrayAsync();
         Assert.Equal((14, "the server is stopping"), Http2Client.StatusOf(stream));
         Assert.Equal((4, "Deadline Exceeded"), await call);
-        await stopped.WaitAsync(_patience);
+        await stopped.WaitAsync(_timeout);
     }
 
     [Fact]
@@ -271,7 +271,7 @@ public sealed class ConnectionTests : IAsyncLifetime
         using var client = new Http2Client(_server.Port);
         var call = client.CallAsync("Unary", Http2Client.Frame(new EchoRequest { Waits = true }));
         await Eventually.TrueAsync(() => _server.Echo.Running == 1, "the call has not begun");
-        await _server.DisposeAsync().AsTask().WaitAsync(_patience);
+        await _server.DisposeAsync().AsTask().WaitAsync(_timeout);
         await Assert.ThrowsAsync<HttpRequestException>(() => call);
         await NothingIsLeftAsync();
     }

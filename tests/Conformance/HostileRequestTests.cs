@@ -38,9 +38,9 @@ public sealed class HostileRequestTests : IAsyncLifetime
         using var client = new Http2Client(unlimited.Port);
         var before = GC.GetTotalAllocatedBytes(precise: true);
         using var content = new OpenContent(Http2Client.Frame(0, (uint)Array.MaxLength, new byte[1000]));
-        using var patience = new CancellationTokenSource(TimeSpan.FromMilliseconds(300));
+        using var timeout = new CancellationTokenSource(TimeSpan.FromMilliseconds(300));
         await Assert.ThrowsAnyAsync<OperationCanceledException>(() =>
-            client.SendAsync(Http2Client.Request("Unary", content), patience.Token)
+            client.SendAsync(Http2Client.Request("Unary", content), timeout.Token)
         );
         Assert.InRange(GC.GetTotalAllocatedBytes(precise: true) - before, 0, 64 << 20);
         using var refused = new OpenContent(Http2Client.Frame(0, int.MaxValue, []));

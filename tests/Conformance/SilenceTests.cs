@@ -25,12 +25,12 @@ public sealed class SilenceTests(SilenceTests.Node node) : IClassFixture<Silence
         // The client sends one message, keeps the stream open and waits.
         using var body = new OpenContent(Http2Client.Frame(message));
         using var client = new Http2Client(node.Port);
-        using var patience = new CancellationTokenSource(TimeSpan.FromSeconds(30));
+        using var timeout = new CancellationTokenSource(TimeSpan.FromSeconds(30));
         var request = Http2Client.Request("", body);
         request.RequestUri = new Uri($"/{method}", UriKind.Relative);
         if (method == "tikvpb.Tikv/RawGet")
             body.End();
-        using var response = await client.SendAsync(request, patience.Token);
+        using var response = await client.SendAsync(request, timeout.Token);
         Assert.Equal((int)StatusCode.Unavailable, Http2Client.StatusOf(response).Status);
     }
 

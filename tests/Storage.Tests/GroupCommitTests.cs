@@ -5,7 +5,7 @@ namespace TiKvActors.Storage.Tests;
 
 public class GroupCommitTests
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(20);
+    private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(20);
 
     [Fact]
     public async Task Waiting_writes_are_committed_in_one_batch()
@@ -17,7 +17,7 @@ public class GroupCommitTests
         var others = Enumerable.Range(0, 100).Select(i => disk.Submit($"{i}")).ToArray();
         Assert.False(first.IsCompleted);
         disk.Release();
-        await Task.WhenAll(others.Append(first)).WaitAsync(Patience);
+        await Task.WhenAll(others.Append(first)).WaitAsync(_timeout);
         Assert.Equal([1, 100], disk.BatchSizes);
         Assert.Equal(new GroupCommitCounters(2, 101, 101, 101, 100), disk.Commits.Counters);
     }
@@ -33,7 +33,7 @@ public class GroupCommitTests
         var settled = disk.Commits.WhenDurable();
         Assert.False(settled.IsCompleted);
         disk.Release();
-        await settled.WaitAsync(Patience);
+        await settled.WaitAsync(_timeout);
         Assert.True(write.IsCompletedSuccessfully);
         Assert.Equal([1], disk.BatchSizes);
     }
@@ -51,11 +51,11 @@ public class GroupCommitTests
         foreach (var task in new[] { writing, waiting, settled })
             Assert.Contains(
                 "no space left",
-                (await Assert.ThrowsAsync<JournalFailedException>(() => task.WaitAsync(Patience))).Message
+                (await Assert.ThrowsAsync<JournalFailedException>(() => task.WaitAsync(_timeout))).Message
             );
         await Assert.ThrowsAsync<JournalFailedException>(() => disk.Submit("later"));
         await Assert.ThrowsAsync<JournalFailedException>(() => disk.Commits.WhenDurable());
-        Assert.IsType<IOException>((await disk.Failure.WaitAsync(Patience)).InnerException);
+        Assert.IsType<IOException>((await disk.Failure.WaitAsync(_timeout)).InnerException);
         Assert.Empty(disk.BatchSizes);
     }
 
@@ -65,14 +65,14 @@ public class GroupCommitTests
         using var disk = new Disk(TimeSpan.FromMilliseconds(100));
         disk.Block();
         var stuck = disk.Submit("stuck");
-        var error = await Assert.ThrowsAsync<JournalFailedException>(() => stuck.WaitAsync(Patience));
+        var error = await Assert.ThrowsAsync<JournalFailedException>(() => stuck.WaitAsync(_timeout));
         Assert.Contains("unknown", error.Message);
-        Assert.Same(error, await disk.Failure.WaitAsync(Patience));
+        Assert.Same(error, await disk.Failure.WaitAsync(_timeout));
         await Assert.ThrowsAsync<JournalFailedException>(() => disk.Submit("later"));
         Assert.False(disk.Commits.Close(TimeSpan.FromMilliseconds(50)));
         // The write succeeds in the end, but its caller has already been told that it failed.
         disk.Release();
-        Assert.True(disk.Commits.Close(Patience));
+        Assert.True(disk.Commits.Close(_timeout));
         Assert.True(stuck.IsFaulted);
     }
 
@@ -84,10 +84,10 @@ public class GroupCommitTests
         var first = disk.Submit("first");
         await disk.Arrived;
         var second = disk.Submit("second");
-        var closed = Task.Run(() => disk.Commits.Close(Patience));
+        var closed = Task.Run(() => disk.Commits.Close(_timeout));
         disk.Release();
-        Assert.True(await closed.WaitAsync(Patience));
-        await Task.WhenAll(first, second).WaitAsync(Patience);
+        Assert.True(await closed.WaitAsync(_timeout));
+        await Task.WhenAll(first, second).WaitAsync(_timeout);
         await Assert.ThrowsAsync<ObjectDisposedException>(() => disk.Submit("later"));
     }
 
@@ -106,7 +106,7 @@ public class GroupCommitTests
                         })
                     )
             )
-            .WaitAsync(Patience);
+            .WaitAsync(_timeout);
         Assert.Equal(4_000, disk.BatchSizes.Sum());
         Assert.Equal(4_000, disk.Commits.Counters.Requests);
     }
@@ -126,7 +126,7 @@ public class GroupCommitTests
                 "test",
                 Write,
                 failure => _failure.SetResult(failure),
-                writeTimeout ?? Patience,
+                writeTimeout ?? _timeout,
                 TimeProvider.System
             );
 
@@ -134,7 +134,7 @@ public class GroupCommitTests
 
         public List<int> BatchSizes { get; } = [];
 
-        public Task Arrived => _arrived.Task.WaitAsync(Patience);
+        public Task Arrived => _arrived.Task.WaitAsync(_timeout);
 
         public Task<JournalFailedException> Failure => _failure.Task;
 
@@ -154,7 +154,7 @@ public class GroupCommitTests
         public void Dispose()
         {
             Release();
-            Commits.Close(Patience);
+            Commits.Close(_timeout);
             Commits.Dispose();
         }
 

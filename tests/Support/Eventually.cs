@@ -6,7 +6,7 @@ namespace TiKvActors.Support;
 /// <summary>Waits until a condition is true. Fails after a minute, with a description of what was awaited.</summary>
 internal static class Eventually
 {
-    private static readonly TimeSpan _patience = TimeSpan.FromSeconds(60);
+    private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(60);
 
     public static Task TrueAsync(Func<bool> condition, string what) => TrueAsync(condition, () => what);
 
@@ -33,8 +33,8 @@ internal static class Eventually
         {
             if (await find() is { } found)
                 return found;
-            if (watch.Elapsed > _patience)
-                throw new TimeoutException($"timed out after {_patience.TotalSeconds} s: {what()}");
+            if (watch.Elapsed > _timeout)
+                throw new TimeoutException($"timed out after {_timeout.TotalSeconds} s: {what()}");
             await Task.Delay(10);
         }
     }

@@ -9,7 +9,7 @@ internal sealed class Browser(IPlaywright playwright, IBrowser browser, IPage pa
     public const string Program = "chromium";
 
     /// <summary>As long as <c>Eventually</c> waits.</summary>
-    private const float PatienceMillis = 60_000;
+    private const float TimeoutMillis = 60_000;
 
     private readonly ConcurrentQueue<string> _errors = new();
 
@@ -27,8 +27,8 @@ internal sealed class Browser(IPlaywright playwright, IBrowser browser, IPage pa
             }
         );
         var browser = new Browser(playwright, chromium, await context.NewPageAsync());
-        browser.Page.SetDefaultTimeout(PatienceMillis);
-        Assertions.SetDefaultExpectTimeout(PatienceMillis);
+        browser.Page.SetDefaultTimeout(TimeoutMillis);
+        Assertions.SetDefaultExpectTimeout(TimeoutMillis);
         browser.Page.PageError += (_, error) => browser._errors.Enqueue(error);
         await browser.Page.GotoAsync(url);
         return browser;

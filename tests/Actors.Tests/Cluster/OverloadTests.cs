@@ -19,7 +19,7 @@ public sealed class OverloadTests
     private const int MaxRouted = 20;
     private const int MaxPending = 50;
 
-    private static readonly TimeSpan _patience = TimeSpan.FromSeconds(90);
+    private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(90);
 
     private static string Config =>
         $$"""
@@ -40,7 +40,7 @@ public sealed class OverloadTests
         await cluster.Client.PutAsync("warm", "1");
         var leader = await cluster.LeaderOfAsync("a");
         var node = routed ? cluster.Nodes.First(n => n != leader.Node) : leader.Node;
-        var kv = await cluster.Client.Selection(node, "kv").ResolveOne(_patience);
+        var kv = await cluster.Client.Selection(node, "kv").ResolveOne(_timeout);
         var context = new Context { ApiVersion = APIVersion.V2 };
         if (!routed)
         {
@@ -60,7 +60,7 @@ public sealed class OverloadTests
                             Key = TestClient.Key($"a{i}"),
                             Value = ByteString.CopyFromUtf8($"v{i}"),
                         },
-                        _patience
+                        _timeout
                     )
                 )
         );
@@ -98,7 +98,7 @@ public sealed class OverloadTests
             clients.Add(
                 await ActorClient.ConnectAsync(
                     endpoints,
-                    new TikvClientOptions { CallTimeout = _patience, ConnectTimeout = _patience }
+                    new TikvClientOptions { CallTimeout = _timeout, ConnectTimeout = _timeout }
                 )
             );
         await Task.WhenAll(
@@ -122,7 +122,7 @@ public sealed class OverloadTests
         await using var cluster = await TestCluster.StartAsync(3, Config);
         await cluster.Client.PutAsync("warm", "1");
         var leader = await cluster.LeaderOfAsync("a");
-        var kv = await cluster.Client.Selection(leader.Node, "kv").ResolveOne(_patience);
+        var kv = await cluster.Client.Selection(leader.Node, "kv").ResolveOne(_timeout);
         using var goesOn = new ManualResetEventSlim();
         leader.Node.Tikv.FailPoints.Set(StoreFailPoints.BeforeApplierWrite, goesOn.Wait);
         RawPutResponse[] answers;
@@ -130,7 +130,7 @@ public sealed class OverloadTests
         {
             var asked = Enumerable
                 .Range(0, Requests)
-                .Select(i => kv.Ask<RawPutResponse>(Put(leader, i), _patience))
+                .Select(i => kv.Ask<RawPutResponse>(Put(leader, i), _timeout))
                 .ToList();
             // A put that was answered at its commit is pending, too.
             await Eventually.TrueAsync(
@@ -180,7 +180,7 @@ public sealed class OverloadTests
                     var (leader, kv) = await FindAsync();
                     while (!Volatile.Read(ref stop))
                     {
-                        var answer = await kv.Ask<RawPutResponse>(Put(leader, caller), _patience);
+                        var answer = await kv.Ask<RawPutResponse>(Put(leader, caller), _timeout);
                         Interlocked.Increment(ref answered);
                         if (answer.RegionError is null)
                             Interlocked.Increment(ref stored);
@@ -219,7 +219,7 @@ public sealed class OverloadTests
         async Task<(TestCluster.Leadership Leader, IActorRef Kv)> FindAsync()
         {
             var leader = await cluster.LeaderOfAsync("a");
-            return (leader, await cluster.Client.Selection(leader.Node, "kv").ResolveOne(_patience));
+            return (leader, await cluster.Client.Selection(leader.Node, "kv").ResolveOne(_timeout));
         }
     }
 

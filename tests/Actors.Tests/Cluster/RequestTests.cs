@@ -300,10 +300,10 @@ public sealed class RequestTests(ThreeNodes shared)
         var receiver = Client.System.ActorOf(Props.Create(() => new Collector(responses.Writer)));
         Client.Selection(leader.Node, "kv").Tell(batch, receiver);
         var answered = new List<ulong>();
-        using var patience = new CancellationTokenSource(TimeSpan.FromSeconds(30));
+        using var timeout = new CancellationTokenSource(TimeSpan.FromSeconds(30));
         while (answered.Count < 100)
         {
-            var response = Assert.IsType<BatchCommandsResponse>(await responses.Reader.ReadAsync(patience.Token));
+            var response = Assert.IsType<BatchCommandsResponse>(await responses.Reader.ReadAsync(timeout.Token));
             Assert.Equal(response.RequestIds.Count, response.Responses.Count);
             for (var i = 0; i < response.RequestIds.Count; i++)
             {

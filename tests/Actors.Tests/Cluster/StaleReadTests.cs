@@ -17,7 +17,7 @@ public sealed class StaleReadTests(StaleReadTests.OneRegion shared)
 {
     private const string Config = "tikv.store.safe-ts-interval = 50ms";
 
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(30);
     private static readonly TxnKeySpace Keys = new(APIVersion.V2, KeyspaceId.Default);
 
     private readonly byte[] _key = Encoding.UTF8.GetBytes(shared.NewPrefix() + "k");
@@ -202,7 +202,7 @@ public sealed class StaleReadTests(StaleReadTests.OneRegion shared)
 
     private async Task<ulong> SafeTsAsync(TestNode node) =>
         (
-            await _cluster.Client.Selection(node, "kv").Ask<StoreSafeTSResponse>(new StoreSafeTSRequest(), Patience)
+            await _cluster.Client.Selection(node, "kv").Ask<StoreSafeTSResponse>(new StoreSafeTSRequest(), _timeout)
         ).SafeTs;
 
     private async Task<T> AskLeaderAsync<T>(IRegionRequest request) =>
@@ -222,7 +222,7 @@ public sealed class StaleReadTests(StaleReadTests.OneRegion shared)
             Peer = peer.Self,
         };
         how(request.Context);
-        return await _cluster.Client.Selection(node, "kv").Ask<T>(request, Patience);
+        return await _cluster.Client.Selection(node, "kv").Ask<T>(request, _timeout);
     }
 
     /// <summary>

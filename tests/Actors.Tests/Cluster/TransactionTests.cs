@@ -16,7 +16,7 @@ namespace TiKvActors.Actors.Tests.Cluster;
 [Collection(nameof(ThreeNodes))]
 public sealed class TransactionTests(ThreeNodes shared)
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(30);
 
     private readonly string _prefix = shared.NewPrefix();
     private TestCluster _cluster = shared.Cluster;
@@ -441,7 +441,7 @@ public sealed class TransactionTests(ThreeNodes shared)
             RegionEpoch = leader.Status.Region.RegionEpoch,
             Peer = leader.Status.Self,
         };
-        return await _cluster.Client.Selection(leader.Node, "kv").Ask<T>(request, Patience);
+        return await _cluster.Client.Selection(leader.Node, "kv").Ask<T>(request, _timeout);
     }
 
     private async Task<ulong> TimestampAsync()
@@ -449,10 +449,10 @@ public sealed class TransactionTests(ThreeNodes shared)
         var pd = _cluster.Client.Selection(_cluster.Node(1), "pd");
         var identity = await pd.Ask<GetClusterIdentityResponse>(
             new GetClusterIdentityRequest { Header = new RequestHeader() },
-            Patience
+            _timeout
         );
         var header = new RequestHeader { ClusterId = identity.Header.ClusterId };
-        var issued = (await pd.Ask<TsoResponse>(new TsoRequest { Header = header, Count = 1 }, Patience)).Timestamp;
+        var issued = (await pd.Ask<TsoResponse>(new TsoRequest { Header = header, Count = 1 }, _timeout)).Timestamp;
         return (ulong)TimestampLayout.Compose(issued.Physical, issued.Logical);
     }
 

@@ -211,10 +211,10 @@ public class GoldenDirectoryTests
         var snapshot = await Akka
             .Persistence.Persistence.Instance.Apply(system)
             .SnapshotStoreFor("")
-            .Ask<Akka.Persistence.LoadSnapshotResult>(load, StorePlugins.Patience);
+            .Ask<Akka.Persistence.LoadSnapshotResult>(load, StorePlugins.Timeout);
         Assert.Equal(2, snapshot.Snapshot.Metadata.SequenceNr);
         Assert.Equal(GoldenDirectory.PdSnapshot(mode), snapshot.Snapshot.Snapshot);
-        await system.Terminate().WaitAsync(StorePlugins.Patience);
+        await system.Terminate().WaitAsync(StorePlugins.Timeout);
     }
 
     private static async Task Write()

@@ -16,7 +16,7 @@ namespace TiKvActors.Actors.Tests.Journal;
 /// </summary>
 public sealed class PersistenceTests : IDisposable
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(20);
+    private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(20);
 
     private readonly TestStore _store = new();
     private ActorSystem? _system;
@@ -33,8 +33,8 @@ public sealed class PersistenceTests : IDisposable
     public async Task Events_survive_a_restart_of_the_actor_system_and_the_engines()
     {
         var peer = Peer("region/1/2");
-        await peer.Ask<Done>(new Append(1, 3), Patience);
-        await peer.Ask<Done>(new Append(4, 2), Patience);
+        await peer.Ask<Done>(new Append(1, 3), _timeout);
+        await peer.Ask<Done>(new Append(4, 2), _timeout);
         await Restart();
         Assert.Equal([1, 2, 3, 4, 5], await Entries("region/1/2"));
         Assert.Empty(await Entries("region/1/3"));
@@ -45,10 +45,10 @@ public sealed class PersistenceTests : IDisposable
     {
         var peer = Peer("region/1/2");
         for (ulong i = 1; i <= 6; i++)
-            await peer.Ask<Done>(new Append(i, 1), Patience);
-        await peer.Ask<Done>(new Truncate(4, 4), Patience);
+            await peer.Ask<Done>(new Append(i, 1), _timeout);
+        await peer.Ask<Done>(new Truncate(4, 4), _timeout);
         await Restart();
-        var state = await Peer("region/1/2").Ask<State>(new GetState(), Patience);
+        var state = await Peer("region/1/2").Ask<State>(new GetState(), _timeout);
         Assert.Equal([5, 6], state.Entries);
         Assert.Equal(4ul, state.TruncatedIndex);
         Assert.Equal(6, state.LastSequenceNr);
@@ -63,14 +63,14 @@ public sealed class PersistenceTests : IDisposable
     {
         var peer = Peer("region/1/2");
         for (ulong i = 1; i <= 3; i++)
-            await peer.Ask<Done>(new Append(i, 1), Patience);
-        await peer.Ask<Done>(new Truncate(3, 3), Patience);
+            await peer.Ask<Done>(new Append(i, 1), _timeout);
+        await peer.Ask<Done>(new Truncate(3, 3), _timeout);
         await Restart();
         peer = Peer("region/1/2");
-        Assert.Equal(3, (await peer.Ask<State>(new GetState(), Patience)).LastSequenceNr);
-        await peer.Ask<Done>(new Append(4, 1), Patience);
+        Assert.Equal(3, (await peer.Ask<State>(new GetState(), _timeout)).LastSequenceNr);
+        await peer.Ask<Done>(new Append(4, 1), _timeout);
         await Restart();
-        var state = await Peer("region/1/2").Ask<State>(new GetState(), Patience);
+        var state = await Peer("region/1/2").Ask<State>(new GetState(), _timeout);
         Assert.Equal([4], state.Entries);
         Assert.Equal(4, state.LastSequenceNr);
     }
@@ -82,7 +82,7 @@ public sealed class PersistenceTests : IDisposable
         _store.Reopen();
         var peer = Peer("region/1/2");
         for (ulong i = 1; i <= 50; i++)
-            await peer.Ask<Done>(new Append(i, 1), Patience);
+            await peer.Ask<Done>(new Append(i, 1), _timeout);
         await Restart();
         Assert.Equal(Enumerable.Range(1, 50).Select(i => (ulong)i), await Entries("region/1/2"));
     }
@@ -96,7 +96,7 @@ public sealed class PersistenceTests : IDisposable
         for (ulong round = 1; round <= 5; round++)
         {
             var index = round;
-            await Task.WhenAll(actors.Select(a => a.Ask<Done>(new Append(index, 1), Patience)));
+            await Task.WhenAll(actors.Select(a => a.Ask<Done>(new Append(index, 1), _timeout)));
         }
         var after = _store.Engines.Journal.Statistics;
         Assert.Equal(5 * peers, after.Events - before.Events);
@@ -111,8 +111,8 @@ public sealed class PersistenceTests : IDisposable
     public async Task Old_entries_are_read_by_sequence_number_without_recovery()
     {
         var peer = Peer("region/1/2");
-        await peer.Ask<Done>(new Append(1, 3), Patience);
-        await peer.Ask<Done>(new Append(4, 2), Patience);
+        await peer.Ask<Done>(new Append(1, 3), _timeout);
+        await peer.Ask<Done>(new Append(4, 2), _timeout);
         var read = StorageExtension.Get(System).ReadEvents("region/1/2", 2, 2, long.MaxValue);
         Assert.Equal(2, read.Single().SequenceNr);
         Assert.Equal([4, 5], Assert.IsType<RaftAdvanced>(read.Single().Event).Entries.Select(e => e.Index));
@@ -122,12 +122,12 @@ public sealed class PersistenceTests : IDisposable
     public async Task A_failed_write_stops_the_actor_and_fails_the_journal_until_the_store_reopens()
     {
         var peer = Peer("region/1/2");
-        await peer.Ask<Done>(new Append(1, 1), Patience);
+        await peer.Ask<Done>(new Append(1, 1), _timeout);
         var stopped = peer.WatchAsync();
         _store.FailPoints.Set(FailPoints.JournalCommit, () => throw new IOException("no space left"));
         peer.Tell(new Append(2, 1));
-        await stopped.WaitAsync(Patience);
-        Assert.Contains("no space left", (await _store.Engines.Journal.Failed.WaitAsync(Patience)).Message);
+        await stopped.WaitAsync(_timeout);
+        Assert.Contains("no space left", (await _store.Engines.Journal.Failed.WaitAsync(_timeout)).Message);
         _store.FailPoints.Clear(FailPoints.JournalCommit);
 
         // Keep the actor system, as a store does: it closes its engines, reopens them and recovers every peer.
@@ -135,8 +135,8 @@ public sealed class PersistenceTests : IDisposable
         storage.Detach();
         storage.Attach(_store.Reopen());
         peer = Peer("region/1/2", "second");
-        Assert.Equal([1], (await peer.Ask<State>(new GetState(), Patience)).Entries);
-        await peer.Ask<Done>(new Append(2, 1), Patience);
+        Assert.Equal([1], (await peer.Ask<State>(new GetState(), _timeout)).Entries);
+        await peer.Ask<Done>(new Append(2, 1), _timeout);
         await Restart();
         Assert.Equal([1, 2], await Entries("region/1/2"));
     }
@@ -145,7 +145,7 @@ public sealed class PersistenceTests : IDisposable
     public async Task Recovery_waits_for_pending_writes_of_an_earlier_actor_with_the_same_id()
     {
         var first = Peer("region/1/2");
-        await first.Ask<Done>(new Append(1, 1), Patience);
+        await first.Ask<Done>(new Append(1, 1), _timeout);
         using var disk = new ManualResetEventSlim(false);
         var writing = new TaskCompletionSource();
         _store.FailPoints.Set(FailPoints.JournalCommit, () =>
@@ -154,13 +154,13 @@ public sealed class PersistenceTests : IDisposable
             disk.Wait();
         });
         first.Tell(new Append(2, 1));
-        await writing.Task.WaitAsync(Patience);
+        await writing.Task.WaitAsync(_timeout);
         System.Stop(first);
         // Like a recovery, but asks only for the highest sequence number and not for events.
         var journal = Akka.Persistence.Persistence.Instance.Apply(System).JournalFor("");
         var recovered = journal.Ask<RecoverySuccess>(
             asker => new ReplayMessages(long.MaxValue, long.MaxValue, long.MaxValue, "region/1/2", asker),
-            Patience,
+            _timeout,
             CancellationToken.None
         );
         await AllReadsDone(journal);
@@ -174,16 +174,16 @@ public sealed class PersistenceTests : IDisposable
     {
         StorageExtension.Get(System).Detach();
         var stopped = Peer("region/1/2").WatchAsync();
-        await stopped.WaitAsync(Patience);
+        await stopped.WaitAsync(_timeout);
     }
 
     [Fact]
     public async Task Event_that_cannot_be_serialized_is_rejected_and_its_actor_continues()
     {
         var peer = Peer("region/1/2");
-        await peer.Ask<Done>(new Append(1, 1), Patience);
-        Assert.Contains("no manifest", (await peer.Ask<Rejected>(new AppendUnserializable(), Patience)).Reason);
-        await peer.Ask<Done>(new Append(2, 1), Patience);
+        await peer.Ask<Done>(new Append(1, 1), _timeout);
+        Assert.Contains("no manifest", (await peer.Ask<Rejected>(new AppendUnserializable(), _timeout)).Reason);
+        await peer.Ask<Done>(new Append(2, 1), _timeout);
         await Restart();
         Assert.Equal([1, 2], await Entries("region/1/2"));
     }
@@ -193,12 +193,12 @@ public sealed class PersistenceTests : IDisposable
     {
         using var other = new TestStore();
         using var otherSystem = Start(other);
-        await Peer("region/1/2").Ask<Done>(new Append(1, 1), Patience);
-        await otherSystem.ActorOf(RaftLog.Props("region/1/2")).Ask<Done>(new Append(100, 1), Patience);
+        await Peer("region/1/2").Ask<Done>(new Append(1, 1), _timeout);
+        await otherSystem.ActorOf(RaftLog.Props("region/1/2")).Ask<Done>(new Append(100, 1), _timeout);
         Assert.Equal(1, _store.Engines.Journal.ReadHighestSequenceNr("region/1/2"));
         Assert.Equal(
             [100],
-            (await otherSystem.ActorOf(RaftLog.Props("region/1/2")).Ask<State>(new GetState(), Patience)).Entries
+            (await otherSystem.ActorOf(RaftLog.Props("region/1/2")).Ask<State>(new GetState(), _timeout)).Entries
         );
         await otherSystem.Terminate();
         await Restart();
@@ -211,15 +211,15 @@ public sealed class PersistenceTests : IDisposable
         var peer = Peer("region/1/2");
         for (ulong i = 1; i <= 4; i++)
         {
-            await peer.Ask<Done>(new Append(i, 1), Patience);
-            await peer.Ask<Done>(new Truncate(i, 0), Patience);
+            await peer.Ask<Done>(new Append(i, 1), _timeout);
+            await peer.Ask<Done>(new Truncate(i, 0), _timeout);
         }
-        await peer.Ask<Done>(new DeleteOne(4), Patience);
+        await peer.Ask<Done>(new DeleteOne(4), _timeout);
         await Restart();
-        Assert.Equal(3ul, (await Peer("region/1/2").Ask<State>(new GetState(), Patience)).TruncatedIndex);
-        await Peer("region/1/2", "again").Ask<Done>(new DeleteMany(3), Patience);
+        Assert.Equal(3ul, (await Peer("region/1/2").Ask<State>(new GetState(), _timeout)).TruncatedIndex);
+        await Peer("region/1/2", "again").Ask<Done>(new DeleteMany(3), _timeout);
         await Restart();
-        Assert.Equal(0ul, (await Peer("region/1/2").Ask<State>(new GetState(), Patience)).TruncatedIndex);
+        Assert.Equal(0ul, (await Peer("region/1/2").Ask<State>(new GetState(), _timeout)).TruncatedIndex);
     }
 
     internal static ActorSystem Start(TestStore store)
@@ -251,22 +251,22 @@ public sealed class PersistenceTests : IDisposable
         System.ActorOf(RaftLog.Props(persistenceId), name);
 
     private async Task<ulong[]> Entries(string persistenceId) =>
-        (await Peer(persistenceId).Ask<State>(new GetState(), Patience)).Entries;
+        (await Peer(persistenceId).Ask<State>(new GetState(), _timeout)).Entries;
 
     /// <summary>
     /// Waits until the plugin has handled all earlier messages, and has finished all reads that it did not defer.
     /// </summary>
     private async Task AllReadsDone(IActorRef plugin)
     {
-        await plugin.Ask<ActorIdentity>(new Identify(null), Patience);
+        await plugin.Ask<ActorIdentity>(new Identify(null), _timeout);
         var turn = new TaskCompletionSource();
         System.Dispatchers.Lookup("akka.persistence.dispatchers.rocksdb-replay-dispatcher").Schedule(turn.SetResult);
-        await turn.Task.WaitAsync(Patience);
+        await turn.Task.WaitAsync(_timeout);
     }
 
     private async Task Restart()
     {
-        await System.Terminate().WaitAsync(Patience);
+        await System.Terminate().WaitAsync(_timeout);
         _system = null;
         _store.Reopen();
     }

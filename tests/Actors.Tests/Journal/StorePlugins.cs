@@ -5,7 +5,7 @@ namespace TiKvActors.Actors.Tests.Journal;
 /// <summary>A store, and an actor system whose plugins use it.</summary>
 internal sealed class StorePlugins
 {
-    public static readonly TimeSpan Patience = TimeSpan.FromSeconds(20);
+    public static readonly TimeSpan Timeout = TimeSpan.FromSeconds(20);
 
     private ActorSystem? _system;
 
@@ -30,6 +30,6 @@ internal sealed class StorePlugins
         if (_system is not { } system)
             return;
         _system = null;
-        await system.Terminate().WaitAsync(Patience);
+        await system.Terminate().WaitAsync(Timeout);
     }
 }

@@ -21,7 +21,7 @@ namespace TiKvActors.Actors.Tests.Membership;
 /// </summary>
 public sealed class ClusterFormationTests : IAsyncLifetime
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(20);
+    private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(20);
 
     private const string Config = """
         akka {
@@ -248,7 +248,7 @@ public sealed class ClusterFormationTests : IAsyncLifetime
         await Eventually.TrueAsync(
             async () =>
             {
-                var status = await paused.Ask<MembershipActor.Status>(MembershipActor.GetStatus.Instance, Patience);
+                var status = await paused.Ask<MembershipActor.Status>(MembershipActor.GetStatus.Instance, _timeout);
                 return status.Step == ClusterFormation.Step.Asking;
             },
             "the leader asks the voters"
@@ -262,7 +262,7 @@ public sealed class ClusterFormationTests : IAsyncLifetime
             {
                 var now = await LeaderAsync(_group.Nodes);
                 if (now == leader)
-                    await LeaderTransfer.StartAsync(await PeerAsync(leader), (ulong)others[0].Number, Patience);
+                    await LeaderTransfer.StartAsync(await PeerAsync(leader), (ulong)others[0].Number, _timeout);
                 return now != leader;
             },
             "another node leads"
@@ -317,7 +317,7 @@ public sealed class ClusterFormationTests : IAsyncLifetime
             {
                 var response = await by
                     .System.ActorSelection("/user/tikv/members")
-                    .Ask<MetaMembersResponse>(request, Patience);
+                    .Ask<MetaMembersResponse>(request, _timeout);
                 return response.Members.Any(isDone);
             },
             "the members have changed"
@@ -349,7 +349,7 @@ public sealed class ClusterFormationTests : IAsyncLifetime
     private static async Task<ulong> IncarnationAsync(ActorSystem system)
     {
         var actor = system.ActorSelection($"/system/{NodePaths.MembershipName}");
-        return (await actor.Ask<MembershipActor.Status>(MembershipActor.GetStatus.Instance, Patience)).Incarnation;
+        return (await actor.Ask<MembershipActor.Status>(MembershipActor.GetStatus.Instance, _timeout)).Incarnation;
     }
 
     private static List<string> Members(ActorSystem system) =>
@@ -370,7 +370,7 @@ public sealed class ClusterFormationTests : IAsyncLifetime
         ?? throw new InvalidOperationException("no incarnation");
 
     private static async Task<IInternalActorRef> MembershipAsync(TestNode node) =>
-        (IInternalActorRef)await node.System.ActorSelection($"/system/{NodePaths.MembershipName}").ResolveOne(Patience);
+        (IInternalActorRef)await node.System.ActorSelection($"/system/{NodePaths.MembershipName}").ResolveOne(_timeout);
 
     private static Task<IActorRef> PeerAsync(TestNode node) =>
         node

@@ -13,7 +13,7 @@ namespace TiKvActors.Actors.Tests.Meta;
 /// </summary>
 public sealed class IncarnationTests : IAsyncLifetime
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(30);
 
     private readonly TestCluster _group = new();
 
@@ -65,7 +65,7 @@ public sealed class IncarnationTests : IAsyncLifetime
             .SnapshotStoreFor(Counter.SnapshotPlugin);
         var loaded = await snapshots.Ask<LoadSnapshotResult>(
             new LoadSnapshot(Counter.Id, SnapshotSelectionCriteria.Latest, long.MaxValue),
-            Patience
+            _timeout
         );
         Assert.Null(loaded.Snapshot);
         await old.SaveAndDeleteAsync();
@@ -76,7 +76,7 @@ public sealed class IncarnationTests : IAsyncLifetime
             .JournalFor(Counter.JournalPlugin);
         var failure = await journal.Ask<ReplayMessagesFailure>(
             self => new ReplayMessages(1, long.MaxValue, long.MaxValue, Counter.Id, self),
-            Patience,
+            _timeout,
             CancellationToken.None
         );
         Assert.Contains("were deleted while it recovered", failure.Cause.GetBaseException().Message);
@@ -163,21 +163,21 @@ public sealed class IncarnationTests : IAsyncLifetime
 
         public async Task AddAsync(int number)
         {
-            var done = Actor.Ask<Done>(new Add((ulong)number), Patience);
+            var done = Actor.Ask<Done>(new Add((ulong)number), _timeout);
             if (await Task.WhenAny(done, Stopped) == done)
                 await done;
             else
                 throw await FailureAsync();
         }
 
-        public Task SaveAndDeleteAsync() => Actor.Ask<Done>(new SaveAndDelete(), Patience);
+        public Task SaveAndDeleteAsync() => Actor.Ask<Done>(new SaveAndDelete(), _timeout);
 
         public async Task<IReadOnlyList<int>> StateAsync() =>
-            await Actor.Ask<IReadOnlyList<int>>(new GetState(), Patience);
+            await Actor.Ask<IReadOnlyList<int>>(new GetState(), _timeout);
 
-        public Task<Exception> FailureAsync() => Failures.ReadAsync().AsTask().WaitAsync(Patience);
+        public Task<Exception> FailureAsync() => Failures.ReadAsync().AsTask().WaitAsync(_timeout);
 
-        public Task StoppedAsync() => Stopped.WaitAsync(Patience);
+        public Task StoppedAsync() => Stopped.WaitAsync(_timeout);
 
         private sealed class Numbers : ReceivePersistentActor
         {

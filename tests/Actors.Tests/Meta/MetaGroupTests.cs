@@ -13,7 +13,7 @@ namespace TiKvActors.Actors.Tests.Meta;
 /// <summary>Tests the meta group on nodes with real remoting and directories.</summary>
 public sealed class MetaGroupTests : IAsyncLifetime
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(20);
+    private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(20);
 
     private readonly TestCluster _group = new(
         """
@@ -212,8 +212,8 @@ public sealed class MetaGroupTests : IAsyncLifetime
 
     private static Task<MetaResponse> AskAsync(TestNode node, MetaRequest request)
     {
-        request.TimeoutMillis = (ulong)Patience.TotalMilliseconds;
-        return node.System.ActorSelection("/user/tikv/meta").Ask<MetaResponse>(request, Patience);
+        request.TimeoutMillis = (ulong)_timeout.TotalMilliseconds;
+        return node.System.ActorSelection("/user/tikv/meta").Ask<MetaResponse>(request, _timeout);
     }
 
     /// <summary>Asks the running members in turn until one answers.</summary>

@@ -74,7 +74,7 @@ public sealed class ReplicatedJournalTests(GroupPlugins plugins) : JournalPlugin
         var snapshots = Akka
             .Persistence.Persistence.Instance.Apply(System)
             .SnapshotStoreFor("akka.persistence.snapshot-store.replicated");
-        await snapshots.Ask<SaveSnapshotSuccess>(new SaveSnapshot(metadata, Event("4")), Patience);
+        await snapshots.Ask<SaveSnapshotSuccess>(new SaveSnapshot(metadata, Event("4")), Timeout);
         Assert.Equal([1, 2, 3, 4, 5], (await Replay(Id)).Numbers);
         await Delete(Id, 4);
         await HoldsAlsoAfterReopening(async () =>

@@ -46,14 +46,14 @@ public sealed class S3StorageTests : IAsyncLifetime
         FailFirstAttempts(S3Fault.StalledBody);
         using var storage = Open(attemptSeconds: 1);
         _server.Objects["shop/b/file"] = [1, 2, 3];
-        var patience = TimeSpan.FromSeconds(30);
+        var timeout = TimeSpan.FromSeconds(30);
 
         if (body == "listing")
-            Assert.Equal(["b"], await storage.ListFoldersAsync(default).WaitAsync(patience));
+            Assert.Equal(["b"], await storage.ListFoldersAsync(default).WaitAsync(timeout));
         else
             Assert.Equal(
                 body == "file" ? new byte[] { 1, 2, 3 } : null,
-                await storage.ReadAsync($"b/{body}", default).WaitAsync(patience)
+                await storage.ReadAsync($"b/{body}", default).WaitAsync(timeout)
             );
     }
 

@@ -9,7 +9,7 @@ namespace TiKvActors.Client.Tests.Transport;
 /// </summary>
 public sealed class GrpcClientTests : IAsyncLifetime
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(30);
     private static readonly ReadOnlyMemory<byte> K = "k".B();
 
     private GrpcServer _node = null!;
@@ -59,7 +59,7 @@ public sealed class GrpcClientTests : IAsyncLifetime
         await using var tikv = await TikvClient.ConnectAsync(_node.Address);
         var client = tikv.Raw;
         await Task.WhenAll(Enumerable.Range(0, 2000).Select(i => client.PutAsync($"k{i:0000}".B(), "v".B())))
-            .WaitAsync(Patience);
+            .WaitAsync(_timeout);
         Assert.Equal(2000, await client.ScanAsync(default, default).CountAsync());
     }
 
@@ -72,10 +72,10 @@ public sealed class GrpcClientTests : IAsyncLifetime
         unused.Stop();
         var stopwatch = Stopwatch.StartNew();
         var e = await Assert.ThrowsAsync<ConnectionFailedException>(() =>
-            TikvClient.ConnectAsync($"127.0.0.1:{port}", new TikvClientOptions { ConnectTimeout = Patience })
+            TikvClient.ConnectAsync($"127.0.0.1:{port}", new TikvClientOptions { ConnectTimeout = _timeout })
         );
         Assert.Contains($"no answer from 127.0.0.1:{port}", e.Message);
-        Assert.True(stopwatch.Elapsed < Patience, $"a refused connection took {stopwatch.Elapsed}");
+        Assert.True(stopwatch.Elapsed < _timeout, $"a refused connection took {stopwatch.Elapsed}");
     }
 
     [Fact]
@@ -91,7 +91,7 @@ public sealed class GrpcClientTests : IAsyncLifetime
                 (await actors.AcceptSocketAsync()).Dispose();
         });
         var e = await Assert.ThrowsAsync<ConnectionFailedException>(() =>
-            TikvClient.ConnectAsync($"127.0.0.1:{port}", new TikvClientOptions { ConnectTimeout = Patience })
+            TikvClient.ConnectAsync($"127.0.0.1:{port}", new TikvClientOptions { ConnectTimeout = _timeout })
         );
         Assert.True(e.Message.Contains($"127.0.0.1:{port} does not speak gRPC", StringComparison.Ordinal), e.Message);
         Assert.Contains("use the node's PD port (usually 2379)", e.Message);
@@ -121,11 +121,11 @@ public sealed class GrpcClientTests : IAsyncLifetime
         var get = client.GetAsync(K);
         var put = client.PutAsync(K, K);
         var swap = client.CompareAndSwapAsync(K, null, K);
-        await Task.Run(() => arrived.Wait(Patience));
+        await Task.Run(() => arrived.Wait(_timeout));
         await _node.KillAsync();
-        await Assert.ThrowsAsync<UndeterminedException>(() => swap.WaitAsync(Patience));
-        await Assert.ThrowsAsync<UndeterminedException>(() => put.WaitAsync(Patience));
-        await Assert.ThrowsAsync<RegionUnavailableException>(() => get.WaitAsync(Patience));
+        await Assert.ThrowsAsync<UndeterminedException>(() => swap.WaitAsync(_timeout));
+        await Assert.ThrowsAsync<UndeterminedException>(() => put.WaitAsync(_timeout));
+        await Assert.ThrowsAsync<RegionUnavailableException>(() => get.WaitAsync(_timeout));
     }
 
     [Fact]
@@ -145,11 +145,11 @@ public sealed class GrpcClientTests : IAsyncLifetime
         var swap = client.CompareAndSwapAsync(K, null, K);
         // Wait for three requests to the running node. Between two of them, the client has tried the two nodes that do
         // not run.
-        await Task.Run(() => SpinWait.SpinUntil(() => swap.IsCompleted || _cluster.KvRequests.Count >= 3, Patience));
+        await Task.Run(() => SpinWait.SpinUntil(() => swap.IsCompleted || _cluster.KvRequests.Count >= 3, _timeout));
         Assert.False(swap.IsCompleted, swap.Exception?.Message);
         Assert.InRange(_cluster.KvRequests.Count, 3, int.MaxValue);
         _cluster.Lead(0, 1);
-        Assert.True((await swap.WaitAsync(Patience)).Swapped);
+        Assert.True((await swap.WaitAsync(_timeout)).Swapped);
     }
 
     [Fact]
@@ -162,6 +162,6 @@ public sealed class GrpcClientTests : IAsyncLifetime
         await _node.KillAsync();
         var get = client.GetAsync(K);
         _node = await GrpcServer.StartAsync(() => _cluster, port);
-        Assert.Equal("v", (await get.WaitAsync(Patience)).S());
+        Assert.Equal("v", (await get.WaitAsync(_timeout)).S());
     }
 }

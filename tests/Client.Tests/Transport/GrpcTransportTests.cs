@@ -17,13 +17,13 @@ public sealed class GrpcTransportTests : IAsyncLifetime
     /// How long a test waits before it fails, as long as <see cref="Eventually"/> does. Only a call that hangs takes so
     /// long.
     /// </summary>
-    private static readonly TimeSpan _patience = TimeSpan.FromSeconds(60);
+    private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(60);
 
     /// <summary>
     /// The server shares its threads with other tests, so it may be silent for a while. Tests of silence have options
     /// of their own.
     /// </summary>
-    private static readonly TikvClientOptions _options = new() { SilenceTimeout = _patience };
+    private static readonly TikvClientOptions _options = new() { SilenceTimeout = _timeout };
 
     private GrpcServer _server = null!;
     private GrpcTransport _transport = null!;
@@ -37,21 +37,21 @@ public sealed class GrpcTransportTests : IAsyncLifetime
 
     public async Task DisposeAsync()
     {
-        await _transport.DisposeAsync().AsTask().WaitAsync(_patience);
+        await _transport.DisposeAsync().AsTask().WaitAsync(_timeout);
         await _server.DisposeAsync();
     }
 
     [Fact]
     public async Task Request_is_answered()
     {
-        Assert.Equal("k", (await GetAsync("k").WaitAsync(_patience)).Value.ToStringUtf8());
+        Assert.Equal("k", (await GetAsync("k").WaitAsync(_timeout)).Value.ToStringUtf8());
     }
 
     [Fact]
     public async Task Requests_that_wait_share_batches()
     {
         var gets = Enumerable.Range(0, 2000).Select(i => GetAsync($"k{i:0000}")).ToList();
-        var answers = await Task.WhenAll(gets).WaitAsync(_patience);
+        var answers = await Task.WhenAll(gets).WaitAsync(_timeout);
         Assert.Equal(Enumerable.Range(0, 2000).Select(i => $"k{i:0000}"), answers.Select(r => r.Value.ToStringUtf8()));
         Assert.InRange(_server.Batches.Count, 1, 1000);
         Assert.All(_server.Batches, batch => Assert.InRange(batch.Requests.Count, 1, _options.MaxBatchRequests));
@@ -62,11 +62,11 @@ public sealed class GrpcTransportTests : IAsyncLifetime
     {
         var held = Hold("held");
         var waiting = GetAsync("held");
-        await held.Arrived.Task.WaitAsync(_patience);
-        Assert.Equal("k", (await GetAsync("k").WaitAsync(_patience)).Value.ToStringUtf8());
+        await held.Arrived.Task.WaitAsync(_timeout);
+        Assert.Equal("k", (await GetAsync("k").WaitAsync(_timeout)).Value.ToStringUtf8());
         Assert.False(waiting.IsCompleted);
         held.Released.SetResult();
-        Assert.Equal("held", (await waiting.WaitAsync(_patience)).Value.ToStringUtf8());
+        Assert.Equal("held", (await waiting.WaitAsync(_timeout)).Value.ToStringUtf8());
     }
 
     [Fact]
@@ -81,15 +81,15 @@ public sealed class GrpcTransportTests : IAsyncLifetime
                 _ =>
                 {
                     isBlocked.SetResult();
-                    return unblocked.Wait(_patience);
+                    return unblocked.Wait(_timeout);
                 },
                 default,
                 TaskContinuationOptions.ExecuteSynchronously,
                 TaskScheduler.Default
             );
         held.Released.SetResult();
-        await isBlocked.Task.WaitAsync(_patience);
-        await GetAsync("k").WaitAsync(_patience);
+        await isBlocked.Task.WaitAsync(_timeout);
+        await GetAsync("k").WaitAsync(_timeout);
         unblocked.Set();
         Assert.True(await blocking);
     }
@@ -98,13 +98,13 @@ public sealed class GrpcTransportTests : IAsyncLifetime
     public async Task Cancelled_request_may_have_arrived_and_makes_room_for_the_next_one()
     {
         await using var transport = new GrpcTransport(
-            new TikvClientOptions { MaxPendingRequests = 1, SilenceTimeout = _patience }
+            new TikvClientOptions { MaxPendingRequests = 1, SilenceTimeout = _timeout }
         );
         var held = Hold("held");
         using var cancellation = new CancellationTokenSource();
         var delivery = new Delivery();
         var lost = transport.SendAsync(_server.Address, Get("held"), delivery, Attempt(cancellation.Token));
-        await held.Arrived.Task.WaitAsync(_patience);
+        await held.Arrived.Task.WaitAsync(_timeout);
         var refused = new Delivery();
         var busy = await Assert.ThrowsAsync<NodeUnreachableException>(() =>
             transport.SendAsync(_server.Address, Get("k"), refused, Attempt())
@@ -113,11 +113,11 @@ public sealed class GrpcTransportTests : IAsyncLifetime
         Assert.False(refused.MayHaveArrived());
 
         await cancellation.CancelAsync();
-        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => lost.WaitAsync(_patience));
+        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => lost.WaitAsync(_timeout));
         Assert.True(delivery.MayHaveArrived());
-        await transport.SendAsync(_server.Address, Get("k"), new Delivery(), Attempt()).WaitAsync(_patience);
-        await transport.SendAsync(_server.Address, new RawCASRequest(), new Delivery(), Attempt()).WaitAsync(_patience);
-        await transport.SendAsync(_server.Address, Get("k"), new Delivery(), Attempt()).WaitAsync(_patience);
+        await transport.SendAsync(_server.Address, Get("k"), new Delivery(), Attempt()).WaitAsync(_timeout);
+        await transport.SendAsync(_server.Address, new RawCASRequest(), new Delivery(), Attempt()).WaitAsync(_timeout);
+        await transport.SendAsync(_server.Address, Get("k"), new Delivery(), Attempt()).WaitAsync(_timeout);
     }
 
     [Fact]
@@ -128,7 +128,7 @@ public sealed class GrpcTransportTests : IAsyncLifetime
         {
             var delivery = new Delivery();
             var e = await Assert.ThrowsAsync<NodeUnreachableException>(() =>
-                _transport.SendAsync(address, request, delivery, Attempt()).WaitAsync(_patience)
+                _transport.SendAsync(address, request, delivery, Attempt()).WaitAsync(_timeout)
             );
             Assert.Contains("refused", e.Message, StringComparison.OrdinalIgnoreCase);
             Assert.Null(e.Status);
@@ -147,10 +147,10 @@ public sealed class GrpcTransportTests : IAsyncLifetime
             _transport.SendAsync(_server.Address, Get("held"), deliveries[0], Attempt()),
             _transport.SendAsync(_server.Address, new RawCASRequest(), deliveries[1], Attempt()),
         ];
-        await Task.WhenAll(held.Arrived.Task, swap.Arrived.Task).WaitAsync(_patience);
+        await Task.WhenAll(held.Arrived.Task, swap.Arrived.Task).WaitAsync(_timeout);
         await _server.KillAsync();
         foreach (var task in lost)
-            await Assert.ThrowsAsync<NodeUnreachableException>(() => task.WaitAsync(_patience));
+            await Assert.ThrowsAsync<NodeUnreachableException>(() => task.WaitAsync(_timeout));
         Assert.All(deliveries, delivery => Assert.True(delivery.MayHaveArrived()));
     }
 
@@ -173,7 +173,7 @@ public sealed class GrpcTransportTests : IAsyncLifetime
         ];
         foreach (var call in calls)
         {
-            var silent = await Assert.ThrowsAsync<NodeUnreachableException>(() => call.WaitAsync(_patience));
+            var silent = await Assert.ThrowsAsync<NodeUnreachableException>(() => call.WaitAsync(_timeout));
             Assert.Contains("no sign of life for 0.2 s", silent.Message);
         }
     }
@@ -189,7 +189,7 @@ public sealed class GrpcTransportTests : IAsyncLifetime
         await Task.WhenAny(get, Task.Delay(1000));
         Assert.False(get.IsCompleted, get.Exception?.Message);
         held.Released.SetResult();
-        await get.WaitAsync(_patience);
+        await get.WaitAsync(_timeout);
     }
 
     [Fact]
@@ -221,9 +221,9 @@ public sealed class GrpcTransportTests : IAsyncLifetime
             .Select(_ => _transport.SendAsync(_server.Address, new RawScanRequest(), new Delivery(), Attempt()))
             .ToList();
         for (var i = 0; i < 100; i++)
-            await GetAsync("k").WaitAsync(_patience);
+            await GetAsync("k").WaitAsync(_timeout);
         foreach (var scan in scans)
-            Assert.Equal(value.Length, ((RawScanResponse)await scan.WaitAsync(_patience)).Kvs[0].Value.Length);
+            Assert.Equal(value.Length, ((RawScanResponse)await scan.WaitAsync(_timeout)).Kvs[0].Value.Length);
     }
 
     [Fact]
@@ -241,7 +241,7 @@ public sealed class GrpcTransportTests : IAsyncLifetime
                 (TsoResponse)
                     await _transport
                         .AskAsync(_server.Address, new TsoRequest { Count = count }, new Delivery(), Attempt())
-                        .WaitAsync(_patience)
+                        .WaitAsync(_timeout)
             ).Count;
         Assert.Equal(1u, await TakeAsync(1));
         Assert.Equal(2u, await TakeAsync(2));
@@ -259,9 +259,7 @@ public sealed class GrpcTransportTests : IAsyncLifetime
     public async Task Unimplemented_call_is_reported_with_its_status()
     {
         var e = await Assert.ThrowsAsync<NodeUnreachableException>(() =>
-            _transport
-                .AskAsync(_server.Address, new GetGCStateRequest(), new Delivery(), Attempt())
-                .WaitAsync(_patience)
+            _transport.AskAsync(_server.Address, new GetGCStateRequest(), new Delivery(), Attempt()).WaitAsync(_timeout)
         );
         Assert.Equal(StatusCode.Unimplemented, e.Status);
     }
@@ -280,7 +278,7 @@ public sealed class GrpcTransportTests : IAsyncLifetime
             await Assert.ThrowsAnyAsync<OperationCanceledException>(() =>
                 _transport
                     .AskAsync(_server.Address, request, new Delivery(), Attempt(cancellation.Token))
-                    .WaitAsync(_patience)
+                    .WaitAsync(_timeout)
             );
         }
     }
@@ -291,13 +289,13 @@ public sealed class GrpcTransportTests : IAsyncLifetime
         var held = Hold("held");
         var delivery = new Delivery();
         var get = _transport.SendAsync(_server.Address, Get("held"), delivery, Attempt());
-        await held.Arrived.Task.WaitAsync(_patience);
-        await _transport.DisposeAsync().AsTask().WaitAsync(_patience);
+        await held.Arrived.Task.WaitAsync(_timeout);
+        await _transport.DisposeAsync().AsTask().WaitAsync(_timeout);
         var late = _transport.SendAsync(_server.Address, Get("k"), new Delivery(), Attempt());
         foreach (var task in new[] { get, late })
             Assert.Contains(
                 "the client was closed",
-                (await Assert.ThrowsAsync<NodeUnreachableException>(() => task.WaitAsync(_patience))).Message
+                (await Assert.ThrowsAsync<NodeUnreachableException>(() => task.WaitAsync(_timeout))).Message
             );
         Assert.True(delivery.MayHaveArrived());
     }

@@ -10,8 +10,8 @@ namespace TiKvActors.Client.Tests.Transport;
 /// <summary>Tests when a connection sends a batch. The tests decide when its sender gets a turn.</summary>
 public sealed class StoreConnectionTests
 {
-    private static readonly TimeSpan _patience = TimeSpan.FromSeconds(60);
-    private static readonly TikvClientOptions _options = new() { SilenceTimeout = _patience };
+    private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(60);
+    private static readonly TikvClientOptions _options = new() { SilenceTimeout = _timeout };
 
     [Fact]
     public async Task Requests_before_the_turn_of_the_sender_share_a_batch() =>
@@ -45,10 +45,10 @@ public sealed class StoreConnectionTests
             listener.Stop();
             // A GOAWAY frame which says that no stream was processed.
             await server.GetStream().WriteAsync(Convert.FromHexString("0000080700000000000000000000000000"));
-            await Assert.ThrowsAsync<NodeUnreachableException>(() => first.WaitAsync(_patience));
+            await Assert.ThrowsAsync<NodeUnreachableException>(() => first.WaitAsync(_timeout));
         }
 
-        await Assert.ThrowsAsync<NodeUnreachableException>(() => Send().WaitAsync(_patience));
+        await Assert.ThrowsAsync<NodeUnreachableException>(() => Send().WaitAsync(_timeout));
 
         Task Send()
         {
@@ -68,14 +68,14 @@ public sealed class StoreConnectionTests
         await using var connection = new StoreConnection(connector, server.Address, _options, callers, isPipelined);
 
         var answers = new List<Task> { Send() };
-        var sender = await callers.Sender.Task.WaitAsync(_patience);
+        var sender = await callers.Sender.Task.WaitAsync(_timeout);
         while (answers.Count < requests)
             answers.Add(Send());
         if (runsSender)
             sender();
         try
         {
-            await Task.WhenAll(answers).WaitAsync(_patience);
+            await Task.WhenAll(answers).WaitAsync(_timeout);
         }
         finally
         {

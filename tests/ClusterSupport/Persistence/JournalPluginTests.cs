@@ -179,10 +179,10 @@ public abstract class JournalPluginTests : PluginTests
     {
         var (actor, received) = Listener.Start(System);
         Journal.Tell(Writes(Id, 1, 3, actor));
-        Assert.IsType<WriteMessagesSuccessful>(await received.ReadAsync().AsTask().WaitAsync(Patience));
+        Assert.IsType<WriteMessagesSuccessful>(await received.ReadAsync().AsTask().WaitAsync(Timeout));
         for (var n = 1; n <= 3; n++)
         {
-            var success = Assert.IsType<WriteMessageSuccess>(await received.ReadAsync().AsTask().WaitAsync(Patience));
+            var success = Assert.IsType<WriteMessageSuccess>(await received.ReadAsync().AsTask().WaitAsync(Timeout));
             Assert.Equal((n, 1), (success.Persistent.SequenceNr, success.ActorInstanceId));
         }
     }
@@ -257,7 +257,7 @@ public abstract class JournalPluginTests : PluginTests
         var events = new List<IPersistentRepresentation>();
         while (true)
         {
-            switch (await received.ReadAsync().AsTask().WaitAsync(Patience))
+            switch (await received.ReadAsync().AsTask().WaitAsync(Timeout))
             {
                 case ReplayedMessage replayed:
                     events.Add(replayed.Persistent);
@@ -291,7 +291,7 @@ public abstract class JournalPluginTests : PluginTests
     {
         var answers = new List<object>();
         while (answers.Count < count)
-            answers.Add(await received.ReadAsync().AsTask().WaitAsync(Patience));
+            answers.Add(await received.ReadAsync().AsTask().WaitAsync(Timeout));
         return answers;
     }
 

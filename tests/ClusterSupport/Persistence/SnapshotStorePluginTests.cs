@@ -184,7 +184,7 @@ public abstract class SnapshotStorePluginTests : PluginTests
     [Fact]
     public async Task Deletion_covers_snapshots_that_were_saved_before_it()
     {
-        var saved = Snapshots.Ask<SaveSnapshotSuccess>(new SaveSnapshot(Metadata(10, 0), Event("10")), Patience);
+        var saved = Snapshots.Ask<SaveSnapshotSuccess>(new SaveSnapshot(Metadata(10, 0), Event("10")), Timeout);
         await Succeeds<DeleteSnapshotsSuccess>(new DeleteSnapshots(Id, SnapshotSelectionCriteria.Latest));
         await saved;
         await HoldsAlsoAfterReopening(async () => Assert.Empty(await Numbers()));
@@ -298,5 +298,5 @@ public abstract class SnapshotStorePluginTests : PluginTests
         return numbers;
     }
 
-    protected Task<T> Succeeds<T>(object request) => Snapshots.Ask<T>(request, Patience);
+    protected Task<T> Succeeds<T>(object request) => Snapshots.Ask<T>(request, Timeout);
 }

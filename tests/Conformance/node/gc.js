@@ -56,8 +56,8 @@ test('old versions go, and nobody reads or writes below them', eachWay('old', as
   assert.equal((await pd('UpdateGCSafePoint', { safe_point: end })).new_safe_point, end);
   // Stores learn the new safe point with their next heartbeat.
   const refused = /is beyond PD's/;
-  for (const patience = Date.now() + 60000; refused.test((await send('KvGC', { safe_point: end })).error?.abort);)
-    assert.ok(Date.now() < patience);
+  for (const timeout = Date.now() + 60000; refused.test((await send('KvGC', { safe_point: end })).error?.abort);)
+    assert.ok(Date.now() < timeout);
   assert.deepEqual([await versions(k('a')), await versions(k('b'))], ['Put', '']);
   const tooOld = /^GC life time is shorter than transaction duration/;
   assert.match((await send('KvGet', { key: k('a'), version: before })).error.abort, tooOld);

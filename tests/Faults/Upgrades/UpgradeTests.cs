@@ -125,7 +125,7 @@ public sealed class UpgradeTests(ITestOutputHelper print) : IAsyncLifetime
         using (var application = await StartApplicationAsync())
         {
             var node = application.Services.GetRequiredService<TikvService>();
-            await node.ReadyAsync().WaitAsync(TestApplication.Patience);
+            await node.ReadyAsync().WaitAsync(TestApplication.Timeout);
             var address = Actors.Nodes.Tikv.Get(node.System).Address;
             await WaitsForAsync(address, isSilent: false);
             using var released = JsonDocument.Parse(
@@ -147,10 +147,10 @@ public sealed class UpgradeTests(ITestOutputHelper print) : IAsyncLifetime
         await FeatureIsOnAsync(0, 1);
         using var old = await StartApplicationAsync();
         var refusal = await Assert.ThrowsAsync<StorageException>(() =>
-            old.Services.GetRequiredService<TikvService>().ReadyAsync().WaitAsync(TestApplication.Patience)
+            old.Services.GetRequiredService<TikvService>().ReadyAsync().WaitAsync(TestApplication.Timeout)
         );
         Assert.Contains($"too old: the cluster has cluster version {New}", refusal.Message, StringComparison.Ordinal);
-        await old.WaitForShutdownAsync().WaitAsync(TestApplication.Patience);
+        await old.WaitForShutdownAsync().WaitAsync(TestApplication.Timeout);
         Assert.Equal(1, Environment.ExitCode);
     }
 

@@ -19,7 +19,7 @@ namespace TiKvActors.Host.Tests.Server;
 /// <summary>Tests the metrics, the slow log and the traces of requests on real nodes.</summary>
 public sealed class RequestMonitoringTests : ILoggerFactory, ILogger
 {
-    private static readonly TimeSpan _patience = TimeSpan.FromSeconds(60);
+    private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(60);
 
     private readonly ConcurrentQueue<string> _log = [];
 
@@ -29,7 +29,7 @@ public sealed class RequestMonitoringTests : ILoggerFactory, ILogger
     {
         await using var cluster = await TikvTestCluster
             .StartAsync(new TikvTestClusterOptions { Nodes = 3 })
-            .WaitAsync(_patience);
+            .WaitAsync(_timeout);
         var nodes = cluster.Nodes.Select(node => Tikv.Get(node.Host.System)).ToList();
         await using var remote = await TikvClient.ConnectAsync(cluster.ConnectionString);
         await remote.Raw.PutAsync("batch", "v");
@@ -41,7 +41,7 @@ public sealed class RequestMonitoringTests : ILoggerFactory, ILogger
             await node.Client.Raw.PutAsync("embedded", "v");
             Assert.Equal(
                 new RawPutResponse(),
-                await Tikv.Get(node.Host.System).Gateway!.Ask<RawPutResponse>(Put(), _patience)
+                await Tikv.Get(node.Host.System).Gateway!.Ask<RawPutResponse>(Put(), _timeout)
             );
             using var channel = GrpcChannel.ForAddress($"http://{node.Host.Clients!.StoreAddress}");
             Assert.Equal(new RawPutResponse(), await new Protocol.Tikvpb.Tikv.TikvClient(channel).RawPutAsync(Put()));
@@ -55,13 +55,13 @@ public sealed class RequestMonitoringTests : ILoggerFactory, ILogger
     public async Task Slow_log_names_the_wait_for_a_lock_and_logs_no_key()
     {
         var options = new TikvTestClusterOptions { LoggerFactory = this };
-        await using var cluster = await TikvTestCluster.StartAsync(options).WaitAsync(_patience);
+        await using var cluster = await TikvTestCluster.StartAsync(options).WaitAsync(_timeout);
         var monitor = Tikv.Get(cluster.Nodes[0].Host.System).RequestMonitor;
         var pessimistic = new TransactionOptions { Pessimistic = true };
         await using var holder = await cluster.Client.Transactions.BeginAsync(pessimistic);
         await holder.LockAsync("secret");
         await using var waiter = await cluster.Client.Transactions.BeginAsync(pessimistic);
-        var locking = waiter.LockAsync("secret", _patience);
+        var locking = waiter.LockAsync("secret", _timeout);
 
         // The waiter asks again after each wait.
         await Eventually.TrueAsync(

@@ -26,7 +26,7 @@ public sealed class StallWatchTests
             )
         );
 
-    /// <summary>Records one state a second, with a patience of three seconds.</summary>
+    /// <summary>Records one state a second, with a timeout of three seconds.</summary>
     private static int FirstStalled(params long[][] states)
     {
         var clock = new VirtualTime();

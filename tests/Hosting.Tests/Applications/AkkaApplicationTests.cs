@@ -60,7 +60,7 @@ public sealed class AkkaApplicationTests : IDisposable
         {
             var tikv = host.Services.GetRequiredService<ActorSystem>().GetTikv();
             await tikv.Client.Raw.PutAsync("key", "value");
-            await tikv.ReadyAsync().WaitAsync(TestApplication.Patience);
+            await tikv.ReadyAsync().WaitAsync(TestApplication.Timeout);
             Assert.Single(AkkaCluster.Get(tikv.System).State.Members);
             var checks = (await TestApplication.CheckHealthAsync(host)).Entries;
             Assert.Equal(
@@ -165,7 +165,7 @@ public sealed class AkkaApplicationTests : IDisposable
         {
             var answer = await other
                 .ActorSelection($"{seed}/user/ledger")
-                .Ask<Booked>(message, TestApplication.Patience);
+                .Ask<Booked>(message, TestApplication.Timeout);
             Assert.Equal(message.ToString(), answer.What);
             seen.Add(
                 $"{message.GetType().Name} by {system.Serialization.FindSerializerFor(message).GetType().Name}: {answer.Number}"

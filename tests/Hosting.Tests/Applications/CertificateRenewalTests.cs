@@ -127,7 +127,7 @@ public sealed class CertificateRenewalTests : IAsyncLifetime
         var inbox = Inbox.Create(system);
         system.EventStream.Subscribe(inbox.Receiver, typeof(DisassociatedEvent));
         return Task.Run(async () =>
-            Assert.IsType<DisassociatedEvent>(await inbox.ReceiveAsync(TestApplication.Patience))
+            Assert.IsType<DisassociatedEvent>(await inbox.ReceiveAsync(TestApplication.Timeout))
         );
     }
 
@@ -151,7 +151,7 @@ public sealed class CertificateRenewalTests : IAsyncLifetime
             "outsider",
             settings.And(new DotNettySslSetup(certificate, suppressValidation: true))
         );
-        await IdentifyAsync(system, TestApplication.Patience);
+        await IdentifyAsync(system, TestApplication.Timeout);
         return system;
     }
 
@@ -173,7 +173,7 @@ public sealed class CertificateRenewalTests : IAsyncLifetime
         _hosts.Push(host);
         await host.StartAsync();
         var service = host.Services.GetRequiredService<TikvService>();
-        await service.ReadyAsync().WaitAsync(TestApplication.Patience);
+        await service.ReadyAsync().WaitAsync(TestApplication.Timeout);
         return service;
     }
 

@@ -41,7 +41,7 @@ public sealed class EmbeddedNodeTests : IDisposable
         )
         {
             await host.StartAsync();
-            await host.Services.GetRequiredService<TikvService>().ReadyAsync().WaitAsync(TestApplication.Patience);
+            await host.Services.GetRequiredService<TikvService>().ReadyAsync().WaitAsync(TestApplication.Timeout);
             var health = await TestApplication.CheckHealthAsync(host);
             Assert.Equal((HealthStatus.Healthy, 2), (health.Status, health.Entries.Count));
             await host.StopAsync();
@@ -116,9 +116,9 @@ public sealed class EmbeddedNodeTests : IDisposable
         );
         var tikv = host.Services.GetRequiredService<TikvService>();
         var running = host.RunAsync();
-        await starting.Task.WaitAsync(TestApplication.Patience);
+        await starting.Task.WaitAsync(TestApplication.Timeout);
         host.Services.GetRequiredService<IHostApplicationLifetime>().StopApplication();
-        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => running.WaitAsync(TestApplication.Patience));
+        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => running.WaitAsync(TestApplication.Timeout));
         Assert.True(tikv.System.WhenTerminated.IsCompleted);
         Assert.DoesNotContain(_application.Log, entry =>
             entry is ("TiKvActors.Node" or "TiKvActors.Node.Akka", >= LogLevel.Error, _, _)
@@ -134,7 +134,7 @@ public sealed class EmbeddedNodeTests : IDisposable
         );
         await host.StartAsync();
         var tikv = host.Services.GetRequiredService<TikvService>();
-        await tikv.ReadyAsync().WaitAsync(TestApplication.Patience);
+        await tikv.ReadyAsync().WaitAsync(TestApplication.Timeout);
         await tikv.Client.Raw.PutAsync("key", "value");
         Logging.GetLogger(tikv.System, typeof(Saver)).Info("open for business");
         await Eventually.TrueAsync(
@@ -187,10 +187,7 @@ public sealed class EmbeddedNodeTests : IDisposable
             var savers = ClusterSharding
                 .Get(host.Services.GetRequiredService<TikvService>().System)
                 .ShardRegion("saver");
-            Assert.Equal(
-                expected,
-                await savers.Ask<string>(new ShardingEnvelope(id, "read"), TestApplication.Patience)
-            );
+            Assert.Equal(expected, await savers.Ask<string>(new ShardingEnvelope(id, "read"), TestApplication.Timeout));
             await host.StopAsync();
         }
     }
@@ -288,10 +285,10 @@ public sealed class EmbeddedNodeTests : IDisposable
         );
         await host.StartAsync();
         var tikv = host.Services.GetRequiredService<TikvService>();
-        await tikv.ReadyAsync().WaitAsync(TestApplication.Patience);
+        await tikv.ReadyAsync().WaitAsync(TestApplication.Timeout);
         var cluster = AkkaCluster.Get(tikv.System);
         cluster.Down(cluster.SelfAddress);
-        await host.WaitForShutdownAsync().WaitAsync(TestApplication.Patience);
+        await host.WaitForShutdownAsync().WaitAsync(TestApplication.Timeout);
         var entry = Assert.Single(_application.Log, e => e.Level == LogLevel.Critical);
         Assert.EndsWith("no carts today", entry.Text, StringComparison.Ordinal);
         Assert.True(tikv.System.WhenTerminated.IsCompleted);

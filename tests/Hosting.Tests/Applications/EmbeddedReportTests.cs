@@ -22,7 +22,7 @@ public sealed class EmbeddedReportTests : IDisposable
         using var host = _application.Build(services => services.AddTiKvActors(_application.Place));
         await host.StartAsync();
         var tikv = host.Services.GetRequiredService<TikvService>();
-        await tikv.ReadyAsync().WaitAsync(TestApplication.Patience);
+        await tikv.ReadyAsync().WaitAsync(TestApplication.Timeout);
         var first = tikv.System;
         var address = Tikv.Get(tikv.System).Address;
         var refusal = await Assert.ThrowsAsync<ServerErrorException>(() =>
@@ -43,7 +43,7 @@ public sealed class EmbeddedReportTests : IDisposable
 
         AkkaCluster.Get(first).Down(AkkaCluster.Get(first).SelfAddress);
         await Eventually.TrueAsync(() => tikv.System != first, "the node has a new actor system");
-        await tikv.ReadyAsync().WaitAsync(TestApplication.Patience);
+        await tikv.ReadyAsync().WaitAsync(TestApplication.Timeout);
         var after = await ReportAsync(tikv.System);
         Assert.Equal(
             (before.StartedMillis, before.Samples[0], "warning"),
@@ -86,6 +86,6 @@ public sealed class EmbeddedReportTests : IDisposable
                     WithLockWaits = true,
                     WithShards = true,
                 },
-                TestApplication.Patience
+                TestApplication.Timeout
             );
 }

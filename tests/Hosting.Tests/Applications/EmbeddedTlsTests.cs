@@ -102,13 +102,13 @@ public sealed class EmbeddedTlsTests : IDisposable
         await first.StartAsync();
         await second.StartAsync();
         var system = second.Services.GetRequiredService<ActorSystem>();
-        await system.GetTikv().ReadyAsync().WaitAsync(TestApplication.Patience);
+        await system.GetTikv().ReadyAsync().WaitAsync(TestApplication.Timeout);
 
         var id = shards.EntityId(KeyMode.Raw, "ada", "ada");
         var added = await ClusterSharding
             .Get(system)
             .ShardRegion("cart")
-            .Ask<Added>(new ShardingEnvelope(id, new AddItem("pear")), TestApplication.Patience);
+            .Ask<Added>(new ShardingEnvelope(id, new AddItem("pear")), TestApplication.Timeout);
         Assert.Equal(("pear", $"akka.ssl.tcp://tikv@127.0.0.1:{port}"), (added.Name, $"{added.Cart.Path.Address}"));
         Assert.Equal("pear", await system.GetTikv().Client.Raw.GetStringAsync("ada"));
         await second.StopAsync();

@@ -23,7 +23,7 @@ public class LocalCallTests
         var node = Tikv.Get(system);
         await raw.PutAsync("key", "0");
         using var disk = new ManualResetEventSlim();
-        node.FailPoints.Set(FailPoints.JournalCommit, () => disk.Wait(TestApplication.Patience));
+        node.FailPoints.Set(FailPoints.JournalCommit, () => disk.Wait(TestApplication.Timeout));
 
         using var caller = new CancellationTokenSource();
         var value = "1"u8.ToArray();
@@ -40,7 +40,7 @@ public class LocalCallTests
         disk.Reset();
         var unanswered = raw.CompareAndSwapAsync("key", "1", "2");
         system.Stop(node.Gateway!);
-        await Assert.ThrowsAsync<UndeterminedException>(() => unanswered.WaitAsync(TestApplication.Patience / 2));
+        await Assert.ThrowsAsync<UndeterminedException>(() => unanswered.WaitAsync(TestApplication.Timeout / 2));
         disk.Set();
     }
 
@@ -55,10 +55,10 @@ public class LocalCallTests
         await cluster.Client.Raw.PutAsync("key", "0");
         using var disk = new ManualResetEventSlim();
         Tikv.Get(cluster.Nodes[0].System)
-            .FailPoints.Set(FailPoints.JournalCommit, () => disk.Wait(TestApplication.Patience));
+            .FailPoints.Set(FailPoints.JournalCommit, () => disk.Wait(TestApplication.Timeout));
         var unanswered = cluster.Client.Raw.CompareAndSwapAsync("key", "0", "1");
         await cluster.Client.DisposeAsync();
-        await Assert.ThrowsAsync<UndeterminedException>(() => unanswered.WaitAsync(TestApplication.Patience / 2));
+        await Assert.ThrowsAsync<UndeterminedException>(() => unanswered.WaitAsync(TestApplication.Timeout / 2));
         disk.Set();
     }
 
@@ -83,5 +83,5 @@ public class LocalCallTests
     private static Task<TikvTestCluster> StartAsync(Action<TikvNodeOptions> configure) =>
         TikvTestCluster
             .StartAsync(new TikvTestClusterOptions { ConfigureNode = configure })
-            .WaitAsync(TestApplication.Patience);
+            .WaitAsync(TestApplication.Timeout);
 }

@@ -39,14 +39,14 @@ public sealed class MembershipTests : IDisposable
         await host.StartAsync();
         var system = host.Services.GetRequiredService<ActorSystem>();
         var tikv = system.GetTikv();
-        await tikv.ReadyAsync().WaitAsync(TestApplication.Patience);
+        await tikv.ReadyAsync().WaitAsync(TestApplication.Timeout);
         Assert.Same(system, tikv.System);
         Assert.Equal(Protocol.Kvrpcpb.APIVersion.V1, Tikv.Get(system).Settings.ApiVersion);
         await tikv.Client.Raw.PutAsync("key", "value");
 
         var cluster = AkkaCluster.Get(system);
         cluster.Down(cluster.SelfAddress);
-        await host.WaitForShutdownAsync().WaitAsync(TestApplication.Patience);
+        await host.WaitForShutdownAsync().WaitAsync(TestApplication.Timeout);
         var entry = Assert.Single(_application.Log, e => e.Level == LogLevel.Critical);
         Assert.Contains("cannot be a member of the cluster any more", entry.Text, StringComparison.Ordinal);
         Assert.NotEqual(0, Environment.ExitCode);

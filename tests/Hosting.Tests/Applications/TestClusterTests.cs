@@ -23,7 +23,7 @@ public class TestClusterTests
                     ConfigureNode = node => directory = Path.GetDirectoryName(node.DataDirectory)!,
                 }
             )
-            .WaitAsync(TestApplication.Patience);
+            .WaitAsync(TestApplication.Timeout);
         await using (var outsider = new TikvClient(cluster.ConnectionString))
         {
             for (var i = 0; i < nodes; i++)
@@ -65,13 +65,13 @@ public class TestClusterTests
                     },
                 }
             )
-            .WaitAsync(TestApplication.Patience);
+            .WaitAsync(TestApplication.Timeout);
         var id = shards.EntityId(KeyMode.Raw, "ada", "ada");
         foreach (var node in cluster.Nodes)
         {
             var item = new AddItem("pear");
             var carts = ClusterSharding.Get(node.System).ShardRegion("cart");
-            Assert.Equal(item, await carts.Ask<AddItem>(new ShardingEnvelope(id, item), TestApplication.Patience));
+            Assert.Equal(item, await carts.Ask<AddItem>(new ShardingEnvelope(id, item), TestApplication.Timeout));
         }
 
         Assert.Equal("pear;pear;", await cluster.Client.Raw.GetStringAsync("ada"));
@@ -89,7 +89,7 @@ public class TestClusterTests
                     ConfigureNode = node => node.Client.Keyspace = "shop",
                 }
             )
-            .WaitAsync(TestApplication.Patience);
+            .WaitAsync(TestApplication.Timeout);
         await cluster.Client.Raw.PutAsync("key", "value");
         await using var shop = new TikvClient(cluster.ConnectionString, new TikvClientOptions { Keyspace = "shop" });
         await using var blog = new TikvClient(cluster.ConnectionString, new TikvClientOptions { Keyspace = "blog" });

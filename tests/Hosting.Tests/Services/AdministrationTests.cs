@@ -20,7 +20,7 @@ namespace TiKvActors.Hosting.Tests.Services;
 public sealed class AdministrationTests(AdministrationTests.Cluster cluster)
     : IClassFixture<AdministrationTests.Cluster>
 {
-    private static readonly TimeSpan _patience = TimeSpan.FromSeconds(60);
+    private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(60);
 
     private readonly int _port = cluster.Port;
     private readonly IHost _node = cluster.Node;
@@ -78,7 +78,7 @@ public sealed class AdministrationTests(AdministrationTests.Cluster cluster)
     [Fact]
     public async Task A_node_in_an_application_serves_clients_of_PD()
     {
-        await ServiceOf(_node).Host.Clients!.Serving.WaitAsync(_patience);
+        await ServiceOf(_node).Host.Clients!.Serving.WaitAsync(_timeout);
         using var channel = Connect(_node);
         var members = await new PD.PDClient(channel).GetMembersAsync(new GetMembersRequest());
         Assert.Equal($"http://{ServiceOf(_node).Host.Clients!.PdAddress}", Assert.Single(members.Leader.ClientUrls));
@@ -88,7 +88,7 @@ public sealed class AdministrationTests(AdministrationTests.Cluster cluster)
     [Fact]
     public async Task PD_splits_regions_at_many_keys_within_three_seconds()
     {
-        await ServiceOf(_node).Host.Clients!.Serving.WaitAsync(_patience);
+        await ServiceOf(_node).Host.Clients!.Serving.WaitAsync(_timeout);
         using var channel = Connect(_node);
         var client = new PD.PDClient(channel);
         var header = new RequestHeader
@@ -170,7 +170,7 @@ public sealed class AdministrationTests(AdministrationTests.Cluster cluster)
             foreach (var application in new[] { Node, Member })
             {
                 await application.StartAsync();
-                await ServiceOf(application).ReadyAsync().WaitAsync(_patience);
+                await ServiceOf(application).ReadyAsync().WaitAsync(_timeout);
             }
         }
 

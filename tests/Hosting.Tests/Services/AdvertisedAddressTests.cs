@@ -12,7 +12,7 @@ namespace TiKvActors.Hosting.Tests.Services;
 /// </summary>
 public sealed class AdvertisedAddressTests : IAsyncLifetime
 {
-    private static readonly TimeSpan _patience = TimeSpan.FromSeconds(60);
+    private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(60);
     private static readonly byte[] _key = "key"u8.ToArray();
 
     private readonly TemporaryDirectory _data = new();
@@ -180,7 +180,7 @@ public sealed class AdvertisedAddressTests : IAsyncLifetime
             $"node {node} is ready"
         );
         if (_nodes[node].Clients is { } clients)
-            await clients.Serving.WaitAsync(_patience);
+            await clients.Serving.WaitAsync(_timeout);
     }
 
     /// <summary>Waits until PD returns these ports on every node.</summary>

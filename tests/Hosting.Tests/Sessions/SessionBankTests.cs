@@ -21,7 +21,7 @@ public sealed class SessionBankTests(ITestOutputHelper print)
     private const int Clerks = 8;
     private const int Transfers = 150;
 
-    private static readonly TimeSpan _patience = TimeSpan.FromSeconds(3);
+    private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(3);
 
     private readonly long[] _told = new long[Accounts];
     private volatile ICanTell[] _routers = [];
@@ -112,12 +112,12 @@ public sealed class SessionBankTests(ITestOutputHelper print)
             var begun = await AskAsync<TxnBeginResponse>(
                 random,
                 new TxnBeginRequest { Pessimistic = random.Next(2) == 0 },
-                _patience
+                _timeout
             );
             var read = await AskAsync<TxnLockResponse>(
                 random,
                 new TxnLockRequest { Session = begun.Session, Keys = { Key(from), Key(to) } },
-                _patience
+                _timeout
             );
             if (read.Error is not null)
                 return false;
@@ -128,17 +128,17 @@ public sealed class SessionBankTests(ITestOutputHelper print)
                     Session = begun.Session,
                     Values = { Changed(read.Values[0], -amount), Changed(read.Values[1], amount) },
                 },
-                _patience
+                _timeout
             );
             if (put.Error is not null)
                 return false;
             question.StartTimestamp = put.StartTimestamp;
             question.PrimaryKey = put.PrimaryKey;
-            var patience = random.Next(8) == 0 ? TimeSpan.FromMilliseconds(random.Next(1, 10)) : _patience;
+            var timeout = random.Next(8) == 0 ? TimeSpan.FromMilliseconds(random.Next(1, 10)) : _timeout;
             var commit = await AskAsync<TxnCommitResponse>(
                 random,
                 new TxnCommitRequest { Session = begun.Session, Writes = 2 },
-                patience
+                timeout
             );
             if (commit.Error is not { Kind: Kind.Undetermined })
                 return commit.Error is null;
@@ -164,7 +164,7 @@ public sealed class SessionBankTests(ITestOutputHelper print)
     {
         try
         {
-            return await AskAsync<TxnOutcomeResponse>(random, question, _patience) is { Error: null } outcome
+            return await AskAsync<TxnOutcomeResponse>(random, question, _timeout) is { Error: null } outcome
                 ? outcome
                 : null;
         }
@@ -175,10 +175,10 @@ public sealed class SessionBankTests(ITestOutputHelper print)
     }
 
     /// <summary>Sends a request to a random running node, and returns its response.</summary>
-    private Task<T> AskAsync<T>(Random random, IMessage request, TimeSpan patience)
+    private Task<T> AskAsync<T>(Random random, IMessage request, TimeSpan timeout)
     {
         var routers = _routers;
-        return routers[random.Next(routers.Length)].Ask<T>(request, patience);
+        return routers[random.Next(routers.Length)].Ask<T>(request, timeout);
     }
 
     private static TxnValue Changed(TxnValue account, long by) =>

@@ -11,7 +11,7 @@ namespace TiKvActors.Hosting.Tests.Sessions;
 /// </summary>
 internal sealed class SessionOwner
 {
-    private static readonly TimeSpan _patience = TimeSpan.FromSeconds(60);
+    private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(60);
 
     private readonly Channel<(IMessage Response, Address Node)> _heard = Channel.CreateUnbounded<(IMessage, Address)>();
     private readonly ActorSystem _system;
@@ -61,8 +61,8 @@ internal sealed class SessionOwner
     public async Task<T> HearAsync<T>()
         where T : IMessage
     {
-        using var patience = new CancellationTokenSource(_patience);
-        var (response, node) = await _heard.Reader.ReadAsync(patience.Token);
+        using var timeout = new CancellationTokenSource(_timeout);
+        var (response, node) = await _heard.Reader.ReadAsync(timeout.Token);
         if (response is ITxnSessionResponse { StartTimestamp: > 0 } ofSession)
         {
             Node = $"{node.Host}:{node.Port}";

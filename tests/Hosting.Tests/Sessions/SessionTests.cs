@@ -174,15 +174,12 @@ public sealed class SessionTests(ITestOutputHelper print) : IAsyncLifetime
         {
             try
             {
-                var patience = TimeSpan.FromSeconds(1);
+                var timeout = TimeSpan.FromSeconds(1);
                 Assert.NotEqual(
                     Kind.Refused,
-                    (await router.Ask<TxnOutcomeResponse>(outcome.Clone(), patience)).Error?.Kind
+                    (await router.Ask<TxnOutcomeResponse>(outcome.Clone(), timeout)).Error?.Kind
                 );
-                Assert.NotEqual(
-                    Kind.Refused,
-                    (await router.Ask<TxnBeginResponse>(begin.Clone(), patience)).Error?.Kind
-                );
+                Assert.NotEqual(Kind.Refused, (await router.Ask<TxnBeginResponse>(begin.Clone(), timeout)).Error?.Kind);
             }
             catch (AskTimeoutException)
             {

@@ -9,7 +9,7 @@ namespace TiKvActors.Hosting.Tests.Watches;
 [Collection(nameof(SharedPlayground))]
 public sealed class ActorWatchTests(SharedPlayground cluster)
 {
-    private static readonly TimeSpan _patience = TimeSpan.FromMinutes(1);
+    private static readonly TimeSpan _timeout = TimeSpan.FromMinutes(1);
 
     [Fact]
     public async Task Subscription_delivers_more_than_a_frame_holds_and_ends_with_its_subscriber()
@@ -41,7 +41,7 @@ public sealed class ActorWatchTests(SharedPlayground cluster)
         system.ActorOf(props);
         Assert.Contains(
             "max_response_bytes",
-            Assert.IsType<SubscriptionEnded>(await inbox.ReceiveAsync(_patience)).Message
+            Assert.IsType<SubscriptionEnded>(await inbox.ReceiveAsync(_timeout)).Message
         );
 
         async Task<double> CountAsync() => (await Scrape.OfAsync(cluster.Management)).Sum("tikv_watch_subscriptions");
@@ -58,7 +58,7 @@ public sealed class ActorWatchTests(SharedPlayground cluster)
             foreach (var key in keys)
                 Assert.Equal(
                     key,
-                    Assert.IsType<ChangeBatch.Types.Change>(await inbox.ReceiveAsync(_patience)).Key.ToStringUtf8()
+                    Assert.IsType<ChangeBatch.Types.Change>(await inbox.ReceiveAsync(_timeout)).Key.ToStringUtf8()
                 );
         }
     }

@@ -5,7 +5,7 @@ namespace TiKvActors.Regions.Tests.Stores;
 
 public sealed class SnapshotPullsTests
 {
-    private static readonly TimeSpan _patience = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(10);
 
     private readonly List<string> _started = [];
     private readonly List<string> _told = [];
@@ -16,7 +16,7 @@ public sealed class SnapshotPullsTests
     public SnapshotPullsTests() =>
         _pulls = new SnapshotPulls<string, string>(
             2,
-            _patience,
+            _timeout,
             (peer, _) =>
             {
                 _started.Add($"for {peer}");
@@ -101,7 +101,7 @@ public sealed class SnapshotPullsTests
         _pulls.Pull("a", Of(1), _now);
         _pulls.Pull("b", Of(2), _now);
         _pulls.Pull("late", Of(3), _now);
-        _now += _patience;
+        _now += _timeout;
         _pulls.Pull("c", Of(4), _now);
         Assert.True(_pulls.ReceiverStopped("for a", _now));
         Assert.Equal(["a", "late"], _failures.Select(f => f.Peer));

@@ -502,9 +502,9 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
 
     /// <summary>
     /// Stops the store gracefully: the process ends when all peers have handed over their leadership, or after
-    /// <paramref name="patience"/>.
+    /// <paramref name="timeout"/>.
     /// </summary>
-    public void StopInOrder(TimeSpan patience, Action stopped)
+    public void StopInOrder(TimeSpan timeout, Action stopped)
     {
         _handingOver.Clear();
         void End()
@@ -520,7 +520,7 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
             if (_handingOver.Count == 0 && incarnation == Incarnation)
                 End();
         };
-        Outside(patience, End);
+        Outside(timeout, End);
         foreach (var (regionId, peer) in _router.OrderBy(p => p.Key))
         {
             _handingOver.Add(regionId);

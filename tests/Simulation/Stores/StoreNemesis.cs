@@ -259,19 +259,19 @@ internal sealed class StoreNemesis
         HealLater();
     }
 
-    private void FailPuller() => FailPuller(patience: 60);
+    private void FailPuller() => FailPuller(attempts: 60);
 
     /// <summary>
     /// Makes the next peer that pulls a snapshot fail, and isolates its store for a while. The snapshot's receiver then
     /// outlives the peer.
     /// </summary>
-    private void FailPuller(int patience)
+    private void FailPuller(int attempts)
     {
-        if (IsDone || patience == 0)
+        if (IsDone || attempts == 0)
             return;
         if (_cluster.Live.Where(s => s.IsPulling).ToList() is not { Count: > 0 } pulling)
         {
-            Later(0.01, 0.1, () => FailPuller(patience - 1));
+            Later(0.01, 0.1, () => FailPuller(attempts - 1));
             return;
         }
 
@@ -544,7 +544,7 @@ internal sealed class StoreNemesis
         var way = _world.Random.Next(9);
         if (way > 6)
         {
-            LoseFollower(leader.RegionId, target, patience: 60);
+            LoseFollower(leader.RegionId, target, attempts: 60);
             return;
         }
 
@@ -587,9 +587,9 @@ internal sealed class StoreNemesis
     /// Isolates a store that has prepared the merge, and removes its peer from the target region. If the merge is
     /// committed nevertheless, the store keeps a peer of the source region that no peer of the target takes over.
     /// </summary>
-    private void LoseFollower(ulong sourceId, Region target, int patience)
+    private void LoseFollower(ulong sourceId, Region target, int attempts)
     {
-        if (IsDone || patience == 0 || _cluster.LeaderOf(target.Id) is not { } leader || target.Peers.Count < 3)
+        if (IsDone || attempts == 0 || _cluster.LeaderOf(target.Id) is not { } leader || target.Peers.Count < 3)
             return;
         var ready = target
             .Peers.Where(p =>
@@ -600,7 +600,7 @@ internal sealed class StoreNemesis
             .ToList();
         if (ready.Count == 0)
         {
-            Later(0.005, 0.02, () => LoseFollower(sourceId, target, patience - 1));
+            Later(0.005, 0.02, () => LoseFollower(sourceId, target, attempts - 1));
             return;
         }
 
