@@ -1,11 +1,9 @@
-using TiKvActors.Regions.Peers;
-
 namespace TiKvActors.Regions;
 
 /// <summary>
-/// The fail points between the steps of a peer's work, hit by <see cref="PeerShell"/>. Fail points of disk operations
-/// are in <see cref="Storage.FailPoints"/>, those of the store in <see cref="StoreFailPoints"/>. The simulation crashes
-/// at each of them.
+/// The fail points between the steps of a peer's work, hit by <see cref="Peers.Shell.PeerShell"/>. Fail points of disk
+/// operations are in <see cref="Storage.FailPoints"/>, those of the store in <see cref="StoreFailPoints"/>. The
+/// simulation crashes at each of them.
 /// </summary>
 internal static class RegionFailPoints
 {

@@ -15,7 +15,7 @@ using TiKvActors.Raft;
 using TiKvActors.Regions;
 using TiKvActors.Regions.Apply;
 using TiKvActors.Regions.Meta;
-using TiKvActors.Regions.Peers;
+using TiKvActors.Regions.Peers.Shell;
 using TiKvActors.Regions.Stores;
 using TiKvActors.Storage;
 using TiKvActors.Storage.Mvcc;
@@ -211,7 +211,7 @@ public sealed class PdReset
         using var batch = _engines.Data.NewBatch();
         var rows = new MetaBatch(_engines.Data, batch);
         foreach (
-            var entry in PeerShell.ReadEntries(
+            var entry in RecoveredLog.ReadEntries(
                 events,
                 new LogRead(Member.Id, applied.AppliedIndex + 1, ulong.MaxValue, 0)
             )

@@ -6,17 +6,11 @@ using TiKvActors.Actors.Journal;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Eraftpb;
 using TiKvActors.Protocol.RaftServerpb;
-using TiKvActors.Raft;
 using TiKvActors.Regions;
 using TiKvActors.Regions.Apply;
 using TiKvActors.Regions.Monitoring.Requests;
 using TiKvActors.Regions.Peers;
-using TiKvActors.Regions.Scheduler;
-using TiKvActors.Regions.Snapshots;
-using TiKvActors.Regions.Splits;
-using TiKvActors.Storage.Data;
-using TiKvActors.Storage.Stores;
-using Region = TiKvActors.Protocol.Metapb.Region;
+using TiKvActors.Regions.Peers.Shell;
 
 namespace TiKvActors.Actors.Regions;
 
@@ -26,7 +20,7 @@ namespace TiKvActors.Actors.Regions;
 /// written by the store's <see cref="JournalWriter"/>. Its supervisor stops it on any failure; the store then decides
 /// whether to start a new incarnation.
 /// </summary>
-internal sealed class RegionPeer : UntypedPersistentActor, IPeerHost
+internal sealed class RegionPeer : UntypedPersistentActor, IPeerActor, IPeerJournal, IPeerApplier, IPeerTransport
 {
     // The actor sends this to itself, so that it comes after the messages that are already in the mailbox.
     private sealed class Pump
@@ -44,11 +38,13 @@ internal sealed class RegionPeer : UntypedPersistentActor, IPeerHost
     private readonly ApplierInbox _applier;
     private readonly ILoggingAdapter _log = LiveLog.Of(Context);
     private readonly string _writerId = Guid.NewGuid().ToString();
-    private readonly RegionLog _events;
     private readonly PeerShell _shell;
     private readonly ReplicaMonitor _monitor;
     private long _lastSequenceNr;
     private bool _mustPump;
+
+    /// <summary>Null after the recovery.</summary>
+    private RecoveredLog? _recovered = new();
 
     /// <summary>Null until the peer serves.</summary>
     private PeerTicks? _ticks;
@@ -63,9 +59,24 @@ internal sealed class RegionPeer : UntypedPersistentActor, IPeerHost
         PersistenceId = PeerShell.PersistenceIdOf(start.RegionId, start.Self.Id);
         JournalPluginId = StorageHocon.JournalPluginId;
         SnapshotPluginId = StorageHocon.SnapshotPluginId;
-        _events = new RegionLog(_log, NodeRecords.Get(Context.System).Events, services.StoreId);
+        var events = new RegionLog(_log, NodeRecords.Get(Context.System).Events, services.StoreId);
         _monitor = new ReplicaMonitor(services.RequestMonitor, start.RegionId);
-        _shell = new PeerShell(this, start);
+        var context = new PeerContext(
+            services.ClusterId,
+            start.RegionId,
+            start.Self.Id,
+            services.PeerConfig,
+            services.Settings.Store.RegionHeartbeatInterval,
+            SplitIdsTimeout: services.Settings.Snapshot.ChunkTimeout,
+            services.Clock,
+            services.Ticks,
+            services.Engines.Data,
+            services.Ranges,
+            services.Counters,
+            events
+        );
+        var workers = new PeerWorkers(services, start.RegionId, Self);
+        _shell = new PeerShell(context, start, actor: this, journal: this, applier: this, workers, transport: this);
     }
 
     public override string PersistenceId { get; }
@@ -78,14 +89,15 @@ internal sealed class RegionPeer : UntypedPersistentActor, IPeerHost
         switch (message)
         {
             case SnapshotOffer { Snapshot: RaftTruncated truncated }:
-                _shell.Recover(truncated);
+                _recovered!.Add(truncated);
                 break;
             case RaftAdvanced advanced:
-                _shell.Recover(advanced, LastSequenceNr);
+                _recovered!.Add(advanced, LastSequenceNr);
                 break;
             case RecoveryCompleted:
                 _lastSequenceNr = LastSequenceNr;
-                _shell.Start();
+                _shell.Start(_recovered!);
+                _recovered = null;
                 PumpIfIdle();
                 StartOrStopTicks();
                 break;
@@ -102,7 +114,7 @@ internal sealed class RegionPeer : UntypedPersistentActor, IPeerHost
     {
         _services.Router.Remove(_start.RegionId, Self);
         if (_shell.Peer is { } peer)
-            _services.Progress.Remove(_start.RegionId, peer.Reads.Progress);
+            _services.Progress.Remove(_start.RegionId, peer.Requests.Reads.Progress);
         _shell.Stopped();
         base.PostStop();
     }
@@ -168,7 +180,7 @@ internal sealed class RegionPeer : UntypedPersistentActor, IPeerHost
     /// </summary>
     private void NoteLockWaits()
     {
-        var hasWaits = _shell.Peer?.Scheduler.WaitsForLocks.Count > 0;
+        var hasWaits = _shell.Peer?.Requests.Scheduler.WaitsForLocks.Count > 0;
         if (hasWaits != _hasLockWaits)
             _services.Router.NoteLockWaits(Self, _hasLockWaits = hasWaits);
     }
@@ -186,7 +198,7 @@ internal sealed class RegionPeer : UntypedPersistentActor, IPeerHost
 
                 break;
             case RaftMessage { Traces: { } traces } when _shell.Peer is { } peer:
-                _monitor.OnReceived(traces, peer.LastIndex);
+                _monitor.OnReceived(traces, peer.Raft.LastIndex);
                 break;
             case JournalWriter.Written:
                 _monitor.OnPersisted();
@@ -225,33 +237,9 @@ internal sealed class RegionPeer : UntypedPersistentActor, IPeerHost
 
     // ---- what the shell wants done
 
-    TimeSpan IPeerHost.Now => _services.Clock.Now;
+    long IPeerJournal.LastSequenceNr => _lastSequenceNr;
 
-    /// <summary>Returns a generator with a seed of its own, so that peers draw different election timeouts.</summary>
-    Random IPeerHost.NewRandom() =>
-        new(HashCode.Combine(_start.RegionId, _start.Self.Id, _services.StoreId, _services.Clock.UnixMilliseconds));
-
-    PeerConfig IPeerHost.Config => _services.PeerConfig;
-
-    StoreSettings IPeerHost.Settings => _services.Settings.Store;
-
-    SnapshotSettings IPeerHost.SnapshotSettings => _services.Settings.Snapshot;
-
-    ulong IPeerHost.ClusterId => _services.ClusterId;
-
-    IDataEngine IPeerHost.Engine => _services.Engines.Data;
-
-    RegionRanges IPeerHost.Ranges => _services.Ranges;
-
-    StoreCounters IPeerHost.Counters => _services.Counters;
-
-    StoreTicks IPeerHost.Ticks => _services.Ticks;
-
-    IRegionEvents IPeerHost.Events => _events;
-
-    long IPeerHost.LastSequenceNr => _lastSequenceNr;
-
-    void IPeerHost.Persist(RaftAdvanced advanced)
+    void IPeerJournal.Persist(RaftAdvanced advanced)
     {
         _monitor.OnPersisting(advanced);
         _services.JournalWriter.Tell(
@@ -264,7 +252,7 @@ internal sealed class RegionPeer : UntypedPersistentActor, IPeerHost
     /// Builds the metadata itself, because <see cref="Eventsourced.SaveSnapshot"/> would use the last sequence number
     /// that was handed out. Recovery would then skip the entries that the truncation keeps.
     /// </summary>
-    void IPeerHost.SaveSnapshot(long sequenceNr, RaftTruncated snapshot)
+    void IPeerJournal.SaveSnapshot(long sequenceNr, RaftTruncated snapshot)
     {
         var metadata = new Akka.Persistence.SnapshotMetadata(
             PersistenceId,
@@ -278,12 +266,13 @@ internal sealed class RegionPeer : UntypedPersistentActor, IPeerHost
     /// Asks the journal itself, because <see cref="Eventsourced.DeleteMessages"/> knows only the events of the
     /// recovery.
     /// </summary>
-    void IPeerHost.DeleteEvents(long toSequenceNr) =>
+    void IPeerJournal.DeleteEvents(long toSequenceNr) =>
         Journal.Tell(new DeleteMessagesTo(PersistenceId, toSequenceNr, Self), Self);
 
-    void IPeerHost.DeleteSnapshots(long toSequenceNr) => DeleteSnapshots(new SnapshotSelectionCriteria(toSequenceNr));
+    void IPeerJournal.DeleteSnapshots(long toSequenceNr) =>
+        DeleteSnapshots(new SnapshotSelectionCriteria(toSequenceNr));
 
-    void IPeerHost.PurgeJournal() =>
+    void IPeerJournal.Purge() =>
         _services
             .Engines.Journal.PurgeAsync(PersistenceId)
             .PipeTo(
@@ -293,7 +282,7 @@ internal sealed class RegionPeer : UntypedPersistentActor, IPeerHost
             );
 
     /// <summary>Reads the journal directly, not through Akka.Persistence, on a worker's thread.</summary>
-    void IPeerHost.ReadLog(LogReadTask task)
+    void IPeerJournal.ReadLog(LogReadTask task)
     {
         var storage = _services.Storage;
         var id = PersistenceId;
@@ -303,16 +292,16 @@ internal sealed class RegionPeer : UntypedPersistentActor, IPeerHost
                 var events = storage
                     .ReadEvents(id, task.FromSequenceNr, task.ToSequenceNr, task.Read.MaxBytes)
                     .Select(e => (RaftAdvanced)e.Event);
-                return new PeerShell.LogEntriesRead(task.Read, PeerShell.ReadEntries(events, task.Read));
+                return new PeerMessage.LogEntriesRead(task.Read, RecoveredLog.ReadEntries(events, task.Read));
             })
         );
     }
 
-    void IPeerHost.RegisterApplier(RegionApplier applier) => _applier.Tell(new Applier.Register(Self, applier), Self);
+    void IPeerApplier.Register(RegionApplier applier) => _applier.Tell(new Applier.Register(Self, applier), Self);
 
-    void IPeerHost.UnregisterApplier() => _applier.Tell(new Applier.Unregister(_start.RegionId), Self);
+    void IPeerApplier.Unregister() => _applier.Tell(new Applier.Unregister(_start.RegionId), Self);
 
-    void IPeerHost.Apply(IReadOnlyList<Entry> entries, bool isAwaited)
+    void IPeerApplier.Apply(IReadOnlyList<Entry> entries, bool isAwaited)
     {
         // Entries that nothing waits for are applied late on purpose, so their time is not measured.
         if (entries.Count > 0 && isAwaited && _shell.Peer is { IsLeader: true })
@@ -324,101 +313,9 @@ internal sealed class RegionPeer : UntypedPersistentActor, IPeerHost
         );
     }
 
-    void IPeerHost.Resolve(SafeTsQuestion question) => _applier.Tell(question, _services.Store);
+    void IPeerApplier.Resolve(SafeTsQuestion question) => _applier.Tell(question, _services.Store);
 
-    /// <summary>
-    /// Takes one snapshot of the data engine for all reads and decisions that need a reader. It is taken on the peer's
-    /// thread, at the moment when the reads were found to be linearizable, and before this actor can destroy or replace
-    /// the data.
-    /// </summary>
-    void IPeerHost.Read(IReadOnlyList<ReadTask> reads, IReadOnlyList<DecisionTask> decisions)
-    {
-        reads = _services.QuickReads.Answer(reads);
-        decisions = _services.QuickReads.Decide(decisions, out var decided);
-        // The result comes back as a message, as a reader's does.
-        if (decided is not null)
-            Self.Tell(decided);
-        if (reads.Count + decisions.Count == 0)
-            return;
-        _services.Queues.Reading.Enter(reads.Count + decisions.Count);
-        var points = new List<ReadTask>(reads.Count);
-        var scans = 0;
-        foreach (var task in reads)
-        {
-            if (task.Request.IsScan)
-                scans++;
-            else
-                points.Add(task);
-        }
-
-        var lookups = new List<DecisionTask>(decisions.Count);
-        foreach (var task in decisions)
-        {
-            if (task.Request.IsScan)
-                scans++;
-            else
-                lookups.Add(task);
-        }
-
-        var users = scans + (points.Count > 0 ? 1 : 0) + (lookups.Count > 0 ? 1 : 0);
-        var snapshot = new SharedSnapshot(_services.Engines.Data.NewSnapshot(), users, _services.Snapshots);
-        if (points.Count > 0)
-            _services.Readers.ForPoint().Tell(new Reader.Read(snapshot, points, Self));
-        if (lookups.Count > 0)
-            _services.Readers.ForPoint().Tell(new Reader.Decide(snapshot, lookups, Self));
-        if (scans == 0)
-            return;
-        foreach (var task in reads)
-        {
-            if (task.Request.IsScan)
-                _services.Readers.ForScan().Tell(new Reader.Read(snapshot, [task], Self));
-        }
-
-        foreach (var task in decisions)
-        {
-            if (task.Request.IsScan)
-                _services.Readers.ForScan().Tell(new Reader.Decide(snapshot, [task], Self));
-        }
-    }
-
-    void IPeerHost.RunSlow(string what, Func<object> work) => _services.SlowWorker.Tell(new SlowWorker.Run(what, work));
-
-    void IPeerHost.RunSync(string what, Func<object> work) => _services.Syncer.Tell(new SlowWorker.Run(what, work));
-
-    void IPeerHost.Measure(Region region, bool isSearch)
-    {
-        var services = _services;
-        services.Measurer.Tell(new SlowWorker.Run("measuring the region's data", () =>
-            {
-                try
-                {
-                    return Measure();
-                }
-                catch (Exception e) when (DiskErrors.IsLocalDamage(e))
-                {
-                    // A restart would not help, and a region without other replicas should serve what it can.
-                    return new PeerMessage.DamageFound(e);
-                }
-            }));
-
-        RegionMeasured Measure()
-        {
-            var engine = services.Engines.Data;
-            // Without the kind of keys, a split could separate the versions of a transactional key. The search is
-            // repeated later.
-            if (!isSearch || !services.KnowsKeyKind)
-                return new RegionMeasured(
-                    region.RegionEpoch.Version,
-                    engine.EstimateSize(region.StartKey.Span, region.EndKey.Span),
-                    IsExact: false,
-                    []
-                );
-            using var snapshot = engine.NewSnapshot();
-            return SplitKeySearch.Run(snapshot, region, services.PeerConfig.Split, services.IsTransactional);
-        }
-    }
-
-    void IPeerHost.Send(IReadOnlyList<RaftMessage> messages)
+    void IPeerTransport.Send(IReadOnlyList<RaftMessage> messages)
     {
         foreach (var message in messages)
         {
@@ -430,48 +327,22 @@ internal sealed class RegionPeer : UntypedPersistentActor, IPeerHost
         }
     }
 
-    void IPeerHost.TellPd(IMessage message) => _services.Pd.Tell(message, Self);
+    void IPeerTransport.TellPd(IMessage message) => _services.Pd.Tell(message, Self);
 
-    void IPeerHost.SendHeartbeat(RegionHeartbeat heartbeat) =>
-        _services.Store.Tell(new StoreMessage.LeaderHeartbeat(heartbeat));
+    void IPeerTransport.TellStore(StoreMessage message) => _services.Store.Tell(message, Self);
 
-    void IPeerHost.Slept(Hibernation hibernation) =>
-        _services.Store.Tell(new StoreMessage.PeerSlept(hibernation), Self);
+    /// <summary>Returns a generator with a seed of its own, so that peers draw different election timeouts.</summary>
+    Random IPeerActor.NewRandom() =>
+        new(HashCode.Combine(_start.RegionId, _start.Self.Id, _services.StoreId, _services.Clock.UnixMilliseconds));
 
-    void IPeerHost.Woke() => _services.Store.Tell(StoreMessage.PeerWoke.Instance, Self);
-
-    void IPeerHost.MakeSnapshot(SnapshotRequest request) =>
-        _services.SnapshotSource.Tell(new SnapshotSource.MakeSnapshot(_start.RegionId, request.To, request.MinIndex));
-
-    void IPeerHost.PullSnapshot(RaftMessage announcement) =>
-        _services.Store.Tell(new StoreMessage.PullSnapshot(announcement));
-
-    void IPeerHost.ExpeditePull() => _services.Store.Tell(StoreMessage.ExpeditePull.Instance, Self);
-
-    void IPeerHost.CancelPull() => _services.Store.Tell(StoreMessage.CancelPull.Instance, Self);
-
-    void IPeerHost.RegionsCreated(IReadOnlyList<Region> regions, bool campaign) =>
-        _services.Store.Tell(new StoreMessage.RegionsCreated(regions, campaign));
-
-    void IPeerHost.PeerDestroyed(Region tombstone) =>
-        _services.Store.Tell(new StoreMessage.PeerDestroyed(_start.RegionId, _start.Self.Id, tombstone));
-
-    void IPeerHost.ReportDamage(string damage) =>
-        _services.Store.Tell(new StoreMessage.ReplicaDamaged(_start.RegionId, _start.Self.Id, damage));
-
-    void IPeerHost.RegionMerged(Region source, ulong preparedAt) =>
-        _services.Store.Tell(new StoreMessage.RegionMerged(source, preparedAt));
-
-    void IPeerHost.HandedOver() => _services.Store.Tell(new StoreMessage.PeerHandedOver(_start.RegionId), Self);
-
-    void IPeerHost.Serve(ReadProgress progress, PeerTicks ticks)
+    void IPeerActor.Serve(ReadProgress progress, PeerTicks ticks)
     {
         _services.Progress.Add(_start.RegionId, progress);
         _services.Router.Add(_start.RegionId, Self);
         _ticks = ticks;
     }
 
-    void IPeerHost.PumpLater() => _mustPump = true;
+    void IPeerActor.PumpLater() => _mustPump = true;
 
-    void IPeerHost.Stop() => Context.Stop(Self);
+    void IPeerActor.Stop() => Context.Stop(Self);
 }

@@ -13,6 +13,12 @@ namespace TiKvActors.Actors.Regions;
 /// </summary>
 internal sealed class SnapshotReceiver : UntypedActor, IWithTimers
 {
+    /// <summary>Lets the pull ignore the rate limit.</summary>
+    public sealed class Expedite : INotInfluenceReceiveTimeout
+    {
+        public static readonly Expedite Instance = new();
+    }
+
     private sealed class PauseEnded
     {
         public static readonly PauseEnded Instance = new();
@@ -80,7 +86,7 @@ internal sealed class SnapshotReceiver : UntypedActor, IWithTimers
             case ReceiveTimeout:
                 Ask();
                 break;
-            case StoreMessage.ExpeditePull:
+            case Expedite:
                 _pull!.IsUrgent = true;
                 break;
             default:

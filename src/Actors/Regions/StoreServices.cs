@@ -9,6 +9,7 @@ using TiKvActors.Regions;
 using TiKvActors.Regions.Feeds;
 using TiKvActors.Regions.Monitoring.Requests;
 using TiKvActors.Regions.Peers;
+using TiKvActors.Regions.Peers.Shell;
 using TiKvActors.Regions.Snapshots;
 using TiKvActors.Regions.Stores;
 using TiKvActors.Storage.Stores;

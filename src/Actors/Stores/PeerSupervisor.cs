@@ -10,6 +10,7 @@ using TiKvActors.Raft;
 using TiKvActors.Regions;
 using TiKvActors.Regions.Feeds;
 using TiKvActors.Regions.Peers;
+using TiKvActors.Regions.Peers.Shell;
 using TiKvActors.Regions.Snapshots;
 using TiKvActors.Regions.Stores;
 using TiKvActors.Storage;
@@ -292,7 +293,7 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
                 PullSnapshotFor(Sender, pull.Announcement);
                 return true;
             case StoreMessage.ExpeditePull:
-                _pulls.Expedite(Sender, _services.Clock.Now)?.Tell(message);
+                _pulls.Expedite(Sender, _services.Clock.Now)?.Tell(SnapshotReceiver.Expedite.Instance);
                 return true;
             case StoreMessage.CancelPull:
                 _pulls.Cancel(Sender);

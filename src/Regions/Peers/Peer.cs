@@ -1,6 +1,4 @@
-using TiKvActors.Protocol.Commands;
 using TiKvActors.Protocol.Eraftpb;
-using TiKvActors.Protocol.Errorpb;
 using TiKvActors.Protocol.Errors;
 using TiKvActors.Protocol.Metapb;
 using TiKvActors.Protocol.RaftCmdpb;
@@ -8,7 +6,6 @@ using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Raft;
 using TiKvActors.Regions.Apply;
 using TiKvActors.Regions.Monitoring.Requests;
-using TiKvActors.Regions.Scheduler;
 using TiKvActors.Storage;
 
 namespace TiKvActors.Regions.Peers;
@@ -23,34 +20,13 @@ namespace TiKvActors.Regions.Peers;
 ///     │     ◄───────────────── Installed ─────────────────     │
 ///     └── own removal applied ──►  Tombstone  ◄── told to go ──┘
 /// </code>
-/// Reads, hibernation, merges and transactions are components, with fields of their own. The peer calls them when
-/// something happens, and they see it only through the interfaces at the end of this file.
+/// This class passes each event to the parts that it concerns, in the right order. The parts own the state.
 /// </summary>
-internal sealed partial class Peer : IPeerForReads, IPeerForHibernation, IPeerForMerge, IReplicatedRegion
+internal sealed class Peer : IPeerForHibernation
 {
-    private readonly PeerConfig _config;
-    private readonly RaftNode _raft;
-
-    /// <summary>The senders of earlier messages, by peer id. An uninitialised peer knows no other peers.</summary>
-    private readonly Dictionary<ulong, MetaPeer> _peersSeen = [];
-    private readonly LogSegments _segments;
-    private readonly SnapshotDelegates _delegates;
-
-    /// <summary>
-    /// Null while there is no output. Empty outputs of thousands of waiting peers would have to be copied by every
-    /// garbage collection.
-    /// </summary>
-    private PeerOutput? _out;
+    private readonly RaftSender _sender;
+    private readonly LogCompaction _compaction;
     private SoftState _soft;
-
-    /// <summary>The Ready whose write is in flight.</summary>
-    private Ready? _persisting;
-    private HardState _durableHardState;
-    private long _durableSequenceNr;
-
-    // The terms of the entries that are handed out and not applied yet, with one element for each run of entries of the
-    // same term.
-    private readonly Queue<(ulong LastIndex, ulong Term)> _applyingTerms = [];
 
     /// <param name="onRaftEvent">
     /// Receives the reasons for the decisions of the Raft node; null if they are not needed.
@@ -63,15 +39,7 @@ internal sealed partial class Peer : IPeerForReads, IPeerForHibernation, IPeerFo
         Action<RaftEvent>? onRaftEvent = null
     )
     {
-        _config = config;
-        Self = initial.Self;
-        Region = initial.Region;
-        _segments = initial.Segments;
-        _durableHardState = initial.HardState;
-        _durableSequenceNr = initial.LastSequenceNr;
-        AppliedIndex = initial.AppliedIndex;
-        _compactedIndex = initial.AppliedIndex;
-        _raft = new RaftNode(
+        Raft = new RaftNode(
             config.Raft with
             {
                 Id = initial.Self.Id,
@@ -91,73 +59,175 @@ internal sealed partial class Peer : IPeerForReads, IPeerForHibernation, IPeerFo
             random,
             now
         );
-        _soft = new SoftState(_raft.LeaderId, _raft.Role, _raft.Term);
-        Reads = new PeerReads(this, _raft, config, random);
-        Hibernation = new PeerHibernation(this, _raft, config);
-        Merge = new PeerMerge(this, _raft, config, initial.Merge);
-        _delegates = new SnapshotDelegates(this, _raft, config, AnnounceSnapshot);
-        Scheduler = new TxnScheduler(this, config);
+        _soft = new SoftState(Raft.LeaderId, Raft.Role, Raft.Term);
+        Replica = new Replica(config, Raft, initial);
+        Hibernation = new PeerHibernation(this, Replica, Raft, config);
+        OutgoingSnapshots = new OutgoingSnapshots(Replica, Raft, config);
+        _sender = new RaftSender(Replica, Raft, Hibernation, OutgoingSnapshots);
+        Storage = new PeerStorage(Replica, Raft, _sender, initial);
+        Validator = new RequestValidator(Replica, Raft);
+        Requests = new PeerRequests(Replica, Raft, Validator, _sender, random);
+        IncomingSnapshot = new IncomingSnapshot(Replica, Raft, Requests);
+        Transfer = new LeadershipTransfer(Replica, Raft, Requests, Hibernation);
+        Removal = new PeerRemoval(Replica, Raft, Hibernation, Requests);
+        Split = new PeerSplit(Replica, Validator, Requests.Proposer);
+        Merge = new PeerMerge(Replica, Raft, Validator, Requests.Proposer, Hibernation, Removal, initial.Merge);
+        Membership = new PeerMembership(Replica, Raft, Requests.Proposer, Merge, Hibernation);
+        _compaction = new LogCompaction(Replica, Raft, Storage.Segments, Merge);
     }
 
-    public PeerReads Reads { get; }
+    public RaftNode Raft { get; }
 
-    public PeerHibernation Hibernation { get; }
+    public Replica Replica { get; }
+
+    public RequestValidator Validator { get; }
+
+    public PeerRequests Requests { get; }
+
+    public PeerStorage Storage { get; }
+
+    public IncomingSnapshot IncomingSnapshot { get; }
+
+    public OutgoingSnapshots OutgoingSnapshots { get; }
+
+    public PeerSplit Split { get; }
 
     public PeerMerge Merge { get; }
 
-    /// <summary>Runs the requests that read before they write, and keeps the leader's locks and timestamps.</summary>
-    public TxnScheduler Scheduler { get; }
+    public PeerMembership Membership { get; }
 
-    public Region Region { get; private set; }
+    public LeadershipTransfer Transfer { get; }
 
-    private string RegionName => MetaRegion.Describe(Region.Id);
+    public PeerRemoval Removal { get; }
 
-    public MetaPeer Self { get; private set; }
+    public PeerHibernation Hibernation { get; }
 
-    public PeerState State { get; private set; } = PeerState.Normal;
+    public Region Region => Replica.Region;
 
-    public bool IsInitialized => Region.Peers.Count > 0;
+    public MetaPeer Self => Replica.Self;
 
-    /// <summary>True while an event is on its way to the journal. <see cref="Persisted"/> will follow.</summary>
-    public bool IsPersisting => _persisting is { Snapshot: null };
+    public bool IsLeader => Raft.IsLeader;
 
-    public bool IsLeader => _raft.IsLeader;
+    public bool HasOutput => Replica.HasOutput || Raft.HasReady || Requests.HasOutput || Hibernation.HasOutput;
 
-    /// <summary>True while the peer hibernates and needs no ticks.</summary>
-    public bool IsAsleep => Hibernation.IsAsleep;
+    // ---- requests and messages
+
+    public void Submit(RegionRequest request, TimeSpan now)
+    {
+        if (PeerReads.IsStaleRead(request))
+        {
+            Requests.Reads.ReadStale((ReadRequest)request, now);
+            return;
+        }
+
+        Hibernation.NoteActivity(now);
+        if (request.Deadline <= now)
+        {
+            Replica.Reply(request, RegionErrors.DeadlineExceeded());
+            return;
+        }
+
+        var error = Validator.Check(request);
+        if (Requests.Held.TryHold(request, error))
+            return;
+        if (error is not null)
+        {
+            Replica.Reply(request, error);
+            return;
+        }
+
+        switch (request)
+        {
+            case ReadRequest read:
+                Requests.Reads.Submit(read);
+                break;
+            case WriteRequest or LatchedRequest or MetaWriteRequest:
+                Requests.SubmitWrite(request);
+                break;
+            case SplitRequest split:
+                Split.Submit(split);
+                break;
+            case MergeRequest merge:
+                Merge.Submit(merge);
+                break;
+            case ChangePeersRequest change:
+                Membership.Propose(change, change.Changes);
+                break;
+            case TransferLeaderRequest transfer:
+                Transfer.Submit(transfer);
+                break;
+            case FenceRequest fence:
+                var fencing = new AdminRequest { CmdType = AdminCmdType.FenceRegion, Fence = fence.Fence };
+                Requests.Proposer.Propose([fence], new RaftCmdRequest { AdminRequest = fencing });
+                break;
+            case HashRequest hash:
+                var command = new AdminRequest { CmdType = AdminCmdType.ComputeHash, ComputeHash = hash.Command };
+                Requests.Proposer.Propose([hash], new RaftCmdRequest { AdminRequest = command });
+                break;
+            default:
+                throw new InvalidOperationException($"{request.GetType().Name} is no request of a region");
+        }
+    }
 
     /// <summary>
-    /// Returns whether this peer holds the leader's lease, with which it serves reads without asking the other members.
+    /// Handles a message for this region. Any message may be lost, late, repeated or meant for an earlier peer.
     /// </summary>
-    public bool HasLease(TimeSpan now) => _raft.HasLease(now);
+    public void Step(RaftMessage message, TimeSpan now)
+    {
+        if (
+            Replica.State == PeerState.Tombstone
+            || message.FromPeer is null
+            || message.ToPeer is null
+            || message.ToPeer.StoreId != Replica.Config.StoreId
+        )
+            return;
+        if (message.ToPeer.Id != Self.Id || message.IsTombstone)
+        {
+            Removal.CheckRemoved(message);
+            return;
+        }
 
-    public ulong Term => _raft.Term;
+        // Some of these come from a peer of another region.
+        if (message.Merge is not null)
+        {
+            Merge.Step(message, _compaction.CompactedIndex, now);
+            return;
+        }
 
-    public RaftRole Role => _raft.Role;
+        if (Removal.IsFromStalePeer(message))
+        {
+            Removal.AnswerStalePeer(message);
+            return;
+        }
 
-    /// <summary>Invariant: never above what the appliers have written.</summary>
-    public ulong AppliedIndex { get; private set; }
+        if (message.DelegatedSnapshot is { } delegated)
+            OutgoingSnapshots.Step(message.FromPeer, delegated);
+        // A message without content asks whether its sender is still a member. This one is, so it needs no answer: it
+        // will hear from the next leader.
+        if (message.ExtraMsg is { } extra)
+            Hibernation.Step(message.FromPeer, extra, now);
+        if (message.Message is null || !Hibernation.WakeByMessage(message.Message, now))
+            return;
+        if (message.Message.MsgType is MessageType.MsgAppend or MessageType.MsgHeartbeat or MessageType.MsgSnapshot)
+        {
+            Removal.ResetLeaderSilence();
+            Hibernation.OnLeaderHeard();
+        }
 
-    public ulong CommittedIndex => _raft.CommittedIndex;
+        _sender.Remember(message.FromPeer);
+        if (message.Message.MsgType == MessageType.MsgSnapshot)
+            IncomingSnapshot.OnAnnounced(message, now);
+        else if (!Requests.Reads.TryStep(message.Message, now))
+            Raft.Step(message.Message, now);
+        if (message.SnapshotIsUrgent && IncomingSnapshot.IsPulling)
+            Replica.Out.ExpeditePull = true;
+    }
 
-    public ulong LastIndex => _raft.LastIndex;
-
-    public ulong TruncatedIndex => _raft.TruncatedIndex;
-
-    public long LogBytes => _segments.TotalBytes;
-
-    public IReadOnlyList<FollowerStatus> Followers => _raft.Followers;
-
-    /// <summary>
-    /// The peers to which this leader cannot append yet, because they lack data or have not responded.
-    /// </summary>
-    public IReadOnlyList<MetaPeer> PendingPeers =>
-        [
-            .. _raft
-                .Followers.Where(f => f.State != ReplicationState.Replicate)
-                .Select(f => RegionState.FindPeer(Region, f.Id))
-                .OfType<MetaPeer>(),
-        ];
+    public bool Campaign(TimeSpan now)
+    {
+        Hibernation.Wake(now, wakeLeader: false);
+        return Raft.Campaign(now);
+    }
 
     /// <summary>
     /// Returns the peer's part of a <see cref="Stores.ReplicaSurvey"/>. Followers of a busy region always lack the
@@ -166,44 +236,21 @@ internal sealed partial class Peer : IPeerForReads, IPeerForHibernation, IPeerFo
     public Protocol.ReplicaReport Report()
     {
         var needed = Math.Min(
-            CommittedIndex,
-            Math.Max(TruncatedIndex, _segments.IndexKeeping(_config.Raft.MaxCachedLogBytes))
+            Raft.CommittedIndex,
+            Math.Max(Raft.TruncatedIndex, Storage.Segments.IndexKeeping(Replica.Config.Raft.MaxCachedLogBytes))
         );
-        var lagging = _raft.Followers.Where(f =>
+        var lagging = Raft.Followers.Where(f =>
             f.State != ReplicationState.Replicate || f.SilentChecks >= 2 || f.MatchIndex < needed
         );
         return new()
         {
             RegionId = Region.Id,
             Peers = { Region.Peers },
-            Term = Term,
+            Term = Raft.Term,
             Leads = IsLeader,
             LaggingPeerIds = { lagging.Select(f => f.Id) },
         };
     }
-
-    /// <summary>Whether this peer leads and a voter has not responded for a while.</summary>
-    public bool HasAbsentMember => Region.Peers.Any(p => _raft.IsAbsent(p.Id));
-
-    public bool KnowsLeader => _raft.LeaderId != 0;
-
-    /// <summary>The entries that the slowest follower lacks, among those that have answered this leader.</summary>
-    public ulong LogLag =>
-        _raft.Followers.Where(f => f.MatchIndex > 0).Select(f => LastIndex - f.MatchIndex).DefaultIfEmpty().Max();
-
-    /// <summary>The region's leader; null if none is known.</summary>
-    public MetaPeer? Leader => _raft.LeaderId == 0 ? null : RegionState.FindPeer(Region, _raft.LeaderId);
-
-    public bool HasOutput =>
-        _out is not null
-        || _raft.HasReady
-        || _openBatch.Count > 0
-        || MustReleaseHeld
-        || Reads.HasNew
-        || Hibernation.HasOutput
-        || Scheduler.HasOutput;
-
-    private PeerOutput Out => _out ??= new PeerOutput();
 
     // ---- ticks
 
@@ -214,26 +261,22 @@ internal sealed partial class Peer : IPeerForReads, IPeerForHibernation, IPeerFo
     /// </summary>
     public void Tick(TimeSpan now)
     {
-        if (State == PeerState.Tombstone || IsAsleep)
+        if (Replica.State == PeerState.Tombstone || Hibernation.IsAsleep)
             return;
-        if (IsBetweenLeaders)
-            _ticksBetweenLeaders = Math.Min(_ticksBetweenLeaders + 1, MaxHoldTicks);
-        _raft.Tick(now);
-        Reads.FailExpired(now);
-        Scheduler.Tick(now);
-        ReportLostProposals();
-        Reads.ResendReadIndexRequests();
-        CheckLeaderSilence();
-        ContinueHandOver();
+        Requests.Held.Tick();
+        Raft.Tick(now);
+        Requests.Tick(now);
+        Removal.CheckLeaderSilence(IncomingSnapshot.IsPulling);
+        Transfer.ContinueHandOver();
         if (IsLeader)
         {
-            LeaveJointConfiguration();
-            Recover();
-            Scheduler.ProposeLongLivedLocks();
-            TickCompaction();
+            Membership.LeaveJointConfiguration();
+            Membership.Recover();
+            Requests.Scheduler.ProposeLongLivedLocks();
+            _compaction.Tick();
         }
 
-        _delegates.Tick();
+        OutgoingSnapshots.Tick();
         Merge.Tick();
         Hibernation.Tick();
     }
@@ -246,139 +289,89 @@ internal sealed partial class Peer : IPeerForReads, IPeerForHibernation, IPeerFo
     {
         get
         {
-            if (IsAsleep)
+            if (Hibernation.IsAsleep)
                 return int.MaxValue;
             // Each of these does something in every tick.
             if (
-                !IsInitialized
-                || State != PeerState.Normal
+                !Replica.IsInitialized
+                || Replica.State != PeerState.Normal
                 || Self.Role == PeerRole.Learner
-                || _handsOver
-                || Reads.NeedsTicks
-                || !Scheduler.IsIdle
+                || Transfer.IsHandingOver
+                || Requests.NeedsTicks
                 || !Merge.IsIdle
-                || _splitsWithoutIds > 0
-                || _raft.IgnoredMembers.Count > 0
-                || (!IsLeader && _proposals.Count > 0)
-                || _held is not null
+                || !Split.IsIdle
+                || Raft.IgnoredMembers.Count > 0
             )
                 return 0;
-            return Math.Max(0, Math.Min(_raft.IdleTicks, Hibernation.IdleTicks));
+            return Math.Max(0, Math.Min(Raft.IdleTicks, Hibernation.IdleTicks));
         }
     }
 
-    public bool Campaign(TimeSpan now)
-    {
-        Hibernation.Wake(now, wakeLeader: false);
-        return _raft.Campaign(now);
-    }
+    bool IPeerForHibernation.IsIdle =>
+        Replica.IsInitialized
+        && Replica.State == PeerState.Normal
+        && !Transfer.IsHandingOver
+        && Replica.AppliedIndex == Raft.LastIndex
+        && !IncomingSnapshot.IsPulling
+        && Requests.IsIdle
+        && Split.IsIdle
+        && Merge.IsIdle;
+
+    void IPeerForHibernation.CompactIdleLog() => _compaction.Propose(Replica.Config.IdleLogEntries);
+
+    void IPeerForHibernation.OnWoken() => Removal.ResetLeaderSilence();
 
     // ---- output
 
     /// <summary>Returns everything that the caller has to do, as accumulated since the last call.</summary>
     public PeerOutput TakeOutput(TimeSpan now)
     {
-        ReleaseHeld(now);
-        ProposeOpenBatch();
-        Reads.RequestReadIndex(now);
-        var couldPersist = _persisting is null;
-        if (_raft.HasReady)
-            Collect(_raft.TakeReady(now), now);
-        ForgetUnusedSnapshot(couldPersist);
+        var released = Requests.Held.Release();
+        if (released is not null)
+        {
+            foreach (var request in released)
+                Submit(request, now);
+        }
+
+        Requests.Proposer.ProposeOpenBatch();
+        Requests.Reads.RequestReadIndex(now);
+        var couldPersist = Storage.InFlight is null;
+        if (Raft.HasReady)
+            HandleReady(Raft.TakeReady(now), now);
+        IncomingSnapshot.ForgetIfUnused(couldPersist);
         Hibernation.SendRequestsIfDue();
-        var output = Out;
-        output.Transactions = Scheduler.TakeOutput();
-        _out = null;
+        var output = Replica.TakeOutput();
+        output.Transactions = Requests.Scheduler.TakeOutput();
         return output;
     }
 
-    private void Collect(Ready ready, TimeSpan now)
+    private void HandleReady(Ready ready, TimeSpan now)
     {
         if (ready.SoftState is { } soft)
             OnSoftState(soft);
         foreach (var message in ready.Messages)
-            Send(message);
+            _sender.Send(message);
         if (ready.MustPersist)
-            Persist(ready);
-        if (ready.CommittedEntries.Count > 0)
         {
-            RememberTerms(ready.CommittedEntries);
-            SettleCommitted(ready.CommittedEntries[^1].Index);
-            EnterStage(ready.CommittedEntries, RequestStage.Apply);
-            Out.Apply = ready.CommittedEntries;
-            Out.AwaitsApplication |= IsAwaited(ready.CommittedEntries);
-            Reads.OnHandedOut();
+            Storage.Persist(ready);
+            Requests.Proposals.EnterStage(ready.Entries, RequestStage.Persist);
+            if (ready.Snapshot is not null)
+                IncomingSnapshot.BeginInstall(ready);
         }
 
+        if (ready.CommittedEntries.Count > 0)
+            Requests.OnCommitted(ready.CommittedEntries);
         foreach (var read in ready.ReadStates)
-            Reads.OnReadState(read, now);
+            Requests.Reads.OnReadState(read, now);
         foreach (var requestId in ready.DroppedReads)
-            Reads.OnReadDropped(requestId);
+            Requests.Reads.OnReadDropped(requestId);
         foreach (var read in ready.LogReads)
-            OnLogRead(read);
+            Storage.ReadEntries(read);
         foreach (var request in ready.SnapshotRequests)
         {
-            if (!_delegates.TryDelegate(request.To))
-                Out.SnapshotRequests = [.. Out.SnapshotRequests, request];
+            OutgoingSnapshots.OnRequested(request);
             Merge.OnSnapshotNeeded(request.To);
         }
-    }
-
-    /// <summary>
-    /// Returns whether committed entries have to be applied at once. If not, the applier batches them.
-    /// </summary>
-    private bool IsAwaited(IReadOnlyList<Entry> entries)
-    {
-        if (Reads.AwaitsApplication || (IsLeader && WritesAwaitApplication(entries)))
-            return true;
-        for (var i = 0; i < entries.Count; i++)
-        {
-            if (!RaftCommandCodec.ChangesRows(entries[i].Data.Span))
-                return true;
-        }
-
-        return false;
-    }
-
-    private void Persist(Ready ready)
-    {
-        Invariant.Check(
-            _persisting is null,
-            $"{RegionName}, peer {Self.Id}: Ready {ready.Number} asks for a write "
-                + $"while the write of Ready {_persisting?.Number} is in flight"
-        );
-        _persisting = ready;
-        EnterStage(ready.Entries, RequestStage.Persist);
-        if (ready.Snapshot is not null)
-            BeginInstall(ready);
-        else
-            Out.Persist = new Protocol.RaftAdvanced { HardState = ready.HardState, Entries = { ready.Entries } };
-    }
-
-    /// <summary>
-    /// Notes that the write which <see cref="PeerOutput.Persist"/> asked for is durable, as event
-    /// <paramref name="sequenceNr"/>.
-    /// </summary>
-    public void Persisted(long sequenceNr, TimeSpan now)
-    {
-        var ready = _persisting;
-        Invariant.Check(
-            ready is { Snapshot: null },
-            $"{RegionName}, peer {Self.Id}: event {sequenceNr} was persisted, but no write is in flight"
-        );
-        _segments.Append(ready.Entries, sequenceNr);
-        EnterStage(ready.Entries, RequestStage.Commit);
-        FinishPersist(ready, sequenceNr, now);
-    }
-
-    private void FinishPersist(Ready ready, long sequenceNr, TimeSpan now)
-    {
-        _persisting = null;
-        _durableHardState = ready.HardState!;
-        _durableSequenceNr = sequenceNr;
-        foreach (var message in ready.MessagesAfterPersist)
-            Send(message);
-        _raft.Advance(ready);
     }
 
     private void OnSoftState(SoftState soft)
@@ -386,28 +379,52 @@ internal sealed partial class Peer : IPeerForReads, IPeerForHibernation, IPeerFo
         var led = _soft.Role == RaftRole.Leader;
         var leads = soft.Role == RaftRole.Leader;
         if (!led && (soft.Term != _soft.Term || soft.LeaderId != _soft.LeaderId))
-            Reads.FailReplicaReads();
+            Requests.Reads.FailReplicaReads();
         _soft = soft;
         Merge.OnLeaderChanged();
         if (led && !leads)
-            OnStepDown();
+            Requests.OnStepDown();
         if (leads && !led)
         {
-            _ticksSinceStepDown = 0;
-            Out.ReportToPd = true;
-            Out.AwaitsApplication = true;
+            Requests.Proposals.OnRoleChanged();
+            Replica.Out.ReportToPd = true;
+            Replica.Out.AwaitsApplication = true;
         }
     }
 
-    // ---- applied entries
+    // ---- results of the output
 
-    private void RememberTerms(IReadOnlyList<Entry> entries)
+    /// <summary>
+    /// Notes that the write which <see cref="PeerOutput.Persist"/> asked for is durable, as event
+    /// <paramref name="sequenceNr"/>.
+    /// </summary>
+    public void Persisted(long sequenceNr)
     {
-        for (var i = 0; i < entries.Count; i++)
-        {
-            if (i + 1 == entries.Count || entries[i + 1].Term != entries[i].Term)
-                _applyingTerms.Enqueue((entries[i].Index, entries[i].Term));
-        }
+        Requests.Proposals.EnterStage(Storage.InFlight?.Entries ?? [], RequestStage.Commit);
+        Storage.Persisted(sequenceNr);
+    }
+
+    /// <summary>
+    /// Notes that the snapshot is installed in the journal and in the data engine. The journal's last event has the
+    /// number <paramref name="sequenceNr"/>.
+    /// </summary>
+    public void Installed(Region region, long sequenceNr)
+    {
+        var snapshot = Storage.InFlight?.Snapshot;
+        Invariant.Check(
+            snapshot is not null,
+            $"{Replica.RegionName}, peer {Self.Id}: a snapshot was installed, but no installation was requested"
+        );
+        Replica.Region = region;
+        Replica.Self = RegionState.FindPeer(region, Self.Id) ?? Self;
+        Replica.State = PeerState.Normal;
+        Replica.AppliedIndex = snapshot.Metadata.Index;
+        Merge.OnSnapshotInstalled();
+        OutgoingSnapshots.OnSnapshotInstalled();
+        _compaction.OnSnapshotInstalled();
+        Requests.Proposals.OnSnapshotInstalled();
+        IncomingSnapshot.OnInstalled();
+        Storage.Installed(sequenceNr);
     }
 
     /// <summary>
@@ -418,24 +435,18 @@ internal sealed partial class Peer : IPeerForReads, IPeerForHibernation, IPeerFo
     public void Applied(ulong appliedIndex, IReadOnlyList<ApplyEffect> effects, int? locks, TimeSpan now)
     {
         Invariant.Check(
-            appliedIndex > AppliedIndex,
-            $"{RegionName}, peer {Self.Id}: the applied index must increase, but changed from {AppliedIndex} to {appliedIndex}"
+            appliedIndex > Replica.AppliedIndex,
+            $"{Replica.RegionName}, peer {Self.Id}: the applied index must increase, "
+                + $"but changed from {Replica.AppliedIndex} to {appliedIndex}"
         );
         // The writes in the open batch were accepted under the old epoch, so they must be proposed with it.
         if (effects.Count > 0)
-            ProposeOpenBatch();
+            Requests.Proposer.ProposeOpenBatch();
         foreach (var effect in effects)
             TakeEffect(effect);
-        AppliedIndex = appliedIndex;
-        _raft.AdvanceApplied(appliedIndex);
-        SettleProposals(appliedIndex, effects);
-        var isSplit = effects.Count > 0 && effects.Any(e => e is ApplyEffect.Split);
-        if (effects.Count > 0 && effects.Any(e => e is ApplyEffect.Merged))
-            Scheduler.Merged();
-        Scheduler.Applied(isSplit, _raft.HasAppliedInTerm && appliedIndex == CommittedIndex ? locks : null);
-        Reads.OnApplied(now);
-        while (_applyingTerms.TryPeek(out var run) && run.LastIndex <= appliedIndex)
-            _applyingTerms.Dequeue();
+        Replica.AppliedIndex = appliedIndex;
+        Raft.AdvanceApplied(appliedIndex);
+        Requests.OnApplied(effects, locks, now);
     }
 
     private void TakeEffect(ApplyEffect effect)
@@ -443,179 +454,52 @@ internal sealed partial class Peer : IPeerForReads, IPeerForHibernation, IPeerFo
         switch (effect)
         {
             case ApplyEffect.PeersChanged changed:
-                _raft.ApplyConfChange(changed.Index, changed.Change);
-                Region = changed.Region;
-                Self = RegionState.FindPeer(Region, Self.Id) ?? Self;
-                Out.ReportToPd |= IsLeader;
+                Raft.ApplyConfChange(changed.Index, changed.Change);
+                Replica.Region = changed.Region;
+                Replica.Self = RegionState.FindPeer(Region, Self.Id) ?? Self;
+                Replica.Out.ReportToPd |= IsLeader;
                 if (changed.RemovedSelf)
-                    BecomeTombstone();
+                    Removal.BecomeTombstone();
                 break;
             case ApplyEffect.Split split:
-                Region = split.Derived;
-                Out.RangeChanges =
+                Replica.Region = split.Derived;
+                Replica.Out.RangeChanges =
                 [
-                    .. Out.RangeChanges,
+                    .. Replica.Out.RangeChanges,
                     new SplitTask(split.Derived, split.Regions, split.Created, IsLeader),
                 ];
-                Out.ReportToPd |= IsLeader;
+                Replica.Out.ReportToPd |= IsLeader;
                 break;
             case ApplyEffect.MergePrepared prepared:
-                Region = prepared.Region;
+                Replica.Region = prepared.Region;
                 Merge.OnPrepared(prepared);
-                foreach (var request in TakeNeverProposed())
-                    Reply(request, RegionErrors.ProposalInMergingMode(Region.Id));
-                Out.ReportToPd |= IsLeader;
+                Requests.OnMergePrepared();
+                Replica.Out.ReportToPd |= IsLeader;
                 break;
             case ApplyEffect.Merged merged:
-                Region = merged.Region;
+                Replica.Region = merged.Region;
                 Merge.OnMerged(merged);
-                Out.ReportToPd |= IsLeader;
+                Replica.Out.ReportToPd |= IsLeader;
                 break;
             case ApplyEffect.MergeEnded ended:
-                Region = ended.Region;
+                Replica.Region = ended.Region;
                 Merge.OnEnded();
-                Out.ReportToPd |= IsLeader;
+                Replica.Out.ReportToPd |= IsLeader;
                 break;
             case ApplyEffect.Collected collected:
-                Region = collected.Region;
+                Replica.Region = collected.Region;
                 break;
             case ApplyEffect.FlashbackChanged changed:
-                Region = changed.Region;
+                Replica.Region = changed.Region;
                 break;
             case ApplyEffect.Fenced fenced:
-                Region = fenced.Region;
-                Out.ReportToPd |= IsLeader;
+                Replica.Region = fenced.Region;
+                Replica.Out.ReportToPd |= IsLeader;
                 break;
             case ApplyEffect.LogCompacted compacted:
-                _compactedIndex = Math.Max(_compactedIndex, compacted.CompactIndex);
-                WantTruncation(compacted.CompactIndex, compacted.CompactTerm);
+                _compaction.OnCompacted(compacted.CompactIndex);
+                Storage.WantTruncation(compacted.CompactIndex, compacted.CompactTerm);
                 break;
         }
     }
-
-    private ulong TermOfApplying(ulong index)
-    {
-        foreach (var (lastIndex, term) in _applyingTerms)
-        {
-            if (index <= lastIndex)
-                return term;
-        }
-
-        throw new InvariantViolationException(
-            $"{RegionName}, peer {Self.Id}: entry {index} was applied, but never handed out for that"
-        );
-    }
-
-    /// <summary>
-    /// Notes that the region was merged into another one on this store, which has taken over the rows.
-    /// </summary>
-    public void MergedAway() => BecomeTombstone();
-
-    private void BecomeTombstone()
-    {
-        if (State == PeerState.Tombstone)
-            return;
-        State = PeerState.Tombstone;
-        Hibernation.OnTombstone();
-        Out.Destroy = true;
-        FailAll($"peer {Self.Id} of {RegionName} was removed before it could confirm the write");
-    }
-
-    // ---- what the components need
-
-    PeerOutput IPeerView.Out => Out;
-
-    void IPeerView.Reply(RegionRequest request, Error? error, object? result) => Reply(request, error, result);
-
-    bool IPeerForReads.IsMerging => Merge.IsPrepared;
-
-    Error? IPeerForReads.Check(RegionRequest request) => Check(request);
-
-    Error? IPeerForReads.Recheck(RegionRequest request) => Recheck(request);
-
-    Error IPeerForReads.NotLeader() => NotLeader();
-
-    void IPeerForReads.Send(Message message) => Send(message);
-
-    bool IPeerForHibernation.IsIdle =>
-        IsInitialized
-        && State == PeerState.Normal
-        && !_handsOver
-        && AppliedIndex == _raft.LastIndex
-        && _pulling is null
-        && _proposals.Count == 0
-        && _pendingWrites == 0
-        && _splitsWithoutIds == 0
-        && Reads.Pending == 0
-        && Scheduler.IsIdle
-        && Merge.IsIdle;
-
-    void IPeerForHibernation.CompactIdleLog() => ProposeCompaction(_config.IdleLogEntries);
-
-    void IPeerForHibernation.OnWoken() => _ticksWithoutLeader = 0;
-
-    ulong IPeerForMerge.CompactedIndex => Math.Max(_compactedIndex, _proposedCompactIndex);
-
-    Error? IPeerForMerge.Check(RegionRequest request) => Check(request);
-
-    void IPeerForMerge.ProposeRangeChange(RegionRequest request, AdminRequest command) =>
-        ProposeRangeChange(request, command);
-
-    ProposeResult IPeerForMerge.ProposeAdmin(AdminRequest command)
-    {
-        // The accepted writes carry the old epoch.
-        ProposeOpenBatch();
-        var result = _raft.Propose(
-            RaftCommandCodec.Encode(new RaftCmdRequest { Header = Header(), AdminRequest = command })
-        );
-        if (result.Accepted)
-            _lastAdminIndex = result.Index;
-        return result;
-    }
-
-    void IPeerForMerge.NoteActivity(TimeSpan now) => Hibernation.NoteActivity(now);
-
-    void IPeerForMerge.BecomeTombstone() => BecomeTombstone();
-
-    bool IReplicatedRegion.IsTransferring => _raft.IsTransferring;
-
-    bool IReplicatedRegion.IsSplitting => _rangeChangesInLog > 0;
-
-    void IReplicatedRegion.Read(LatchedRequest request)
-    {
-        request.MinAppliedIndex = 0;
-        if (request.MayConflictWithBlindWrites)
-        {
-            ProposeOpenBatch();
-            request.MinAppliedIndex = _raft.LastIndex;
-        }
-
-        Reads.Submit(request);
-    }
-
-    void IReplicatedRegion.Write(LatchedRequest request, LatchedStep.Write step)
-    {
-        request.MinAppliedIndex = 0;
-        AddToBatch(request, step.Mutations, step.Bytes);
-        _openCommand.GcSafePoint = Math.Max(_openCommand.GcSafePoint, step.GcSafePoint);
-    }
-
-    void IReplicatedRegion.Write(WriteRequest request)
-    {
-        if (Recheck(request) is { } moved)
-            Settle(request, moved);
-        else
-            AddToBatch(request, request.Mutations, request.Bytes);
-    }
-
-    void IReplicatedRegion.Refuse(WriteRequest request, Error error) => Settle(request, error);
-
-    void IReplicatedRegion.ProposeOpenBatch() => ProposeOpenBatch();
-
-    void IReplicatedRegion.Propose(RegionRequest request, RaftCmdRequest command, ulong term) =>
-        Propose([request], command, requiredTerm: term);
-
-    Error IReplicatedRegion.ErrorOf(Refusal refusal) => ErrorOf(refusal, 0);
-
-    void IReplicatedRegion.Reply(RegionRequest request, Error? error, object? result) => Reply(request, error, result);
 }

@@ -5,7 +5,7 @@ using TiKvActors.Raft;
 namespace TiKvActors.Regions.Peers;
 
 /// <summary>What <see cref="PeerHibernation"/> needs from its peer.</summary>
-internal interface IPeerForHibernation : IPeerView
+internal interface IPeerForHibernation
 {
     /// <summary>True if no request waits in the peer and nothing is left to do.</summary>
     bool IsIdle { get; }
@@ -33,7 +33,7 @@ internal interface IPeerForHibernation : IPeerView
 /// that is woken by anything but its leader wakes the leader.
 /// </para>
 /// </summary>
-internal sealed class PeerHibernation(IPeerForHibernation peer, RaftNode raft, PeerConfig config)
+internal sealed class PeerHibernation(IPeerForHibernation peer, Replica replica, RaftNode raft, PeerConfig config)
 {
     /// <summary>
     /// A region stays awake this many times as long if sites are far apart, because the first read has to cross them.
@@ -203,17 +203,17 @@ internal sealed class PeerHibernation(IPeerForHibernation peer, RaftNode raft, P
             || IsAsleep
             || !IsIdle
             || !raft.IsQuiet
-            || !peer.Region.Peers.All(p => HasAgreed(p) || raft.IsAbsent(p.Id))
+            || !replica.Region.Peers.All(p => HasAgreed(p) || raft.IsAbsent(p.Id))
         )
             return;
         // The removal of a peer may have left a region of which a majority is absent. The leader will step down.
-        if (!peer.Region.IsMajority(HasAgreed))
+        if (!replica.Region.IsMajority(HasAgreed))
             return;
         _awaitsResponses = false;
         IsAsleep = true;
     }
 
-    private bool HasAgreed(MetaPeer member) => member.Id == peer.Self.Id || _agreed.Contains(member.Id);
+    private bool HasAgreed(MetaPeer member) => member.Id == replica.Self.Id || _agreed.Contains(member.Id);
 
     // ---- waking up
 
@@ -239,7 +239,7 @@ internal sealed class PeerHibernation(IPeerForHibernation peer, RaftNode raft, P
         if (!IsAsleep)
             return;
         Wake(now, wakeLeader: true);
-        if (peer.Leader?.StoreId == lostStoreId)
+        if (replica.Leader?.StoreId == lostStoreId)
             raft.NoteLeaderSilence();
     }
 
@@ -305,7 +305,7 @@ internal sealed class PeerHibernation(IPeerForHibernation peer, RaftNode raft, P
 
     private void WakeLeader()
     {
-        if (!raft.IsLeader && peer.Leader is { } leader)
+        if (!raft.IsLeader && replica.Leader is { } leader)
             Send(leader, ExtraMessageType.MsgRegionWakeUp, 0, 0);
     }
 
@@ -322,21 +322,21 @@ internal sealed class PeerHibernation(IPeerForHibernation peer, RaftNode raft, P
 
     private void SendToOthers(ExtraMessageType type, ulong index, ulong number)
     {
-        foreach (var member in peer.Region.Peers)
+        foreach (var member in replica.Region.Peers)
         {
-            if (member.Id != peer.Self.Id)
+            if (member.Id != replica.Self.Id)
                 Send(member, type, index, number);
         }
     }
 
     private void Send(MetaPeer to, ExtraMessageType type, ulong index, ulong number) =>
-        peer.Out.Messages.Add(
+        replica.Out.Messages.Add(
             new RaftMessage
             {
-                RegionId = peer.Region.Id,
-                FromPeer = peer.Self,
+                RegionId = replica.Region.Id,
+                FromPeer = replica.Self,
                 ToPeer = to,
-                RegionEpoch = peer.Region.RegionEpoch,
+                RegionEpoch = replica.Region.RegionEpoch,
                 ExtraMsg = new ExtraMessage
                 {
                     Type = type,

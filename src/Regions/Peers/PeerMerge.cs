@@ -1,4 +1,3 @@
-using TiKvActors.Protocol.Errorpb;
 using TiKvActors.Protocol.Errors;
 using TiKvActors.Protocol.RaftCmdpb;
 using TiKvActors.Protocol.RaftServerpb;
@@ -7,32 +6,6 @@ using TiKvActors.Regions.Apply;
 using Region = TiKvActors.Protocol.Metapb.Region;
 
 namespace TiKvActors.Regions.Peers;
-
-/// <summary>What <see cref="PeerMerge"/> needs from its peer.</summary>
-internal interface IPeerForMerge : IPeerView
-{
-    /// <summary>
-    /// No compaction that this peer has applied or proposed removes entries above this index from any replica's log.
-    /// </summary>
-    ulong CompactedIndex { get; }
-
-    /// <summary>Returns why the peer cannot serve a new request; null if it can.</summary>
-    Error? Check(RegionRequest request);
-
-    /// <summary>
-    /// Proposes a command that gives keys of the region away, and answers the request when the outcome is known.
-    /// </summary>
-    void ProposeRangeChange(RegionRequest request, AdminRequest command);
-
-    /// <summary>Proposes a command that may change the epoch, and for which no request waits.</summary>
-    ProposeResult ProposeAdmin(AdminRequest command);
-
-    /// <summary>Wakes the peer, or keeps it from hibernating.</summary>
-    void NoteActivity(TimeSpan now);
-
-    /// <summary>Has the peer destroyed.</summary>
-    void BecomeTombstone();
-}
 
 /// <summary>
 /// Merges a peer's region into an adjacent one, or an adjacent one into it. The source's leader drives a merge with
@@ -44,24 +17,30 @@ internal interface IPeerForMerge : IPeerView
 ///   target                                            CommitMerge,  or any change of its epoch
 /// </code>
 /// </summary>
-internal sealed class PeerMerge
+/// <param name="initial">The merge that the region had prepared when the peer started; null if there is none.</param>
+internal sealed class PeerMerge(
+    Replica replica,
+    RaftNode raft,
+    RequestValidator validator,
+    Proposer proposer,
+    PeerHibernation hibernation,
+    PeerRemoval removal,
+    MergeState? initial
+)
 {
-    private readonly IPeerForMerge _peer;
-    private readonly RaftNode _raft;
-    private readonly PeerConfig _config;
-
     /// <summary>
     /// The peers that have reported to this leader that they have stored the entry at <see cref="UnsettledIndex"/>.
     /// </summary>
     private readonly HashSet<ulong> _storedBy = [];
 
     /// <summary>The merge into another region that this region has prepared; null if there is none.</summary>
-    private MergeState? _prepared;
+    private MergeState? _prepared = initial;
 
     /// <summary>
     /// The index of the last merge entry in the region's log that this peer has applied and synced; 0 if there is none.
+    /// A store that opens, and one that restarts a failed peer, have synced everything that they read.
     /// </summary>
-    private ulong _storedIndex;
+    private ulong _storedIndex = UnsettledIndexOf(replica.Region, initial);
 
     /// <summary>The index of the last entry that this peer has proposed to commit or to end a merge.</summary>
     private ulong _stepIndex;
@@ -79,24 +58,6 @@ internal sealed class PeerMerge
     /// </summary>
     private bool _isCommitted;
 
-    /// <param name="prepared">
-    /// The merge that the region had prepared when the peer started; null if there is none.
-    /// </param>
-    public PeerMerge(IPeerForMerge peer, RaftNode raft, PeerConfig config, MergeState? prepared)
-    {
-        _peer = peer;
-        _raft = raft;
-        _config = config;
-        _prepared = prepared;
-        // A store that opens, and one that restarts a failed peer, have synced everything that they read.
-        _storedIndex = UnsettledIndex;
-    }
-
-    /// <summary>
-    /// True while the region is the source of a prepared merge. Until that merge ends, the region serves no requests.
-    /// </summary>
-    public bool IsPrepared => _prepared is not null;
-
     /// <summary>True if the region takes part in no merge, and none is requested.</summary>
     public bool IsIdle => UnsettledIndex == 0 && _pendingRequests == 0;
 
@@ -104,21 +65,24 @@ internal sealed class PeerMerge
     /// Whether the last proposed step is still to be applied. After a change of leader it may be gone from the log. In
     /// an idle region no other entry would ever be applied at its index.
     /// </summary>
-    public bool IsStepPending => _stepIndex > _peer.AppliedIndex && _stepIndex <= _raft.LastIndex;
+    public bool IsStepPending => _stepIndex > replica.AppliedIndex && _stepIndex <= raft.LastIndex;
 
     /// <summary>
     /// True while no follower may need a snapshot because of a compaction: a snapshot could lead it past a merge that
     /// it has not applied, and its store would keep the other region's peer. A new leader doesn't know whether there is
     /// such a merge until it has applied an entry of its own.
     /// </summary>
-    public bool MustKeepLog => UnsettledIndex != 0 || IsStepPending || !_raft.HasAppliedInTerm;
+    public bool MustKeepLog => UnsettledIndex != 0 || IsStepPending || !raft.HasAppliedInTerm;
 
     /// <summary>
     /// The index of the merge entry in the region's log that all replicas have to store; 0 if there is none.
     /// </summary>
-    private ulong UnsettledIndex => _prepared?.Commit ?? (Region.MergeIsUnsettled ? Region.MergeIndex : 0);
+    private ulong UnsettledIndex => UnsettledIndexOf(Region, _prepared);
 
-    private Region Region => _peer.Region;
+    private Region Region => replica.Region;
+
+    private static ulong UnsettledIndexOf(Region region, MergeState? prepared) =>
+        prepared?.Commit ?? (region.MergeIsUnsettled ? region.MergeIndex : 0);
 
     // ---- requests
 
@@ -128,7 +92,7 @@ internal sealed class PeerMerge
     public void Submit(MergeRequest request)
     {
         _pendingRequests++;
-        _peer.Out.MergesWanted = [.. _peer.Out.MergesWanted, request];
+        replica.Out.MergesWanted = [.. replica.Out.MergesWanted, request];
     }
 
     /// <summary>
@@ -140,9 +104,9 @@ internal sealed class PeerMerge
     public void Propose(MergeRequest request, RegionLocalState? target)
     {
         _pendingRequests--;
-        if (_peer.Check(request) is { } refusal)
+        if (validator.Check(request) is { } refusal)
         {
-            _peer.Reply(request, refusal);
+            replica.Reply(request, refusal);
             return;
         }
 
@@ -150,17 +114,17 @@ internal sealed class PeerMerge
             target is { State: PeerState.Normal } && target.Region.RegionEpoch.Equals(request.Target.RegionEpoch)
                 ? RegionState.CheckMerge(Region, target.Region)
                 : $"region {Region.Id} cannot merge into region {request.Target.Id}, which has changed";
-        if (error is null && !_raft.Followers.All(f => f is { State: ReplicationState.Replicate, SilentChecks: < 2 }))
+        if (error is null && !raft.Followers.All(f => f is { State: ReplicationState.Replicate, SilentChecks: < 2 }))
             error =
                 $"region {Region.Id} cannot merge into region {request.Target.Id} while a replica is behind or does not respond";
         if (error is not null)
         {
-            _peer.Reply(request, RegionErrors.Other(error));
+            replica.Reply(request, RegionErrors.Other(error));
             return;
         }
 
         var prepare = new PrepareMergeRequest { Target = target!.Region };
-        _peer.ProposeRangeChange(
+        proposer.ProposeRangeChange(
             request,
             new AdminRequest { CmdType = AdminCmdType.PrepareMerge, PrepareMerge = prepare }
         );
@@ -172,19 +136,19 @@ internal sealed class PeerMerge
     public void OnPrepared(ApplyEffect.MergePrepared prepared)
     {
         Reset(prepared.Merge);
-        _peer.Out.SyncMerge = prepared.Index;
+        replica.Out.SyncMerge = prepared.Index;
     }
 
     /// <summary>Notes that the target has applied CommitMerge, and so has taken over the source's range.</summary>
     public void OnMerged(ApplyEffect.Merged merged)
     {
         Reset(null);
-        _peer.Out.RangeChanges =
+        replica.Out.RangeChanges =
         [
-            .. _peer.Out.RangeChanges,
+            .. replica.Out.RangeChanges,
             new MergeTask(merged.Region, merged.Source, merged.PreparedAt),
         ];
-        _peer.Out.SyncMerge = merged.Index;
+        replica.Out.SyncMerge = merged.Index;
     }
 
     /// <summary>Notes that the merge is rolled back, or that all replicas of the target have stored it.</summary>
@@ -209,22 +173,24 @@ internal sealed class PeerMerge
     /// </summary>
     public void OnSnapshotNeeded(ulong follower)
     {
-        if (!Region.MergeIsUnsettled || follower > _peer.Self.Id || _storedBy.Contains(follower))
+        if (!Region.MergeIsUnsettled || follower > replica.Self.Id || _storedBy.Contains(follower))
             return;
-        var older = _raft
+        var older = raft
             .Followers.Where(f =>
                 f is { IsLearner: false, RecentlyActive: true, State: ReplicationState.Replicate }
-                && f.Id < _peer.Self.Id
+                && f.Id < replica.Self.Id
             )
             .OrderBy(f => f.Id);
-        if (older.Select(f => f.Id).FirstOrDefault() is not 0 and var target)
-            _raft.TransferLeader(target);
+        var target = older.Select(f => f.Id).FirstOrDefault();
+        if (target != 0)
+            raft.TransferLeader(target);
     }
 
     /// <summary>Forgets what is known of an earlier merge.</summary>
     private void Reset(MergeState? prepared)
     {
         _prepared = prepared;
+        replica.IsMerging = prepared is not null;
         _storedBy.Clear();
         _ticksSincePrepare = 0;
         _isOutdated = _isCommitted = false;
@@ -236,7 +202,7 @@ internal sealed class PeerMerge
     {
         if (_prepared is not null)
         {
-            _peer.Out.MergeToCompare = _prepared;
+            replica.Out.MergeToCompare = _prepared;
             _ticksSincePrepare++;
         }
 
@@ -267,13 +233,13 @@ internal sealed class PeerMerge
             || source.MergeState.Commit != _prepared.Commit
         )
             return;
-        var expected = _prepared.Target.Peers.First(p => p.StoreId == _config.StoreId);
-        var found = target?.Region.Peers.FirstOrDefault(p => p.StoreId == _config.StoreId);
+        var expected = _prepared.Target.Peers.First(p => p.StoreId == replica.Config.StoreId);
+        var found = target?.Region.Peers.FirstOrDefault(p => p.StoreId == replica.Config.StoreId);
         if (found?.Id == expected.Id && _prepared.Target.RegionEpoch.IsOlderThan(target!.Region.RegionEpoch))
         {
             Invariant.Check(
                 !_isCommitted,
-                $"region {Region.Id}, peer {_peer.Self.Id}: its merge was committed, "
+                $"region {Region.Id}, peer {replica.Self.Id}: its merge was committed, "
                     + $"but region {target.Region.Id} has changed here without it"
             );
             _isOutdated = true;
@@ -284,32 +250,33 @@ internal sealed class PeerMerge
         )
         {
             // The peer that would have taken over the rows was removed before it could do so.
-            _peer.BecomeTombstone();
+            removal.BecomeTombstone();
         }
     }
 
     /// <summary>Handles a message about a merge, from a peer of this region or of the other one.</summary>
-    public void Step(RaftMessage message, TimeSpan now)
+    /// <param name="compacted">See <see cref="LogCompaction.CompactedIndex"/>.</param>
+    public void Step(RaftMessage message, ulong compacted, TimeSpan now)
     {
         var merge = message.Merge;
         switch (merge.Step)
         {
-            case MergeStep.MergeStored when _raft.IsLeader && merge.Index == UnsettledIndex:
+            case MergeStep.MergeStored when raft.IsLeader && merge.Index == UnsettledIndex:
                 if (_storedBy.Add(message.FromPeer.Id))
                     Advance();
                 break;
-            case MergeStep.MergeOutdated when _raft.IsLeader && merge.Index == _prepared?.Commit:
+            case MergeStep.MergeOutdated when raft.IsLeader && merge.Index == _prepared?.Commit:
                 _isOutdated = true;
                 break;
             case MergeStep.MergeCommitted when merge.Index == _prepared?.Commit:
                 _isCommitted = true;
                 break;
             case MergeStep.MergeCommit or MergeStep.MergeCancel when LeadsUnchangedTarget(message):
-                _peer.NoteActivity(now);
+                hibernation.NoteActivity(now);
                 if (merge.Step == MergeStep.MergeCancel)
                     ProposeNextVersion();
                 else
-                    ProposeCommit(merge);
+                    ProposeCommit(merge, compacted);
                 break;
         }
     }
@@ -330,7 +297,7 @@ internal sealed class PeerMerge
         var index = UnsettledIndex;
         if (index == 0)
             return;
-        if (!_raft.IsLeader)
+        if (!raft.IsLeader)
         {
             if (_storedIndex >= index)
                 TellLeader(MergeStep.MergeStored, index);
@@ -340,7 +307,7 @@ internal sealed class PeerMerge
         }
 
         if (_storedIndex >= index)
-            _storedBy.Add(_peer.Self.Id);
+            _storedBy.Add(replica.Self.Id);
         if (IsStepPending)
             return;
         var isStored = Region.Peers.All(p => _storedBy.Contains(p.Id));
@@ -371,7 +338,7 @@ internal sealed class PeerMerge
             return;
         }
 
-        var isLate = _ticksSincePrepare > _config.MergePatienceTicks;
+        var isLate = _ticksSincePrepare > replica.Config.MergePatienceTicks;
         if (!isLate && !isStored)
             return;
         var step = new MergeMessage
@@ -389,22 +356,21 @@ internal sealed class PeerMerge
     /// Returns whether this peer leads the target of a merge, and the target is still as the source expects it.
     /// </summary>
     private bool LeadsUnchangedTarget(RaftMessage message) =>
-        _raft.IsLeader
-        && _peer.State == PeerState.Normal
+        raft.IsLeader
+        && replica.State == PeerState.Normal
         && _prepared is null
-        && _raft.HasAppliedInTerm
+        && raft.HasAppliedInTerm
         && !IsStepPending
         && Region.RegionEpoch.Equals(message.RegionEpoch);
 
-    private void ProposeCommit(MergeMessage merge)
+    private void ProposeCommit(MergeMessage merge, ulong compacted)
     {
         // Every follower must have all entries that a compaction may have removed, so that it gets the merge by the
         // log. See MustKeepLog.
-        var compacted = _peer.CompactedIndex;
         if (
             merge.Source is null
             || RegionState.CheckMerge(merge.Source, Region) is not null
-            || !_raft.Followers.All(f =>
+            || !raft.Followers.All(f =>
                 f is { State: ReplicationState.Replicate, SilentChecks: < 2 } && f.MatchIndex >= compacted
             )
         )
@@ -420,23 +386,23 @@ internal sealed class PeerMerge
 
     private void ProposeStep(AdminRequest step)
     {
-        var result = _peer.ProposeAdmin(step);
+        var result = proposer.ProposeAdmin(step);
         if (result.Accepted)
             _stepIndex = result.Index;
     }
 
     private void TellLeader(MergeStep step, ulong index)
     {
-        if (_peer.Leader is { } leader)
+        if (replica.Leader is { } leader)
             Send(Region, leader, new MergeMessage { Step = step, Index = index });
     }
 
     private void Send(Region region, MetaPeer to, MergeMessage merge) =>
-        _peer.Out.Messages.Add(
+        replica.Out.Messages.Add(
             new RaftMessage
             {
                 RegionId = region.Id,
-                FromPeer = _peer.Self,
+                FromPeer = replica.Self,
                 ToPeer = to,
                 RegionEpoch = region.RegionEpoch,
                 Merge = merge,

@@ -21,7 +21,7 @@ internal static class PeerMessage
     /// <summary>Requests of clients, all for this region.</summary>
     public sealed record Submit(IReadOnlyList<RegionRequest> Requests)
     {
-        /// <summary>See <see cref="Peer.DiskFull"/>.</summary>
+        /// <summary>See <see cref="RequestValidator.DiskFull"/>.</summary>
         public string? DiskFull { get; init; }
 
         /// <summary>See <see cref="TxnScheduler.TxnSafePoint"/>.</summary>
@@ -54,7 +54,7 @@ internal static class PeerMessage
 
     /// <summary>
     /// Tells the peer that its region can go on only if it ignores stores that are lost: see
-    /// <see cref="Peer.IgnoreStores"/>.
+    /// <see cref="PeerMembership.IgnoreStores"/>.
     /// </summary>
     public sealed record IgnoreStores(
         RegionEpoch Epoch,
@@ -64,7 +64,7 @@ internal static class PeerMessage
     );
 
     /// <summary>
-    /// Tells the peer that its region doesn't exist any more, or has removed it: see <see cref="Peer.GiveUp"/>.
+    /// Tells the peer that its region doesn't exist any more, or has removed it: see <see cref="PeerRemoval.GiveUp"/>.
     /// </summary>
     public sealed record GiveUp(RegionEpoch Epoch);
 
@@ -116,6 +116,8 @@ internal static class PeerMessage
         int? Locks,
         WrittenTotals Written
     );
+
+    public sealed record LogEntriesRead(LogRead Read, IReadOnlyList<Protocol.Eraftpb.Entry> Entries);
 
     /// <summary>A batch could not be written, or an entry can't be applied. The peer must stop.</summary>
     public sealed record ApplyFailed(Exception Cause);

@@ -51,15 +51,15 @@ internal sealed class PeerOutput
 
     public List<PeerReply> Replies { get; } = [];
 
-    /// <summary>Old entries to read from the journal; then <see cref="Peer.ProvideEntries"/>.</summary>
+    /// <summary>Old entries to read from the journal; then <see cref="PeerStorage.ProvideEntries"/>.</summary>
     public LogReadTask[] LogReads { get; set; } = [];
 
-    /// <summary>Followers that need a snapshot of the region; then <see cref="Peer.ProvideSnapshot"/>.</summary>
+    /// <summary>Followers that need a snapshot of the region; then <see cref="OutgoingSnapshots.Provide"/>.</summary>
     public SnapshotRequest[] SnapshotRequests { get; set; } = [];
 
     /// <summary>
     /// An announced snapshot whose data has to be pulled from the sender's store; then
-    /// <see cref="Peer.SnapshotStaged"/>, or <see cref="Peer.SnapshotPullFailed"/>.
+    /// <see cref="IncomingSnapshot.Staged"/>, or <see cref="IncomingSnapshot.PullFailed"/>.
     /// </summary>
     public RaftMessage? PullSnapshot { get; set; }
 
@@ -71,23 +71,23 @@ internal sealed class PeerOutput
 
     /// <summary>
     /// A staged snapshot that will not be installed. Its rows have to be deleted; then
-    /// <see cref="Peer.UnusedSnapshotDeleted"/>, and its range is free again.
+    /// <see cref="IncomingSnapshot.UnusedDeleted"/>, and its range is free again.
     /// </summary>
     public RaftMessage? UnusedSnapshot { get; set; }
 
     /// <summary>
-    /// If not null, the data engine has to be synced before a truncation; then <see cref="Peer.DataSynced"/> with this
-    /// number.
+    /// If not null, the data engine has to be synced before a truncation; then <see cref="PeerStorage.DataSynced"/>
+    /// with this number.
     /// </summary>
     public long? SyncData { get; set; }
 
     /// <summary>
     /// A truncation of the journal: save its snapshot, delete the events up to the snapshot's number; then
-    /// <see cref="Peer.Truncated"/>.
+    /// <see cref="PeerStorage.Truncated"/>.
     /// </summary>
     public TruncateTask? Truncate { get; set; }
 
-    /// <summary>Splits for which PD has to be asked for ids; then <see cref="Peer.ProposeSplit"/>.</summary>
+    /// <summary>Splits for which PD has to be asked for ids; then <see cref="PeerSplit.Propose"/>.</summary>
     public SplitRequest[] SplitIdsWanted { get; set; } = [];
 
     /// <summary>

@@ -11,27 +11,6 @@ using ReadState = TiKvActors.Raft.ReadState;
 
 namespace TiKvActors.Regions.Peers;
 
-/// <summary>What <see cref="PeerReads"/> needs from its peer.</summary>
-internal interface IPeerForReads : IPeerView
-{
-    TxnScheduler Scheduler { get; }
-
-    /// <summary>True while the region is the source of a prepared merge, and so serves no requests.</summary>
-    bool IsMerging { get; }
-
-    /// <summary>Returns why the peer cannot serve a new request; null if it can.</summary>
-    Error? Check(RegionRequest request);
-
-    /// <summary>Checks again what may have changed in the region while the request waited.</summary>
-    Error? Recheck(RegionRequest request);
-
-    /// <summary>Returns the error that sends a client to the leader.</summary>
-    Error NotLeader();
-
-    /// <summary>Sends a Raft message to another peer of the region.</summary>
-    void Send(Message message);
-}
-
 /// <summary>
 /// Decides when a peer may serve a read. There are three kinds.
 /// <para>
@@ -56,7 +35,14 @@ internal interface IPeerForReads : IPeerView
 /// <param name="random">
 /// Draws the first read id. An answer to an earlier incarnation of the peer must match no request of this one.
 /// </param>
-internal sealed class PeerReads(IPeerForReads peer, RaftNode raft, PeerConfig config, Random random)
+internal sealed class PeerReads(
+    Replica replica,
+    RaftNode raft,
+    RequestValidator validator,
+    TxnScheduler scheduler,
+    RaftSender sender,
+    Random random
+)
 {
     /// <summary>Reads for which no read index has been requested yet.</summary>
     private readonly List<RegionRequest> _new = [];
@@ -97,7 +83,7 @@ internal sealed class PeerReads(IPeerForReads peer, RaftNode raft, PeerConfig co
     public bool AwaitsApplication => _waitingForMinIndex.Count + _waitingForApply.Count > 0 || _hasLeaderRead;
 
     /// <summary>The part of this peer's state that its store can read without asking it.</summary>
-    public ReadProgress Progress { get; } = new(peer.Self);
+    public ReadProgress Progress { get; } = new(replica.Self);
 
     public static bool IsReplicaRead(RegionRequest request) =>
         request is ReadRequest and not IndexRequest && request.Context.ReplicaRead;
@@ -108,8 +94,8 @@ internal sealed class PeerReads(IPeerForReads peer, RaftNode raft, PeerConfig co
     /// <summary>Accepts a read that the peer has checked, unless too many reads wait.</summary>
     public void Submit(ReadRequest read)
     {
-        if (Pending >= config.MaxPendingRequests)
-            peer.Reply(read, Busy($"region {peer.Region.Id} already has {Pending} waiting reads"));
+        if (Pending >= replica.Config.MaxPendingRequests)
+            replica.Reply(read, replica.Busy($"region {replica.Region.Id} already has {Pending} waiting reads"));
         else
             Add(read);
     }
@@ -124,16 +110,16 @@ internal sealed class PeerReads(IPeerForReads peer, RaftNode raft, PeerConfig co
     private void Add(ReadRequest read)
     {
         // The deletion's timestamp may be below the read's, so the read must not see the keys.
-        if (raft.IsLeader && peer.Scheduler.IsErasing && read.ReadTs is not (0 or ulong.MaxValue))
+        if (raft.IsLeader && scheduler.IsErasing && read.ReadTs is not (0 or ulong.MaxValue))
         {
-            peer.Reply(read, RegionErrors.ReadIndexNotReady(peer.Region.Id, "a range is being deleted"));
+            replica.Reply(read, RegionErrors.ReadIndexNotReady(replica.Region.Id, "a range is being deleted"));
             return;
         }
 
         Pending++;
         read.Timeline?.Enter(RequestStage.ReadIndex);
         if (raft.IsLeader)
-            peer.Scheduler.BeginRead(read);
+            scheduler.BeginRead(read);
         _new.Add(read);
     }
 
@@ -162,7 +148,9 @@ internal sealed class PeerReads(IPeerForReads peer, RaftNode raft, PeerConfig co
         foreach (var read in reads)
             Fail(
                 read,
-                refusal == Refusal.TooMuchInFlight ? Busy("too many reads wait for a read index") : peer.NotLeader()
+                refusal == Refusal.TooMuchInFlight
+                    ? replica.Busy("too many reads wait for a read index")
+                    : replica.NotLeader()
             );
     }
 
@@ -182,20 +170,20 @@ internal sealed class PeerReads(IPeerForReads peer, RaftNode raft, PeerConfig co
             if (read is IndexRequest and not FollowerRead)
             {
                 Pending--;
-                peer.Reply(read, null, Math.Max(state.Index, read.MinAppliedIndex));
+                replica.Reply(read, null, Math.Max(state.Index, read.MinAppliedIndex));
                 continue;
             }
 
-            if (Math.Max(state.Index, read.MinAppliedIndex) > peer.AppliedIndex)
+            if (Math.Max(state.Index, read.MinAppliedIndex) > replica.AppliedIndex)
             {
                 read.Timeline?.Enter(RequestStage.ApplyWait);
                 // If other reads wait, the applier has been told already.
-                peer.Out.AwaitsApplication |= _waitingForApply.Count == 0;
+                replica.Out.AwaitsApplication |= _waitingForApply.Count == 0;
             }
 
-            if (read.MinAppliedIndex > Math.Max(state.Index, peer.AppliedIndex))
+            if (read.MinAppliedIndex > Math.Max(state.Index, replica.AppliedIndex))
                 _waitingForMinIndex.Add(read);
-            else if (state.Index <= peer.AppliedIndex)
+            else if (state.Index <= replica.AppliedIndex)
                 Release(read, now);
             else
                 _waitingForApply.Enqueue((state.Index, read));
@@ -208,7 +196,7 @@ internal sealed class PeerReads(IPeerForReads peer, RaftNode raft, PeerConfig co
         if (!_waitingForRaft.Remove(readId, out var reads))
             return;
         foreach (var read in reads)
-            Fail(read, peer.NotLeader());
+            Fail(read, replica.NotLeader());
     }
 
     /// <summary>Notes that committed entries were handed out to be applied.</summary>
@@ -217,7 +205,7 @@ internal sealed class PeerReads(IPeerForReads peer, RaftNode raft, PeerConfig co
     /// <summary>Releases the reads whose index is applied now.</summary>
     public void OnApplied(TimeSpan now)
     {
-        while (_waitingForApply.TryPeek(out var next) && next.Index <= peer.AppliedIndex)
+        while (_waitingForApply.TryPeek(out var next) && next.Index <= replica.AppliedIndex)
         {
             _waitingForApply.Dequeue();
             Release(next.Request, now);
@@ -225,7 +213,7 @@ internal sealed class PeerReads(IPeerForReads peer, RaftNode raft, PeerConfig co
 
         for (var i = 0; i < _waitingForMinIndex.Count; i++)
         {
-            if (_waitingForMinIndex[i].MinAppliedIndex > peer.AppliedIndex)
+            if (_waitingForMinIndex[i].MinAppliedIndex > replica.AppliedIndex)
                 continue;
             var read = _waitingForMinIndex[i];
             _waitingForMinIndex.RemoveAt(i--);
@@ -274,14 +262,14 @@ internal sealed class PeerReads(IPeerForReads peer, RaftNode raft, PeerConfig co
             AnswerFollower(follower, request.MinAppliedIndex);
         else if (request.Deadline <= now)
             Fail(request, RegionErrors.DeadlineExceeded());
-        else if (peer.Recheck(request) is { } moved)
+        else if (validator.Recheck(request) is { } moved)
             Fail(request, moved);
         else if (request is LatchedRequest latched)
-            peer.Out.Decisions.Add(peer.Scheduler.Prepare(latched));
+            replica.Out.Decisions.Add(scheduler.Prepare(latched));
         else
         {
             Pending--;
-            peer.Out.Reads.Add(peer.Scheduler.Prepare((ReadRequest)request));
+            replica.Out.Reads.Add(scheduler.Prepare((ReadRequest)request));
         }
     }
 
@@ -289,24 +277,22 @@ internal sealed class PeerReads(IPeerForReads peer, RaftNode raft, PeerConfig co
     {
         if (request is LatchedRequest latched)
         {
-            peer.Scheduler.EndStep(latched, error);
+            scheduler.EndStep(latched, error);
             return;
         }
 
         Pending--;
-        peer.Reply(request, error);
+        replica.Reply(request, error);
     }
-
-    private Error Busy(string reason) => RegionErrors.ServerIsBusy(reason, config.BusyBackoff);
 
     // ---- replica reads
 
     private void AskLeaderForReadIndex(List<RegionRequest> reads)
     {
         // Some reads may have been accepted while this peer still led.
-        foreach (var read in reads.Where(r => !IsReplicaRead(r) || peer.Leader is null))
-            Fail(read, peer.NotLeader());
-        reads.RemoveAll(r => !IsReplicaRead(r) || peer.Leader is null);
+        foreach (var read in reads.Where(r => !IsReplicaRead(r) || replica.Leader is null))
+            Fail(read, replica.NotLeader());
+        reads.RemoveAll(r => !IsReplicaRead(r) || replica.Leader is null);
         if (reads.Count == 0)
             return;
         _waitingForLeader.Add(++_lastReadId, reads);
@@ -337,11 +323,11 @@ internal sealed class PeerReads(IPeerForReads peer, RaftNode raft, PeerConfig co
             .Max();
         var context = new byte[8];
         BinaryPrimitives.WriteUInt64LittleEndian(context, readId);
-        peer.Send(
+        sender.Send(
             new Message
             {
                 MsgType = MessageType.MsgReadIndex,
-                From = peer.Self.Id,
+                From = replica.Self.Id,
                 To = raft.LeaderId,
                 Context = UnsafeByteOperations.UnsafeWrap(context),
                 Entries = { new Entry { Data = new ReadIndexRequest { StartTs = readTs }.ToByteString() } },
@@ -360,8 +346,8 @@ internal sealed class PeerReads(IPeerForReads peer, RaftNode raft, PeerConfig co
             case MessageType.MsgReadIndex:
                 if (
                     raft.IsLeader
-                    && !peer.IsMerging
-                    && Pending < config.MaxPendingRequests
+                    && !replica.IsMerging
+                    && Pending < replica.Config.MaxPendingRequests
                     && message.Entries is [var entry]
                 )
                     Add(new FollowerRead(message, ReadIndexRequest.Parser.ParseFrom(entry.Data).StartTs));
@@ -382,11 +368,11 @@ internal sealed class PeerReads(IPeerForReads peer, RaftNode raft, PeerConfig co
         // leader.
         if (!raft.IsLeader)
             return;
-        peer.Send(
+        sender.Send(
             new Message
             {
                 MsgType = MessageType.MsgReadIndexResp,
-                From = peer.Self.Id,
+                From = replica.Self.Id,
                 To = read.Message.From,
                 Term = raft.Term,
                 Context = read.Message.Context,
@@ -403,7 +389,7 @@ internal sealed class PeerReads(IPeerForReads peer, RaftNode raft, PeerConfig co
         foreach (var read in reads)
         {
             read.MinAppliedIndex = readIndex;
-            if (readIndex <= peer.AppliedIndex)
+            if (readIndex <= replica.AppliedIndex)
             {
                 Release(read, now);
                 continue;
@@ -411,7 +397,7 @@ internal sealed class PeerReads(IPeerForReads peer, RaftNode raft, PeerConfig co
 
             read.Timeline?.Enter(RequestStage.ApplyWait);
             _waitingForMinIndex.Add(read);
-            peer.Out.AwaitsApplication = true;
+            replica.Out.AwaitsApplication = true;
         }
     }
 
@@ -425,7 +411,7 @@ internal sealed class PeerReads(IPeerForReads peer, RaftNode raft, PeerConfig co
         _waitingForLeader.Clear();
         _waitingForMinIndex.Clear();
         foreach (var read in reads)
-            Fail(read, peer.NotLeader());
+            Fail(read, replica.NotLeader());
     }
 
     // ---- stale reads
@@ -435,15 +421,15 @@ internal sealed class PeerReads(IPeerForReads peer, RaftNode raft, PeerConfig co
     {
         Progress.NoteDemand();
         if (read.Deadline <= now)
-            peer.Reply(read, RegionErrors.DeadlineExceeded());
-        else if (peer.Check(read) is { } error)
-            peer.Reply(read, error);
+            replica.Reply(read, RegionErrors.DeadlineExceeded());
+        else if (validator.Check(read) is { } error)
+            replica.Reply(read, error);
         else if (read.ReadTs > Progress.SafeTs)
-            peer.Reply(read, RegionErrors.DataIsNotReady(peer.Region.Id, peer.Self.Id, Progress.SafeTs));
+            replica.Reply(read, RegionErrors.DataIsNotReady(replica.Region.Id, replica.Self.Id, Progress.SafeTs));
         else
         {
             read.Timeline?.Enter(RequestStage.ReaderWait);
-            peer.Out.Reads.Add(new ReadTask(read, peer.Scheduler.RegionWithSafePoint));
+            replica.Out.Reads.Add(new ReadTask(read, scheduler.RegionWithSafePoint));
         }
     }
 
@@ -451,7 +437,7 @@ internal sealed class PeerReads(IPeerForReads peer, RaftNode raft, PeerConfig co
     /// Updates <see cref="Progress"/>. The shell calls this after every change, before it sends anything that depends
     /// on the change.
     /// </summary>
-    public void PublishProgress() => Progress.Publish(peer.Region, raft.Term, raft.LeaderId, peer.AppliedIndex);
+    public void PublishProgress() => Progress.Publish(replica.Region, raft.Term, raft.LeaderId, replica.AppliedIndex);
 
     /// <summary>
     /// Makes this leader choose only commit timestamps above <paramref name="timestamp"/> from now on. Commit
@@ -465,8 +451,8 @@ internal sealed class PeerReads(IPeerForReads peer, RaftNode raft, PeerConfig co
     /// </returns>
     public ulong? Resolve(ulong timestamp) =>
         // Transactions that earlier leaders accepted may still commit at any timestamp.
-        raft.HasAppliedInTerm && !peer.IsMerging
-            ? peer.Scheduler.Resolve(timestamp)
+        raft.HasAppliedInTerm && !replica.IsMerging
+            ? scheduler.Resolve(timestamp)
             : null;
 
     /// <summary>Another replica's request for a read index. It is answered with a message.</summary>

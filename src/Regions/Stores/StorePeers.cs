@@ -214,7 +214,7 @@ internal sealed class StorePeers<TPeer>(
             host.Deliver(entry.Peer, message);
         else if (_merged.TryGetValue(message.RegionId, out var preparedAt))
             AnswerForMerged(message, preparedAt);
-        else if (message.Message is { } content && Peer.MayCreatePeer(content) && IsForFuturePeer(message))
+        else if (message.Message is { } content && RaftSender.MayCreatePeer(content) && IsForFuturePeer(message))
             CreatePeer(message);
         else if (
             message is { ExtraMsg.Type: ExtraMessageType.MsgHibernateRequest, FromPeer: not null }

@@ -92,7 +92,7 @@ public sealed class MetaPeerTests
     public void Meta_group_accepts_writes_of_PD_on_a_full_disk()
     {
         var leader = _cluster.Elect(MetaRegion.Id);
-        leader.Peer.DiskFull = "full";
+        leader.Peer.Validator.DiskFull = "full";
         var append = Append(leader, 1, "A");
         _cluster.Submit(leader, append);
         Assert.NotNull(append.Result.Done);

@@ -19,12 +19,12 @@ public sealed class ErasureTests
         _leader.HoldApply = true;
         Issue(1000);
         Assert.Equal(RegionErrorKind.ReadIndexNotReady, ReadAt(1001).Kind);
-        Assert.Null(_leader.Peer.Scheduler.Resolve(1001));
+        Assert.Null(_leader.Peer.Requests.Scheduler.Resolve(1001));
 
         _leader.HoldApply = false;
         _cluster.Tick();
         Assert.Null(ReadAt(1001).Error);
-        Assert.Equal(1001ul, _leader.Peer.Scheduler.Resolve(1001));
+        Assert.Equal(1001ul, _leader.Peer.Requests.Scheduler.Resolve(1001));
     }
 
     [Fact]
@@ -49,7 +49,7 @@ public sealed class ErasureTests
 
     private void Issue(ulong timestamp)
     {
-        _leader.Peer.Scheduler.TimestampIssued(_leader.Peer.Term, timestamp, _cluster.Now);
+        _leader.Peer.Requests.Scheduler.TimestampIssued(_leader.Peer.Raft.Term, timestamp, _cluster.Now);
         _cluster.Tick();
     }
 

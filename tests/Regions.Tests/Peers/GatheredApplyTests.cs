@@ -13,7 +13,7 @@ public class GatheredApplyTests
             replica.AppliesOnlyIfAwaited = true;
     }
 
-    private ulong Unapplied => _leader.Peer.LastIndex - _leader.Peer.AppliedIndex;
+    private ulong Unapplied => _leader.Peer.Raft.LastIndex - _leader.Peer.Replica.AppliedIndex;
 
     [Fact]
     public void Put_is_answered_before_it_is_applied_and_the_next_get_sees_it()

@@ -8,13 +8,13 @@ public sealed class HandOverTests
     {
         var cluster = new PeerCluster(3);
         var leader = cluster.Elect();
-        var term = leader.Peer.Term;
+        var term = leader.Peer.Raft.Term;
         HandOver(cluster, leader);
         Assert.False(leader.Peer.IsLeader);
-        Assert.True(leader.Peer.HasHandedOver);
+        Assert.True(leader.Peer.Transfer.HasHandedOver);
         var next = cluster.LeaderOf(1);
-        Assert.Equal(term + 1, next.Peer.Term);
-        Assert.Equal(next.Peer.Self, leader.Peer.Leader);
+        Assert.Equal(term + 1, next.Peer.Raft.Term);
+        Assert.Equal(next.Peer.Self, leader.Peer.Replica.Leader);
         var put = TestWrite.Put(next, "a", "1");
         cluster.Submit(next, put);
         Assert.Null(put.Outcome.Error);
@@ -51,7 +51,7 @@ public sealed class HandOverTests
             // answered.
             cluster.Tick(3);
             Assert.Equal(others.Single(r => r != away), cluster.LeaderOf(1));
-            Assert.True(leader.Peer.HasHandedOver);
+            Assert.True(leader.Peer.Transfer.HasHandedOver);
         }
     }
 
@@ -66,11 +66,11 @@ public sealed class HandOverTests
         var chosen = cluster.Replicas.Single(r => r != leader && r != behind);
         cluster.CutOff(chosen.StoreId);
         HandOver(cluster, leader);
-        Assert.False(leader.Peer.HasHandedOver);
+        Assert.False(leader.Peer.Transfer.HasHandedOver);
         cluster.ReleaseJournal(behind.StoreId);
         cluster.Tick(30);
         Assert.Equal(behind, cluster.LeaderOf(1));
-        Assert.True(leader.Peer.HasHandedOver);
+        Assert.True(leader.Peer.Transfer.HasHandedOver);
     }
 
     [Fact]
@@ -83,12 +83,12 @@ public sealed class HandOverTests
         cluster.Submit(leader, put);
         HandOver(cluster, leader);
         Assert.False(leader.Peer.IsLeader);
-        Assert.False(leader.Peer.HasHandedOver);
+        Assert.False(leader.Peer.Transfer.HasHandedOver);
         leader.HoldApply = false;
         cluster.Run();
         Assert.True(put.Outcome.IsSettled);
         Assert.Null(put.Outcome.Error);
-        Assert.True(leader.Peer.HasHandedOver);
+        Assert.True(leader.Peer.Transfer.HasHandedOver);
     }
 
     [Fact]
@@ -98,13 +98,13 @@ public sealed class HandOverTests
         var leader = three.Elect();
         var follower = three.Replicas.First(r => r != leader);
         HandOver(three, follower);
-        Assert.True(follower.Peer.HasHandedOver);
+        Assert.True(follower.Peer.Transfer.HasHandedOver);
         Assert.True(leader.Peer.IsLeader);
 
         var alone = new PeerCluster(1);
         var only = alone.Elect();
         HandOver(alone, only);
-        Assert.True(only.Peer.HasHandedOver);
+        Assert.True(only.Peer.Transfer.HasHandedOver);
         Assert.True(only.Peer.IsLeader);
     }
 
@@ -120,17 +120,17 @@ public sealed class HandOverTests
         var leader = anotherLeads ? cluster.Elect() : null;
         var stops = cluster.Replicas.First(r => r != leader);
         HandOver(cluster, stops);
-        Assert.Equal(anotherLeads, stops.Peer.HasHandedOver);
+        Assert.Equal(anotherLeads, stops.Peer.Transfer.HasHandedOver);
         stops.Peer.Campaign(cluster.Now);
         cluster.Run();
         cluster.Tick(3);
         Assert.NotEqual(stops, cluster.LeaderOf(1));
-        Assert.True(stops.Peer.HasHandedOver);
+        Assert.True(stops.Peer.Transfer.HasHandedOver);
     }
 
     private static void HandOver(PeerCluster cluster, PeerCluster.Replica replica)
     {
-        replica.Peer.HandOver(cluster.Now);
+        replica.Peer.Transfer.HandOver(cluster.Now);
         cluster.Run();
     }
 }

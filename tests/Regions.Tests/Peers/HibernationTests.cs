@@ -18,22 +18,22 @@ public sealed class HibernationTests
     public void Idle_region_hibernates_until_a_request_comes()
     {
         var leader = FallAsleep();
-        var term = leader.Peer.Term;
+        var term = leader.Peer.Raft.Term;
         Assert.False(leader.Peer.HasOutput);
         _cluster.Tick(Long);
-        Assert.True(leader.Peer.IsLeader && leader.Peer.Term == term);
-        Assert.False(leader.Peer.HasLease(_cluster.Now), "a lease outlived the heartbeats");
+        Assert.True(leader.Peer.IsLeader && leader.Peer.Raft.Term == term);
+        Assert.False(leader.Peer.Raft.HasLease(_cluster.Now), "a lease outlived the heartbeats");
 
         var put = TestWrite.Put(leader, "k", "v");
         _cluster.Submit(leader, put);
         Assert.True(put.Outcome is { IsSettled: true, Error: null });
-        Assert.All(_cluster.Replicas, r => Assert.False(r.Peer.IsAsleep));
+        Assert.All(_cluster.Replicas, r => Assert.False(r.Peer.Hibernation.IsAsleep));
         FallAsleep();
         var get = TestRead.Get(leader, "k");
         _cluster.Submit(leader, get);
         Assert.Equal("v", get.Outcome.Result);
-        Assert.True(leader.Peer.HasLease(_cluster.Now));
-        Assert.Equal(term, leader.Peer.Term);
+        Assert.True(leader.Peer.Raft.HasLease(_cluster.Now));
+        Assert.Equal(term, leader.Peer.Raft.Term);
     }
 
     /// <summary>
@@ -45,11 +45,11 @@ public sealed class HibernationTests
         var cluster = new PeerCluster(3, c => c with { HibernateAfterTicks = 1000 });
         cluster.Elect();
         cluster.Tick(20);
-        Assert.All(cluster.Replicas, r => Assert.True(r.Peer.IsAsleep));
+        Assert.All(cluster.Replicas, r => Assert.True(r.Peer.Hibernation.IsAsleep));
         var leader = cluster.Replicas.Single(r => r.Peer.IsLeader);
         cluster.Submit(leader, TestWrite.Put(leader, "k", "v"));
         cluster.Tick(100);
-        Assert.DoesNotContain(cluster.Replicas, r => r.Peer.IsAsleep);
+        Assert.DoesNotContain(cluster.Replicas, r => r.Peer.Hibernation.IsAsleep);
     }
 
     /// <summary>
@@ -65,7 +65,7 @@ public sealed class HibernationTests
         for (var i = 0; i < Long; i++)
         {
             _cluster.Tick();
-            Assert.False(leader.Peer.IsAsleep || slow.Peer.IsAsleep);
+            Assert.False(leader.Peer.Hibernation.IsAsleep || slow.Peer.Hibernation.IsAsleep);
         }
 
         slow.HoldApply = false;
@@ -80,14 +80,14 @@ public sealed class HibernationTests
         _cluster.CutOff(away.StoreId);
         _cluster.Submit(leader, TestWrite.Put(leader, "k", "v"));
         _cluster.Tick(15);
-        Assert.False(leader.Peer.IsAsleep);
+        Assert.False(leader.Peer.Hibernation.IsAsleep);
         _cluster.Tick(Long);
-        Assert.Equal([away], _cluster.Replicas.Where(r => !r.Peer.IsAsleep));
+        Assert.Equal([away], _cluster.Replicas.Where(r => !r.Peer.Hibernation.IsAsleep));
 
         _cluster.Reconnect(away.StoreId);
         _cluster.Tick(Long);
         Assert.Equal(leader, FallAsleep());
-        Assert.Equal(leader.Peer.AppliedIndex, away.Peer.AppliedIndex);
+        Assert.Equal(leader.Peer.Replica.AppliedIndex, away.Peer.Replica.AppliedIndex);
     }
 
     /// <summary>The learner may not exist yet. Only messages of the leader create it.</summary>
@@ -110,7 +110,7 @@ public sealed class HibernationTests
         for (var i = 0; i < Long; i++)
         {
             _cluster.Tick();
-            Assert.False(leader.Peer.IsAsleep);
+            Assert.False(leader.Peer.Hibernation.IsAsleep);
         }
     }
 
@@ -120,9 +120,9 @@ public sealed class HibernationTests
     {
         var leader = FallAsleep();
         _cluster.Submit(leader, TestRead.Get(leader, "k"));
-        Assert.Single(_cluster.Replicas, r => !r.Peer.IsAsleep);
+        Assert.Single(_cluster.Replicas, r => !r.Peer.Hibernation.IsAsleep);
         _cluster.Submit(leader, TestRead.Get(leader, "k"));
-        Assert.All(_cluster.Replicas, r => Assert.False(r.Peer.IsAsleep));
+        Assert.All(_cluster.Replicas, r => Assert.False(r.Peer.Hibernation.IsAsleep));
     }
 
     [Fact]
@@ -132,7 +132,7 @@ public sealed class HibernationTests
         foreach (var follower in _cluster.Replicas.Where(r => r != leader))
             _cluster.CutOff(follower.StoreId);
         _cluster.Tick(Long);
-        Assert.DoesNotContain(_cluster.Replicas, r => r.Peer.IsAsleep);
+        Assert.DoesNotContain(_cluster.Replicas, r => r.Peer.Hibernation.IsAsleep);
     }
 
     /// <summary>The followers that have agreed already hibernate. The leader's next messages wake them.</summary>
@@ -151,16 +151,16 @@ public sealed class HibernationTests
         } while (questions.Count == 0);
         var answers = questions.SelectMany(Answer).ToList();
         Assert.All(answers, a => Assert.Equal(ExtraMessageType.MsgHibernateResponse, a.ExtraMsg.Type));
-        Assert.Equal(2, _cluster.Replicas.Count(r => r.Peer.IsAsleep));
+        Assert.Equal(2, _cluster.Replicas.Count(r => r.Peer.Hibernation.IsAsleep));
 
         var put = TestWrite.Put(leader, "k", "v");
         leader.Peer.Submit(put, _cluster.Now);
         foreach (var answer in answers)
             leader.Peer.Step(answer, _cluster.Now);
-        Assert.False(leader.Peer.IsAsleep);
+        Assert.False(leader.Peer.Hibernation.IsAsleep);
         _cluster.Run();
         Assert.True(put.Outcome is { IsSettled: true, Error: null });
-        Assert.All(_cluster.Replicas, r => Assert.False(r.Peer.IsAsleep));
+        Assert.All(_cluster.Replicas, r => Assert.False(r.Peer.Hibernation.IsAsleep));
     }
 
     private List<RaftMessage> Answer(RaftMessage message)
@@ -175,17 +175,17 @@ public sealed class HibernationTests
     public void Woken_follower_of_a_lost_leader_is_elected_although_the_other_follower_hibernates()
     {
         var leader = FallAsleep();
-        var term = leader.Peer.Term;
+        var term = leader.Peer.Raft.Term;
         var follower = Follower(leader);
         _cluster.CutOff(leader.StoreId);
         _cluster.Tick(Long);
-        Assert.All(_cluster.Replicas, r => Assert.True(r.Peer.IsAsleep));
+        Assert.All(_cluster.Replicas, r => Assert.True(r.Peer.Hibernation.IsAsleep));
 
         follower.Peer.Hibernation.WakeByStore(leader.StoreId, _cluster.Now);
         _cluster.Run();
         var next = _cluster.Elect();
-        Assert.True(next.Peer.Term > term);
-        Assert.False(leader.Peer.HasLease(_cluster.Now));
+        Assert.True(next.Peer.Raft.Term > term);
+        Assert.False(leader.Peer.Raft.HasLease(_cluster.Now));
 
         _cluster.Reconnect(leader.StoreId);
         _cluster.Tick(5);
@@ -197,15 +197,18 @@ public sealed class HibernationTests
     public void Woken_follower_wakes_its_leader_and_does_not_replace_it()
     {
         var leader = FallAsleep();
-        var term = leader.Peer.Term;
+        var term = leader.Peer.Raft.Term;
         _cluster.Tick(Long);
         var woken = Follower(leader);
         woken.Peer.Hibernation.WakeByStore(0, _cluster.Now);
         _cluster.Run();
         // The other follower learns nothing from the leader's heartbeats, and sleeps on.
-        Assert.Equal([leader, woken], _cluster.Replicas.Where(r => !r.Peer.IsAsleep).OrderBy(r => r != leader));
+        Assert.Equal(
+            [leader, woken],
+            _cluster.Replicas.Where(r => !r.Peer.Hibernation.IsAsleep).OrderBy(r => r != leader)
+        );
         Assert.Equal(leader, FallAsleep());
-        Assert.Equal(term, leader.Peer.Term);
+        Assert.Equal(term, leader.Peer.Raft.Term);
     }
 
     /// <summary>
@@ -215,23 +218,23 @@ public sealed class HibernationTests
     public void Restarted_follower_finds_the_hibernated_leader()
     {
         var leader = FallAsleep();
-        var term = leader.Peer.Term;
+        var term = leader.Peer.Raft.Term;
         _cluster.Tick(Long);
         var restarted = _cluster.Restart(Follower(leader).StoreId, 1);
         _cluster.Tick(Long);
-        Assert.Equal(leader.Peer.Self, restarted.Peer.Leader);
+        Assert.Equal(leader.Peer.Self, restarted.Peer.Replica.Leader);
         Assert.Equal(leader, FallAsleep());
-        Assert.Equal(term, leader.Peer.Term);
+        Assert.Equal(term, leader.Peer.Raft.Term);
     }
 
     [Fact]
     public void Restarted_leader_is_replaced_although_its_followers_hibernate()
     {
         var leader = FallAsleep();
-        var term = leader.Peer.Term;
+        var term = leader.Peer.Raft.Term;
         _cluster.Restart(leader.StoreId, 1);
         var next = _cluster.Elect();
-        Assert.True(next.Peer.Term > term);
+        Assert.True(next.Peer.Raft.Term > term);
         Assert.Equal(next, FallAsleep());
     }
 
@@ -248,7 +251,7 @@ public sealed class HibernationTests
         _cluster.Submit(leader, new TestChangePeers(leader.Context(), removal));
         _cluster.Reconnect(gone.StoreId);
         _cluster.Tick(Long);
-        Assert.True(gone.Peer.IsAsleep);
+        Assert.True(gone.Peer.Hibernation.IsAsleep);
 
         gone.Peer.Hibernation.WakeByStore(0, _cluster.Now);
         _cluster.Tick(Long);
@@ -259,10 +262,10 @@ public sealed class HibernationTests
     public void Hibernated_leader_transfers_its_leadership()
     {
         var leader = FallAsleep();
-        leader.Peer.HandOver(_cluster.Now);
+        leader.Peer.Transfer.HandOver(_cluster.Now);
         _cluster.Tick(20);
         Assert.False(leader.Peer.IsLeader);
-        Assert.True(leader.Peer.HasHandedOver);
+        Assert.True(leader.Peer.Transfer.HasHandedOver);
     }
 
     /// <summary>
@@ -277,16 +280,16 @@ public sealed class HibernationTests
         for (var i = 0; i < Long; i++)
         {
             cluster.Tick();
-            Assert.False(leader.Peer.IsAsleep);
+            Assert.False(leader.Peer.Hibernation.IsAsleep);
         }
     }
 
     private PeerCluster.Replica FallAsleep()
     {
         var leader = _cluster.Elect();
-        for (var i = 0; i < 4 * Long && _cluster.Replicas.Any(r => !r.Peer.IsAsleep); i++)
+        for (var i = 0; i < 4 * Long && _cluster.Replicas.Any(r => !r.Peer.Hibernation.IsAsleep); i++)
             _cluster.Tick();
-        Assert.All(_cluster.Replicas, r => Assert.True(r.Peer.IsAsleep));
+        Assert.All(_cluster.Replicas, r => Assert.True(r.Peer.Hibernation.IsAsleep));
         return leader;
     }
 

@@ -106,7 +106,7 @@ public sealed class LeaderChangeTests
         var put = TestWrite.Put(leader, "a", "1");
         cluster.Submit(leader, put);
 
-        leader.Peer.FailAll("the store stops");
+        leader.Peer.Requests.FailAll("the store stops");
         cluster.Run();
 
         Assert.Equal(RegionErrorKind.NotLeader, put.Outcome.Kind);

@@ -172,12 +172,12 @@ public sealed class MergeTests
     {
         // Here the left region takes over the right one.
         var target = Source;
-        target.Peer.Scheduler.TimestampIssued(target.Peer.Term, 1000, _cluster.Now);
+        target.Peer.Requests.Scheduler.TimestampIssued(target.Peer.Raft.Term, 1000, _cluster.Now);
         Assert.Equal(1000ul, HighestReadTs());
         _cluster.Submit(Target, new TestMerge(Target.Context(), target.Peer.Region));
         _cluster.Tick(5);
         Assert.Null(HighestReadTs());
-        target.Peer.Scheduler.TimestampIssued(target.Peer.Term, 2000, _cluster.Now);
+        target.Peer.Requests.Scheduler.TimestampIssued(target.Peer.Raft.Term, 2000, _cluster.Now);
         Assert.Equal(2000ul, HighestReadTs());
 
         ulong? HighestReadTs()
@@ -256,7 +256,7 @@ public sealed class MergeTests
             _cluster.Tick();
         }
 
-        Assert.True(Target.Peer.TruncatedIndex <= behind.Peer.LastIndex);
+        Assert.True(Target.Peer.Raft.TruncatedIndex <= behind.Peer.Raft.LastIndex);
         behind.HoldApply = false;
         _cluster.Reconnect(behind.StoreId);
         _cluster.Tick(30);
@@ -301,7 +301,7 @@ public sealed class MergeTests
         {
             _cluster.Tick();
             // The range of the other region is still taken on that store.
-            behind.HeldPulls.ForEach(p => behind.Peer.SnapshotPullFailed(p));
+            behind.HeldPulls.ForEach(p => behind.Peer.IncomingSnapshot.PullFailed(p));
             behind.HeldPulls.Clear();
         }
 

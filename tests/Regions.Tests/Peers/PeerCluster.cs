@@ -11,6 +11,7 @@ using TiKvActors.Raft;
 using TiKvActors.Regions.Apply;
 using TiKvActors.Regions.Meta;
 using TiKvActors.Regions.Peers;
+using TiKvActors.Regions.Peers.Shell;
 using TiKvActors.Regions.Scheduler;
 using TiKvActors.Regions.Tests.Meta;
 using TiKvActors.Storage.Mvcc;
@@ -85,7 +86,7 @@ internal sealed class PeerCluster
         for (var i = 0; i < 200; i++)
         {
             var leader = HasLeader(region) ? LeaderOf(region) : null;
-            if (leader is not null && leader.Peer.AppliedIndex == leader.Peer.LastIndex)
+            if (leader is not null && leader.Peer.Replica.AppliedIndex == leader.Peer.Raft.LastIndex)
                 return leader;
             Tick();
         }
@@ -160,7 +161,7 @@ internal sealed class PeerCluster
             if (
                 message.IsTombstone
                 || message.Message is null
-                || !PeerMachine.MayCreatePeer(message.Message)
+                || !RaftSender.MayCreatePeer(message.Message)
                 || Stores[to].States.ContainsKey(message.RegionId)
             )
                 return;
@@ -207,26 +208,14 @@ internal sealed class PeerCluster
             Journal = journal;
             var initialized = region.Peers.Count > 0;
             var memory = cluster.Stores[store];
-            var entries = new List<Entry>();
-            var segments = new LogSegments();
-            var hardState = journal.Snapshot?.HardState;
+            var log = new RecoveredLog();
+            if (journal.Snapshot is { } truncated)
+                log.Add(truncated);
             foreach (var (sequenceNr, advanced) in journal.Events)
-            {
-                hardState = advanced.HardState;
-                if (advanced.Entries.Count == 0)
-                    continue;
-                entries.RemoveAll(e => e.Index >= advanced.Entries[0].Index);
-                entries.AddRange(advanced.Entries);
-                segments.Append(advanced.Entries, sequenceNr);
-            }
-
-            var truncated = journal.Snapshot?.Index ?? (initialized ? RegionState.InitialLogIndex : 0);
-            entries.RemoveAll(e => e.Index <= truncated);
-            segments.TruncateTo(truncated);
-            var neverRan = hardState is null;
-            hardState ??= initialized
-                ? new HardState { Term = RegionState.InitialLogTerm, Commit = RegionState.InitialLogIndex }
-                : new HardState();
+                log.Add(advanced, sequenceNr);
+            var start = initialized
+                ? new PeerStart(region.Id, self, memory.States[region.Id], memory.Applied[region.Id])
+                : new PeerStart(region.Id, self);
             var config = cluster._configure(
                 new PeerConfig
                 {
@@ -235,25 +224,7 @@ internal sealed class PeerCluster
                     ProposedWrites = new ProposedWrites(100),
                 }
             );
-            Peer = new PeerMachine(
-                config,
-                new PeerInitialState
-                {
-                    Region = region,
-                    Self = self,
-                    Merge = memory.States.GetValueOrDefault(region.Id)?.MergeState,
-                    AppliedIndex = initialized ? memory.Applied[region.Id].AppliedIndex : 0,
-                    HardState = hardState,
-                    TruncatedIndex = truncated,
-                    TruncatedTerm = journal.Snapshot?.Term ?? (initialized ? RegionState.InitialLogTerm : 0),
-                    Entries = entries,
-                    Segments = segments,
-                    LastSequenceNr = journal.LastSequenceNr,
-                    NeverRan = neverRan,
-                },
-                random,
-                cluster.Now
-            );
+            Peer = new PeerMachine(config, log.ToInitialState(start, journal.LastSequenceNr), random, cluster.Now);
             if (initialized)
                 _applier = new RegionApplier(
                     region,
@@ -346,7 +317,7 @@ internal sealed class PeerCluster
             foreach (var decision in output.Decisions)
             {
                 ((TestDecision)decision.Request).Decide(Memory, decision.Region);
-                Peer.Scheduler.Decided(decision.Request, _cluster.Now);
+                Peer.Requests.Scheduler.Decided(decision.Request, _cluster.Now);
             }
 
             foreach (var reply in output.Replies)
@@ -354,11 +325,11 @@ internal sealed class PeerCluster
             if (output.Transactions is { } transactions)
                 ReportLockWaits(transactions);
             foreach (var read in output.LogReads)
-                Peer.ProvideEntries(read.Read, ReadLog(read));
+                Peer.Storage.ProvideEntries(read.Read, ReadLog(read));
             foreach (var request in output.SnapshotRequests)
             {
                 SnapshotsMade++;
-                Peer.ProvideSnapshot(
+                Peer.OutgoingSnapshots.Provide(
                     request.To,
                     Memory.States[Peer.Region.Id].Region,
                     Memory.Applied[Peer.Region.Id].AppliedIndex
@@ -368,17 +339,17 @@ internal sealed class PeerCluster
             if (output.PullSnapshot is { } held && HoldPulls)
                 HeldPulls.Add(held);
             else if (output.PullSnapshot is { } announced)
-                Peer.SnapshotStaged(announced, _cluster.Now);
+                Peer.IncomingSnapshot.Staged(announced, _cluster.Now);
             HasExpeditedPull |= output.ExpeditePull;
             HasCancelledPull |= output.CancelPull;
             if (output.UnusedSnapshot is not null)
-                Peer.UnusedSnapshotDeleted();
+                Peer.IncomingSnapshot.UnusedDeleted();
             if (output.Install is { } install)
                 Install(install);
             if (output.SyncData is { } sync && HoldSyncs)
                 HeldSyncs.Add(sync);
             else if (output.SyncData is { } now)
-                Peer.DataSynced(now);
+                Peer.Storage.DataSynced(now);
             if (output.Truncate is { } truncate)
                 Truncate(truncate);
             foreach (var split in output.SplitIdsWanted)
@@ -388,7 +359,7 @@ internal sealed class PeerCluster
                 if (change is SplitTask split)
                     StartCreated(split);
                 else
-                    _cluster[StoreId, ((MergeTask)change).Source.Id].Peer.MergedAway();
+                    _cluster[StoreId, ((MergeTask)change).Source.Id].Peer.Removal.BecomeTombstone();
             }
 
             foreach (var merge in output.MergesWanted)
@@ -422,7 +393,7 @@ internal sealed class PeerCluster
                 _cluster.Now
             );
             foreach (var cycle in cycles)
-                Peer.Scheduler.DeadlockFound(
+                Peer.Requests.Scheduler.DeadlockFound(
                     cycle.Wait.Txn,
                     cycle.Wait.Key,
                     new Deadlock { LockTs = cycle.Wait.WaitForTxn }
@@ -443,7 +414,7 @@ internal sealed class PeerCluster
                 return false;
             // The journal stores the event as it is now, not as it may be changed later.
             Journal.Events.Add((++Journal.LastSequenceNr, RaftAdvanced.Parser.ParseFrom(advanced.ToByteArray())));
-            Peer.Persisted(Journal.LastSequenceNr, _cluster.Now);
+            Peer.Persisted(Journal.LastSequenceNr);
             return true;
         }
 
@@ -457,22 +428,10 @@ internal sealed class PeerCluster
 
         private List<Entry> ReadLog(LogReadTask task)
         {
-            var entries = new List<Entry>();
-            foreach (
-                var (_, advanced) in Journal.Events.Where(e =>
-                    e.SequenceNr >= task.FromSequenceNr
-                    && e.SequenceNr <= task.ToSequenceNr
-                    && e.Event.Entries.Count > 0
-                )
-            )
-            {
-                entries.RemoveAll(e => e.Index >= advanced.Entries[0].Index);
-                entries.AddRange(
-                    advanced.Entries.Where(e => e.Index >= task.Read.FirstIndex && e.Index <= task.Read.LastIndex)
-                );
-            }
-
-            return entries;
+            var events = Journal.Events.Where(e =>
+                e.SequenceNr >= task.FromSequenceNr && e.SequenceNr <= task.ToSequenceNr
+            );
+            return RecoveredLog.ReadEntries(events.Select(e => e.Event), task.Read);
         }
 
         private void Install(InstallTask install)
@@ -503,14 +462,14 @@ internal sealed class PeerCluster
                 apply.TruncatedState
             );
             _held.Clear();
-            Peer.Installed(install.Region, Journal.LastSequenceNr, _cluster.Now);
+            Peer.Installed(install.Region, Journal.LastSequenceNr);
         }
 
         private void Truncate(TruncateTask task)
         {
             Journal.Snapshot = task.Snapshot;
             Journal.Events.RemoveAll(e => e.SequenceNr <= task.SequenceNr);
-            Peer.Truncated();
+            Peer.Storage.Truncated();
         }
 
         private void GiveIds(SplitRequest split)
@@ -527,7 +486,7 @@ internal sealed class PeerCluster
                     };
                 })
                 .ToList();
-            Peer.ProposeSplit(split, ids);
+            Peer.Split.Propose(split, ids);
         }
 
         private void StartCreated(SplitTask split)

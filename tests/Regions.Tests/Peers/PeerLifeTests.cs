@@ -6,6 +6,7 @@ using TiKvActors.Protocol.RaftCmdpb;
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Raft;
 using TiKvActors.Regions.Peers;
+using TiKvActors.Regions.Peers.Shell;
 using static TiKvActors.Support.Requests;
 using PeerMachine = TiKvActors.Regions.Peers.Peer;
 
@@ -128,7 +129,7 @@ public sealed class PeerLifeTests
             if (output.Persist is { } advanced)
             {
                 journal.Add(advanced);
-                peer.Persisted(journal.Count, now);
+                peer.Persisted(journal.Count);
             }
 
             if (output.Apply.Count > 0)
@@ -136,15 +137,15 @@ public sealed class PeerLifeTests
             foreach (var read in output.LogReads)
             {
                 reads++;
-                peer.ProvideEntries(
+                peer.Storage.ProvideEntries(
                     read.Read,
-                    PeerShell.ReadEntries([journal[(int)read.FromSequenceNr - 1]], read.Read)
+                    RecoveredLog.ReadEntries([journal[(int)read.FromSequenceNr - 1]], read.Read)
                 );
             }
         }
 
         Assert.NotEqual(0, reads);
-        Assert.Equal(12ul, peer.AppliedIndex);
+        Assert.Equal(12ul, peer.Replica.AppliedIndex);
 
         static RaftAdvanced Event(ulong term, params ulong[] indices) =>
             new() { Entries = { indices.Select(i => new Entry { Index = i, Term = term }) } };
@@ -174,7 +175,7 @@ public sealed class PeerLifeTests
         );
         cluster.Tick(20);
         Assert.Equal(20, cluster.Stores[4].Data.Count);
-        Assert.Equal(leader.Peer.AppliedIndex, cluster[4, 1].Peer.AppliedIndex);
+        Assert.Equal(leader.Peer.Replica.AppliedIndex, cluster[4, 1].Peer.Replica.AppliedIndex);
 
         var promote = new TestChangePeers(
             leader.Context(),
@@ -239,7 +240,7 @@ public sealed class PeerLifeTests
         cluster.CutOff(old.StoreId);
         var rest = cluster.Replicas.Where(r => r != old).ToList();
         Assert.Equal((PeerRole.IncomingVoter, PeerRole.DemotingVoter), RolesAt(old));
-        Assert.All(rest, r => Assert.Equal(old.Peer.AppliedIndex, r.Peer.LastIndex));
+        Assert.All(rest, r => Assert.Equal(old.Peer.Replica.AppliedIndex, r.Peer.Raft.LastIndex));
 
         cluster.Elect();
         cluster.Tick(3);
@@ -306,13 +307,16 @@ public sealed class PeerLifeTests
         var away = cluster.Replicas.First(r => !r.Peer.IsLeader).StoreId;
         cluster.CutOff(away);
         Write(cluster, leader, 200);
-        Assert.True(leader.Peer.LogBytes <= 10_000, $"the log has {leader.Peer.LogBytes} bytes");
+        Assert.True(
+            leader.Peer.Storage.Segments.TotalBytes <= 10_000,
+            $"the log has {leader.Peer.Storage.Segments.TotalBytes} bytes"
+        );
         Assert.True(leader.Journal.Events.Count < 60);
         cluster.Reconnect(away);
         cluster.Tick(40);
         Assert.Equal(cluster.Stores[leader.StoreId].Data, cluster.Stores[away].Data);
         Assert.NotNull(cluster[away, 1].Journal.Snapshot);
-        Assert.True(cluster[away, 1].Peer.TruncatedIndex > 100);
+        Assert.True(cluster[away, 1].Peer.Raft.TruncatedIndex > 100);
     }
 
     [Fact]
@@ -324,12 +328,12 @@ public sealed class PeerLifeTests
         cluster.CutOff(behind.StoreId);
         Write(cluster, leader, 50);
         cluster.Reconnect(behind.StoreId);
-        behind.Peer.SnapshotStaged(Assert.Single(behind.HeldPulls), cluster.Now);
+        behind.Peer.IncomingSnapshot.Staged(Assert.Single(behind.HeldPulls), cluster.Now);
         Write(cluster, leader, 10);
         AwaitHeartbeat(cluster);
-        Assert.Equal(leader.Peer.AppliedIndex, behind.Peer.AppliedIndex);
+        Assert.Equal(leader.Peer.Replica.AppliedIndex, behind.Peer.Replica.AppliedIndex);
         Assert.Equal(1, leader.SnapshotsMade);
-        Assert.InRange(leader.Peer.LogBytes, 0, 10_000);
+        Assert.InRange(leader.Peer.Storage.Segments.TotalBytes, 0, 10_000);
     }
 
     [Fact]
@@ -350,15 +354,15 @@ public sealed class PeerLifeTests
         cluster.CutOff(leader.StoreId);
         cluster.Tick(50);
         Assert.True(behind.HasCancelledPull);
-        Assert.True(behind.Peer.SnapshotPullFailed(Assert.Single(behind.HeldPulls)));
+        Assert.True(behind.Peer.IncomingSnapshot.PullFailed(Assert.Single(behind.HeldPulls)));
         cluster.Run();
         var next = cluster.LeaderOf(1);
         Assert.Equal((next.StoreId, true), (behind.HeldPulls[1].FromPeer.StoreId, behind.HasExpeditedPull));
 
-        behind.Peer.SnapshotStaged(behind.HeldPulls[1], cluster.Now);
+        behind.Peer.IncomingSnapshot.Staged(behind.HeldPulls[1], cluster.Now);
         Write(cluster, next, 1);
         AwaitHeartbeat(cluster);
-        Assert.Equal((next.Peer.LastIndex, 1), (behind.Peer.AppliedIndex, next.SnapshotsMade));
+        Assert.Equal((next.Peer.Raft.LastIndex, 1), (behind.Peer.Replica.AppliedIndex, next.SnapshotsMade));
     }
 
     [Fact]
@@ -366,12 +370,12 @@ public sealed class PeerLifeTests
     {
         var (cluster, leader, behind) = PullingFollower();
         Write(cluster, leader, 500);
-        Assert.InRange(leader.Peer.LogBytes, 10_000, 82_000);
+        Assert.InRange(leader.Peer.Storage.Segments.TotalBytes, 10_000, 82_000);
         behind.HoldPulls = false;
-        behind.Peer.SnapshotStaged(Assert.Single(behind.HeldPulls), cluster.Now);
+        behind.Peer.IncomingSnapshot.Staged(Assert.Single(behind.HeldPulls), cluster.Now);
         Write(cluster, leader, 30);
         AwaitHeartbeat(cluster);
-        Assert.Equal(leader.Peer.AppliedIndex, behind.Peer.AppliedIndex);
+        Assert.Equal(leader.Peer.Replica.AppliedIndex, behind.Peer.Replica.AppliedIndex);
         Assert.Equal(2, leader.SnapshotsMade);
     }
 
@@ -381,10 +385,10 @@ public sealed class PeerLifeTests
         var (cluster, leader, behind) = PullingFollower();
         cluster.CutOff(behind.StoreId);
         Write(cluster, leader, 100);
-        Assert.InRange(leader.Peer.LogBytes, 20_000, 82_000);
-        leader.Peer.ReportSnapshot(behind.Peer.Self.Id, delivered: false);
+        Assert.InRange(leader.Peer.Storage.Segments.TotalBytes, 20_000, 82_000);
+        leader.Peer.OutgoingSnapshots.Report(behind.Peer.Self.Id, delivered: false);
         Write(cluster, leader, 1);
-        Assert.InRange(leader.Peer.LogBytes, 0, 10_000);
+        Assert.InRange(leader.Peer.Storage.Segments.TotalBytes, 0, 10_000);
     }
 
     [Fact]
@@ -396,24 +400,24 @@ public sealed class PeerLifeTests
         away.HoldSyncs = true;
         Write(cluster, leader, 60);
         var overtaken = Assert.Single(away.HeldSyncs);
-        var before = away.Peer.TruncatedIndex;
+        var before = away.Peer.Raft.TruncatedIndex;
         cluster.CutOff(away.StoreId);
         Write(cluster, leader, 200);
         cluster.Reconnect(away.StoreId);
         cluster.Tick(40);
-        Assert.True(away.Peer.TruncatedIndex > before + 100, "no snapshot was installed");
+        Assert.True(away.Peer.Raft.TruncatedIndex > before + 100, "no snapshot was installed");
 
         // The installation has cancelled the earlier truncation, so the end of its sync has no effect. The next
         // truncation requests its own sync.
         Write(cluster, leader, 60);
-        var installed = away.Peer.TruncatedIndex;
+        var installed = away.Peer.Raft.TruncatedIndex;
         Assert.Equal(2, away.HeldSyncs.Count);
-        away.Peer.DataSynced(overtaken);
+        away.Peer.Storage.DataSynced(overtaken);
         cluster.Run();
-        Assert.Equal(installed, away.Peer.TruncatedIndex);
-        away.Peer.DataSynced(away.HeldSyncs[1]);
+        Assert.Equal(installed, away.Peer.Raft.TruncatedIndex);
+        away.Peer.Storage.DataSynced(away.HeldSyncs[1]);
         cluster.Run();
-        Assert.True(away.Peer.TruncatedIndex > installed);
+        Assert.True(away.Peer.Raft.TruncatedIndex > installed);
     }
 
     [Fact]
@@ -427,11 +431,11 @@ public sealed class PeerLifeTests
             cluster.Tick();
         }
 
-        var term = leader.Peer.Term;
-        var last = leader.Peer.LastIndex;
+        var term = leader.Peer.Raft.Term;
+        var last = leader.Peer.Raft.LastIndex;
         foreach (var store in new ulong[] { 1, 2, 3 })
             cluster.Restart(store, 1);
-        Assert.All(cluster.Replicas, r => Assert.True(r.Peer.Term >= term && r.Peer.LastIndex >= last - 1));
+        Assert.All(cluster.Replicas, r => Assert.True(r.Peer.Raft.Term >= term && r.Peer.Raft.LastIndex >= last - 1));
         leader = cluster.Elect();
         var get = TestRead.Get(leader, "k49");
         cluster.Submit(leader, get);
@@ -504,7 +508,7 @@ public sealed class PeerLifeTests
         var addition = new ChangePeerRequest { ChangeType = ConfChangeType.AddLearnerNode, Peer = newcomer };
         cluster.Submit(leader, new TestChangePeers(leader.Context(), addition));
         cluster.Tick(5);
-        Assert.False(cluster[4, 1].Peer.IsInitialized);
+        Assert.False(cluster[4, 1].Peer.Replica.IsInitialized);
 
         cluster.CutOff(4);
         cluster.Tick(30);
@@ -514,7 +518,7 @@ public sealed class PeerLifeTests
         cluster.Reconnect(4);
         cluster.ReleaseJournal(4);
         cluster.Tick(20);
-        Assert.Equal(cluster.LeaderOf(1).Peer.AppliedIndex, cluster[4, 1].Peer.AppliedIndex);
+        Assert.Equal(cluster.LeaderOf(1).Peer.Replica.AppliedIndex, cluster[4, 1].Peer.Replica.AppliedIndex);
     }
 
     [Fact]

@@ -49,10 +49,10 @@ public sealed class PeerRequestTests
         );
         Assert.Equal(RegionErrorKind.NotLeader, Try(follower, c => c.Peer = follower.Peer.Self));
         Assert.Equal(RegionErrorKind.StaleCommand, Try(leader, _ => { }));
-        Assert.Equal(RegionErrorKind.EpochNotMatch, Try(leader, c => c.Term = leader.Peer.Term));
+        Assert.Equal(RegionErrorKind.EpochNotMatch, Try(leader, c => c.Term = leader.Peer.Raft.Term));
         Assert.Equal(RegionErrorKind.KeyNotInRegion, Try(leader, c =>
             {
-                c.Term = leader.Peer.Term;
+                c.Term = leader.Peer.Raft.Term;
                 c.RegionEpoch = leader.Peer.Region.RegionEpoch;
             }));
 
@@ -131,10 +131,10 @@ public sealed class PeerRequestTests
     {
         var cluster = new PeerCluster(3);
         var leader = cluster.Elect();
-        var before = leader.Peer.LastIndex;
+        var before = leader.Peer.Raft.LastIndex;
         var writes = Enumerable.Range(0, 50).Select(i => TestWrite.Put(leader, $"k{i}", "v")).ToArray();
         cluster.Submit(leader, writes);
-        Assert.Equal(before + 1, leader.Peer.LastIndex);
+        Assert.Equal(before + 1, leader.Peer.Raft.LastIndex);
         Assert.All(writes, w => Assert.Null(w.Outcome.Error));
     }
 
@@ -238,11 +238,17 @@ public sealed class PeerRequestTests
         var leader = cluster.Elect();
         leader.HoldApply = true;
         cluster.Submit(leader, TestWrite.Put(leader, "a", "1"));
-        Assert.Equal((1, 2L), (leader.Peer.PendingWrites, leader.Peer.PendingWriteBytes));
+        Assert.Equal(
+            (1, 2L),
+            (leader.Peer.Requests.Proposals.PendingWrites, leader.Peer.Requests.Proposals.PendingWriteBytes)
+        );
 
         leader.HoldApply = false;
         cluster.Run();
-        Assert.Equal((0, 0L), (leader.Peer.PendingWrites, leader.Peer.PendingWriteBytes));
+        Assert.Equal(
+            (0, 0L),
+            (leader.Peer.Requests.Proposals.PendingWrites, leader.Peer.Requests.Proposals.PendingWriteBytes)
+        );
     }
 
     [Fact]
@@ -379,7 +385,7 @@ public sealed class PeerRequestTests
                             MsgType = MessageType.MsgHeartbeat,
                             From = next.Id,
                             To = peer.Self.Id,
-                            Term = peer.Term + 1,
+                            Term = peer.Raft.Term + 1,
                         },
                     },
                     cluster.Now
@@ -393,7 +399,7 @@ public sealed class PeerRequestTests
             peer.Submit(swap, cluster.Now);
             Assert.Single(peer.TakeOutput(cluster.Now).Decisions);
             swap.Decide(cluster.Stores[leader.StoreId], peer.Region);
-            peer.Scheduler.Decided(swap, cluster.Now);
+            peer.Requests.Scheduler.Decided(swap, cluster.Now);
             meanwhile();
             return peer.TakeOutput(cluster.Now).Transactions is { WantsTimestamp: true };
         }
@@ -408,7 +414,7 @@ public sealed class PeerRequestTests
     {
         var cluster = new PeerCluster(1);
         var leader = cluster.Elect();
-        leader.Peer.Scheduler.TimestampIssued(leader.Peer.Term, At(10_000), cluster.Now);
+        leader.Peer.Requests.Scheduler.TimestampIssued(leader.Peer.Raft.Term, At(10_000), cluster.Now);
         Assert.Equal(At(11_000), ReadAt(11_000).HighestReadTs);
         Assert.Null(ReadAt(15_000).HighestReadTs);
         cluster.Tick(40);
@@ -432,7 +438,7 @@ public sealed class PeerRequestTests
     {
         var cluster = new PeerCluster(3);
         var leader = cluster.Elect();
-        leader.Peer.Scheduler.TxnSafePoint = 5;
+        leader.Peer.Requests.Scheduler.TxnSafePoint = 5;
         cluster.Submit(leader, new TestSwap(leader.Context(), "a", null, "1"));
         var guard = new TestGuard(leader.Context(), startTs: 7);
         cluster.Submit(leader, guard);

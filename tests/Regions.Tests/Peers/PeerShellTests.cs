@@ -7,6 +7,7 @@ using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Raft;
 using TiKvActors.Regions.Apply;
 using TiKvActors.Regions.Peers;
+using TiKvActors.Regions.Peers.Shell;
 using TiKvActors.Regions.Scheduler;
 using TiKvActors.Regions.Splits;
 using TiKvActors.Storage;
@@ -141,8 +142,8 @@ public sealed class PeerShellTests : IDisposable
     [Fact]
     public void Refused_vote_is_reported_with_its_reason()
     {
-        var events = new Decisions();
-        _host.Events = events;
+        var events = _host.Decisions;
+        events.Clear();
         _host.Shell.Receive(
             new RaftMessage
             {
@@ -245,8 +246,8 @@ public sealed class PeerShellTests : IDisposable
         _host.Written = new WrittenTotals(300, 4, new RangeSize(200, 2));
         _host.Submit(new TestWrite(Host.Context, TimeSpan.MaxValue, Requests.Put("a", "1")));
         _host.Pump();
-        _host.TickAfter(_host.Settings.RegionHeartbeatInterval);
-        _host.TickAfter(_host.Settings.RegionHeartbeatInterval);
+        _host.TickAfter(Host.HeartbeatInterval);
+        _host.TickAfter(Host.HeartbeatInterval);
         Assert.Equal(
             [
                 new RegionStatistics
@@ -272,7 +273,7 @@ public sealed class PeerShellTests : IDisposable
     [Fact]
     public void Heartbeat_has_no_size_until_the_region_is_measured()
     {
-        _host.TickAfter(_host.Settings.RegionHeartbeatInterval);
+        _host.TickAfter(Host.HeartbeatInterval);
         Assert.Null(Assert.Single(_host.Heartbeats).Statistics);
     }
 
@@ -361,7 +362,7 @@ public sealed class PeerShellTests : IDisposable
     /// A host whose journal responds at once. Its other components do so, too, or never respond. A test can hold the
     /// applier.
     /// </summary>
-    private sealed class Host : IPeerHost
+    private sealed class Host : TimeProvider, IPeerActor, IPeerJournal, IPeerApplier, IPeerTransport, IPeerWorkers
     {
         public static readonly Region Region = new()
         {
@@ -373,21 +374,37 @@ public sealed class PeerShellTests : IDisposable
             },
         };
 
+        public static readonly TimeSpan HeartbeatInterval = TimeSpan.FromSeconds(10);
+
         private readonly List<Action> _later = [];
         private ulong _handedOut;
 
         public Host(IDataEngine engine, PeerStart start, int hibernateAfterTicks = 0)
         {
-            Engine = engine;
-            Config = new()
+            var config = new PeerConfig
             {
                 StoreId = 1,
                 Raft = new RaftConfig { Id = 1 },
                 ProposedWrites = new(100),
                 HibernateAfterTicks = hibernateAfterTicks,
             };
-            Shell = new PeerShell(this, start);
-            Shell.Start();
+            var context = new PeerContext(
+                ClusterId: 1,
+                start.RegionId,
+                start.Self.Id,
+                config,
+                HeartbeatInterval,
+                SplitIdsTimeout: TimeSpan.MaxValue,
+                new MonotonicClock(this),
+                Ticks,
+                engine,
+                Ranges,
+                Counters,
+                Decisions
+            );
+            Now = TimeSpan.FromSeconds(10);
+            Shell = new PeerShell(context, start, this, this, this, this, this);
+            Shell.Start(new RecoveredLog());
             Pump();
         }
 
@@ -450,32 +467,13 @@ public sealed class PeerShellTests : IDisposable
                 TickAfter(TimeSpan.FromMilliseconds(100));
         }
 
-        public TimeSpan Now { get; private set; } = TimeSpan.FromSeconds(10);
+        public TimeSpan Now { get; private set; }
+
+        public override long TimestampFrequency => TimeSpan.TicksPerSecond;
+
+        public override long GetTimestamp() => Now.Ticks;
 
         public Random NewRandom() => new(1);
-
-        public PeerConfig Config { get; }
-
-        public StoreSettings Settings { get; } =
-            new(
-                TimeSpan.FromMilliseconds(100),
-                TimeSpan.FromSeconds(10),
-                TimeSpan.FromSeconds(10),
-                TimeSpan.FromSeconds(1),
-                1,
-                1,
-                1,
-                1,
-                TimeSpan.FromSeconds(1),
-                TimeSpan.FromSeconds(1),
-                TimeSpan.FromSeconds(1)
-            );
-
-        public SnapshotSettings SnapshotSettings => throw new NotSupportedException();
-
-        public ulong ClusterId => 1;
-
-        public IDataEngine Engine { get; }
 
         public RegionRanges Ranges { get; } = new();
 
@@ -483,7 +481,7 @@ public sealed class PeerShellTests : IDisposable
 
         public StoreTicks Ticks { get; } = new(TimeSpan.FromMilliseconds(100));
 
-        public IRegionEvents Events { get; set; } = IRegionEvents.None;
+        public Decisions Decisions { get; } = [];
 
         public long LastSequenceNr { get; private set; }
 
@@ -506,7 +504,7 @@ public sealed class PeerShellTests : IDisposable
 
         public void Serve(ReadProgress progress, PeerTicks ticks) { }
 
-        public void RegisterApplier(RegionApplier applier) { }
+        public void Register(RegionApplier applier) { }
 
         public void TellPd(Google.Protobuf.IMessage message) => ToPd.Add(message);
 
@@ -521,11 +519,11 @@ public sealed class PeerShellTests : IDisposable
 
         public void DeleteSnapshots(long toSequenceNr) => throw new NotSupportedException();
 
-        public void PurgeJournal() => IsPurging = true;
+        public void Purge() => IsPurging = true;
 
         public void ReadLog(LogReadTask task) => throw new NotSupportedException();
 
-        public void UnregisterApplier() => _later.Add(() => Shell.Receive(new PeerMessage.ApplierReleased(0)));
+        public void Unregister() => _later.Add(() => Shell.Receive(new PeerMessage.ApplierReleased(0)));
 
         public void Resolve(SafeTsQuestion question) => throw new NotSupportedException();
 
@@ -535,37 +533,33 @@ public sealed class PeerShellTests : IDisposable
 
         public void Send(IReadOnlyList<RaftMessage> messages) => throw new NotSupportedException();
 
-        public void SendHeartbeat(RegionHeartbeat heartbeat) => Heartbeats.Add(heartbeat);
-
-        public void RegionMerged(Region source, ulong preparedAt) => throw new NotSupportedException();
+        public void TellStore(StoreMessage message)
+        {
+            switch (message)
+            {
+                case StoreMessage.LeaderHeartbeat heartbeat:
+                    Heartbeats.Add(heartbeat.Region);
+                    break;
+                case StoreMessage.PeerSlept slept:
+                    IsAsleep = true;
+                    LastHibernation = slept.Hibernation;
+                    break;
+                case StoreMessage.PeerWoke:
+                    IsAsleep = false;
+                    break;
+                case StoreMessage.ReplicaDamaged damaged:
+                    Damage.Add(damaged.Damage);
+                    break;
+                case not StoreMessage.PeerDestroyed:
+                    throw new NotSupportedException();
+            }
+        }
 
         public Hibernation? LastHibernation { get; private set; }
 
-        public void Slept(Hibernation hibernation)
-        {
-            IsAsleep = true;
-            LastHibernation = hibernation;
-        }
-
-        public void Woke() => IsAsleep = false;
-
         public void MakeSnapshot(SnapshotRequest request) => throw new NotSupportedException();
 
-        public void PullSnapshot(RaftMessage announcement) => throw new NotSupportedException();
-
-        public void ExpeditePull() => throw new NotSupportedException();
-
-        public void CancelPull() => throw new NotSupportedException();
-
-        public void RegionsCreated(IReadOnlyList<Region> regions, bool campaign) => throw new NotSupportedException();
-
-        public void PeerDestroyed(Region tombstone) { }
-
         public List<string> Damage { get; } = [];
-
-        public void ReportDamage(string damage) => Damage.Add(damage);
-
-        public void HandedOver() => throw new NotSupportedException();
 
         public void Stop() => IsStopped = true;
     }

@@ -48,7 +48,7 @@ public sealed class RecoveryTests
         var survivor = cluster.Replicas.First(r => !r.Peer.IsLeader);
         ulong[] lost = [.. cluster.Stores.Keys.Where(s => s != survivor.StoreId)];
         cluster.CutOff(survivor.StoreId);
-        survivor.Peer.IgnoreStores(survivor.Peer.Region.RegionEpoch, lost, minVersion: 0, cluster.Now);
+        survivor.Peer.Membership.IgnoreStores(survivor.Peer.Region.RegionEpoch, lost, minVersion: 0, cluster.Now);
         cluster.Tick(100);
         Assert.True(survivor.Peer.IsLeader && oldLeader.Peer.IsLeader);
 
@@ -117,7 +117,7 @@ public sealed class RecoveryTests
         ulong[] lost = [.. cluster.Stores.Keys.Where(s => s != last.StoreId)];
         foreach (var store in lost)
             cluster.CutOff(store);
-        last.Peer.IgnoreStores(last.Peer.Region.RegionEpoch, lost, minVersion: 0, cluster.Now);
+        last.Peer.Membership.IgnoreStores(last.Peer.Region.RegionEpoch, lost, minVersion: 0, cluster.Now);
         cluster.Tick(100);
         Assert.Equal((last.StoreId, PeerRole.Voter), OnlyPeer(cluster));
         var get = TestRead.Get(last, "a");
@@ -140,14 +140,14 @@ public sealed class RecoveryTests
         for (var i = 0; i < 10; i++)
             cluster.Submit(leader, TestWrite.Put(leader, "a", $"{i}"));
         cluster.Tick(5);
-        Assert.True(learner.Peer.CommittedIndex > voter.Peer.LastIndex + 5);
+        Assert.True(learner.Peer.Raft.CommittedIndex > voter.Peer.Raft.LastIndex + 5);
 
         ulong[] lost = [leader.StoreId, followers[2].StoreId];
         foreach (var store in lost)
             cluster.CutOff(store);
         cluster.Reconnect(voter.StoreId);
         foreach (var left in new[] { voter, learner })
-            left.Peer.IgnoreStores(voter.Peer.Region.RegionEpoch, lost, minVersion: 0, cluster.Now);
+            left.Peer.Membership.IgnoreStores(voter.Peer.Region.RegionEpoch, lost, minVersion: 0, cluster.Now);
         cluster.Tick(200);
         Assert.Equal((voter.StoreId, PeerRole.Voter), OnlyPeer(cluster));
         Assert.False(cluster.Has(learner.StoreId, 1));
@@ -167,12 +167,17 @@ public sealed class RecoveryTests
 
         cluster.CutOff(leader.StoreId);
         foreach (var learner in learners)
-            learner.Peer.IgnoreStores(learner.Peer.Region.RegionEpoch, [leader.StoreId], minVersion: 0, cluster.Now);
+            learner.Peer.Membership.IgnoreStores(
+                learner.Peer.Region.RegionEpoch,
+                [leader.StoreId],
+                minVersion: 0,
+                cluster.Now
+            );
         cluster.Tick(100);
         Assert.DoesNotContain(learners, learner => learner.Peer.IsLeader);
 
         var heir = learners[1];
-        heir.Peer.IgnoreStores(
+        heir.Peer.Membership.IgnoreStores(
             heir.Peer.Region.RegionEpoch,
             [leader.StoreId],
             minVersion: 0,
@@ -191,11 +196,11 @@ public sealed class RecoveryTests
         var leader = cluster.Elect();
         var follower = cluster.Replicas.First(r => !r.Peer.IsLeader);
         var epoch = leader.Peer.Region.RegionEpoch;
-        leader.Peer.GiveUp(epoch);
-        follower.Peer.GiveUp(new RegionEpoch { ConfVer = epoch.ConfVer + 1, Version = epoch.Version });
+        leader.Peer.Removal.GiveUp(epoch);
+        follower.Peer.Removal.GiveUp(new RegionEpoch { ConfVer = epoch.ConfVer + 1, Version = epoch.Version });
         cluster.Run();
         Assert.Equal(3, cluster.Replicas.Count());
-        follower.Peer.GiveUp(epoch);
+        follower.Peer.Removal.GiveUp(epoch);
         cluster.Run();
         Assert.False(cluster.Has(follower.StoreId, 1));
     }
@@ -215,6 +220,11 @@ public sealed class RecoveryTests
     {
         foreach (var store in stores)
             _cluster[store, 1]
-                .Peer.IgnoreStores(new RegionEpoch { ConfVer = confVer, Version = 1 }, lost, minVersion, _cluster.Now);
+                .Peer.Membership.IgnoreStores(
+                    new RegionEpoch { ConfVer = confVer, Version = 1 },
+                    lost,
+                    minVersion,
+                    _cluster.Now
+                );
     }
 }

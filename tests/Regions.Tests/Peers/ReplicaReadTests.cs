@@ -36,7 +36,7 @@ public sealed class ReplicaReadTests
         follower.HoldApply = false;
         _cluster.Run();
         Assert.Equal("new", get.Outcome.Result);
-        Assert.Equal(0, follower.Peer.PendingReads);
+        Assert.Equal(0, follower.Peer.Requests.Reads.Pending);
     }
 
     /// <summary>
@@ -90,7 +90,7 @@ public sealed class ReplicaReadTests
         var leader = _cluster.Elect();
         _cluster.Submit(leader, TestWrite.Put(leader, "k", "v"));
         _cluster.Tick(60);
-        Assert.All(_cluster.Replicas, r => Assert.True(r.Peer.IsAsleep));
+        Assert.All(_cluster.Replicas, r => Assert.True(r.Peer.Hibernation.IsAsleep));
         var follower = Followers(leader)[0];
         var get = GetFrom(follower);
         _cluster.Submit(follower, get);

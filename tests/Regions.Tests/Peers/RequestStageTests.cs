@@ -24,7 +24,7 @@ public sealed class RequestStageTests
         _cluster.ReleaseJournal(_leader.StoreId);
         _cluster.Run();
         Assert.Equal((RequestStage.Commit, RequestStage.Commit), (first.Stage, second.Stage));
-        Assert.Equal(_leader.Peer.LastIndex, second.EntryIndex);
+        Assert.Equal(_leader.Peer.Raft.LastIndex, second.EntryIndex);
     }
 
     [Fact]

@@ -13,11 +13,11 @@ public class TimestampWaitTests
         Assert.False(commit.Outcome.IsSettled);
 
         // A timestamp that was requested in an earlier term doesn't cover the reads of other leaders.
-        leader.Peer.Scheduler.TimestampIssued(leader.Peer.Term - 1, 500, cluster.Now);
+        leader.Peer.Requests.Scheduler.TimestampIssued(leader.Peer.Raft.Term - 1, 500, cluster.Now);
         cluster.Tick(1);
         Assert.False(commit.Outcome.IsSettled);
 
-        leader.Peer.Scheduler.TimestampIssued(leader.Peer.Term, 1000, cluster.Now);
+        leader.Peer.Requests.Scheduler.TimestampIssued(leader.Peer.Raft.Term, 1000, cluster.Now);
         cluster.Tick(1);
         Assert.True(commit.Outcome.IsSettled);
         Assert.Equal(1000ul, commit.HighestReadTs);
@@ -45,8 +45,8 @@ public class TimestampWaitTests
         var leader = cluster.Elect();
         var commit = new TestObserver(leader.Context(), 0) { IsFastCommit = true };
         cluster.Submit(leader, commit);
-        leader.Peer.FailAll("the store closes");
-        leader.Peer.Scheduler.TimestampIssued(leader.Peer.Term, 1000, cluster.Now);
+        leader.Peer.Requests.FailAll("the store closes");
+        leader.Peer.Requests.Scheduler.TimestampIssued(leader.Peer.Raft.Term, 1000, cluster.Now);
         cluster.Tick(1);
         Assert.NotNull(commit.Outcome.Error?.NotLeader);
         Assert.Null(commit.HighestReadTs);

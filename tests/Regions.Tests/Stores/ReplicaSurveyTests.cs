@@ -62,7 +62,7 @@ public sealed class ReplicaSurveyTests
             _cluster.Tick();
         }
 
-        _one.Peer.SnapshotStaged(Assert.Single(_one.HeldPulls), _cluster.Now);
+        _one.Peer.IncomingSnapshot.Staged(Assert.Single(_one.HeldPulls), _cluster.Now);
         _cluster.Tick(4);
         Assert.True(Survey(_one, _leader, _one, _other).HasCaughtUp);
         Assert.Empty(Survey(_other, _leader, _one, _other).WhyUnsafeToStop());

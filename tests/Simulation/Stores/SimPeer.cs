@@ -8,9 +8,9 @@ using TiKvActors.Raft;
 using TiKvActors.Regions;
 using TiKvActors.Regions.Apply;
 using TiKvActors.Regions.Peers;
+using TiKvActors.Regions.Peers.Shell;
 using TiKvActors.Regions.Scheduler;
 using TiKvActors.Regions.Splits;
-using TiKvActors.Storage.Data;
 using Region = TiKvActors.Protocol.Metapb.Region;
 
 namespace TiKvActors.Simulation.Stores;
@@ -19,7 +19,7 @@ namespace TiKvActors.Simulation.Stores;
 /// One incarnation of a peer: the host of the real <see cref="PeerShell"/>, as <see cref="RegionPeer"/> is in the
 /// product.
 /// </summary>
-internal sealed class SimPeer : IPeerHost
+internal sealed class SimPeer : IPeerActor, IPeerJournal, IPeerApplier, IPeerTransport, IPeerWorkers
 {
     private readonly SimStore _store;
     private readonly Mailbox _mailbox;
@@ -37,7 +37,21 @@ internal sealed class SimPeer : IPeerHost
         Start = start;
         _mailbox = store.NewMailbox();
         _persistenceId = PeerShell.PersistenceIdOf(start.RegionId, start.Self.Id);
-        Shell = new PeerShell(this, start);
+        var context = new PeerContext(
+            StoreCluster.ClusterId,
+            start.RegionId,
+            start.Self.Id,
+            store.Cluster.PeerConfigs[store.Id],
+            store.Cluster.Settings.RegionHeartbeatInterval,
+            SplitIdsTimeout: store.Cluster.Snapshots.ChunkTimeout,
+            store.Clock,
+            store.Ticks,
+            store.Engine,
+            store.Ranges,
+            store.Counters,
+            store.Events
+        );
+        Shell = new PeerShell(context, start, this, this, this, this, this);
         if (World.IsTracing)
             World.Trace(
                 $"{Name} is started ({start.State?.State.ToString() ?? "uninitialised"}, applied {start.Apply?.AppliedIndex})"
@@ -65,9 +79,9 @@ internal sealed class SimPeer : IPeerHost
         {
             if (World.IsTracing && message is RaftMessage raft)
                 World.Trace($"{Name} <- {Describe(raft)}");
-            var wasAsleep = Shell.Peer is { IsAsleep: true };
+            var wasAsleep = Shell.Peer is { Hibernation.IsAsleep: true };
             Shell.Receive(message);
-            if (wasAsleep && Shell.Peer is { IsAsleep: false })
+            if (wasAsleep && Shell.Peer is { Hibernation.IsAsleep: false })
                 World.Coverage.Count($"hibernation: woken by {NameOf(message)}");
         });
 
@@ -92,12 +106,13 @@ internal sealed class SimPeer : IPeerHost
 
     private void Recover(JournalDisk disk)
     {
+        var recovered = new RecoveredLog();
         if (disk.Find(_persistenceId) is { } log)
         {
             if (log.Snapshot is { } truncated)
-                Shell.Recover(truncated);
+                recovered.Add(truncated);
             foreach (var (sequenceNr, advanced) in log.Replayed)
-                Shell.Recover(advanced, sequenceNr);
+                recovered.Add(advanced, sequenceNr);
             LastSequenceNr = log.Highest;
         }
 
@@ -105,7 +120,7 @@ internal sealed class SimPeer : IPeerHost
         foreach (var work in _stash)
             _mailbox.Post(() => Run(work));
         _stash.Clear();
-        Shell.Start();
+        Shell.Start(recovered);
     }
 
     /// <summary>Runs work of this peer. An exception stops this peer and nothing else.</summary>
@@ -126,7 +141,7 @@ internal sealed class SimPeer : IPeerHost
         }
     }
 
-    private void Stop()
+    public void Stop()
     {
         _mailbox.Close();
         Shell.Stopped();
@@ -154,32 +169,12 @@ internal sealed class SimPeer : IPeerHost
             + $" epoch {m.RegionEpoch?.Version}.{m.RegionEpoch?.ConfVer}";
     }
 
-    // ---- IPeerHost
-
-    public TimeSpan Now => _store.Now;
+    // ---- what the shell wants done
 
     public Random NewRandom() => new(World.Random.Next());
 
-    public PeerConfig Config => _store.Cluster.PeerConfigs[_store.Id];
-
-    public StoreSettings Settings => _store.Cluster.Settings;
-
-    public SnapshotSettings SnapshotSettings => _store.Cluster.Snapshots;
-
-    public ulong ClusterId => StoreCluster.ClusterId;
-
-    public IDataEngine Engine => _store.Engine;
-
-    public RegionRanges Ranges => _store.Ranges;
-
-    public StoreCounters Counters => _store.Counters;
-
-    StoreTicks IPeerHost.Ticks => _store.Ticks;
-
     /// <summary>The ticks that the peer needs; null until it serves.</summary>
     public PeerTicks? Ticks { get; set; }
-
-    public IRegionEvents Events => IRegionEvents.None;
 
     public long LastSequenceNr { get; private set; }
 
@@ -222,7 +217,7 @@ internal sealed class SimPeer : IPeerHost
     public void DeleteSnapshots(long toSequenceNr) =>
         _store.Journal.WriteSnapshot(disk => disk.Find(_persistenceId)?.DeleteSnapshots(toSequenceNr), () => { });
 
-    public void PurgeJournal() =>
+    public void Purge() =>
         _store.Journal.Purge(
             disk =>
             {
@@ -241,9 +236,9 @@ internal sealed class SimPeer : IPeerHost
     public void ReadLog(LogReadTask task) =>
         _store.RunSlow(
             () =>
-                new PeerShell.LogEntriesRead(
+                new PeerMessage.LogEntriesRead(
                     task.Read,
-                    PeerShell.ReadEntries(
+                    RecoveredLog.ReadEntries(
                         DurableLog?.Read(task.FromSequenceNr, task.ToSequenceNr, task.Read.MaxBytes) ?? [],
                         task.Read
                     )
@@ -252,9 +247,9 @@ internal sealed class SimPeer : IPeerHost
             "reading entries"
         );
 
-    public void RegisterApplier(RegionApplier applier) => _store.Register(this, applier);
+    public void Register(RegionApplier applier) => _store.Register(this, applier);
 
-    public void UnregisterApplier() => _store.Unregister(RegionId, Post);
+    public void Unregister() => _store.Unregister(RegionId, Post);
 
     public void Apply(IReadOnlyList<Entry> entries, bool isAwaited)
     {
@@ -269,8 +264,8 @@ internal sealed class SimPeer : IPeerHost
         _store.RunSlow(
             () =>
             {
-                using var snapshot = Engine.NewSnapshot();
-                return SplitKeySearch.Run(snapshot, region, Config.Split, first =>
+                using var snapshot = _store.Engine.NewSnapshot();
+                return SplitKeySearch.Run(snapshot, region, _store.Cluster.PeerConfigs[_store.Id].Split, first =>
                     first is not ((byte)'k' or RawKeySpace.RawPrefix)
                 );
             },
@@ -307,57 +302,50 @@ internal sealed class SimPeer : IPeerHost
         _store.Cluster.Pd.Tell(this, message);
     }
 
-    public void SendHeartbeat(RegionHeartbeat heartbeat) => _store.Cluster.Pd.Tell(this, heartbeat);
+    public void TellStore(StoreMessage message)
+    {
+        switch (message)
+        {
+            case StoreMessage.LeaderHeartbeat heartbeat:
+                _store.Cluster.Pd.Tell(this, heartbeat.Region);
+                return;
+            case StoreMessage.PeerHandedOver:
+                _store.OnHandedOver(RegionId);
+                return;
+            case StoreMessage.ReplicaDamaged damaged:
+                _store.Cluster.Checker.Check(false, () => $"{Name} takes itself for damaged: {damaged.Damage}");
+                return;
+            case StoreMessage.PeerSlept slept:
+                ObserveSlept(slept.Hibernation);
+                break;
+            case StoreMessage.PeerWoke when World.IsTracing:
+                World.Trace($"{Name} is awake");
+                break;
+            case StoreMessage.PeerDestroyed destroyed:
+                _store.Cluster.Checker.ObserveDestroyed(this, destroyed.Region);
+                break;
+            case StoreMessage.RegionMerged merged:
+                if (World.IsTracing)
+                    World.Trace($"{Name} has taken over region {merged.Source.Id}");
+                World.Coverage.Count("merges: applied by a replica");
+                break;
+        }
 
-    public void Slept(Hibernation hibernation)
+        _store.Post(this, message);
+    }
+
+    private void ObserveSlept(Hibernation hibernation)
     {
         if (World.IsTracing)
             World.Trace($"{Name} hibernates");
         World.Coverage.Count(hibernation.Heartbeat is null ? "hibernation: of a follower" : "hibernation: of a leader");
         if (hibernation.Heartbeat is not null)
             _store.Cluster.Checker.ObserveSlept(this);
-        _store.OnSlept(this, hibernation);
-    }
-
-    public void Woke()
-    {
-        if (World.IsTracing)
-            World.Trace($"{Name} is awake");
-        _store.OnWoke(this);
     }
 
     public void MakeSnapshot(SnapshotRequest request) => _store.MakeSnapshot(this, request);
 
-    public void PullSnapshot(RaftMessage announcement) => _store.PullSnapshot(this, announcement);
-
-    public void ExpeditePull() => _store.ExpeditePull(this);
-
-    public void CancelPull() => _store.CancelPull(this);
-
-    public void RegionsCreated(IReadOnlyList<Region> regions, bool campaign) => _store.OnCreated(regions, campaign);
-
-    public void PeerDestroyed(Region tombstone)
-    {
-        _store.Cluster.Checker.ObserveDestroyed(this, tombstone);
-        _store.OnDestroyed(RegionId, Start.Self.Id, tombstone);
-    }
-
-    public void RegionMerged(Region source, ulong preparedAt)
-    {
-        if (World.IsTracing)
-            World.Trace($"{Name} has taken over region {source.Id}");
-        World.Coverage.Count("merges: applied by a replica");
-        _store.OnMerged(source, preparedAt);
-    }
-
-    public void ReportDamage(string damage) =>
-        _store.Cluster.Checker.Check(false, () => $"{Name} takes itself for damaged: {damage}");
-
-    public void HandedOver() => _store.OnHandedOver(RegionId);
-
     public void Serve(ReadProgress progress, PeerTicks ticks) => _store.OnServing(this, progress, ticks);
 
     public void PumpLater() => Post(Shell.Pump);
-
-    void IPeerHost.Stop() => Stop();
 }

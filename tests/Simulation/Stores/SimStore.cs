@@ -5,6 +5,7 @@ using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Regions;
 using TiKvActors.Regions.Apply;
 using TiKvActors.Regions.Peers;
+using TiKvActors.Regions.Peers.Shell;
 using TiKvActors.Regions.Scheduler;
 using TiKvActors.Regions.Snapshots;
 using TiKvActors.Regions.Stores;
@@ -464,7 +465,7 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
         if (_router.GetValueOrDefault(peer.RegionId) == peer)
             _router.Remove(peer.RegionId);
         if (peer.Shell.Peer is { } stopped)
-            Progress.Remove(peer.RegionId, stopped.Reads.Progress);
+            Progress.Remove(peer.RegionId, stopped.Requests.Reads.Progress);
         _mailbox.Post(() =>
         {
             _pulls.PeerStopped(peer);
@@ -473,20 +474,45 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
         });
     }
 
-    // ---- hibernation
+    public void Post(SimPeer sender, StoreMessage message) => _mailbox.Post(() => Receive(sender, message));
 
-    /// <summary>
-    /// Handles the message of a peer that hibernates. As in Akka, it may arrive after the store has learned that the
-    /// peer stopped.
-    /// </summary>
-    public void OnSlept(SimPeer peer, Hibernation hibernation) =>
-        _mailbox.Post(() =>
+    private void Receive(SimPeer peer, StoreMessage message)
+    {
+        switch (message)
         {
-            if (_peers!.Find(hibernation.RegionId) == peer)
-                _hibernated.Slept(peer, hibernation, Now);
-        });
+            case StoreMessage.PeerSlept slept:
+                // As in Akka, this may arrive after the store has learned that the peer stopped.
+                if (_peers!.Find(peer.RegionId) == peer)
+                    _hibernated.Slept(peer, slept.Hibernation, Now);
+                break;
+            case StoreMessage.PeerWoke:
+                _hibernated.Woke(peer);
+                break;
+            case StoreMessage.RegionsCreated created:
+                _peers!.StartCreated(created.Regions, created.Campaign);
+                break;
+            case StoreMessage.RegionMerged merged:
+                _peers!.Merged(merged.Source, merged.PreparedAt);
+                break;
+            case StoreMessage.PeerDestroyed destroyed:
+                _peers!.Destroyed(destroyed.RegionId, destroyed.PeerId, destroyed.Region);
+                break;
+            case StoreMessage.PullSnapshot pull:
+                _pulls.Pull(peer, pull.Announcement, Now);
+                break;
+            case StoreMessage.ExpeditePull:
+                // Changes only the order of pulls, because the simulation has no rate limit.
+                _pulls.Expedite(peer, Now);
+                break;
+            case StoreMessage.CancelPull:
+                _pulls.Cancel(peer);
+                break;
+            default:
+                throw new NotSupportedException($"the simulated store does not handle {message}");
+        }
+    }
 
-    public void OnWoke(SimPeer peer) => _mailbox.Post(() => _hibernated.Woke(peer));
+    // ---- hibernation
 
     private void Wake(SimPeer peer, WakeReason reason, ulong lostStoreId)
     {
@@ -540,15 +566,6 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
         Progress.Add(peer.RegionId, progress);
         _router[peer.RegionId] = peer;
     }
-
-    public void OnCreated(IReadOnlyList<Protocol.Metapb.Region> regions, bool campaign) =>
-        _mailbox.Post(() => _peers!.StartCreated(regions, campaign));
-
-    public void OnMerged(Protocol.Metapb.Region source, ulong preparedAt) =>
-        _mailbox.Post(() => _peers!.Merged(source, preparedAt));
-
-    public void OnDestroyed(ulong regionId, ulong peerId, Protocol.Metapb.Region tombstone) =>
-        _mailbox.Post(() => _peers!.Destroyed(regionId, peerId, tombstone));
 
     // ---- appliers and readers
 
@@ -635,14 +652,6 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
                     receiver.Post(response);
             });
         });
-
-    public void PullSnapshot(SimPeer peer, RaftMessage announcement) =>
-        _mailbox.Post(() => _pulls.Pull(peer, announcement, Now));
-
-    /// <summary>Changes only the order of pulls, because the simulation has no rate limit.</summary>
-    public void ExpeditePull(SimPeer peer) => _mailbox.Post(() => _pulls.Expedite(peer, Now));
-
-    public void CancelPull(SimPeer peer) => _mailbox.Post(() => _pulls.Cancel(peer));
 
     public void OnReceiverStopped(SimReceiver receiver) => _mailbox.Post(() => _pulls.ReceiverStopped(receiver, Now));
 

@@ -5,6 +5,7 @@ using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Regions;
 using TiKvActors.Regions.Peers;
+using TiKvActors.Regions.Peers.Shell;
 using TiKvActors.Storage.Raw;
 using Region = TiKvActors.Protocol.Metapb.Region;
 
@@ -43,20 +44,23 @@ internal sealed class StoreChecker(StoreCluster cluster)
             return;
         if (state.IsLeader)
         {
-            if (_leaders.TryAdd((peer.RegionId, state.Term), state.Self.Id))
-                ObserveElected(peer, state.Term);
-            var known = _leaders[(peer.RegionId, state.Term)];
+            if (_leaders.TryAdd((peer.RegionId, state.Raft.Term), state.Self.Id))
+                ObserveElected(peer, state.Raft.Term);
+            var known = _leaders[(peer.RegionId, state.Raft.Term)];
             Check(known == state.Self.Id, () =>
-                $"election safety: peers {known} and {state.Self.Id} of region {peer.RegionId} both lead term {state.Term}"
+                $"election safety: peers {known} and {state.Self.Id} of region {peer.RegionId} both lead term {state.Raft.Term}"
             );
         }
 
         Check(
-            !state.IsAsleep
-                || (state.AppliedIndex == state.LastIndex && state is { PendingReads: 0, PendingWrites: 0 }),
+            !state.Hibernation.IsAsleep
+                || (
+                    state.Replica.AppliedIndex == state.Raft.LastIndex
+                    && state is { Requests.Reads.Pending: 0, Requests.Proposals.PendingWrites: 0 }
+                ),
             () =>
-                $"hibernation: {peer.Name} sleeps with {state.AppliedIndex} of {state.LastIndex} applied, {state.PendingReads} reads and "
-                + $"{state.PendingWrites} writes waiting"
+                $"hibernation: {peer.Name} sleeps with {state.Replica.AppliedIndex} of {state.Raft.LastIndex} applied, "
+                + $"{state.Requests.Reads.Pending} reads and {state.Requests.Proposals.PendingWrites} writes waiting"
         );
         Check(!peer.Shell.IsDamaged, () => $"{peer.Name} takes itself for damaged");
     }
@@ -68,10 +72,10 @@ internal sealed class StoreChecker(StoreCluster cluster)
     {
         var peer = leader.Shell.Peer!;
         Check(
-            peer.LastIndex == RegionState.InitialLogIndex
-                || peer.Region.IsMajority(member => LastIndexOf(member) >= peer.LastIndex),
+            peer.Raft.LastIndex == RegionState.InitialLogIndex
+                || peer.Region.IsMajority(member => LastIndexOf(member) >= peer.Raft.LastIndex),
             () =>
-                $"hibernation: {leader.Name} sleeps at {peer.LastIndex}, and the journals of the members end at "
+                $"hibernation: {leader.Name} sleeps at {peer.Raft.LastIndex}, and the journals of the members end at "
                 + string.Join(", ", peer.Region.Peers.Select(LastIndexOf))
         );
 
@@ -91,11 +95,11 @@ internal sealed class StoreChecker(StoreCluster cluster)
         {
             if (
                 store.PeerOf(elected.RegionId) is not { IsStopped: false, Shell.Peer: { } other } holder
-                || other.Term >= term
+                || other.Raft.Term >= term
             )
                 continue;
-            Check(!other.HasLease(store.Now), () =>
-                $"lease: {elected.Name} is elected in term {term} while {holder.Name} reads by its lease of term {other.Term}"
+            Check(!other.Raft.HasLease(store.Now), () =>
+                $"lease: {elected.Name} is elected in term {term} while {holder.Name} reads by its lease of term {other.Raft.Term}"
             );
         }
     }

@@ -177,7 +177,7 @@ internal sealed class StoreCluster
         {
             if (store.PeerOf(regionId) is not { IsStopped: false, Shell.Peer: { IsLeader: true } peer } found)
                 continue;
-            if (leader is null || peer.Term > leader.Shell.Peer!.Term)
+            if (leader is null || peer.Raft.Term > leader.Shell.Peer!.Raft.Term)
                 leader = found;
         }
 

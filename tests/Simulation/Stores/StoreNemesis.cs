@@ -484,7 +484,7 @@ internal sealed class StoreNemesis
             return;
         var peer = leader.Shell.Peer!;
         var voters = peer.Region.Peers.Where(p => p.Role == PeerRole.Voter && p.Id != peer.Self.Id).ToList();
-        if (voters.Count < 2 || peer.Followers.Any(f => f.State != Raft.ReplicationState.Replicate))
+        if (voters.Count < 2 || peer.Raft.Followers.Any(f => f.State != Raft.ReplicationState.Replicate))
             return;
         Count("removal of a peer during a split");
         var removed = _world.Pick(voters);
@@ -646,14 +646,14 @@ internal sealed class StoreNemesis
         {
             var learner = _world.Pick(learners);
             // Promote a learner only when it replicates the log: a peer without data cannot vote yet.
-            var follows = leader.Shell.Peer!.Followers.Any(f =>
+            var follows = leader.Shell.Peer!.Raft.Followers.Any(f =>
                 f.Id == learner.Id && f.State == Raft.ReplicationState.Replicate
             );
             return Change(follows ? ConfChangeType.AddNode : ConfChangeType.RemoveNode, learner);
         }
 
         // Like an operator, remove or demote a voter only while all voters replicate the log.
-        var followers = leader.Shell.Peer!.Followers;
+        var followers = leader.Shell.Peer!.Raft.Followers;
         if (voters.Count < 3 || followers.Any(f => !f.IsLearner && f.State != Raft.ReplicationState.Replicate))
             return null;
         return Change(

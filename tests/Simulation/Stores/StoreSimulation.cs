@@ -135,7 +135,7 @@ internal sealed class StoreSimulation
 
     private bool AllAsleep() =>
         _cluster.PeerConfigs[1].HibernateAfterTicks == 0
-        || _cluster.Stores.All(s => s.Peers.All(p => p.Shell.Peer is { IsAsleep: true }));
+        || _cluster.Stores.All(s => s.Peers.All(p => p.Shell.Peer is { Hibernation.IsAsleep: true }));
 
     private void Conclude()
     {
@@ -169,7 +169,7 @@ internal sealed class StoreSimulation
         foreach (var leader in leaders)
         {
             var peer = leader.Shell.Peer!;
-            if (peer.AppliedIndex != peer.LastIndex)
+            if (peer.Replica.AppliedIndex != peer.Raft.LastIndex)
                 return false;
             var hash = leader.Store.Data.State.HashOf(peer.Region);
             foreach (var member in peer.Region.Peers)
@@ -178,7 +178,7 @@ internal sealed class StoreSimulation
                 if (
                     store.PeerOf(leader.RegionId)?.Shell.Peer is not { } replica
                     || replica.Self.Id != member.Id
-                    || replica.AppliedIndex != peer.AppliedIndex
+                    || replica.Replica.AppliedIndex != peer.Replica.AppliedIndex
                 )
                     return false;
                 if (
@@ -225,7 +225,7 @@ internal sealed class StoreSimulation
 
     private static string Describe(SimPeer peer) =>
         peer.Shell.Peer is { } p
-            ? $"region {peer.RegionId} peer {p.Self.Id} {p.State} {p.Role} term {p.Term} committed {p.CommittedIndex} "
-                + $"applied {p.AppliedIndex} last {p.LastIndex} epoch {p.Region.RegionEpoch}"
+            ? $"region {peer.RegionId} peer {p.Self.Id} {p.Replica.State} {p.Raft.Role} term {p.Raft.Term} committed {p.Raft.CommittedIndex} "
+                + $"applied {p.Replica.AppliedIndex} last {p.Raft.LastIndex} epoch {p.Region.RegionEpoch}"
             : $"region {peer.RegionId} recovering";
 }

@@ -3,15 +3,21 @@ using TiKvActors.Protocol.Deadlockpb;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Pdpb;
+using TiKvActors.Raft;
 using TiKvActors.Regions.Scheduler;
 
-namespace TiKvActors.Regions.Peers;
+namespace TiKvActors.Regions.Peers.Shell;
 
 /// <summary>
 /// Gets from PD what transactions need: a timestamp above all earlier reads, and the detection of deadlocks across
 /// regions.
 /// </summary>
-internal sealed partial class PeerShell
+internal sealed class TxnPdRequests(
+    PeerContext context,
+    RaftNode raft,
+    TxnScheduler scheduler,
+    IPeerTransport transport
+)
 {
     private static readonly TimeSpan TimestampTimeout = TimeSpan.FromSeconds(1);
 
@@ -23,7 +29,7 @@ internal sealed partial class PeerShell
     private uint _timestampsAsked;
     private ulong _termOfTimestamp;
 
-    private void TellPd(TxnOutput output)
+    public void CarryOut(TxnOutput output)
     {
         if (output.WantsNewTimestamp)
             _timestampAskedAt = null;
@@ -33,40 +39,43 @@ internal sealed partial class PeerShell
             ReportLockWaits(output);
     }
 
+    /// <summary>Ignores a timestamp that is still under way: see <see cref="TxnScheduler.Merged"/>.</summary>
+    public void OnMerged() => _timestampAskedAt = null;
+
     /// <summary>
     /// Asks PD for a timestamp, unless a request is already under way. If no answer comes within
     /// <see cref="TimestampTimeout"/>, the next call asks again.
     /// </summary>
     private void AskForTimestamp()
     {
-        if (_timestampAskedAt is { } asked && _host.Now - asked < TimestampTimeout)
+        if (_timestampAskedAt is { } asked && context.Now - asked < TimestampTimeout)
             return;
-        _timestampAskedAt = _host.Now;
+        _timestampAskedAt = context.Now;
         _timestampsAsked = _timestampsAsked % DistinctCounts + 1;
-        _termOfTimestamp = _peer.Term;
-        _host.TellPd(new TsoRequest { Header = PdHeader(), Count = _timestampsAsked });
+        _termOfTimestamp = raft.Term;
+        transport.TellPd(new TsoRequest { Header = context.PdHeader(), Count = _timestampsAsked });
     }
 
-    private void OnTimestamp(TsoResponse response)
+    public void OnTimestamp(TsoResponse response)
     {
         if (_timestampAskedAt is null || response.Header?.Error is not null || response.Count != _timestampsAsked)
             return;
         _timestampAskedAt = null;
         var issued = TimestampLayout.Compose(response.Timestamp.Physical, response.Timestamp.Logical);
-        _peer.Scheduler.TimestampIssued(_termOfTimestamp, (ulong)issued, _host.Now);
+        scheduler.TimestampIssued(_termOfTimestamp, (ulong)issued, context.Now);
     }
 
     private void ReportLockWaits(TxnOutput output) =>
-        _host.TellPd(
+        transport.TellPd(
             new ReportLockWaitsRequest
             {
-                Header = PdHeader(),
+                Header = context.PdHeader(),
                 Waits = { output.LockWaits.Select(ToEntry) },
                 Ended = { output.EndedLockWaits.Select(ToEntry) },
             }
         );
 
-    private WaitForEntry ToEntry(LockWait wait)
+    public WaitForEntry ToEntry(LockWait wait)
     {
         var key = RegionKeys.ToTxnKey(wait.Key);
         return new WaitForEntry
@@ -76,11 +85,11 @@ internal sealed partial class PeerShell
             Key = key,
             KeyHash = KeyFingerprint.Of(key.Span),
             ResourceGroupTag = wait.Request.Context.ResourceGroupTag,
-            WaitTime = (ulong)Math.Max(0, (_host.Now - wait.Since).TotalMilliseconds),
+            WaitTime = (ulong)Math.Max(0, (context.Now - wait.Since).TotalMilliseconds),
         };
     }
 
-    private void OnCycles(ReportLockWaitsResponse response)
+    public void OnCycles(ReportLockWaitsResponse response)
     {
         foreach (var cycle in response.Cycles)
         {
@@ -94,8 +103,8 @@ internal sealed partial class PeerShell
                 DeadlockKeyHash = held.KeyHash,
                 WaitChain = { cycle.WaitChain, cycle.Wait },
             };
-            _host.Counters.Locks.Deadlocks.Add(1);
-            _peer.Scheduler.DeadlockFound(cycle.Wait.Txn, RegionKeys.FromTxnKey(cycle.Wait.Key), deadlock);
+            context.Counters.Locks.Deadlocks.Add(1);
+            scheduler.DeadlockFound(cycle.Wait.Txn, RegionKeys.FromTxnKey(cycle.Wait.Key), deadlock);
         }
     }
 }

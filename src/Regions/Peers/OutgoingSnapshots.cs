@@ -1,3 +1,5 @@
+using Google.Protobuf;
+using TiKvActors.Protocol.Eraftpb;
 using TiKvActors.Protocol.Metapb;
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Raft;
@@ -5,21 +7,18 @@ using TiKvActors.Raft;
 namespace TiKvActors.Regions.Peers;
 
 /// <summary>
-/// Lets a follower in another site get its snapshot from a replica in its own site, the delegate. The leader polls the
+/// Has snapshots made for followers that need compacted entries, and announces them.
+/// <para>
+/// A follower in another site gets its snapshot from a replica in its own site, the delegate. The leader polls the
 /// delegate, which makes a snapshot and says what has become of it. The leader announces that snapshot as its own, and
 /// names the store that has the rows.
+/// </para>
 /// <para>
 /// The snapshot's index is at least what the leader had applied when it asked, and at most what it has applied when it
 /// announces. So the leader could have made the same snapshot itself. It does so after any failure of the delegate.
 /// </para>
 /// </summary>
-/// <param name="provide">Passes a snapshot for a follower, with its region and index, to Raft.</param>
-internal sealed class SnapshotDelegates(
-    IPeerView peer,
-    RaftNode raft,
-    PeerConfig config,
-    Action<ulong, Region?, ulong> provide
-)
+internal sealed class OutgoingSnapshots(Replica replica, RaftNode raft, PeerConfig config)
 {
     /// <summary>
     /// The number of election timeouts for which the leader waits for an offer, and then for each sign of life.
@@ -34,19 +33,68 @@ internal sealed class SnapshotDelegates(
 
     private ulong _lastNumber;
 
+    public void OnRequested(SnapshotRequest request)
+    {
+        if (!TryDelegate(request.To))
+            replica.Out.SnapshotRequests = [.. replica.Out.SnapshotRequests, request];
+    }
+
+    /// <summary>
+    /// Passes the metadata of a finished snapshot to Raft. Called in answer to
+    /// <see cref="PeerOutput.SnapshotRequests"/>.
+    /// </summary>
+    /// <param name="region">The region as of <paramref name="index"/>; null if the snapshot could not be made.</param>
+    public void Provide(ulong to, Region? region, ulong index)
+    {
+        OnMade(to, region, index);
+        Announce(to, region, index);
+    }
+
+    private void Announce(ulong to, Region? region, ulong index)
+    {
+        if (region is null || raft.TermAt(index) is not { } term)
+        {
+            raft.ReportSnapshot(to, delivered: false);
+            return;
+        }
+
+        raft.ProvideSnapshot(
+            to,
+            new Snapshot
+            {
+                Metadata = new SnapshotMetadata
+                {
+                    Index = index,
+                    Term = term,
+                    ConfState = RegionState.ToConfState(region),
+                },
+                Data = new RaftSnapshotData { Region = region }.ToByteString(),
+            }
+        );
+    }
+
+    /// <summary>
+    /// Notes that a follower has pulled the whole snapshot, has given up, or has not responded for too long.
+    /// </summary>
+    public void Report(ulong to, bool delivered)
+    {
+        OnEnded(to, delivered);
+        raft.ReportSnapshot(to, delivered);
+    }
+
     /// <returns>False if this peer has to make the snapshot itself.</returns>
-    public bool TryDelegate(ulong to)
+    private bool TryDelegate(ulong to)
     {
         if (
             _requests.Remove(to)
-            || RegionState.FindPeer(peer.Region, to) is not { CopiesLeader: false } follower
+            || RegionState.FindPeer(replica.Region, to) is not { CopiesLeader: false } follower
             || !config.Topology.IsRemote(follower.StoreId)
-            || peer.Region.MergeIsUnsettled
+            || replica.Region.MergeIsUnsettled
         )
             return false;
         var near = raft
             .Followers.Where(f => f is { State: ReplicationState.Replicate, SilentChecks: < 2 })
-            .Select(f => RegionState.FindPeer(peer.Region, f.Id))
+            .Select(f => RegionState.FindPeer(replica.Region, f.Id))
             .FirstOrDefault(p => p is not null && config.Topology.ShareSite(p.StoreId, follower.StoreId));
         if (near is null)
             return false;
@@ -108,7 +156,7 @@ internal sealed class SnapshotDelegates(
     }
 
     /// <param name="region">Null if the snapshot could not be made.</param>
-    public void OnMade(ulong to, Region? region, ulong index)
+    private void OnMade(ulong to, Region? region, ulong index)
     {
         if (!_answers.TryGetValue(to, out var answer))
             return;
@@ -121,7 +169,7 @@ internal sealed class SnapshotDelegates(
         };
     }
 
-    public void OnEnded(ulong to, bool delivered)
+    private void OnEnded(ulong to, bool delivered)
     {
         var state = delivered ? DelegatedSnapshot.Types.State.Delivered : DelegatedSnapshot.Types.State.Failed;
         if (_answers.TryGetValue(to, out var answer))
@@ -147,9 +195,9 @@ internal sealed class SnapshotDelegates(
         else if (raft.AppliedIndex >= question.Index)
         {
             _answers[question.ForPeerId] = question;
-            peer.Out.SnapshotRequests =
+            replica.Out.SnapshotRequests =
             [
-                .. peer.Out.SnapshotRequests,
+                .. replica.Out.SnapshotRequests,
                 new SnapshotRequest(question.ForPeerId, question.Index),
             ];
         }
@@ -170,7 +218,7 @@ internal sealed class SnapshotDelegates(
         if (request.OfferedIndex == 0 && answer.Index >= request.Question.Index && answer.Index <= raft.AppliedIndex)
         {
             request.OfferedIndex = answer.Index;
-            provide(answer.ForPeerId, answer.Region, answer.Index);
+            Announce(answer.ForPeerId, answer.Region, answer.Index);
         }
 
         if (answer.Index == request.OfferedIndex)
@@ -187,13 +235,13 @@ internal sealed class SnapshotDelegates(
     }
 
     private void Send(Protocol.Metapb.Peer to, DelegatedSnapshot message) =>
-        peer.Out.Messages.Add(
+        replica.Out.Messages.Add(
             new RaftMessage
             {
-                RegionId = peer.Region.Id,
-                FromPeer = peer.Self,
+                RegionId = replica.Region.Id,
+                FromPeer = replica.Self,
                 ToPeer = to,
-                RegionEpoch = peer.Region.RegionEpoch,
+                RegionEpoch = replica.Region.RegionEpoch,
                 DelegatedSnapshot = message,
             }
         );

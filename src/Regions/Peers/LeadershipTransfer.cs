@@ -1,0 +1,110 @@
+using TiKvActors.Protocol.Metapb;
+using TiKvActors.Protocol.RaftServerpb;
+using TiKvActors.Raft;
+
+namespace TiKvActors.Regions.Peers;
+
+/// <summary>
+/// Gives the leadership to another voter: on request, before a shutdown, or after an error of the disk.
+/// </summary>
+internal sealed class LeadershipTransfer(
+    Replica replica,
+    RaftNode raft,
+    PeerRequests requests,
+    PeerHibernation hibernation
+)
+{
+    /// <summary>A voter that lacks more committed entries is the last choice in a hand-over, wherever it is.</summary>
+    private const ulong MaxHandOverLag = 256;
+
+    /// <summary>The term in which the hand-over began.</summary>
+    private ulong _handOverTerm;
+
+    /// <summary>Whether the store is about to shut down, so that this peer gives up its leadership.</summary>
+    public bool IsHandingOver { get; private set; }
+
+    /// <summary>
+    /// True if the store may stop this peer without an interruption for clients: the peer knows the new leader, and
+    /// everything that it had proposed is answered. A peer that knows no leader may still be elected.
+    /// </summary>
+    public bool HasHandedOver =>
+        !IsHandingOver
+        || replica.State == PeerState.Tombstone
+        || !HasSuccessor
+        || (!raft.IsLeader && (hibernation.IsAsleep || replica.Leader is not null) && requests.Proposals.IsEmpty);
+
+    private bool HasSuccessor => replica.Region.Peers.Any(p => p.Id != replica.Self.Id && p.Role != PeerRole.Learner);
+
+    public void Submit(TransferLeaderRequest request)
+    {
+        requests.Scheduler.ProposeMemoryLocks();
+        var refusal = raft.TransferLeader(request.To.Id);
+        replica.Reply(request, refusal == Refusal.None ? null : replica.ErrorOf(refusal, 0));
+    }
+
+    /// <summary>
+    /// Gives up the leadership, now and whenever this peer is elected again. The new leader is the nearest, most
+    /// up-to-date voter of those that have responded lately and need no snapshot. A transfer that fails is tried again
+    /// with each tick, until <see cref="HasHandedOver"/> or until the store stops waiting.
+    /// </summary>
+    public void HandOver(TimeSpan now)
+    {
+        if (raft.IsLeader)
+            hibernation.NoteActivity(now);
+        IsHandingOver = true;
+        _handOverTerm = raft.Term;
+        ContinueHandOver();
+    }
+
+    public void ContinueHandOver()
+    {
+        if (!IsHandingOver || !raft.IsLeader)
+            return;
+        requests.Proposer.ProposeOpenBatch();
+        requests.Scheduler.ProposeMemoryLocks();
+        var candidates = raft
+            .Followers.Where(f => f is { IsLearner: false, RecentlyActive: true, State: ReplicationState.Replicate })
+            .OrderBy(f => f.MatchIndex + MaxHandOverLag < raft.CommittedIndex)
+            .ThenBy(f => HandOverRank(f.Id))
+            .ThenByDescending(f => f.MatchIndex);
+        foreach (var candidate in candidates)
+        {
+            if (raft.TransferLeader(candidate.Id) != Refusal.InvalidTarget)
+                return;
+        }
+    }
+
+    /// <summary>
+    /// Keeps the leadership in its site, or else near it. If it has come here during the hand-over, the whole site may
+    /// be stopping.
+    /// </summary>
+    private TimeSpan HandOverRank(ulong peerId)
+    {
+        if (RegionState.FindPeer(replica.Region, peerId) is { StoreId: var id } && replica.Config.Topology.IsRemote(id))
+            return replica.Config.Topology.RoundTripTo(id);
+        if (raft.Term == _handOverTerm)
+            return TimeSpan.MinValue;
+        return TimeSpan.MaxValue;
+    }
+
+    /// <summary>
+    /// Tries once to transfer the leadership, because this replica cannot read some rows. Without another voter that
+    /// responds it goes on leading, and serves what it can. The voters take turns in the order of their ids, so two
+    /// damaged replicas can't keep a good one out.
+    /// </summary>
+    public void StepAside(TimeSpan now)
+    {
+        if (!raft.IsLeader || raft.IsTransferring)
+            return;
+        var successors = raft
+            .Followers.Where(f => f is { IsLearner: false, SilentChecks: < 2, State: ReplicationState.Replicate })
+            .OrderBy(f => (f.SilentChecks, f.Id < replica.Self.Id, f.Id))
+            .ToList();
+        if (successors.Count == 0)
+            return;
+        hibernation.NoteActivity(now);
+        requests.Proposer.ProposeOpenBatch();
+        requests.Scheduler.ProposeMemoryLocks();
+        raft.TransferLeader(successors[0].Id);
+    }
+}

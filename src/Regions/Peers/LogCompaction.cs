@@ -1,0 +1,107 @@
+using TiKvActors.Protocol.Commands;
+using TiKvActors.Protocol.RaftCmdpb;
+using TiKvActors.Raft;
+
+namespace TiKvActors.Regions.Peers;
+
+/// <summary>
+/// Decides when a leader proposes to compact the log, and how far. Each replica's <see cref="PeerStorage"/> then
+/// truncates its own copy.
+/// </summary>
+internal sealed class LogCompaction(Replica replica, RaftNode raft, LogSegments segments, PeerMerge merge)
+{
+    /// <summary>No compaction that is applied has removed entries above this index from any replica's log.</summary>
+    private ulong _compactedIndex = replica.AppliedIndex;
+
+    private ulong _proposedCompactIndex;
+    private int _ticksSinceIdleCompaction;
+    private ulong _lastIndexAtIdleCompaction;
+
+    /// <summary>
+    /// No compaction that this peer has applied or proposed removes entries above this index from any replica's log.
+    /// </summary>
+    public ulong CompactedIndex => Math.Max(_compactedIndex, _proposedCompactIndex);
+
+    public void OnCompacted(ulong index) => _compactedIndex = Math.Max(_compactedIndex, index);
+
+    public void OnSnapshotInstalled() => _compactedIndex = replica.AppliedIndex;
+
+    /// <summary>
+    /// Looks at a large log in every tick, and at a small one now and then. A compaction costs each replica several
+    /// syncs, so a region that is being written waits for many more entries than an idle one.
+    /// </summary>
+    public void Tick()
+    {
+        const ulong busyFactor = 16;
+        _ticksSinceIdleCompaction++;
+        if (_ticksSinceIdleCompaction < replica.Config.IdleCompactionTicks)
+        {
+            Propose(null);
+            return;
+        }
+
+        Propose(replica.Config.IdleLogEntries * (raft.LastIndex == _lastIndexAtIdleCompaction ? 1 : busyFactor));
+        _ticksSinceIdleCompaction = 0;
+        _lastIndexAtIdleCompaction = raft.LastIndex;
+    }
+
+    /// <summary>
+    /// Proposes a compaction if the log is large. Entries that all followers have are compacted as soon as there are
+    /// enough of them to be worth a command. Beyond a limit, entries that followers still need are compacted too, until
+    /// half of the limit is left. The limit is higher for a follower that is catching up.
+    /// </summary>
+    /// <param name="minEntries">
+    /// If not null, a small log is compacted as well, if that removes more than this many entries.
+    /// </param>
+    public void Propose(ulong? minEntries)
+    {
+        // A replica that needs a snapshot could not get one.
+        if (replica.IsMerging)
+            return;
+        var bytes = segments.TotalBytes;
+        if (bytes < replica.Config.LogCompactionThresholdBytes && minEntries is null)
+            return;
+
+        var target = replica.AppliedIndex;
+        foreach (var follower in raft.Followers)
+        {
+            // A follower that installs a snapshot doesn't respond. If it has crashed, it leaves this state once it has
+            // not pulled data for a while.
+            var isCatchingUp = follower.State == ReplicationState.Snapshot || follower.SilentChecks < 2;
+            var limit = isCatchingUp
+                ? Math.Max(replica.Config.LogLimitBytes, replica.Config.CatchUpLogLimitBytes)
+                : replica.Config.LogLimitBytes;
+            // The follower may be unable to install its snapshot, because that would skip a merge.
+            var has = merge.MustKeepLog
+                ? follower.MatchIndex
+                : Math.Max(follower.MatchIndex, follower.PendingSnapshotIndex);
+            target = Math.Min(
+                target,
+                bytes > limit && !merge.MustKeepLog ? Math.Max(has, segments.IndexKeeping(limit / 2)) : has
+            );
+        }
+
+        var gain = target > raft.TruncatedIndex ? target - raft.TruncatedIndex : 0;
+        if (
+            gain <= (bytes < replica.Config.LogCompactionThresholdBytes ? minEntries : 0)
+            || target <= _proposedCompactIndex
+        )
+            return;
+        // The command is an entry itself. One for each entry that a lagging follower acknowledges would never let it
+        // catch up.
+        if (target == _proposedCompactIndex + 1 && target < replica.AppliedIndex)
+            return;
+        if (raft.TermAt(target) is not { } term)
+            return;
+
+        var compact = new CompactLogRequest { CompactIndex = target, CompactTerm = term };
+        var command = new RaftCmdRequest
+        {
+            Header = replica.CommandHeader(),
+            AdminRequest = new AdminRequest { CmdType = AdminCmdType.CompactLog, CompactLog = compact },
+        };
+        var result = raft.Propose(RaftCommandCodec.Encode(command));
+        if (result.Accepted)
+            _proposedCompactIndex = target;
+    }
+}

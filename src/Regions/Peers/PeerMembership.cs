@@ -1,0 +1,120 @@
+using TiKvActors.Protocol.Eraftpb;
+using TiKvActors.Protocol.Errors;
+using TiKvActors.Protocol.Metapb;
+using TiKvActors.Protocol.RaftCmdpb;
+using TiKvActors.Protocol.RaftServerpb;
+using TiKvActors.Raft;
+
+namespace TiKvActors.Regions.Peers;
+
+/// <summary>
+/// Proposes changes of the region's members, and recovers from the loss of a majority.
+/// <para>
+/// If a region has lost the majority of its voters for good, PD tells the remaining peers to ignore the lost ones.
+/// They elect a leader, which removes the learners and the lost peers one by one; PD then adds new ones as usual.
+/// Nothing of this is stored: after a restart PD has to tell the peer again.
+/// </para>
+/// </summary>
+internal sealed class PeerMembership(
+    Replica replica,
+    RaftNode raft,
+    Proposer proposer,
+    PeerMerge merge,
+    PeerHibernation hibernation
+)
+{
+    /// <summary>The version that the region must have before the lost peers are removed.</summary>
+    private ulong _minVersion;
+
+    private IReadOnlyCollection<ulong> _lostStores = [];
+
+    public void Propose(ChangePeersRequest? request, ChangePeerV2Request changes)
+    {
+        var nowhere = changes.Changes.FirstOrDefault(c => c.Peer is null or { Id: 0 } or { StoreId: 0 });
+        var error = nowhere is null
+            ? RegionState.ChangePeers(replica.Region, changes).Error
+            : $"a membership change of region {replica.Region.Id} lacks the peer's id or store: {nowhere}";
+        if (error is { } invalid)
+        {
+            if (request is not null)
+                replica.Reply(request, RegionErrors.Other(invalid));
+            return;
+        }
+
+        proposer.ProposeConfChange(request, changes);
+    }
+
+    /// <summary>
+    /// Leaves a joint configuration. Every leader does so, also one that was elected after the region had entered it.
+    /// If all incoming voters are on lost stores, the outgoing voters stay. Otherwise no voter would be left.
+    /// </summary>
+    public void LeaveJointConfiguration()
+    {
+        if (!replica.Region.Peers.Any(p => p.Role is PeerRole.IncomingVoter or PeerRole.DemotingVoter))
+            return;
+        var incoming = replica.Region.Peers.Where(p => p.Role is PeerRole.Voter or PeerRole.IncomingVoter);
+        Propose(null, new ChangePeerV2Request { KeepsOutgoing = incoming.All(p => _lostStores.Contains(p.StoreId)) });
+    }
+
+    /// <summary>
+    /// Lets the region go on without the peers on lost stores. Does nothing if the other peers are a majority,
+    /// or if the epoch is not the region's.
+    /// </summary>
+    /// <param name="minVersion">
+    /// The version that the region needs, so that PD and clients don't take it for older than the lost peers' reports.
+    /// </param>
+    /// <param name="isHeir">True for the one learner that takes over a region without any voter.</param>
+    public void IgnoreStores(
+        RegionEpoch epoch,
+        IReadOnlyCollection<ulong> storeIds,
+        ulong minVersion,
+        TimeSpan now,
+        bool isHeir = false
+    )
+    {
+        // Other learners don't help to elect the leader. It removes them.
+        if (
+            replica.State != PeerState.Normal
+            || (replica.Self.Role == PeerRole.Learner && !isHeir)
+            || !epoch.Equals(replica.Region.RegionEpoch)
+            || storeIds.Contains(replica.Config.StoreId)
+            || replica.Region.IsMajority(p => !storeIds.Contains(p.StoreId))
+        )
+            return;
+        hibernation.Wake(now, wakeLeader: false);
+        _lostStores = storeIds;
+        _minVersion = minVersion;
+        // A remaining learner may have entries that were committed by the lost voters alone, and so contradict the next
+        // leader's log.
+        var ignored = replica.Region.Peers.Where(p =>
+            p.Id != replica.Self.Id && (isHeir || storeIds.Contains(p.StoreId) || p.Role == PeerRole.Learner)
+        );
+        raft.Ignore([.. ignored.Select(p => p.Id)]);
+    }
+
+    /// <summary>
+    /// Takes the leader's next step: raises the region's version, becomes a voter, or removes an ignored peer.
+    /// </summary>
+    public void Recover()
+    {
+        // A region that is about to merge keeps its peers and its version. The merge will be rolled back.
+        if (raft.IgnoredMembers.Count == 0 || replica.IsMerging || merge.IsStepPending)
+            return;
+        if (replica.Region.RegionEpoch.Version < _minVersion)
+            merge.ProposeNextVersion();
+        else if (replica.Self.Role == PeerRole.Learner)
+            Propose(ConfChangeType.AddNode, replica.Self);
+        else if (NextToRemove() is { } gone)
+            Propose(ConfChangeType.RemoveNode, gone);
+    }
+
+    // Learners go first. If this leader restarts when the lost voters are gone, it ignores no peer any more.
+    private MetaPeer? NextToRemove() =>
+        replica.Region.Peers.Where(p => raft.IgnoredMembers.Contains(p.Id)).MaxBy(p => p.Role == PeerRole.Learner);
+
+    private void Propose(ConfChangeType type, MetaPeer peer)
+    {
+        var change = new ChangePeerRequest { ChangeType = type, Peer = peer };
+        Propose(null, new ChangePeerV2Request { Changes = { change } });
+    }
+}

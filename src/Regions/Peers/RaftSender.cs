@@ -1,0 +1,58 @@
+using TiKvActors.Protocol.Eraftpb;
+using TiKvActors.Protocol.RaftServerpb;
+using TiKvActors.Raft;
+
+namespace TiKvActors.Regions.Peers;
+
+/// <summary>Addresses the messages of a peer's Raft node to other stores, and adds them to the output.</summary>
+internal sealed class RaftSender(
+    Replica replica,
+    RaftNode raft,
+    PeerHibernation hibernation,
+    OutgoingSnapshots snapshots
+)
+{
+    /// <summary>The senders of earlier messages, by peer id. An uninitialised peer knows no other peers.</summary>
+    private readonly Dictionary<ulong, MetaPeer> _peersSeen = [];
+
+    public void Remember(MetaPeer sender) => _peersSeen[sender.Id] = sender;
+
+    public void Send(Message message)
+    {
+        hibernation.OnSend(message);
+        var to = RegionState.FindPeer(replica.Region, message.To) ?? _peersSeen.GetValueOrDefault(message.To);
+        // The receiver was removed after the message was made. If it got the message, it would only be told that it is
+        // removed.
+        if (to is null)
+            return;
+        var envelope = new RaftMessage
+        {
+            RegionId = replica.Region.Id,
+            FromPeer = replica.Self,
+            ToPeer = to,
+            Message = message,
+        };
+        if (replica.Region.RegionEpoch is not null)
+            envelope.RegionEpoch = replica.Region.RegionEpoch;
+        // A peer snapshot means that no leader can be elected without it. Heartbeats tell a follower that a snapshot
+        // has become urgent.
+        if (message.MsgType is MessageType.MsgSnapshot or MessageType.MsgHeartbeat)
+            envelope.SnapshotIsUrgent = RaftNode.IsPeerSnapshot(message) || raft.IsSnapshotUrgent(message.To);
+        if (message.Snapshot is { Metadata.Index: var index })
+            envelope.SnapshotStoreId = snapshots.SourceOf(message.To, index);
+        if (replica.IsInitialized && MayCreatePeer(message))
+        {
+            // A store without this peer sees from the range whether to create the peer or to wait for its own split,
+            // which creates it.
+            envelope.StartKey = replica.Region.StartKey;
+            envelope.EndKey = replica.Region.EndKey;
+        }
+
+        replica.Out.Messages.Add(envelope);
+    }
+
+    /// <summary>Returns whether a store that has no peer for the message creates one.</summary>
+    public static bool MayCreatePeer(Message message) =>
+        message.MsgType is MessageType.MsgRequestVote or MessageType.MsgRequestPreVote
+        || (message.MsgType == MessageType.MsgHeartbeat && message.Commit == 0);
+}

@@ -1,0 +1,43 @@
+using TiKvActors.Raft;
+using TiKvActors.Regions.Scheduler;
+using TiKvActors.Regions.Splits;
+using Region = TiKvActors.Protocol.Metapb.Region;
+
+namespace TiKvActors.Regions.Peers.Shell;
+
+/// <summary>The store's workers, which wait for the data engine so that a peer never does.</summary>
+internal interface IPeerWorkers
+{
+    /// <summary>
+    /// Takes a snapshot of the data engine now. Answers the reads from it, and lets the latched requests decide on it.
+    /// Then <see cref="PeerMessage.Decided"/>.
+    /// </summary>
+    void Read(IReadOnlyList<ReadTask> reads, IReadOnlyList<DecisionTask> decisions);
+
+    /// <summary>
+    /// Runs an installation or a destruction. The store runs one such job at a time. Then the result of the work, or
+    /// <see cref="JobFailed"/>.
+    /// </summary>
+    void RunSlow(string what, Func<object> work);
+
+    /// <summary>
+    /// Runs a sync of the data engine, without waiting for slow jobs. Then the result of the work, or
+    /// <see cref="JobFailed"/>.
+    /// </summary>
+    void RunSync(string what, Func<object> work);
+
+    /// <summary>
+    /// Measures the region's data, without making slow jobs wait. Then <see cref="RegionMeasured"/>,
+    /// <see cref="PeerMessage.DamageFound"/> or <see cref="JobFailed"/>.
+    /// </summary>
+    /// <param name="isSearch">
+    /// Whether to read all rows and find the keys at which a large region should be split.
+    /// </param>
+    void Measure(Region region, bool isSearch);
+
+    /// <summary>
+    /// Makes a snapshot of the region for a follower. Then <see cref="PeerMessage.SnapshotMade"/>, and
+    /// <see cref="PeerMessage.SnapshotDelivered"/> when the snapshot is dropped.
+    /// </summary>
+    void MakeSnapshot(SnapshotRequest request);
+}

@@ -1,0 +1,564 @@
+using TiKvActors.Protocol;
+using TiKvActors.Protocol.Errors;
+using TiKvActors.Protocol.RaftServerpb;
+using TiKvActors.Regions.Splits;
+using TiKvActors.Regions.Stores;
+using Region = TiKvActors.Protocol.Metapb.Region;
+
+namespace TiKvActors.Regions.Peers.Shell;
+
+/// <summary>
+/// The life cycle of one peer: starts it, and routes each message by phase to the <see cref="PeerDriver"/>, the
+/// <see cref="SnapshotInstaller"/> or the <see cref="PeerDestroyer"/>. Single-threaded, deterministic.
+/// <code>
+///   Recovering ──► Running ◄──► Installing (a snapshot)
+///       │             │
+///       │             └──────► Destroying ──► stopped
+///       ├──► FinishingInstall ──► Running        (a crash interrupted it)
+///       ├──► Destroying                          (a crash interrupted it)
+///       └──► Refusing ──► Destroying             (damaged: neither votes nor answers until it is replaced)
+/// </code>
+/// Actors or the simulation do the work, behind the constructor's interfaces. None of their methods blocks or calls
+/// back. A result comes later, as the call or the message that the method's comment names after "Then".
+/// </summary>
+internal sealed class PeerShell(
+    PeerContext context,
+    PeerStart start,
+    IPeerActor actor,
+    IPeerJournal journal,
+    IPeerApplier applier,
+    IPeerWorkers workers,
+    IPeerTransport transport
+)
+{
+    private enum Phase
+    {
+        Recovering,
+        Running,
+        Installing,
+        FinishingInstall,
+        Destroying,
+        Refusing,
+    }
+
+    private readonly PeerTicks _ticks = new(context.Ticks);
+    private Phase _phase = Phase.Recovering;
+    private PeerDriver? _driver;
+    private SnapshotInstaller? _installer;
+    private PeerDestroyer? _destroyer;
+    private bool _pumping;
+    private bool _handsOver;
+
+    /// <summary>The peer; null before it has started, and if it is damaged.</summary>
+    public Peer? Peer => _driver?.Peer;
+
+    /// <summary>The peer's status; null unless it is running or installing a snapshot.</summary>
+    public PeerStatus? Status => _phase is Phase.Running or Phase.Installing ? Driver.Status : null;
+
+    /// <summary>True if the peer does not take part, because its journal and its data contradict each other.</summary>
+    public bool IsDamaged => _phase == Phase.Refusing;
+
+    private PeerDriver Driver => _driver ?? throw new InvalidOperationException($"{context.Name} has not started");
+
+    private bool IsTruncating => _driver?.Truncator.SequenceNr is not null;
+
+    /// <summary>Returns the persistence id of a peer's journal.</summary>
+    public static string PersistenceIdOf(ulong regionId, ulong peerId) => $"region/{regionId}/{peerId}";
+
+    /// <inheritdoc cref="Peer.Report"/>
+    public ReplicaReport Report() =>
+        _phase is Phase.Running or Phase.Installing
+            ? Driver.Peer.Report()
+            : new() { RegionId = context.RegionId, IsOutOfService = true };
+
+    // ---- start and stop
+
+    /// <summary>
+    /// Starts the peer once the journal is replayed: normally, or by finishing an installation or a destruction that a
+    /// crash interrupted.
+    /// </summary>
+    public void Start(RecoveredLog log)
+    {
+        context.FailPoints.Hit(RegionFailPoints.Recovered);
+        switch (start.State?.State)
+        {
+            case PeerState.Tombstone:
+                context.FailPoints.Hit(RegionFailPoints.DestroyResumed);
+                DestroyData(() => start.State, isDurable: true);
+                break;
+            case PeerState.Applying:
+                FinishInterruptedInstall();
+                break;
+            default:
+                StartPeer(log, start);
+                break;
+        }
+    }
+
+    private void StartPeer(RecoveredLog log, PeerStart stored)
+    {
+        if (log.FindDamage(stored) is { } damage)
+        {
+            Refuse(damage);
+            return;
+        }
+
+        var initial = log.ToInitialState(stored, journal.LastSequenceNr);
+        var peer = new Peer(context.Config, initial, actor.NewRandom(), context.Now, e =>
+            context.Events.RaftDecided(context.RegionId, context.PeerId, e)
+        );
+        _driver = new PeerDriver(context, peer, journal, applier, workers, transport);
+        _phase = Phase.Running;
+        if (stored.State is not null)
+            _driver.RegisterApplier(initial.Region, stored.Apply!, initial.Merge);
+        context.FailPoints.Hit(RegionFailPoints.Started);
+        peer.Requests.Reads.PublishProgress();
+        actor.Serve(peer.Requests.Reads.Progress, _ticks);
+        context.Events.PeerStarted(
+            context.RegionId,
+            context.PeerId,
+            peer.Raft.Term,
+            initial.AppliedIndex,
+            peer.Raft.LastIndex
+        );
+        if (start.Campaign)
+            peer.Campaign(context.Now);
+        if (_handsOver)
+            peer.Transfer.HandOver(context.Now);
+        PumpLater();
+        // The ticks during the recovery don't count.
+        _ticks.TakePassed();
+        AskForTick();
+    }
+
+    /// <summary>Fails all requests that still wait. The actor makes no further call after this one.</summary>
+    public void Stopped() => _driver?.Stopped();
+
+    /// <summary>
+    /// Begins to hand over the leadership. Only a running peer can lead, or one that will campaign as soon as it runs;
+    /// every other peer reports at once that it is done.
+    /// </summary>
+    private void BeginHandOver()
+    {
+        _handsOver = true;
+        if (_phase == Phase.Running)
+        {
+            Driver.Peer.Transfer.HandOver(context.Now);
+            ReportSleep();
+            PumpLater();
+        }
+
+        ReportHandOver();
+    }
+
+    private void ReportHandOver()
+    {
+        if (
+            !_handsOver
+            || (_phase == Phase.Running && (!Driver.Peer.Transfer.HasHandedOver || Driver.Peer.HasOutput))
+            || (_phase == Phase.Recovering && start.Campaign)
+        )
+            return;
+        _handsOver = false;
+        transport.TellStore(new StoreMessage.PeerHandedOver(context.RegionId));
+    }
+
+    private void GiveUp()
+    {
+        context.FailPoints.Hit(RegionFailPoints.GivesUp);
+        context.Events.PeerGivesUp(context.RegionId, context.PeerId);
+        actor.Stop();
+    }
+
+    // ---- messages and output
+
+    /// <returns>False if the message is not meant for a peer.</returns>
+    /// <exception cref="PeerFailedException">This incarnation must stop.</exception>
+    public bool Receive(object message)
+    {
+        CountTicks(isDue: message is PeerMessage.Tick);
+        var isKnown = Handle(message);
+        AskForTick();
+        return isKnown;
+    }
+
+    private void CountTicks(bool isDue)
+    {
+        var ticks = isDue ? _ticks.TakeDue() : _ticks.TakePassed();
+        if (ticks == 0 || _phase != Phase.Running)
+            return;
+        var now = context.Now;
+        for (; ticks > 0; ticks--)
+            Driver.Peer.Tick(now);
+    }
+
+    private void AskForTick()
+    {
+        var needsEveryTick =
+            _phase != Phase.Running || (Driver.Reporter.NeedsTicks && !Driver.Peer.Hibernation.IsAsleep);
+        _ticks.Skip(needsEveryTick ? 0 : Driver.Peer.IdleTicks);
+    }
+
+    private bool Handle(object message)
+    {
+        switch (message)
+        {
+            case PeerMessage.Stop:
+                actor.Stop();
+                return true;
+            case PeerMessage.HandOver:
+                BeginHandOver();
+                return true;
+            case JobFailed failed when _phase != Phase.Refusing:
+                ReportIfDamage(failed.Cause);
+                throw new PeerFailedException($"{context.Name}: {failed.What} failed", failed.Cause);
+            case PeerMessage.DamageFound found:
+                ReportIfDamage(found.Cause);
+                return true;
+            case PeerMessage.Hashed hashed:
+                ReportIfDamage(hashed.Failure);
+                Driver.Reporter.ReportHash(hashed);
+                return true;
+            case PeerMessage.ApplyFailed failed when _phase == Phase.Running:
+                ReportIfDamage(failed.Cause);
+                throw new PeerFailedException($"{context.Name}: committed entries cannot be applied", failed.Cause);
+            case MergeJobs.MergeTargetRead read:
+                // The request is answered in every phase.
+                Driver.Merges.OnTargetRead(read);
+                PumpLater();
+                return true;
+        }
+
+        return _phase switch
+        {
+            Phase.Running => Running(message),
+            Phase.Installing => Installing(message),
+            Phase.FinishingInstall => FinishingInstall(message),
+            Phase.Destroying => Destroying(message),
+            Phase.Refusing => Refusing(message),
+            _ => throw new InvalidOperationException($"{context.Name} is still recovering"),
+        };
+    }
+
+    private bool Running(object message)
+    {
+        if (message is PeerMessage.Tick && !Driver.Peer.Hibernation.IsAsleep)
+            ReportHandOver();
+        var isKnown = Driver.Receive(message);
+        if (!isKnown)
+            return false;
+        ReportSleep();
+        PumpLater();
+        return true;
+    }
+
+    private void ReportSleep() => Driver.Reporter.ReportSleep(Driver.Peer.Hibernation.IsAsleep);
+
+    private void PumpLater()
+    {
+        if (_pumping || !Driver.Peer.HasOutput)
+            return;
+        _pumping = true;
+        actor.PumpLater();
+    }
+
+    /// <summary>Takes the output that has accumulated in the peer and has it carried out.</summary>
+    public void Pump()
+    {
+        _pumping = false;
+        if (_phase != Phase.Running || !Driver.Peer.HasOutput)
+            return;
+        var output = Driver.Pump();
+        if (output.Destroy)
+        {
+            BeginDestroy();
+        }
+        else if (output.GiveUp)
+        {
+            GiveUp();
+        }
+        else
+        {
+            if (output.Install is { } install)
+                BeginInstall(install);
+            PumpLater();
+        }
+
+        ReportSleep();
+        ReportHandOver();
+        AskForTick();
+    }
+
+    // ---- answers of the journal
+
+    /// <summary>
+    /// Notes that the event of the last <see cref="IPeerJournal.Persist"/> is durable, under this sequence number.
+    /// May be called in every phase.
+    /// </summary>
+    public void Persisted(long sequenceNr)
+    {
+        context.FailPoints.Hit(RegionFailPoints.Persisted);
+        Driver.Peer.Persisted(sequenceNr);
+        if (_phase == Phase.Running)
+            PumpLater();
+        else
+            PurgeJournal();
+    }
+
+    /// <summary>Continues a truncation or a reset when <see cref="IPeerJournal.SaveSnapshot"/> is done.</summary>
+    /// <param name="failure">The error; null if the snapshot is durable.</param>
+    public void SnapshotSaved(long sequenceNr, Exception? failure)
+    {
+        if (sequenceNr != _driver?.Truncator.SequenceNr)
+            _installer?.OnSnapshotSaved(sequenceNr, failure);
+        else if (_phase == Phase.Running && failure is null)
+            Driver.Truncator.OnSnapshotSaved(sequenceNr);
+        else
+            EndTruncation(failure);
+    }
+
+    /// <summary>Continues a truncation or a reset when <see cref="IPeerJournal.DeleteEvents"/> is done.</summary>
+    /// <param name="failure">The error; null if the events are durably deleted.</param>
+    public void EventsDeleted(long toSequenceNr, Exception? failure)
+    {
+        if (toSequenceNr != _driver?.Truncator.SequenceNr)
+        {
+            _installer?.OnEventsDeleted(toSequenceNr, failure);
+            return;
+        }
+
+        if (failure is null)
+            Driver.Truncator.OnEventsDeleted(toSequenceNr);
+        EndTruncation(failure);
+    }
+
+    private void EndTruncation(Exception? failure)
+    {
+        Driver.Truncator.End(failure);
+        if (_phase == Phase.Running)
+        {
+            Driver.Peer.Storage.Truncated();
+            PumpLater();
+        }
+        else if (_installer is { IsRecorded: true })
+        {
+            _installer.ResetJournal();
+        }
+        else
+        {
+            PurgeJournal();
+        }
+    }
+
+    public void JournalPurged() => _destroyer!.OnJournalPurged();
+
+    // ---- installation
+
+    private void BeginInstall(InstallTask install)
+    {
+        context.FailPoints.Hit(RegionFailPoints.InstallBegun);
+        var at = install.Record.Snapshot;
+        context.Events.SnapshotInstalling(context.RegionId, context.PeerId, at.Index, at.Term);
+        _installer = new SnapshotInstaller(context, journal, workers, install.Record, install.Region);
+        _phase = Phase.Installing;
+        applier.Unregister();
+    }
+
+    private bool Installing(object message)
+    {
+        switch (message)
+        {
+            case PeerMessage.ApplierReleased:
+                _installer!.Record();
+                return true;
+            case SnapshotInstaller.InstallRecorded:
+                _installer!.OnRecorded();
+                // Wait for a truncation that is under way. Its answers could be mistaken for those of the reset,
+                // because both may have the same sequence number.
+                if (!IsTruncating)
+                    _installer.ResetJournal();
+                return true;
+            case SnapshotInstaller.InstallFinished finished:
+                FinishInstall(finished.Region, finished.Snapshot);
+                return true;
+            case PeerMessage.Submit submit:
+                foreach (var request in submit.Requests)
+                    request.Fail(RegionErrors.NotLeader(context.RegionId, Driver.Peer.Replica.Leader));
+                return true;
+            case PeerMessage.Applied last:
+                Driver.RangeChanges.Finish(last);
+                return true;
+            case MergeJobs.MergeCompared:
+                Driver.Merges.DropComparison();
+                return true;
+            case PeerMessage.Decided or PeerMessage.ReadFailed or PeerMessage.LogEntriesRead or PeerMessage.ApplyFailed:
+            case PeerMessage.SnapshotMade or PeerMessage.SnapshotDelivered or PeerMessage.SnapshotPullFailed:
+            case LogTruncator.DataSynced or MergeJobs.MergeStored or RegionMeasured or RegionToVerify:
+            case PeerMessage.Tick or RaftMessage:
+                // Answers that the installation has made obsolete, and messages that Raft repeats.
+                return true;
+            default:
+                return Driver.ReceiveFromPd(message);
+        }
+    }
+
+    private void FinishInstall(Region region, RaftTruncatedState at)
+    {
+        context.FailPoints.Hit(RegionFailPoints.InstallFinished);
+        _installer = null;
+        context.Ranges.Own(region);
+        Driver.Peer.Installed(region, journal.LastSequenceNr);
+        Driver.RegisterApplier(region, new RaftApplyState { AppliedIndex = at.Index, TruncatedState = at });
+        context.Events.SnapshotInstalled(context.RegionId, context.PeerId, at.Index);
+        context.Counters.Raft.SnapshotsInstalled.Add(1);
+        // The peer's acknowledgement has to leave, even if a pump was skipped during the installation.
+        _pumping = false;
+        _phase = Phase.Running;
+        PumpLater();
+    }
+
+    /// <summary>
+    /// Finishes an installation that a crash interrupted after its record was written: resets the journal again, then
+    /// installs the rows. The record is certainly durable. A store that opens finds only durable records, and a failed
+    /// peer's record is synced before the peer starts again (<see cref="PeerStates.ReadFailedPeer"/>).
+    /// </summary>
+    private void FinishInterruptedInstall()
+    {
+        if (start.Applying is null)
+        {
+            Refuse("the region is in state Applying, but the record of the snapshot that it was installing is missing");
+            return;
+        }
+
+        context.FailPoints.Hit(RegionFailPoints.InstallResumed);
+        _phase = Phase.FinishingInstall;
+        _installer = new SnapshotInstaller(context, journal, workers, start.Applying, region: null);
+        _installer.ResetJournal();
+    }
+
+    private bool FinishingInstall(object message)
+    {
+        if (message is not SnapshotInstaller.InterruptedInstallFinished finished)
+            return message is PeerMessage.Tick or RaftMessage;
+        context.FailPoints.Hit(RegionFailPoints.ResumedInstallFinished);
+        context.Events.SnapshotInstalled(context.RegionId, context.PeerId, finished.Apply.AppliedIndex);
+        var log = new RecoveredLog();
+        log.Add(_installer!.JournalSnapshot);
+        _installer = null;
+        StartPeer(log, start with { State = finished.State, Apply = finished.Apply });
+        return true;
+    }
+
+    // ---- damage
+
+    public void ReportIfDamage(Exception? cause)
+    {
+        if (_phase != Phase.Destroying && context.DamageOf(cause) is { } damage)
+            transport.TellStore(damage);
+    }
+
+    /// <summary>Keeps a damaged peer from voting and answering. The store reports it, so that PD replaces it.</summary>
+    private void Refuse(string why)
+    {
+        context.Events.PeerDamaged(context.RegionId, context.PeerId, why);
+        transport.TellStore(new StoreMessage.ReplicaDamaged(context.RegionId, context.PeerId, why));
+        _phase = Phase.Refusing;
+    }
+
+    private bool Refusing(object message)
+    {
+        switch (message)
+        {
+            case PeerMessage.Submit submit:
+                foreach (var request in submit.Requests)
+                    request.Fail(
+                        RegionErrors.Other(
+                            $"peer {context.PeerId} of region {context.RegionId} is damaged: "
+                                + $"see the log of store {context.Config.StoreId}"
+                        )
+                    );
+                break;
+            case RaftMessage raft when IsForSuccessor(raft):
+                var data = context.Engine;
+                var seen = start.State?.Region ?? new Region { Id = context.RegionId };
+                DestroyData(() => RegionState.TombstoneOf(data, seen, start.Self), isDurable: false);
+                break;
+        }
+
+        return true;
+    }
+
+    /// <summary>
+    /// Returns whether the message is for a newer peer on this store. The region has then removed this one.
+    /// </summary>
+    private bool IsForSuccessor(RaftMessage message) =>
+        message.ToPeer is { } to
+        && to.StoreId == start.Self.StoreId
+        && to.Id > context.PeerId
+        && message.RegionEpoch?.ConfVer > (start.State?.Region.RegionEpoch.ConfVer ?? 0);
+
+    // ---- destruction
+
+    /// <summary>
+    /// Begins to destroy a peer that was removed from the region. First the applier gives the region up, then the
+    /// tombstone becomes durable, then everything else is deleted.
+    /// </summary>
+    private void BeginDestroy()
+    {
+        context.FailPoints.Hit(RegionFailPoints.DestroyBegun);
+        _phase = Phase.Destroying;
+        applier.Unregister();
+    }
+
+    private bool Destroying(object message)
+    {
+        switch (message)
+        {
+            case PeerMessage.ApplierReleased:
+                context.FailPoints.Hit(RegionFailPoints.DestroySettled);
+                var data = context.Engine;
+                var seen = Driver.Peer.Region;
+                var self = Driver.Peer.Self;
+                DestroyData(() => RegionState.TombstoneOf(data, seen, self), isDurable: false);
+                return true;
+            case PeerDestroyer.DataDestroyed destroyed:
+                _destroyer!.OnDataDestroyed(destroyed);
+                PurgeJournal();
+                return true;
+            case PeerDestroyer.PeerForgotten:
+                _destroyer!.OnForgotten();
+                actor.Stop();
+                return true;
+            case PeerMessage.Submit submit:
+                foreach (var request in submit.Requests)
+                    request.Fail(RegionErrors.RegionNotFound(context.RegionId));
+                return true;
+            case PeerMessage.Applied last:
+                Driver.RangeChanges.Finish(last);
+                return true;
+            case PeerMessage.SnapshotStaged staged:
+                Driver.Snapshots.DeleteUnused(staged.Announcement.Message.Snapshot.Metadata);
+                return true;
+            default:
+                // Ticks, messages and answers that were sent before the destruction began.
+                return true;
+        }
+    }
+
+    private void DestroyData(Func<RegionLocalState> findTombstone, bool isDurable)
+    {
+        _phase = Phase.Destroying;
+        _destroyer = new PeerDestroyer(context, journal, workers, transport);
+        _destroyer.DestroyData(findTombstone, isDurable);
+    }
+
+    /// <summary>
+    /// Deletes the journal, once no write of this peer to the journal or to the snapshot store is in flight. A later
+    /// write would stay there for ever.
+    /// </summary>
+    private void PurgeJournal()
+    {
+        if (!IsTruncating && Peer is not { Storage.IsPersisting: true })
+            _destroyer?.PurgeJournal();
+    }
+}

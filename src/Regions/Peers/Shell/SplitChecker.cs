@@ -1,0 +1,133 @@
+using System.Globalization;
+using Google.Protobuf;
+using TiKvActors.Protocol.Pdpb;
+using TiKvActors.Regions.Apply;
+using TiKvActors.Regions.Splits;
+using TiKvActors.Storage;
+using TiKvActors.Storage.Data;
+
+namespace TiKvActors.Regions.Peers.Shell;
+
+/// <summary>Measures the size and the load of a region, and decides to split it if one of them is too high.</summary>
+internal sealed class SplitChecker(
+    PeerContext context,
+    Peer peer,
+    SizeWatch size,
+    RegionLoad load,
+    SplitIdRequests splitIds,
+    PdReporter reporter,
+    IPeerWorkers workers
+)
+{
+    private readonly LoadSplitter _loadSplitter = new(context.Config.Split);
+    private Random? _random;
+
+    /// <summary>What the region's present applier has written so far.</summary>
+    private WrittenTotals _applierTotals;
+
+    public void OnNewApplier() => _applierTotals = default;
+
+    public void CountRequests(IReadOnlyList<RegionRequest> requests)
+    {
+        var reads = 0;
+        foreach (var request in requests)
+        {
+            if (request is not ReadRequest)
+                continue;
+            reads++;
+            // Only a leader ends the sampling of a second.
+            if (_loadSplitter.IsSampling && peer.IsLeader)
+                Sample(request);
+        }
+
+        load.AddRequests(requests.Count - reads, reads);
+    }
+
+    private void Sample(RegionRequest request)
+    {
+        _random ??= new Random((int)context.PeerId);
+        if (request.PickKey(_random) is { IsEmpty: false } key)
+            _loadSplitter.Sample(key, _random);
+    }
+
+    public void CountWritten(WrittenTotals totals)
+    {
+        load.AddWritten(totals.Bytes - _applierTotals.Bytes, totals.Rows - _applierTotals.Rows);
+        var stored = new RangeSize(
+            totals.Stored.Bytes - _applierTotals.Stored.Bytes,
+            totals.Stored.Rows - _applierTotals.Stored.Rows
+        );
+        size.Written(stored);
+        context.Counters.Changes.Add(
+            context.RegionId,
+            new RowChanges(stored, totals.DeletedRows - _applierTotals.DeletedRows)
+        );
+        _applierTotals = totals;
+    }
+
+    public void MeasureIfDue()
+    {
+        // A split that PD has not answered yet may make the region small enough.
+        if (!peer.IsLeader || context.RegionId == MetaRegion.Id || splitIds.Waiting.Count > 0)
+            return;
+        var next = size.Next(context.Now);
+        if (next != Measurement.None)
+            workers.Measure(peer.Region, isSearch: next == Measurement.Search);
+    }
+
+    public void OnMeasured(RegionMeasured result)
+    {
+        // The region's range may have changed meanwhile, so it is measured again.
+        if (result.Version != peer.Region.RegionEpoch.Version)
+            return;
+        var wasKnown = size.IsKnown;
+        size.Measured(result, context.Now);
+        if (!peer.IsLeader)
+            return;
+        if (!wasKnown)
+            reporter.ReportSize();
+        MeasureIfDue();
+        if (result.SplitKeys.Count == 0)
+            return;
+        Split(
+            result.SplitKeys,
+            SplitReason.Size,
+            string.Create(
+                CultureInfo.InvariantCulture,
+                $"it has {result.Size.Bytes / 1048576.0:0.#} MiB in {result.Size.Rows} rows"
+            )
+        );
+    }
+
+    public void OnCounted(PeerMessage.Counted counted)
+    {
+        if (!peer.IsLeader || counted.Version != peer.Region.RegionEpoch.Version)
+            return;
+        var isLowered = size.LowerTo(counted.Size);
+        // A peer that is awake reports the size with its next heartbeat.
+        if (isLowered && reporter.IsAsleep)
+            reporter.ReportSize();
+    }
+
+    public void SplitByLoad(TimeSpan now)
+    {
+        if (context.RegionId == MetaRegion.Id || _loadSplitter.Tick(load.Totals, now) is not { } key)
+            return;
+        var second = _loadSplitter.LastSecond;
+        Split(
+            [key],
+            SplitReason.Load,
+            string.Create(
+                CultureInfo.InvariantCulture,
+                $"in the last second it got {second.ReadRequests} reads, "
+                    + $"sent {second.ReadBytes / 1048576.0:0.#} MiB and scanned for {second.ScanTime.TotalMilliseconds:0} ms"
+            )
+        );
+    }
+
+    private void Split(IReadOnlyList<ByteString> keys, SplitReason reason, string why)
+    {
+        context.Events.SplitRequested(context.RegionId, context.PeerId, keys.Count + 1, why);
+        peer.Submit(new AutoSplitRequest(peer.Replica.CurrentContext(), keys, reason, context.Events), context.Now);
+    }
+}
