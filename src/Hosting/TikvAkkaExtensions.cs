@@ -65,12 +65,10 @@ public static class TikvAkkaExtensions
     }
 
     /// <inheritdoc cref="WithTikv(AkkaConfigurationBuilder, Action{TikvNodeOptions}, bool)"/>
-    /// <param name="builder">The builder of the application's actor system.</param>
     /// <param name="configuration">
     /// A section whose keys are the properties of <see cref="TikvNodeOptions"/>. An unknown key is an error. A list
-    /// replaces the default.
+    /// replaces the default. <paramref name="configure"/> runs after the section has been read.
     /// </param>
-    /// <param name="configure">Changes the options after the section has been read.</param>
     public static AkkaConfigurationBuilder WithTikv(
         this AkkaConfigurationBuilder builder,
         IConfiguration configuration,

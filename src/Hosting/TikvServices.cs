@@ -59,12 +59,10 @@ public static class TikvServices
     }
 
     /// <inheritdoc cref="AddTiKvActors(IServiceCollection, Action{TikvNodeOptions})"/>
-    /// <param name="services">The application's services.</param>
     /// <param name="configuration">
     /// A section whose keys are the properties of <see cref="TikvNodeOptions"/>. An unknown key is an error. A list
-    /// replaces the default.
+    /// replaces the default. <paramref name="configure"/> runs after the section has been read.
     /// </param>
-    /// <param name="configure">Changes the options after the section has been read.</param>
     public static IServiceCollection AddTiKvActors(
         this IServiceCollection services,
         IConfiguration configuration,
