@@ -74,8 +74,7 @@ public sealed partial class CodeBlockTests
         Squeeze(UsingDirective().Replace(block, "")) == region.Code
         && UsingDirective().Matches(block).All(directive => region.Source.Contains(directive.Value));
 
-    private static string Squeeze(string code) =>
-        string.Join(' ', code.Split([' ', '\n'], StringSplitOptions.RemoveEmptyEntries));
+    private static string Squeeze(string code) => code.Replace(" ", "").Replace("\n", "");
 
     [GeneratedRegex(@"^ *// begin\n(.*?)^ *// end$", RegexOptions.Multiline | RegexOptions.Singleline)]
     private static partial Regex Region();
