@@ -8,7 +8,7 @@ namespace TiKvActors.Actors;
 /// The cluster version as this node knows it. It says which features the node may use, and keeps out messages that need
 /// a version that the node has not recorded in its directory (docs/internals/adr/0015-cluster-version.md). Thread-safe.
 /// </summary>
-public sealed class ClusterVersionGate : IExtension
+internal sealed class ClusterVersionGate : IExtension
 {
     /// <summary>
     /// Published on the event stream each time the node hears of a version that it supports and has yet to record.

@@ -12,7 +12,7 @@ namespace TiKvActors.Placement;
 /// <param name="MaxWaiting">
 /// The maximum number of requests that wait for the journal. Further requests are refused.
 /// </param>
-internal sealed record TimestampOracleConfig(TimeSpan Window, TimeSpan Lease, double DriftBound, int MaxWaiting);
+public sealed record TimestampOracleConfig(TimeSpan Window, TimeSpan Lease, double DriftBound, int MaxWaiting);
 
 /// <summary>
 /// Issues timestamps that increase strictly, in real time, across all incarnations of PD
@@ -22,7 +22,7 @@ internal sealed record TimestampOracleConfig(TimeSpan Window, TimeSpan Lease, do
 /// which may jump). After every input it calls <see cref="Prepare"/>, then <see cref="TakeAnswers"/> with the time read
 /// again, then <see cref="ExtendWindow"/>.
 /// </summary>
-internal sealed class TimestampOracle<TCaller>(TimestampOracleConfig config)
+public sealed class TimestampOracle<TCaller>(TimestampOracleConfig config)
 {
     /// <summary>
     /// How many milliseconds a window extends beyond the last timestamp if the clock is behind that timestamp. Small,

@@ -9,6 +9,7 @@ namespace TiKvActors.Protocol;
 /// user gives is brought into the form that Akka uses: names in lower case, and IPv6 addresses in their shortest form
 /// and in brackets.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class NetworkAddress
 {
     /// <param name="host">

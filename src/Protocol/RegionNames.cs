@@ -1,6 +1,7 @@
 namespace TiKvActors.Protocol;
 
 /// <summary>Names regions in messages.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class RegionNames
 {
     /// <summary>The region id that is reserved for the meta group.</summary>

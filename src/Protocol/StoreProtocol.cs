@@ -1,6 +1,7 @@
 namespace TiKvActors.Protocol;
 
 /// <summary>What all messages between stores have in common.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class StoreProtocol
 {
     /// <summary>

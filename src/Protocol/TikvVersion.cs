@@ -4,7 +4,7 @@ namespace TiKvActors.Protocol;
 /// The version of TiKV whose protocol this program implements. Clients use it to decide which calls and features they
 /// can use.
 /// </summary>
-public static class TikvVersion
+internal static class TikvVersion
 {
     public const string Text = "7.5.0";
 }

@@ -5,6 +5,7 @@ namespace TiKvActors.Protocol;
 /// <summary>
 /// A durable place in a cluster's history. A cluster that has the mark has everything that was read before it was made.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed record TimelineMark(ulong Era, ulong Number);
 
 /// <summary>

@@ -3,7 +3,7 @@ using Google.Protobuf;
 namespace TiKvActors.Regions;
 
 /// <summary>Sends the response to one request. <see cref="Respond"/> is called only once, on any thread.</summary>
-internal interface IResponder
+public interface IResponder
 {
     void Respond(IMessage response);
 

@@ -7,7 +7,7 @@ namespace TiKvActors.Regions;
 /// What a leader shows to other threads for as long as it leads one range of keys. A split or a merge begins a new
 /// leadership, so the load is counted for the range that it had. Thread-safe.
 /// </summary>
-internal sealed class Leadership(Region region, RegionLoad load)
+public sealed class Leadership(Region region, RegionLoad load)
 {
     private readonly Lock _gate = new();
     private LoadTotals _taken = load.Totals;

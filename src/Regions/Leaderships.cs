@@ -3,7 +3,7 @@ using System.Collections.Concurrent;
 namespace TiKvActors.Regions;
 
 /// <summary>The regions that a store leads. Each region is changed only by its own peer. Thread-safe.</summary>
-internal sealed class Leaderships
+public sealed class Leaderships
 {
     /// <summary>The most ended leaderships that are kept until the next call of <see cref="TakeAll"/>.</summary>
     private const int MaxEnded = 10_000;

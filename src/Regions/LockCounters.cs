@@ -1,7 +1,7 @@
 namespace TiKvActors.Regions;
 
 /// <summary>Counts what happens to the locks in the regions that a store leads. Thread-safe.</summary>
-internal sealed class LockCounters
+public sealed class LockCounters
 {
     /// <summary>The requests that wait for a lock now.</summary>
     public Tally Waiting { get; } = new();

@@ -8,7 +8,7 @@ namespace TiKvActors.Regions;
 /// The settings of a region's peer. They are read from the configuration once; reference.conf says what each of them
 /// costs.
 /// </summary>
-internal sealed record PeerConfig
+public sealed record PeerConfig
 {
     public required ulong StoreId { get; init; }
 

@@ -1,7 +1,7 @@
 namespace TiKvActors.Regions;
 
 /// <summary>Counts what happens in the Raft groups of a store's peers. Thread-safe.</summary>
-internal sealed class RaftCounters
+public sealed class RaftCounters
 {
     /// <summary>The peers that know no leader now.</summary>
     public Tally Leaderless { get; } = new();

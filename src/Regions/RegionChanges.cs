@@ -15,12 +15,12 @@ internal readonly record struct RowChanges(RangeSize Stored, long DeletedRows)
 /// <summary>
 /// Collects the writes to a store's regions, from which the store concludes where there may be garbage. Thread-safe.
 /// </summary>
-internal sealed class RegionChanges
+public sealed class RegionChanges
 {
     private readonly Lock _gate = new();
     private Dictionary<ulong, RowChanges> _byRegion = [];
 
-    public void Add(ulong regionId, RowChanges changes)
+    internal void Add(ulong regionId, RowChanges changes)
     {
         if (changes == default)
             return;
@@ -29,14 +29,14 @@ internal sealed class RegionChanges
     }
 
     /// <summary>Returns the writes to a region since the last <see cref="Take"/>.</summary>
-    public RowChanges Of(ulong regionId)
+    internal RowChanges Of(ulong regionId)
     {
         lock (_gate)
             return _byRegion.GetValueOrDefault(regionId);
     }
 
     /// <summary>Returns the writes since the last call, by region id.</summary>
-    public IReadOnlyDictionary<ulong, RowChanges> Take()
+    internal IReadOnlyDictionary<ulong, RowChanges> Take()
     {
         lock (_gate)
         {

@@ -19,7 +19,7 @@ namespace TiKvActors.Regions;
 /// </summary>
 /// <param name="context">The region, epoch and peer that the caller sent the request to.</param>
 /// <param name="deadline">The monotonic time at which the caller stops waiting for an answer.</param>
-internal abstract class RegionRequest(Context context, TimeSpan deadline)
+public abstract class RegionRequest(Context context, TimeSpan deadline)
 {
     public Context Context { get; } = context;
 
@@ -59,7 +59,7 @@ internal abstract class RegionRequest(Context context, TimeSpan deadline)
 }
 
 /// <summary>A read. It is answered from a snapshot of the data engine that is known to be linearizable.</summary>
-internal abstract class ReadRequest(Context context, TimeSpan deadline) : RegionRequest(context, deadline)
+public abstract class ReadRequest(Context context, TimeSpan deadline) : RegionRequest(context, deadline)
 {
     /// <summary>
     /// True if the request reads many rows. Scans run on readers of their own, so that a get never waits behind one.
@@ -144,7 +144,7 @@ internal abstract class IndexRequest(Context context, TimeSpan deadline) : ReadR
 /// <summary>
 /// Blind writes: they are proposed without reading anything, and answered once they are certain to be applied.
 /// </summary>
-internal abstract class WriteRequest(Context context, TimeSpan deadline) : RegionRequest(context, deadline)
+public abstract class WriteRequest(Context context, TimeSpan deadline) : RegionRequest(context, deadline)
 {
     /// <summary>
     /// The writes. Keys and values are as the data engine stores them, but keys have no <c>z</c> prefix.
@@ -206,7 +206,7 @@ internal abstract class EraseRequest(Context context, TimeSpan deadline) : Write
 /// Reads keys, decides what to write, and writes it, atomically with respect to all other writes to these keys. A
 /// request has one step or several. Each step latches its keys, reads and writes anew.
 /// </summary>
-internal abstract class LatchedRequest(Context context, TimeSpan deadline) : RegionRequest(context, deadline)
+public abstract class LatchedRequest(Context context, TimeSpan deadline) : RegionRequest(context, deadline)
 {
     private const int QuickKeys = 8;
 
@@ -322,11 +322,11 @@ internal abstract class LatchedRequest(Context context, TimeSpan deadline) : Reg
 }
 
 /// <summary>What a <see cref="LatchedRequest"/> wants to do after it has decided.</summary>
-internal abstract record LatchedStep
+public abstract record LatchedStep
 {
     /// <param name="Mutations">Empty if the step has nothing to write.</param>
     /// <param name="Bytes">The total size of keys and values.</param>
-    internal sealed record Write(IReadOnlyList<Request> Mutations, int Bytes) : LatchedStep
+    public sealed record Write(IReadOnlyList<Request> Mutations, int Bytes) : LatchedStep
     {
         /// <summary>
         /// If not 0, a commit timestamp, or a lower bound of one, that was chosen above all earlier reads. A later read
@@ -369,7 +369,7 @@ internal abstract record LatchedStep
 /// A command for PD's Raft group. It gets a log entry of its own and is answered with the result that the group's state
 /// machine computed.
 /// </summary>
-internal abstract class MetaWriteRequest(Context context, TimeSpan deadline, MetaCommand command)
+public abstract class MetaWriteRequest(Context context, TimeSpan deadline, MetaCommand command)
     : RegionRequest(context, deadline)
 {
     public MetaCommand Command => command;
@@ -428,7 +428,7 @@ internal abstract class MergeRequest(Context context, TimeSpan deadline) : Regio
 /// Changes the region's members: one change at once, several through joint consensus. A request without changes leaves
 /// a joint configuration.
 /// </summary>
-internal abstract class ChangePeersRequest(Context context, TimeSpan deadline) : RegionRequest(context, deadline)
+public abstract class ChangePeersRequest(Context context, TimeSpan deadline) : RegionRequest(context, deadline)
 {
     public abstract Protocol.RaftCmdpb.ChangePeerV2Request Changes { get; }
 
@@ -443,7 +443,7 @@ internal abstract class ChangePeersRequest(Context context, TimeSpan deadline) :
 /// Starts a transfer of the leadership. Success means only that the transfer has begun; the region's next leader shows
 /// whether it worked.
 /// </summary>
-internal abstract class TransferLeaderRequest(Context context, TimeSpan deadline) : RegionRequest(context, deadline)
+public abstract class TransferLeaderRequest(Context context, TimeSpan deadline) : RegionRequest(context, deadline)
 {
     public abstract MetaPeer To { get; }
 
@@ -486,4 +486,4 @@ internal sealed class HashRequest(Context context, RegionToVerify wanted, IRegio
 }
 
 /// <param name="IsNew">The key had no lock before.</param>
-internal readonly record struct TakenLock(ByteString Key, LockRecord Lock, bool IsNew);
+public readonly record struct TakenLock(ByteString Key, LockRecord Lock, bool IsNew);

@@ -1,4 +1,4 @@
 namespace TiKvActors.Regions;
 
 /// <param name="MaxRate">The most bytes per second that a store sends, and the most that it receives.</param>
-internal sealed record SnapshotSettings(int MaxReceiving, TimeSpan ChunkTimeout, int MaxRate = int.MaxValue);
+public sealed record SnapshotSettings(int MaxReceiving, TimeSpan ChunkTimeout, int MaxRate = int.MaxValue);

@@ -1,7 +1,7 @@
 namespace TiKvActors.Regions;
 
 /// <summary>When a region is split without a request. reference.conf explains the settings.</summary>
-internal sealed record SplitSettings
+public sealed record SplitSettings
 {
     public long Bytes { get; init; } = 96L << 20;
 

@@ -38,26 +38,26 @@ public sealed class StoreCounters
     /// <summary>The number of regions that are led here now.</summary>
     public int Leaders => Leaderships.Count;
 
-    internal Leaderships Leaderships { get; } = new();
+    public Leaderships Leaderships { get; } = new();
 
     /// <summary>The number of regions whose peer here is hibernating now.</summary>
     public int Hibernated
     {
         get => Volatile.Read(ref _hibernated);
-        internal set => Volatile.Write(ref _hibernated, value);
+        set => Volatile.Write(ref _hibernated, value);
     }
 
-    internal RaftCounters Raft { get; } = new();
+    public RaftCounters Raft { get; } = new();
 
-    internal LockCounters Locks { get; } = new();
+    public LockCounters Locks { get; } = new();
 
-    internal RegionChanges Changes { get; } = new();
+    public RegionChanges Changes { get; } = new();
 
     /// <summary>The number of replicas here that have met a damaged file, and are not replaced yet.</summary>
     public int DamagedReplicas
     {
         get => Volatile.Read(ref _damagedReplicas);
-        internal set => Volatile.Write(ref _damagedReplicas, value);
+        set => Volatile.Write(ref _damagedReplicas, value);
     }
 
     /// <summary>How often the disk has failed reads for clients or for snapshots.</summary>
@@ -67,7 +67,7 @@ public sealed class StoreCounters
 
     internal void AddAcknowledgedWrites(int count) => Interlocked.Add(ref _acknowledgedWrites, count);
 
-    internal void AddCollectedRecords(ulong count) => Interlocked.Add(ref _collectedRecords, (long)count);
+    public void AddCollectedRecords(ulong count) => Interlocked.Add(ref _collectedRecords, (long)count);
 
     internal void AddWritten(long bytes, long rows)
     {
@@ -81,5 +81,5 @@ public sealed class StoreCounters
         Interlocked.Add(ref _readRows, rows);
     }
 
-    internal void AddReceivedSnapshotChunk() => Interlocked.Increment(ref _receivedSnapshotChunks);
+    public void AddReceivedSnapshotChunk() => Interlocked.Increment(ref _receivedSnapshotChunks);
 }

@@ -2,7 +2,7 @@ using TiKvActors.Protocol.Metapb;
 
 namespace TiKvActors.Regions;
 
-internal sealed record StoreSettings(
+public sealed record StoreSettings(
     TimeSpan TickInterval,
     TimeSpan PdHeartbeatInterval,
     TimeSpan RegionHeartbeatInterval,

@@ -1,7 +1,7 @@
 namespace TiKvActors.Regions;
 
 /// <summary>A number to which any thread may add.</summary>
-internal sealed class Tally
+public sealed class Tally
 {
     private long _value;
 

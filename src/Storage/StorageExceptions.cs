@@ -15,26 +15,26 @@ public class StorageException : Exception
 }
 
 /// <summary>Thrown when another process, or another store in this process, has the directory open.</summary>
-public sealed class DirectoryInUseException(string directory, string holder, Exception cause)
+internal sealed class DirectoryInUseException(string directory, string holder, Exception cause)
     : StorageException(
         $"data directory {directory} is in use{holder}: stop the process that uses it, or choose another directory",
         cause
     );
 
 /// <summary>Thrown when a newer version of the program wrote the directory.</summary>
-public sealed class NewerFormatException(string directory, uint found, uint known)
+internal sealed class NewerFormatException(string directory, uint found, uint known)
     : StorageException(
         $"data directory {directory} has format version {found}, this program knows versions up to {known}: use the program that wrote it, "
             + "or a newer one"
     );
 
 /// <summary>Thrown when the program is too old or too new for the cluster version of the directory.</summary>
-public sealed class UnsupportedVersionException(string message) : StorageException(message);
+internal sealed class UnsupportedVersionException(string message) : StorageException(message);
 
 /// <summary>
 /// Thrown when the directory belongs to another store, cluster or API mode than the one that opens it.
 /// </summary>
-public sealed class IdentityMismatchException(string directory, string what, string found, string expected)
+internal sealed class IdentityMismatchException(string directory, string what, string found, string expected)
     : StorageException(
         $"data directory {directory} belongs to {what} {found}, but is opened for {what} {expected}: use the directory of "
             + $"{what} {expected}, or an empty one"

@@ -9,7 +9,7 @@ namespace TiKvActors.Actors.Dispatchers;
 /// threads of Akka.NET's own pool (<c>fork-join-executor</c>) keep looking for work, which costs more than the work
 /// itself if several nodes share a machine.
 /// </summary>
-public sealed class DedicatedThreads(Config config, IDispatcherPrerequisites prerequisites)
+internal sealed class DedicatedThreads(Config config, IDispatcherPrerequisites prerequisites)
     : ExecutorServiceConfigurator(config, prerequisites)
 {
     public override ExecutorService Produce(string id) => new Executor(id, Config.GetInt("threads"));

@@ -13,7 +13,7 @@ namespace TiKvActors.Actors.Dispatchers;
 /// To use them, set this type as <c>executor</c> in the dispatchers' settings. With <c>gathers = on</c>, the
 /// dispatcher's actors let a few others run first, so that they find more messages to handle together.
 /// </summary>
-public sealed class SharedThreads(Config config, IDispatcherPrerequisites prerequisites)
+internal sealed class SharedThreads(Config config, IDispatcherPrerequisites prerequisites)
     : ExecutorServiceConfigurator(config, prerequisites)
 {
     private static readonly TimeSpan IdleTimeout = TimeSpan.FromSeconds(10);

@@ -6,7 +6,7 @@ namespace TiKvActors.Actors.Journal;
 /// <summary>
 /// Converts the events and snapshots of a node's journals with Akka's serializers.
 /// </summary>
-public sealed class PayloadCodec(ExtendedActorSystem system)
+internal sealed class PayloadCodec(ExtendedActorSystem system)
 {
     private readonly Akka.Serialization.Serialization _serialization = system.Serialization;
 

@@ -12,7 +12,7 @@ namespace TiKvActors.Actors.Journal;
 /// system's <see cref="StorageExtension"/>. Serializes on the journal actor's thread and reads on the replay
 /// dispatcher. Rejects an event that cannot be serialized; any other error fails the whole write.
 /// </summary>
-public sealed class RocksDbJournal : AsyncWriteJournal
+internal sealed class RocksDbJournal : AsyncWriteJournal
 {
     private readonly StorageExtension _storage;
     private readonly PayloadCodec _codec;

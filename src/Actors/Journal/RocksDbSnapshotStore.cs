@@ -10,7 +10,7 @@ namespace TiKvActors.Actors.Journal;
 /// The snapshot store plugin <c>akka.persistence.snapshot-store.rocksdb</c>. It uses the same engine and group commit
 /// as the journal, so a saved snapshot is durable. A new snapshot replaces an older one with the same sequence number.
 /// </summary>
-public sealed class RocksDbSnapshotStore : SnapshotStore
+internal sealed class RocksDbSnapshotStore : SnapshotStore
 {
     private readonly StorageExtension _storage;
     private readonly PayloadCodec _codec;

@@ -5,14 +5,14 @@ using TiKvActors.Storage.Stores;
 namespace TiKvActors.Actors.Journal;
 
 /// <summary>A persisted event with its sequence number.</summary>
-public readonly record struct JournalEvent(long SequenceNr, object Event);
+internal readonly record struct JournalEvent(long SequenceNr, object Event);
 
 /// <summary>
 /// Gives the journal and the snapshot store of an actor system their engines, so that several actor systems in one
 /// process can each have their own. The owner of the engines attaches them, and attaches new ones after it has closed
 /// and reopened them. Thread-safe.
 /// </summary>
-public sealed class StorageExtension : IExtension
+internal sealed class StorageExtension : IExtension
 {
     private readonly ExtendedActorSystem _system;
     private volatile StoreEngines? _engines;

@@ -5,7 +5,7 @@ namespace TiKvActors.Actors.Journal;
 /// <summary>
 /// The embedded reference.conf, with all settings of the storage and of the <c>rocksdb</c> journal and snapshot store.
 /// </summary>
-public static class StorageHocon
+internal static class StorageHocon
 {
     /// <summary>The id of the journal plugin, for a persistent actor's <c>JournalPluginId</c>.</summary>
     public const string JournalPluginId = "akka.persistence.journal.rocksdb";

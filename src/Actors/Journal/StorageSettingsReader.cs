@@ -5,7 +5,7 @@ using TiKvActors.Storage.Resources;
 namespace TiKvActors.Actors.Journal;
 
 /// <summary>Reads <see cref="StorageSettings"/> from the configuration of an actor system.</summary>
-public static class StorageSettingsReader
+internal static class StorageSettingsReader
 {
     extension(StorageSettings)
     {

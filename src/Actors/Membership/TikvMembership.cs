@@ -124,7 +124,7 @@ public sealed class TikvMembership : IExtension
 
     internal void Refuse(string why) => _refused.TrySetResult(why);
 
-    public sealed class Provider : ExtensionIdProvider<TikvMembership>
+    internal sealed class Provider : ExtensionIdProvider<TikvMembership>
     {
         public override TikvMembership CreateExtension(ExtendedActorSystem system) => new(system);
     }

@@ -8,7 +8,7 @@ namespace TiKvActors.Actors.Membership;
 /// A failure detector that never suspects a member (<c>akka.cluster.failure-detector.implementation-class</c>). For
 /// members that only use the cluster. Otherwise a client's suspicion could cause other members to be downed.
 /// </summary>
-public sealed class TrustingFailureDetector : FailureDetector
+internal sealed class TrustingFailureDetector : FailureDetector
 {
     /// <summary>The constructor that Akka calls, once for each monitored member.</summary>
     public TrustingFailureDetector(Config config, EventStream events) { }

@@ -18,7 +18,7 @@ namespace TiKvActors.Actors.Meta;
 /// can go on writing. Usable on every node that has <c>tikv.meta.members</c>. Writes fail but are never rejected, even
 /// if an event can't be serialized: a failure always stops the actor, while an actor could ignore a rejection.
 /// </summary>
-public class ReplicatedJournal : AsyncWriteJournal
+internal class ReplicatedJournal : AsyncWriteJournal
 {
     private readonly MetaClient _group;
     private readonly PayloadCodec _codec;

@@ -18,7 +18,7 @@ namespace TiKvActors.Actors.Meta;
 /// parts but the first one are snapshots of another persistence id. They are saved before the first part, and deleted
 /// after it.
 /// </summary>
-public sealed class ReplicatedSnapshotStore : SnapshotStore
+internal sealed class ReplicatedSnapshotStore : SnapshotStore
 {
     /// <summary>
     /// The sequence number of a part is that of the snapshot times this, plus the number of the part.

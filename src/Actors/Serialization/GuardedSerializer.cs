@@ -11,7 +11,7 @@ namespace TiKvActors.Actors.Serialization;
 /// Wraps one of Akka's own serializers, under the same identifier, to protect the node from messages from the network.
 /// It accepts only messages with the manifests that reference.conf lists, so no received message can name a .NET type.
 /// </summary>
-public sealed class GuardedSerializer : SerializerWithStringManifest
+internal sealed class GuardedSerializer : SerializerWithStringManifest
 {
     private const string Any = "*";
 

@@ -7,7 +7,7 @@ namespace TiKvActors.Actors.Serialization;
 /// The protocol's serializer as a node registers it. Its constructor checks the security of the actor protocol. Akka
 /// creates serializers before it opens a port, so an insecure port is never opened.
 /// </summary>
-public sealed class NodeSerializer : ProtocolSerializer
+internal sealed class NodeSerializer : ProtocolSerializer
 {
     /// <exception cref="Akka.Configuration.ConfigurationException">
     /// Another serializer of the system accepts type names from the network, or other machines can reach the port

@@ -4,7 +4,7 @@ namespace TiKvActors.Actors.Serialization;
 /// The embedded reference.conf, with the serializers and remoting of a node. It replaces Akka's serializers, so an
 /// application that only sends requests to nodes uses <see cref="ActorProtocol.TikvActorProtocol.Config"/> instead.
 /// </summary>
-public static class ProtocolHocon
+internal static class ProtocolHocon
 {
     public static string Reference { get; } = Read();
 

@@ -18,7 +18,7 @@ namespace TiKvActors.Actors.Workarounds;
 /// <see cref="ActorHandshake"/>.
 /// It can go with those two, when Akka.Remote can refuse a connection as it accepts it.
 /// </summary>
-public sealed class NodeConnectionLimit : ITransportAdapterProvider
+internal sealed class NodeConnectionLimit : ITransportAdapterProvider
 {
     /// <exception cref="ConfigurationException">The transport is not Akka.Remote's TCP transport itself.</exception>
     public Transport Create(Transport wrappedTransport, ExtendedActorSystem system)

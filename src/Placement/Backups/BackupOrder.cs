@@ -3,33 +3,33 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Placement.Backups;
 
 /// <summary>Work that PD gives to its node.</summary>
-internal abstract record BackupOrder;
+public abstract record BackupOrder;
 
 /// <summary>
 /// Asks for one attempt to make or resume a backup. The node reports <see cref="BackupEnded"/> in any case.
 /// </summary>
-internal sealed record StartBackup(string Name, BackupScheduleSpec Spec, BackupSeries Series) : BackupOrder;
+public sealed record StartBackup(string Name, BackupScheduleSpec Spec, BackupSeries Series) : BackupOrder;
 
-internal sealed record StopBackup(string Name) : BackupOrder;
+public sealed record StopBackup(string Name) : BackupOrder;
 
 /// <summary>
 /// Asks to open the ranges of an import whose client has gone. PD repeats it until the import has ended.
 /// </summary>
-internal sealed record FinishImport(Import Import) : BackupOrder;
+public sealed record FinishImport(Import Import) : BackupOrder;
 
-internal sealed record BackupProgressed(string Name, BackupRunProgress Progress);
+public sealed record BackupProgressed(string Name, BackupRunProgress Progress);
 
 /// <param name="Outcome">
 /// Whether the backup is complete, its sizes, and the error. The other fields are not set.
 /// </param>
-internal sealed record BackupEnded(string Name, BackupRun Outcome);
+public sealed record BackupEnded(string Name, BackupRun Outcome);
 
 /// <summary>Asks to run a feed from its checkpoint. The node reports <see cref="FeedEnded"/> in any case.</summary>
-internal sealed record StartFeed(FeedRecord Feed) : BackupOrder;
+public sealed record StartFeed(FeedRecord Feed) : BackupOrder;
 
-internal sealed record StopFeed(string Name) : BackupOrder;
+public sealed record StopFeed(string Name) : BackupOrder;
 
-internal sealed record FeedProgressed(string Name, FeedProgress Progress);
+public sealed record FeedProgressed(string Name, FeedProgress Progress);
 
 /// <param name="Error">Null if the feed was stopped.</param>
-internal sealed record FeedEnded(string Name, string? Error);
+public sealed record FeedEnded(string Name, string? Error);

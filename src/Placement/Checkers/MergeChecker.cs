@@ -12,7 +12,7 @@ namespace TiKvActors.Placement.Checkers;
 /// </summary>
 /// <param name="splitBytes">The size at which stores split a region.</param>
 /// <param name="splitRows">The number of rows at which they do.</param>
-internal sealed class MergeChecker(long splitBytes, long splitRows)
+public sealed class MergeChecker(long splitBytes, long splitRows)
 {
     public const string Name = "merge-region";
 
@@ -27,7 +27,7 @@ internal sealed class MergeChecker(long splitBytes, long splitRows)
     /// <summary>Keeps the region from merging for split-merge-interval.</summary>
     public void Postpone(ulong regionId, TimeSpan now) => _postponedAt[regionId] = now;
 
-    public void ForgetExpired(ClusterView view)
+    internal void ForgetExpired(ClusterView view)
     {
         foreach (var (id, at) in _postponedAt)
         {
@@ -37,7 +37,7 @@ internal sealed class MergeChecker(long splitBytes, long splitRows)
     }
 
     /// <summary>Returns why the two regions can't become one, whatever their sizes; null if they can.</summary>
-    public static string? WhyIncompatible(Region source, Region target, ClusterView view)
+    internal static string? WhyIncompatible(Region source, Region target, ClusterView view)
     {
         var (left, right) =
             KeyRanges.Compare(source.StartKey, target.StartKey) < 0 ? (source, target) : (target, source);
@@ -48,7 +48,7 @@ internal sealed class MergeChecker(long splitBytes, long splitRows)
             : null;
     }
 
-    public Proposal Check(RegionInfo info, ClusterView view)
+    internal Proposal Check(RegionInfo info, ClusterView view)
     {
         if (WhyNot(info, view) is { Length: > 0 } why)
             return Proposal.Nothing(why);

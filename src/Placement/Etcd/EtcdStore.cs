@@ -9,7 +9,7 @@ namespace TiKvActors.Placement.Etcd;
 /// results, not requests, so a recovery doesn't depend on settings, time or random numbers.
 /// </summary>
 /// <param name="random">The source of the ids of leases.</param>
-internal sealed class EtcdStore(EtcdConfig config, Random random)
+public sealed class EtcdStore(EtcdConfig config, Random random)
 {
     private const long MinTtlSeconds = 2;
     private const long MaxTtlSeconds = 9_000_000_000;
@@ -18,7 +18,7 @@ internal sealed class EtcdStore(EtcdConfig config, Random random)
 
     public KeyTable Keys { get; } = new();
 
-    public LeaseTable Leases { get; } = new();
+    internal LeaseTable Leases { get; } = new();
 
     /// <summary>The approximate size of what <see cref="TakeChanges"/> would return.</summary>
     public long ChangedBytes { get; private set; }

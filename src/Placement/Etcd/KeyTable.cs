@@ -10,7 +10,7 @@ namespace TiKvActors.Placement.Etcd;
 /// revision is read by undoing the later events. Stored messages are shared with answers and snapshots, and are never
 /// modified.
 /// </summary>
-internal sealed class KeyTable
+public sealed class KeyTable
 {
     private readonly Dictionary<ByteString, KeyValue> _current = [];
     private readonly SortedSet<ByteString> _sorted = new(KeyInterval.Order);
@@ -40,7 +40,7 @@ internal sealed class KeyTable
     /// <summary>
     /// Returns the keys of an interval in their order, as they were at a revision that is not compacted.
     /// </summary>
-    public List<KeyValue> Read(KeyInterval interval, long revision)
+    internal List<KeyValue> Read(KeyInterval interval, long revision)
     {
         var earlier = new Dictionary<ByteString, KeyValue?>();
         foreach (var change in EventsFrom(revision + 1))

@@ -11,7 +11,7 @@ namespace TiKvActors.Placement.Identity;
 /// </summary>
 /// <param name="initialMode">The API mode that the cluster gets when it is founded.</param>
 /// <param name="clientUrl">The URL of this node's PD port for clients; empty if it has none.</param>
-internal sealed class ClusterInfo(int initialStores, APIVersion initialMode, string clientUrl)
+public sealed class ClusterInfo(int initialStores, APIVersion initialMode, string clientUrl)
 {
     /// <summary>The event that founded the cluster; null before that.</summary>
     public ClusterIdentityDecided? Identity { get; set; }
@@ -45,7 +45,7 @@ internal sealed class ClusterInfo(int initialStores, APIVersion initialMode, str
             Error = new Error { Type = type, Message = message },
         };
 
-    public void GetIdentity(GetClusterIdentityRequest request, PdCall<GetClusterIdentityResponse> call)
+    internal void GetIdentity(GetClusterIdentityRequest request, PdCall<GetClusterIdentityResponse> call)
     {
         var answer = call.Response;
         answer.ApiVersion = ApiVersion;
@@ -54,13 +54,13 @@ internal sealed class ClusterInfo(int initialStores, APIVersion initialMode, str
         answer.LeaderUrl = clientUrl;
     }
 
-    public void GetBootstrapped(IsBootstrappedRequest request, PdCall<IsBootstrappedResponse> call)
+    internal void GetBootstrapped(IsBootstrappedRequest request, PdCall<IsBootstrappedResponse> call)
     {
         call.Response.Bootstrapped = IsBootstrapped;
         call.Response.FirstRegion = FirstRegion;
     }
 
-    public void ChooseKeyKind(ChooseKeyKindRequest request, PdCall<ChooseKeyKindResponse> call)
+    internal void ChooseKeyKind(ChooseKeyKindRequest request, PdCall<ChooseKeyKindResponse> call)
     {
         if (ApiVersion != APIVersion.V1 || request.KeyKind == KeyKind.Unknown || !Enum.IsDefined(request.KeyKind))
         {

@@ -9,7 +9,7 @@ namespace TiKvActors.Placement.Identity;
 /// Issues the ids of stores, regions and peers. One event reserves a window of ids, so most ids need no write.
 /// </summary>
 /// <param name="windowSize">The number of ids that one event reserves.</param>
-internal sealed class IdAllocator(uint windowSize)
+public sealed class IdAllocator(uint windowSize)
 {
     /// <summary>
     /// Invariant: <c>_nextId &lt;= WindowEnd + 1</c> once the events of the last answer are applied. Not durable.
@@ -37,7 +37,7 @@ internal sealed class IdAllocator(uint windowSize)
         return first;
     }
 
-    public void Allocate(AllocIDRequest request, PdCall<AllocIDResponse> call)
+    internal void Allocate(AllocIDRequest request, PdCall<AllocIDResponse> call)
     {
         var count = Math.Max(request.Count, 1);
         // As in TiKV's PD, the answer contains the highest id of the batch.

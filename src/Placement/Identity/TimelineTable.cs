@@ -6,7 +6,7 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Placement.Identity;
 
 /// <summary>Records the cluster's <see cref="Timeline"/> (docs/internals/timeline.md).</summary>
-internal sealed class TimelineTable(Incarnations incarnations)
+public sealed class TimelineTable(Incarnations incarnations)
 {
     /// <summary>
     /// The number of eras, and of spans, that are kept. Older positions and times of day are refused.
@@ -42,7 +42,7 @@ internal sealed class TimelineTable(Incarnations incarnations)
     /// <summary>Returns a copy that has the newest spans, too.</summary>
     public Timeline Read() => new(Saved) { Spans = { _unsaved } };
 
-    public void Get(GetTimelineRequest request, PdCall<GetTimelineResponse> call)
+    internal void Get(GetTimelineRequest request, PdCall<GetTimelineResponse> call)
     {
         call.Response.Timeline = Read();
         call.Response.WindowEnd = WindowEnd;

@@ -3,7 +3,7 @@ using TiKvActors.Placement.Tables;
 namespace TiKvActors.Placement.Operators;
 
 /// <summary>The setting that limits how many operators run at the same time.</summary>
-internal enum OperatorLimit
+public enum OperatorLimit
 {
     /// <summary>An administrator's operators have no limit.</summary>
     None,
@@ -19,7 +19,7 @@ internal enum OperatorLimit
 /// configuration, so neither a lost step nor a new PD leaves anything half done.
 /// </summary>
 /// <param name="Kind">The name of the scheduler or checker that has this goal, or admin.</param>
-internal sealed record RegionGoal(ulong RegionId, string Kind, string Reason, OperatorLimit Limit)
+public sealed record RegionGoal(ulong RegionId, string Kind, string Reason, OperatorLimit Limit)
 {
     public const string Admin = "admin";
 
@@ -69,7 +69,7 @@ internal sealed record RegionGoal(ulong RegionId, string Kind, string Reason, Op
     public string WaitReason { get; init; } = "";
 
     /// <summary>Returns this goal with the move of the region's voter or learner from one store to another.</summary>
-    public RegionGoal Moving(RegionInfo info, ulong from, ulong to) =>
+    internal RegionGoal Moving(RegionInfo info, ulong from, ulong to) =>
         info.Voters.Contains(from)
             ? this with
             {

@@ -11,7 +11,7 @@ namespace TiKvActors.Placement.Rules;
 /// its group, and a group that overrides cancels the earlier groups. Among rules with the same index, a narrower one
 /// comes later.
 /// </summary>
-internal sealed class PlacementRules
+public sealed class PlacementRules
 {
     private static readonly Comparer<ByteString> _keyOrder = Comparer<ByteString>.Create(KeyRanges.Compare);
     private static readonly Comparer<ByteString> _endOrder = Comparer<ByteString>.Create(
@@ -51,10 +51,10 @@ internal sealed class PlacementRules
     public bool LacksDefault => Find(PlacementRule.NewDefault()) is null;
 
     /// <summary>The rules that apply where no rule has a range of its own.</summary>
-    public RegionRules General => _general ??= Select(ByteString.Empty, ByteString.Empty);
+    internal RegionRules General => _general ??= Select(ByteString.Empty, ByteString.Empty);
 
     /// <summary>The rules of each range in which they don't change.</summary>
-    public IEnumerable<RegionRules> Combinations => Enumerable.Range(0, Bounds.Length).Select(After);
+    internal IEnumerable<RegionRules> Combinations => Enumerable.Range(0, Bounds.Length).Select(After);
 
     /// <summary>The keys at which a rule begins or ends, ascending. The first one is empty.</summary>
     private ByteString[] Bounds =>
@@ -108,7 +108,7 @@ internal sealed class PlacementRules
             Apply(new PlacementRuleChanged { Group = group });
     }
 
-    public RegionRules Of(Region region)
+    internal RegionRules Of(Region region)
     {
         var at = LastBoundUpTo(region.StartKey);
         // A region that has yet to be split follows the rules that all of its keys have.

@@ -4,7 +4,7 @@ namespace TiKvActors.Placement.SafePoints;
 
 /// <param name="LifeTime">How far back in time clients can read.</param>
 /// <param name="Interval">The time between two advances of the safe point.</param>
-internal sealed record GcPolicy(TimeSpan LifeTime, TimeSpan Interval)
+public sealed record GcPolicy(TimeSpan LifeTime, TimeSpan Interval)
 {
     /// <summary>
     /// How long a new PD waits before it advances the safe point. Barriers may have expired while no PD was running;
@@ -18,7 +18,7 @@ internal sealed record GcPolicy(TimeSpan LifeTime, TimeSpan Interval)
     /// <param name="wall">The current time.</param>
     /// <param name="uptime">How long this PD has been running.</param>
     /// <returns>The target for the transaction safe point; null if there is nothing to do.</returns>
-    public ulong? Next(SafePointTable points, long lastTxnStart, long wall, TimeSpan uptime)
+    internal ulong? Next(SafePointTable points, long lastTxnStart, long wall, TimeSpan uptime)
     {
         var target = wall - (long)LifeTime.TotalMilliseconds;
         var reached = TimestampLayout.Physical((long)points.Txn);

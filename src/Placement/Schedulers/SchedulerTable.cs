@@ -43,7 +43,7 @@ internal sealed class ActiveScheduler(Scheduler description, IScheduler algorith
 /// The schedulers that run. Those of the configuration file, unless they were removed, and those that were added.
 /// Changes are durable.
 /// </summary>
-internal sealed class SchedulerTable
+public sealed class SchedulerTable
 {
     public const string EvictSlowStore = "evict-slow-store";
 
@@ -77,12 +77,13 @@ internal sealed class SchedulerTable
             Put(new Scheduler { Name = name });
     }
 
-    public IEnumerable<ActiveScheduler> All => _active.Values.OrderBy(s => Names.ToList().IndexOf(s.Description.Name));
+    internal IEnumerable<ActiveScheduler> All =>
+        _active.Values.OrderBy(s => Names.ToList().IndexOf(s.Description.Name));
 
     /// <summary>What differs from the configuration file.</summary>
     public IEnumerable<SchedulerChanged> Changes => _changes.Values;
 
-    public ActiveScheduler? Find(Scheduler scheduler) => _active.GetValueOrDefault(scheduler);
+    internal ActiveScheduler? Find(Scheduler scheduler) => _active.GetValueOrDefault(scheduler);
 
     public void Apply(SchedulerChanged changed)
     {
@@ -146,7 +147,7 @@ internal sealed class SchedulerTable
     /// <summary>Returns the leaders' rules that follow from the schedulers that are not paused.</summary>
     /// <param name="slow">The store that was slow until now; 0 if there was none.</param>
     /// <param name="wall">Milliseconds since 1970 UTC.</param>
-    public LeaderRules LeaderRulesAt(Tables.StoreTable stores, ulong slow, TimeSpan now, long wall)
+    internal LeaderRules LeaderRulesAt(Tables.StoreTable stores, ulong slow, TimeSpan now, long wall)
     {
         var rules = new LeaderRules();
         foreach (var active in _active.Values.Where(s => s.PausedUntil <= wall))

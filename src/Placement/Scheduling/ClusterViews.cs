@@ -9,7 +9,7 @@ namespace TiKvActors.Placement.Scheduling;
 /// Creates the <see cref="ClusterView"/> for each decision, and keeps what lasts from one view to the next. Not
 /// durable.
 /// </summary>
-internal sealed class ClusterViews(
+public sealed class ClusterViews(
     StoreTable stores,
     RegionTable regions,
     OperatorTable operators,
@@ -29,20 +29,20 @@ internal sealed class ClusterViews(
     /// </summary>
     private ExpectedChanges? _expected;
 
-    public LeaderRules LeaderRules { get; set; } = new();
+    internal LeaderRules LeaderRules { get; set; } = new();
 
     /// <summary>Returns a view whose scores are computed from the operators that run now.</summary>
-    public ClusterView Exact(TimeSpan now) => Create(now, expected: null);
+    internal ClusterView Exact(TimeSpan now) => Create(now, expected: null);
 
     /// <summary>
     /// Returns a cheaper view, whose scores count the operators as of the last <see cref="RefreshExpectedChanges"/>.
     /// </summary>
-    public ClusterView Cached(TimeSpan now) => Create(now, _expected);
+    internal ClusterView Cached(TimeSpan now) => Create(now, _expected);
 
     public void RefreshExpectedChanges() => _expected = new ExpectedChanges(operators, regions);
 
     /// <summary>Adds an operator that has just begun to the cached scores.</summary>
-    public void Expect(RegionGoal goal, RegionInfo info) => _expected?.Add(goal, info);
+    internal void Expect(RegionGoal goal, RegionInfo info) => _expected?.Add(goal, info);
 
     public void ForgetWellPlaced() => _wellPlaced.Clear();
 

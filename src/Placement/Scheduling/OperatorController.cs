@@ -15,13 +15,13 @@ namespace TiKvActors.Placement.Scheduling;
 /// Steps for regions whose leaders are on the same store. They are sent without waiting for a heartbeat.
 /// </summary>
 /// <param name="Address">The host:port of the store.</param>
-internal sealed record PdPush(string Address, RegionHeartbeatsResponse Steps);
+public sealed record PdPush(string Address, RegionHeartbeatsResponse Steps);
 
 /// <summary>
 /// Leads each region to its goal. A region's next step is decided whenever its leader reports, and the first step of a
 /// new operator is sent at once. The step may also begin a repair, or end an operator.
 /// </summary>
-internal sealed class OperatorController(
+public sealed class OperatorController(
     ClusterInfo cluster,
     IdAllocator ids,
     StoreTable stores,
@@ -47,7 +47,7 @@ internal sealed class OperatorController(
     }
 
     /// <summary>Decides a region's next step, and writes it into the answer to its leader's heartbeat.</summary>
-    public void WriteNextStep(RegionInfo info, RegionHeartbeatResponse answer, List<IMessage> events, TimeSpan now)
+    internal void WriteNextStep(RegionInfo info, RegionHeartbeatResponse answer, List<IMessage> events, TimeSpan now)
     {
         var step = Advance(info, events, now);
         answer.TransferLeader = step.Transfer;
@@ -59,7 +59,7 @@ internal sealed class OperatorController(
 
     /// <summary>Decides the next step of a region with a known leader.</summary>
     /// <returns>The message for the leader; null if there is no step.</returns>
-    public RegionHeartbeatResponse? NextStep(RegionInfo info, List<IMessage> events, TimeSpan now)
+    internal RegionHeartbeatResponse? NextStep(RegionInfo info, List<IMessage> events, TimeSpan now)
     {
         var answer = new RegionHeartbeatResponse
         {
@@ -75,7 +75,7 @@ internal sealed class OperatorController(
     /// <summary>
     /// Decides a region's next step without waiting for a heartbeat. <see cref="TakePushes"/> returns it.
     /// </summary>
-    public void PushNextStep(RegionInfo info, List<IMessage> events, TimeSpan now)
+    internal void PushNextStep(RegionInfo info, List<IMessage> events, TimeSpan now)
     {
         var running = operators.Find(info.Region.Id);
         var seenAt = running?.SeenAt;
@@ -109,7 +109,7 @@ internal sealed class OperatorController(
     /// <summary>
     /// Returns why the next step of the region's repair has to wait; empty if it doesn't, or if there is no repair.
     /// </summary>
-    public string WhyRepairWaits(RegionInfo info, TimeSpan now)
+    internal string WhyRepairWaits(RegionInfo info, TimeSpan now)
     {
         if (!info.Region.IsMajority(p => stores.IsAlive(p.StoreId, now)))
         {

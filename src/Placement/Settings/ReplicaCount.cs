@@ -13,7 +13,7 @@ namespace TiKvActors.Placement.Settings;
 /// The setting max-replicas: the number of voters of a region, unless a placement rule has another. Until it is set,
 /// regions inherit the number of the first region when they are split.
 /// </summary>
-internal sealed class ReplicaCount(ClusterInfo cluster, StoreTable stores)
+public sealed class ReplicaCount(ClusterInfo cluster, StoreTable stores)
 {
     /// <summary>
     /// The smallest number of replicas with which the loss of one store neither loses data nor stops a region.
@@ -45,10 +45,10 @@ internal sealed class ReplicaCount(ClusterInfo cluster, StoreTable stores)
             events.Add(new ReplicasChanged { Replicas = Current });
     }
 
-    public void GetClusterConfig(GetClusterConfigRequest request, PdCall<GetClusterConfigResponse> call) =>
+    internal void GetClusterConfig(GetClusterConfigRequest request, PdCall<GetClusterConfigResponse> call) =>
         call.Response.Cluster = new Cluster { Id = cluster.Id, MaxPeerCount = Current };
 
-    public void Set(uint replicas, PdCall call)
+    internal void Set(uint replicas, PdCall call)
     {
         var up = stores.All.Count(s => stores.IsUp(s.Id, call.Now));
         if (replicas == 0)

@@ -10,7 +10,7 @@ namespace TiKvActors.Placement.Settings;
 /// The settings of PD and of single stores that an administrator can change at run time. Changes are durable.
 /// </summary>
 /// <param name="initial">The settings of the configuration file.</param>
-internal sealed class RuntimeSettings(SchedulingConfig initial, StoreTable stores, ReplicaCount replicas)
+public sealed class RuntimeSettings(SchedulingConfig initial, StoreTable stores, ReplicaCount replicas)
 {
     /// <summary>The values that differ from the configuration file. PD's own have the store id 0.</summary>
     private readonly Dictionary<(ulong StoreId, string Name), string> _values = [];
@@ -50,7 +50,7 @@ internal sealed class RuntimeSettings(SchedulingConfig initial, StoreTable store
         stores.MaxStoreDownTime = _current.MaxStoreDownTime;
     }
 
-    public void Get(GetSettingsRequest request, PdCall<GetSettingsResponse> call)
+    internal void Get(GetSettingsRequest request, PdCall<GetSettingsResponse> call)
     {
         if (request.StoreId == 0)
             call.Response.Settings.AddRange(DescribePd());
@@ -60,7 +60,7 @@ internal sealed class RuntimeSettings(SchedulingConfig initial, StoreTable store
             call.FailNoStore(request.StoreId);
     }
 
-    public void Change(ChangeSettingRequest request, PdCall<ChangeSettingResponse> call)
+    internal void Change(ChangeSettingRequest request, PdCall<ChangeSettingResponse> call)
     {
         if (request.StoreId == 0 && request.Name == SchedulingSettings.MaxReplicas)
         {

@@ -90,7 +90,7 @@ internal sealed class StoreLoad
 /// follows their heartbeats, which may arrive late and in any order. So a report counts only if no overlapping region
 /// is known with a newer epoch.
 /// </summary>
-internal sealed class RegionTable
+public sealed class RegionTable
 {
     // Invariant: neighbours do not overlap; gaps are possible.
     private readonly SortedRegions _byStart = new();
@@ -112,9 +112,9 @@ internal sealed class RegionTable
 
     public int Count => _byStart.Count;
 
-    public IEnumerable<RegionInfo> All => _byStart.From(ByteString.Empty);
+    internal IEnumerable<RegionInfo> All => _byStart.From(ByteString.Empty);
 
-    public StoreLoad On(ulong storeId)
+    internal StoreLoad On(ulong storeId)
     {
         if (!_stores.TryGetValue(storeId, out var load))
             _stores[storeId] = load = new StoreLoad();
@@ -135,33 +135,33 @@ internal sealed class RegionTable
     public int CountWithLeader => _stores.Values.Sum(s => s.Leaders.Count);
 
     /// <summary>The regions whose load is worth a move.</summary>
-    public IEnumerable<RegionInfo> Busy => _busy.Select(id => _byId[id]);
+    internal IEnumerable<RegionInfo> Busy => _busy.Select(id => _byId[id]);
 
     /// <summary>Whether every key belongs to a known region. If not, some regions have not reported yet.</summary>
     public bool CoversAllKeys =>
         _byStart is { First.Region.StartKey.IsEmpty: true, Last.Region.EndKey.IsEmpty: true }
         && _adjacentPairs == _byStart.Count - 1;
 
-    public RegionInfo? Find(ulong regionId) => _byId.GetValueOrDefault(regionId);
+    internal RegionInfo? Find(ulong regionId) => _byId.GetValueOrDefault(regionId);
 
-    public RegionInfo? FindByKey(ByteString key) =>
+    internal RegionInfo? FindByKey(ByteString key) =>
         _byStart.AtOrBefore(key) is { } info && KeyRanges.Contains(info.Region, key) ? info : null;
 
     /// <summary>The region left of the one that holds <paramref name="key"/>; null if there is none or a gap.</summary>
-    public RegionInfo? FindPrevious(ByteString key) =>
+    internal RegionInfo? FindPrevious(ByteString key) =>
         FindByKey(key) is { } info && _byStart.Before(info.Region.StartKey) is { } left && Adjacency(left, info) == 1
             ? left
             : null;
 
     /// <summary>Returns the region that holds the key, and all after it.</summary>
-    public IEnumerable<RegionInfo> From(ByteString key) =>
+    internal IEnumerable<RegionInfo> From(ByteString key) =>
         _byStart
             .From(key)
             .SkipWhile(info => !info.Region.EndKey.IsEmpty && KeyRanges.Compare(info.Region.EndKey, key) <= 0);
 
     /// <param name="endKey">Exclusive; empty means unbounded.</param>
     /// <param name="limit">0 or less means all.</param>
-    public List<RegionInfo> Scan(ByteString startKey, ByteString endKey, int limit)
+    internal List<RegionInfo> Scan(ByteString startKey, ByteString endKey, int limit)
     {
         var found = new List<RegionInfo>();
         foreach (var info in From(startKey))

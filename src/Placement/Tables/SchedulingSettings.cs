@@ -15,12 +15,12 @@ internal sealed record SchedulingSetting<T>(
 /// <summary>
 /// The settings that can be changed at run time. Names and values are those of the configuration file.
 /// </summary>
-internal static class SchedulingSettings
+public static class SchedulingSettings
 {
     public const string MaxReplicas = "max-replicas";
     private const string LabelPrefix = "label.";
 
-    public static IReadOnlyList<SchedulingSetting<SchedulingConfig>> OfPd { get; } =
+    internal static IReadOnlyList<SchedulingSetting<SchedulingConfig>> OfPd { get; } =
     [
         new(
             "leader-schedule-limit",
@@ -115,7 +115,7 @@ internal static class SchedulingSettings
     ];
 
     /// <summary>The settings of one store, except its labels.</summary>
-    public static IReadOnlyList<SchedulingSetting<StorePolicy>> OfStore { get; } =
+    internal static IReadOnlyList<SchedulingSetting<StorePolicy>> OfStore { get; } =
     [
         new(
             "leader-weight",
@@ -181,7 +181,7 @@ internal static class SchedulingSettings
         OfPd.FirstOrDefault(s => s.Name == name)?.Change(config, value) ?? config;
 
     /// <inheritdoc cref="Change(SchedulingConfig, string, string)"/>
-    public static StorePolicy Change(StorePolicy policy, string name, string value) =>
+    internal static StorePolicy Change(StorePolicy policy, string name, string value) =>
         name.StartsWith(LabelPrefix, StringComparison.Ordinal)
             ? policy with
             {

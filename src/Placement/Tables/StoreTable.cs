@@ -36,7 +36,7 @@ internal sealed record StorePolicy
 /// All times are monotonic.
 /// </summary>
 /// <param name="disconnectTime">A store without a heartbeat for this long gets no new peers or leaders.</param>
-internal sealed class StoreTable(TimeSpan disconnectTime)
+public sealed class StoreTable(TimeSpan disconnectTime)
 {
     /// <summary>How long a store that has returned may take to catch up, or to find out that it must restart.</summary>
     private static readonly TimeSpan _settlingTime = TimeSpan.FromSeconds(10);
@@ -149,9 +149,9 @@ internal sealed class StoreTable(TimeSpan disconnectTime)
     /// <summary>Returns whether regions have to leave the store.</summary>
     public bool MustEvacuate(ulong id, TimeSpan now) => IsRemoved(id) || IsDown(id, now);
 
-    public StorePolicy PolicyOf(ulong id) => _policies.GetValueOrDefault(id, StorePolicy.Default);
+    internal StorePolicy PolicyOf(ulong id) => _policies.GetValueOrDefault(id, StorePolicy.Default);
 
-    public void Set(ulong id, StorePolicy policy) => _policies[id] = policy;
+    internal void Set(ulong id, StorePolicy policy) => _policies[id] = policy;
 
     /// <summary>Returns the value of a label, or an empty string.</summary>
     public string LabelOf(ulong id, string key)

@@ -11,7 +11,7 @@ namespace TiKvActors.Placement.Verification;
 /// <summary>
 /// Learns from stores and administrators which replicas are unfit, begins their repair, and warns of all that is wrong.
 /// </summary>
-internal sealed class ReplicaReplacement(
+public sealed class ReplicaReplacement(
     StoreTable stores,
     RegionTable regions,
     ReplicaHealth health,
@@ -22,7 +22,7 @@ internal sealed class ReplicaReplacement(
     private const int MaxWarnings = 10;
 
     /// <summary>Takes the damaged replicas from a store's heartbeat.</summary>
-    public void NoteDamage(StoreStats stats, PdCall call)
+    internal void NoteDamage(StoreStats stats, PdCall call)
     {
         // The report may be about a replica that was replaced meanwhile, so the id of the peer decides.
         var damaged = new List<(ulong, Peer)>();
@@ -47,7 +47,7 @@ internal sealed class ReplicaReplacement(
             controller.PushNextStep(info, call.Events, call.Now);
     }
 
-    public void Replace(ReplaceReplicasRequest request, PdCall<ReplaceReplicasResponse> call)
+    internal void Replace(ReplaceReplicasRequest request, PdCall<ReplaceReplicasResponse> call)
     {
         if (regions.Find(request.RegionId) is not { } info)
         {

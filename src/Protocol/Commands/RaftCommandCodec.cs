@@ -8,6 +8,7 @@ namespace TiKvActors.Protocol.Commands;
 /// Encodes and decodes the commands in Raft entries: a version byte, then a <see cref="RaftCmdRequest"/>. An entry
 /// without data, such as the first one of a new leader, has no command.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class RaftCommandCodec
 {
     public const byte Version = 1;
@@ -47,7 +48,7 @@ public static class RaftCommandCodec
 
 /// <summary>Thrown for a command with a version that this program doesn't know.</summary>
 /// <param name="version">Null if there is no version byte.</param>
-public sealed class UnknownRaftCommandVersionException(byte? version)
+internal sealed class UnknownRaftCommandVersionException(byte? version)
     : Exception(
         $"unknown Raft command version {version?.ToString(System.Globalization.CultureInfo.InvariantCulture) ?? "(none)"}, "
             + $"this program knows version {RaftCommandCodec.Version}: "

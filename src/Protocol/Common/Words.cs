@@ -1,6 +1,7 @@
 namespace TiKvActors.Protocol.Common;
 
 /// <summary>Writes English for messages.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class Words
 {
     /// <summary>Returns a regular noun in the form for a count: "store" or "stores".</summary>

@@ -3,6 +3,7 @@ using TiKvActors.Protocol.Kvrpcpb;
 namespace TiKvActors.Protocol.Errors;
 
 /// <summary>Puts errors into the responses of regions.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class ResponseErrors
 {
     /// <summary>

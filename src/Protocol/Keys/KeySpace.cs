@@ -12,6 +12,7 @@ namespace TiKvActors.Protocol.Keys;
 /// </code>
 /// The data engine adds its own prefix 'z' to the region key.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public abstract class KeySpace
 {
     private const int PrefixBytes = 4;

@@ -6,6 +6,7 @@ namespace TiKvActors.Protocol.Keys;
 /// <summary>
 /// Converts between request keys and region keys (see <see cref="KeySpace"/>), and compares keys with a region's range.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class RegionKeys
 {
     /// <summary>

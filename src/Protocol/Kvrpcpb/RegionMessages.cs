@@ -51,7 +51,7 @@ public interface IPairsResponse : IRegionResponse
 /// <summary>
 /// A raw or transactional scan of [start, end). A reverse scan goes from start (exclusive) down to end (inclusive).
 /// </summary>
-public interface IScanRequest : IRegionRequest
+internal interface IScanRequest : IRegionRequest
 {
     ByteString StartKey { get; set; }
 
@@ -63,7 +63,7 @@ public interface IScanRequest : IRegionRequest
 }
 
 /// <summary>One page of a scan.</summary>
-public interface IScanResponse : IPairsResponse
+internal interface IScanResponse : IPairsResponse
 {
     /// <summary>
     /// If the response was cut short, the start key with which to continue the scan; otherwise empty.

@@ -12,6 +12,7 @@ namespace TiKvActors.Protocol.Serialization;
 /// them and nodes of different versions exchange them. Add a new message with a manifest that was never used, also to
 /// tests/Protocol.Tests/manifests.txt.
 /// </summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class Manifests
 {
     /// <summary>The table. docs/internals/wire.md explains the first letters.</summary>

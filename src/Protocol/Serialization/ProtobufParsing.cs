@@ -6,6 +6,7 @@ using TiKvActors.Protocol.Common;
 namespace TiKvActors.Protocol.Serialization;
 
 /// <summary>Parses bytes that may be damaged or hostile.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class ProtobufParsing
 {
     /// <summary>

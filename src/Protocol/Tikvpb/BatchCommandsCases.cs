@@ -5,7 +5,7 @@ using Google.Protobuf.Reflection;
 namespace TiKvActors.Protocol.Tikvpb;
 
 /// <summary>Converts between messages and the cases of the batch envelope, using the envelope's descriptors.</summary>
-public static class BatchCommandsCases
+internal static class BatchCommandsCases
 {
     private static readonly OneofDescriptor RequestCases = BatchCommandsRequest.Types.Request.Descriptor.Oneofs[0];
     private static readonly OneofDescriptor ResponseCases = BatchCommandsResponse.Types.Response.Descriptor.Oneofs[0];

@@ -9,7 +9,7 @@ namespace TiKvActors.Protocol.Tikvpb;
 /// error that the client passes to its caller. The generated classes lack these cases, and carry them as unknown
 /// fields.
 /// </summary>
-public static class UnsupportedCommands
+internal static class UnsupportedCommands
 {
     /// <summary>Returns the response to a command for which <see cref="BatchCommandsCases"/> has no message.</summary>
     /// <returns>

@@ -3,7 +3,7 @@ using System.Net;
 namespace TiKvActors.Regions.Access;
 
 /// <summary>What the certificate of a connection proves.</summary>
-internal enum CallerKind
+public enum CallerKind
 {
     /// <summary>A certificate for clients only. Its grants decide.</summary>
     User,
@@ -20,7 +20,7 @@ internal enum CallerKind
 /// <summary>The sender of a call.</summary>
 /// <param name="Name">The common name of its certificate; empty if there is none.</param>
 /// <param name="Address">Null for a caller in the node's process.</param>
-internal sealed record Caller(CallerKind Kind, string Name, IPAddress? Address = null)
+public sealed record Caller(CallerKind Kind, string Name, IPAddress? Address = null)
 {
     /// <summary>The kind and the name, such as "user shop".</summary>
     public string Title =>

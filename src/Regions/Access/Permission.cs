@@ -1,7 +1,7 @@
 namespace TiKvActors.Regions.Access;
 
 /// <summary>Which callers may make a call.</summary>
-internal enum Level
+public enum Level
 {
     /// <summary>Only nodes. This is the default, so it applies to every call that has not been classified.</summary>
     Node,
@@ -25,4 +25,4 @@ internal enum Level
 
 /// <summary>What a call needs of its caller.</summary>
 /// <param name="Keyspace">The id of the keyspace, for <see cref="Level.Read"/> and <see cref="Level.Write"/>.</param>
-internal readonly record struct Permission(Level Level, uint Keyspace = 0);
+public readonly record struct Permission(Level Level, uint Keyspace = 0);

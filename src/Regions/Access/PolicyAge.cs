@@ -1,7 +1,7 @@
 namespace TiKvActors.Regions.Access;
 
 /// <summary>Tracks how long ago PD confirmed a node's policy. All times are monotonic. Thread-safe.</summary>
-internal sealed class PolicyAge(TimeSpan limit)
+public sealed class PolicyAge(TimeSpan limit)
 {
     private long _confirmedAtTicks = -limit.Ticks;
 

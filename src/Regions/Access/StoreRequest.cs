@@ -7,7 +7,7 @@ namespace TiKvActors.Regions.Access;
 /// What a request to a region needs. The keyspace comes from its keys, never from its context, which may be forged.
 /// </summary>
 /// <param name="Keys">Null unless the level is <see cref="Level.Read"/> or <see cref="Level.Write"/>.</param>
-internal readonly record struct StoreRequest(Level Level, KeyspaceFinder? Keys = null)
+public readonly record struct StoreRequest(Level Level, KeyspaceFinder? Keys = null)
 {
     /// <returns>A level that admits only nodes if the request is not classified.</returns>
     public static StoreRequest Of(IRegionRequest request, bool hasKeyspaces)

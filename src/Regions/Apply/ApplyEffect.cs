@@ -8,7 +8,7 @@ using TiKvActors.Protocol.RaftServerpb;
 namespace TiKvActors.Regions.Apply;
 
 /// <summary>The effect of an entry beyond writing data. The peer acts on it once the batch is written.</summary>
-internal abstract record ApplyEffect(ulong Index)
+public abstract record ApplyEffect(ulong Index)
 {
     /// <summary>The command was refused by every replica alike; nothing was written.</summary>
     internal sealed record Refused(ulong Index, Error Error) : ApplyEffect(Index);
@@ -58,7 +58,7 @@ internal abstract record ApplyEffect(ulong Index)
     internal sealed record MergeEnded(ulong Index, Region Region, bool IsRolledBack = false) : ApplyEffect(Index);
 
     /// <summary>The rows have to be hashed as they are at this entry.</summary>
-    internal sealed record HashWanted(ulong Index, Region Region, ComputeHashRequest Command) : ApplyEffect(Index);
+    public sealed record HashWanted(ulong Index, Region Region, ComputeHashRequest Command) : ApplyEffect(Index);
 
     internal sealed record LogCompacted(ulong Index, ulong CompactIndex, ulong CompactTerm) : ApplyEffect(Index);
 }

@@ -21,7 +21,7 @@ namespace TiKvActors.Regions.Apply;
 /// the same.
 /// </summary>
 /// <param name="merge">The merge that the region has prepared; null if there is none.</param>
-internal sealed partial class RegionApplier(
+public sealed partial class RegionApplier(
     Region region,
     ulong peerId,
     ulong storeId,
@@ -51,7 +51,7 @@ internal sealed partial class RegionApplier(
     /// The region's locks as of the applied index. Null until the caller sets it to the locks in the data engine; from
     /// then on the applier keeps it up to date.
     /// </summary>
-    public LockTable? Locks { get; set; }
+    internal LockTable? Locks { get; set; }
 
     /// <summary>The ranges without values. They are updated with every write before readers can see it.</summary>
     public ClearedRanges Cleared { get; } = new();
@@ -78,7 +78,7 @@ internal sealed partial class RegionApplier(
     /// watchers need these versions.
     /// </summary>
     /// <param name="effects">Effects are added here, in order.</param>
-    public void Apply(IReadOnlyList<Entry> entries, IRegionBatch batch, List<ApplyEffect> effects)
+    internal void Apply(IReadOnlyList<Entry> entries, IRegionBatch batch, List<ApplyEffect> effects)
     {
         _before = (AppliedIndex, _truncated);
         _newLocks.Mark();
@@ -117,7 +117,7 @@ internal sealed partial class RegionApplier(
     /// <summary>
     /// Writes the applied index to the batch that holds the applied entries: both must become durable together.
     /// </summary>
-    public void WriteApplied(IRegionBatch batch)
+    internal void WriteApplied(IRegionBatch batch)
     {
         _newLocks.MoveTo(batch, _lockFamily);
         _newLocks.Mark();

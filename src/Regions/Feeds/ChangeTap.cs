@@ -25,7 +25,7 @@ internal sealed record AppliedBatch(
 /// Queues the writes of watched regions for the <see cref="FeedHub"/>. A batch that is missing from a snapshot taken
 /// after <see cref="Watch"/> is always queued, because appliers publish after they have written. Thread-safe.
 /// </summary>
-internal sealed class ChangeTap(IDataEngine engine, long maxBytes) : IChangeSink, IDisposable
+public sealed class ChangeTap(IDataEngine engine, long maxBytes) : IChangeSink, IDisposable
 {
     private const int OverheadBytes = 200;
 
@@ -78,7 +78,7 @@ internal sealed class ChangeTap(IDataEngine engine, long maxBytes) : IChangeSink
         Announce();
     }
 
-    public List<AppliedBatch> TakeAll()
+    internal List<AppliedBatch> TakeAll()
     {
         lock (_gate)
         {

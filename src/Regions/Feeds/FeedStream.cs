@@ -13,7 +13,7 @@ public interface IFeedClient
 }
 
 /// <summary>What the streams of a hub share. Other threads may read the numbers.</summary>
-internal sealed class StreamTotals
+public sealed class StreamTotals
 {
     public int Subscriptions { get; set; }
 
@@ -23,7 +23,7 @@ internal sealed class StreamTotals
     public long SentRows { get; set; }
 
     /// <summary>The streams that may have something to send.</summary>
-    public HashSet<FeedStream> Ready { get; } = [];
+    internal HashSet<FeedStream> Ready { get; } = [];
 }
 
 /// <summary>A client's stream. Its windows take turns in its messages, of which one at a time is on its way.</summary>

@@ -13,7 +13,7 @@ namespace TiKvActors.Regions.Meta;
 /// <param name="Self">The leader's id.</param>
 /// <param name="Matches">For each follower, the index up to which its log is known to match the leader's.</param>
 /// <param name="Living">The leader, and the members that it has recently heard from in this term.</param>
-internal sealed record MemberView(
+public sealed record MemberView(
     Region Region,
     ulong Self,
     ulong LastIndex,
@@ -41,15 +41,15 @@ internal sealed record MemberView(
 }
 
 /// <summary>A step that brings the configuration closer to the table of members.</summary>
-internal abstract record MemberStep
+public abstract record MemberStep
 {
-    internal sealed record Change(ChangePeerV2Request Changes) : MemberStep;
+    public sealed record Change(ChangePeerV2Request Changes) : MemberStep;
 
     /// <summary>Transfers the leadership, because the leader itself is to leave, or is not in PD's site.</summary>
-    internal sealed record Transfer(ulong To) : MemberStep;
+    public sealed record Transfer(ulong To) : MemberStep;
 
     /// <summary>Stores a new table. It must replace the revision from which the step was planned.</summary>
-    internal sealed record Record(MetaMemberTable Table) : MemberStep;
+    public sealed record Record(MetaMemberTable Table) : MemberStep;
 }
 
 /// <summary>
@@ -57,7 +57,7 @@ internal abstract record MemberStep
 /// none. Each step depends only on the table and the state of the group, so a new leader can continue where the last
 /// one stopped. Does no I/O.
 /// </summary>
-internal static class MemberPlan
+public static class MemberPlan
 {
     /// <summary>
     /// How many log entries a learner may lack when it becomes a voter. So few are replicated before its vote is

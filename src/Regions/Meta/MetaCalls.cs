@@ -17,7 +17,7 @@ public sealed record MetaCallSettings(TimeSpan Deadline, TimeSpan AttemptTimeout
 /// of the same writer would be fenced. The caller passes in the time. Messages to send are collected in
 /// <see cref="Attempts"/>, results for callers in <see cref="Outcomes"/>.
 /// </summary>
-internal sealed class MetaCalls<TCaller>
+public sealed class MetaCalls<TCaller>
 {
     public sealed record Attempt(MetaMember To, MetaRequest Request);
 

@@ -5,7 +5,7 @@ using Query = TiKvActors.Protocol.MetaQuery.Types;
 namespace TiKvActors.Regions.Meta;
 
 /// <summary>Answers queries from a consistent view of the meta group's rows. Reads the disk.</summary>
-internal static class MetaQueries
+public static class MetaQueries
 {
     /// <exception cref="ArgumentException">The query is of an unknown kind, probably from a newer version.</exception>
     /// <exception cref="CorruptionException"/>

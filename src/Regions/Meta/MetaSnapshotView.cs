@@ -4,7 +4,7 @@ using TiKvActors.Storage.Data;
 namespace TiKvActors.Regions.Meta;
 
 /// <summary>The meta group's rows in a snapshot of the data engine.</summary>
-internal sealed class MetaSnapshotView(IDataSnapshot snapshot) : IMetaView
+public sealed class MetaSnapshotView(IDataSnapshot snapshot) : IMetaView
 {
     public byte[]? Get(byte[] key) => snapshot.Get(ColumnFamily.Meta, key);
 

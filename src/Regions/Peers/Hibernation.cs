@@ -8,7 +8,7 @@ namespace TiKvActors.Regions.Peers;
 /// <param name="Heartbeat">
 /// The heartbeat that the store keeps sending to PD for the region; null if the peer isn't the leader.
 /// </param>
-internal sealed record Hibernation(
+public sealed record Hibernation(
     ulong RegionId,
     IReadOnlyList<ulong> Stores,
     ulong LeaderStoreId,

@@ -22,7 +22,7 @@ namespace TiKvActors.Regions.Peers;
 /// </code>
 /// This class passes each event to the parts that it concerns, in the right order. The parts own the state.
 /// </summary>
-internal sealed class Peer : IPeerForHibernation
+public sealed class Peer : IPeerForHibernation
 {
     private readonly RaftSender _sender;
     private readonly LogCompaction _compaction;
@@ -84,21 +84,21 @@ internal sealed class Peer : IPeerForHibernation
 
     public PeerRequests Requests { get; }
 
-    public PeerStorage Storage { get; }
+    internal PeerStorage Storage { get; }
 
-    public IncomingSnapshot IncomingSnapshot { get; }
+    internal IncomingSnapshot IncomingSnapshot { get; }
 
     public OutgoingSnapshots OutgoingSnapshots { get; }
 
-    public PeerSplit Split { get; }
+    internal PeerSplit Split { get; }
 
-    public PeerMerge Merge { get; }
+    internal PeerMerge Merge { get; }
 
-    public PeerMembership Membership { get; }
+    internal PeerMembership Membership { get; }
 
-    public LeadershipTransfer Transfer { get; }
+    internal LeadershipTransfer Transfer { get; }
 
-    public PeerRemoval Removal { get; }
+    internal PeerRemoval Removal { get; }
 
     public PeerHibernation Hibernation { get; }
 
@@ -324,7 +324,7 @@ internal sealed class Peer : IPeerForHibernation
     // ---- output
 
     /// <summary>Returns everything that the caller has to do, as accumulated since the last call.</summary>
-    public PeerOutput TakeOutput(TimeSpan now)
+    internal PeerOutput TakeOutput(TimeSpan now)
     {
         var released = Requests.Held.Release();
         if (released is not null)

@@ -5,7 +5,7 @@ using TiKvActors.Raft;
 namespace TiKvActors.Regions.Peers;
 
 /// <summary>What <see cref="PeerHibernation"/> needs from its peer.</summary>
-internal interface IPeerForHibernation
+public interface IPeerForHibernation
 {
     /// <summary>True if no request waits in the peer and nothing is left to do.</summary>
     bool IsIdle { get; }
@@ -33,7 +33,7 @@ internal interface IPeerForHibernation
 /// that is woken by anything but its leader wakes the leader.
 /// </para>
 /// </summary>
-internal sealed class PeerHibernation(IPeerForHibernation peer, Replica replica, RaftNode raft, PeerConfig config)
+public sealed class PeerHibernation(IPeerForHibernation peer, Replica replica, RaftNode raft, PeerConfig config)
 {
     /// <summary>
     /// A region stays awake this many times as long if sites are far apart, because the first read has to cross them.

@@ -16,7 +16,7 @@ namespace TiKvActors.Regions.Peers;
 /// The messages that a peer receives: from clients and from its store, and the results of the jobs that others do for
 /// it.
 /// </summary>
-internal static class PeerMessage
+public static class PeerMessage
 {
     /// <summary>Requests of clients, all for this region.</summary>
     public sealed record Submit(IReadOnlyList<RegionRequest> Requests)
@@ -120,7 +120,7 @@ internal static class PeerMessage
     public sealed record LogEntriesRead(LogRead Read, IReadOnlyList<Protocol.Eraftpb.Entry> Entries);
 
     /// <summary>A batch could not be written, or an entry can't be applied. The peer must stop.</summary>
-    public sealed record ApplyFailed(Exception Cause);
+    internal sealed record ApplyFailed(Exception Cause);
 
     /// <summary>The applier no longer knows the region. Nothing more of it is applied.</summary>
     public sealed record ApplierReleased(ulong RegionId);
@@ -144,11 +144,11 @@ internal static class PeerMessage
     public sealed record Hashed(ApplyEffect.HashWanted Wanted, ReplicaHash Hash, Exception? Failure);
 
     /// <param name="Region">The region as of <paramref name="Index"/>; null if there is no snapshot.</param>
-    public sealed record SnapshotMade(ulong ToPeer, Region? Region, ulong Index);
+    internal sealed record SnapshotMade(ulong ToPeer, Region? Region, ulong Index);
 
     /// <summary>A snapshot for a follower was dropped.</summary>
     /// <param name="Succeeded">Whether the follower has pulled the last chunk.</param>
-    public sealed record SnapshotDelivered(ulong ToPeer, bool Succeeded);
+    internal sealed record SnapshotDelivered(ulong ToPeer, bool Succeeded);
 
     /// <summary>All rows of an announced snapshot are staged durably.</summary>
     public sealed record SnapshotStaged(RaftMessage Announcement);
@@ -157,7 +157,7 @@ internal static class PeerMessage
 }
 
 /// <summary>The answer to <see cref="PeerMessage.GetStatus"/>.</summary>
-internal sealed record PeerStatus(
+public sealed record PeerStatus(
     Region Region,
     MetaPeer Self,
     MetaPeer? Leader,
@@ -193,11 +193,11 @@ internal sealed record PeerStatus(
 /// </summary>
 /// <param name="Timestamp">The timestamp of the <see cref="SafeTimestamps"/> round that needs the answer.</param>
 /// <param name="Term">The term in which the leader was elected.</param>
-internal sealed record SafeTsQuestion(ulong RegionId, ulong Timestamp, ulong Term, ulong Bound);
+public sealed record SafeTsQuestion(ulong RegionId, ulong Timestamp, ulong Term, ulong Bound);
 
 /// <summary>See <see cref="EntryApplier{TPeer}.Resolve"/>.</summary>
-internal sealed record SafeTsAnswer(SafeTsQuestion Question, Protocol.Kvrpcpb.ReadState State);
+public sealed record SafeTsAnswer(SafeTsQuestion Question, Protocol.Kvrpcpb.ReadState State);
 
 /// <summary>A job that waits for the disk has failed.</summary>
 /// <param name="What">The name of the job in error messages.</param>
-internal sealed record JobFailed(string What, Exception Cause);
+public sealed record JobFailed(string What, Exception Cause);

@@ -14,7 +14,7 @@ namespace TiKvActors.Regions.Peers;
 /// The path of reads and writes through a peer. A read goes to <see cref="Reads"/>, and a blind write to the
 /// <see cref="Proposer"/>. A request that reads before it writes goes to the <see cref="Scheduler"/>, which uses both.
 /// </summary>
-internal sealed class PeerRequests : IReplicatedRegion
+public sealed class PeerRequests : IReplicatedRegion
 {
     private readonly Replica _replica;
     private readonly RaftNode _raft;
@@ -32,15 +32,15 @@ internal sealed class PeerRequests : IReplicatedRegion
         Proposer = new Proposer(replica, raft, Scheduler, Proposals);
     }
 
-    public HeldRequests Held { get; }
+    internal HeldRequests Held { get; }
 
     public TxnScheduler Scheduler { get; }
 
     public PeerReads Reads { get; }
 
-    public ProposalQueue Proposals { get; }
+    internal ProposalQueue Proposals { get; }
 
-    public Proposer Proposer { get; }
+    internal Proposer Proposer { get; }
 
     public bool HasOutput => Proposer.OpenBatch.Count > 0 || Held.MustRelease || Reads.HasNew || Scheduler.HasOutput;
 

@@ -10,7 +10,7 @@ namespace TiKvActors.Regions.Peers;
 /// <param name="Campaign">
 /// True for a new peer of a split on the store that led the parent region: it campaigns at once.
 /// </param>
-internal sealed record PeerStart(
+public sealed record PeerStart(
     ulong RegionId,
     MetaPeer Self,
     RegionLocalState? State = null,
@@ -20,4 +20,4 @@ internal sealed record PeerStart(
 );
 
 /// <summary>Stops a peer that cannot go on. After a pause, its store starts a new incarnation.</summary>
-internal sealed class PeerFailedException(string message, Exception? cause = null) : Exception(message, cause);
+public sealed class PeerFailedException(string message, Exception? cause = null) : Exception(message, cause);

@@ -12,7 +12,7 @@ namespace TiKvActors.Regions.Peers;
 /// The state that all parts of a <see cref="Peer"/> share: the region as this replica has applied it, and the output to
 /// which they add. It calls no part.
 /// </summary>
-internal sealed class Replica(PeerConfig config, RaftNode raft, PeerInitialState initial)
+public sealed class Replica(PeerConfig config, RaftNode raft, PeerInitialState initial)
 {
     /// <summary>
     /// Null while there is no output. Empty outputs of thousands of waiting peers would have to be copied by every
@@ -43,11 +43,11 @@ internal sealed class Replica(PeerConfig config, RaftNode raft, PeerInitialState
     public string RegionName => MetaRegion.Describe(Region.Id);
 
     /// <summary>The peer's next output. Reading this property creates it, so read it only to add something.</summary>
-    public PeerOutput Out => _out ??= new PeerOutput();
+    internal PeerOutput Out => _out ??= new PeerOutput();
 
     public bool HasOutput => _out is not null;
 
-    public PeerOutput TakeOutput()
+    internal PeerOutput TakeOutput()
     {
         var output = Out;
         _out = null;

@@ -23,7 +23,7 @@ namespace TiKvActors.Regions.Scheduler;
 /// Like <see cref="Peer"/>, it is pure and deterministic. Not thread-safe.
 /// </para>
 /// </summary>
-internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig config)
+public sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig config)
 {
     private static readonly string _writeFamily = ColumnFamilies.NameOf(ColumnFamily.Write);
     private static readonly string _lockFamily = ColumnFamilies.NameOf(ColumnFamily.Lock);
@@ -78,7 +78,7 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
     private TxnOutput Out => _output ??= new TxnOutput();
 
     /// <summary>Returns what has accumulated since the last call; null if there is nothing.</summary>
-    public TxnOutput? TakeOutput()
+    internal TxnOutput? TakeOutput()
     {
         var output = _output;
         _output = null;
@@ -450,7 +450,7 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
     /// Releases the latches of a range deletion that was applied or has failed. Any earlier, a commit could still read
     /// its lock, and would then write a record whose value is gone.
     /// </summary>
-    public void EndErasure(EraseRequest erasure)
+    internal void EndErasure(EraseRequest erasure)
     {
         _erasures.Remove(erasure);
         OnLatchesAcquired(_latches.Release(erasure));
@@ -586,7 +586,7 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
     }
 
     /// <summary>Removes the locks from memory that the rows now have, except those that have changed since.</summary>
-    public void EndTransfer(LockTransfer transfer, Error? error)
+    internal void EndTransfer(LockTransfer transfer, Error? error)
     {
         if (error is not null)
             return;

@@ -14,7 +14,7 @@ namespace TiKvActors.Regions.Snapshots;
 /// Sends <see cref="PeerMessage.SnapshotMade"/> or <see cref="PeerMessage.SnapshotDelivered"/> to the peer, and then
 /// <see cref="PeerMessage.ReadFailed"/> if the disk has failed.
 /// </param>
-internal sealed class SnapshotOffers<TPeer>(
+public sealed class SnapshotOffers<TPeer>(
     IDataEngine engine,
     TimeSpan timeout,
     ulong clusterId,

@@ -9,7 +9,7 @@ namespace TiKvActors.Regions.Snapshots;
 /// Receives one announced snapshot into staging/, chunk by chunk. The receiver sets the pace: it requests another chunk
 /// when one is on disk. Over a long link, several are under way at once. Not thread-safe; writes to the disk.
 /// </summary>
-internal sealed class SnapshotPull : IDisposable
+public sealed class SnapshotPull : IDisposable
 {
     /// <summary>The most chunks that are requested, but not stored yet.</summary>
     public const int MaxWindow = 32;

@@ -17,7 +17,7 @@ namespace TiKvActors.Regions.Snapshots;
 /// Starts a receiver. <see cref="ReceiverStopped"/> must be called when it has stopped for any reason.
 /// </param>
 /// <param name="stop">Tells a receiver to stop. May be called again for a receiver that is already stopping.</param>
-internal sealed class SnapshotPulls<TPeer, TReceiver>(
+public sealed class SnapshotPulls<TPeer, TReceiver>(
     int max,
     TimeSpan timeout,
     Func<TPeer, RaftMessage, TReceiver> start,

@@ -6,7 +6,7 @@ namespace TiKvActors.Regions.Snapshots;
 /// Limits the bytes per second of all snapshots that a store sends, or of all that it receives, by pauses between their
 /// chunks. Thread-safe.
 /// </summary>
-internal sealed class SnapshotRate(SnapshotSettings settings)
+public sealed class SnapshotRate(SnapshotSettings settings)
 {
     /// <summary>
     /// The most unused time that later chunks may make up for. Timers are often late by about this much.

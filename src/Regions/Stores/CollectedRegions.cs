@@ -5,7 +5,7 @@ namespace TiKvActors.Regions.Stores;
 /// that may have any. Not durable: a store that becomes leader of a region looks through it once. Does no I/O; not
 /// thread-safe.
 /// </summary>
-internal sealed class CollectedRegions
+public sealed class CollectedRegions
 {
     /// <param name="AppliedIndex">The applied index before the region was looked through.</param>
     private readonly record struct Visit(ulong SafePoint, ulong AppliedIndex, bool MoreLater);

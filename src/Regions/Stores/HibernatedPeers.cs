@@ -4,7 +4,7 @@ using TiKvActors.Regions.Peers;
 namespace TiKvActors.Regions.Stores;
 
 /// <summary>Why a store wakes a peer.</summary>
-internal enum WakeReason
+public enum WakeReason
 {
     /// <summary>The store of another peer of the region has been silent for an election timeout.</summary>
     Silence,
@@ -33,7 +33,7 @@ internal enum WakeReason
 /// peer until <see cref="Woke"/> is called.
 /// </param>
 /// <param name="sendKeepalive">Sends a keepalive to the store with this id.</param>
-internal sealed class HibernatedPeers<TPeer>(
+public sealed class HibernatedPeers<TPeer>(
     TimeSpan lossAfter,
     TimeSpan checkAfter,
     Random random,

@@ -10,7 +10,7 @@ namespace TiKvActors.Regions.Stores;
 /// <param name="Merged">
 /// The regions that were merged into others here, with the index of PrepareMerge in their logs.
 /// </param>
-internal sealed record StoreStates(
+public sealed record StoreStates(
     IReadOnlyList<PeerStart> Peers,
     IReadOnlyDictionary<ulong, Region> Tombstones,
     IReadOnlyDictionary<ulong, ulong> Merged
@@ -25,7 +25,7 @@ internal sealed record StoreStates(
 /// The tombstones of regions that were merged into the region. Their peers may not know it yet, because the region's
 /// peer failed at that moment.
 /// </param>
-internal sealed record FailedPeerState(
+public sealed record FailedPeerState(
     ulong RegionId,
     PeerStart? Start,
     Region? Tombstone,
@@ -36,7 +36,7 @@ internal sealed record FailedPeerState(
 /// <summary>
 /// Reads the states of a store's peers from the data engine. Only for threads that may wait for the disk.
 /// </summary>
-internal static class PeerStates
+public static class PeerStates
 {
     /// <summary>
     /// Reads the states of all regions when the store is opened, except that of the meta group, which doesn't belong to

@@ -19,7 +19,7 @@ namespace TiKvActors.Regions.Stores;
 /// </param>
 /// <param name="resolve">Asks the region's leader on this store, whose answer goes to <see cref="Resolved"/>.</param>
 /// <param name="check">Asks another store, whose answer goes to <see cref="Checked"/>.</param>
-internal sealed class SafeTimestamps(
+public sealed class SafeTimestamps(
     ulong storeId,
     ReadProgressTable peers,
     TimeSpan keepFor,

@@ -19,7 +19,7 @@ namespace TiKvActors.Regions.Transactions;
 /// keys and values into the form that the engine stores.
 /// </summary>
 /// <param name="pins">Returns the pinned snapshots of the store's engine, if it has any.</param>
-internal sealed class RequestFactory(MonotonicClock clock, PdTime pdTime, Func<PinnedSnapshots?>? pins = null)
+public sealed class RequestFactory(MonotonicClock clock, PdTime pdTime, Func<PinnedSnapshots?>? pins = null)
 {
     /// <summary>
     /// The maximum difference between a request's timestamp and the PD time that this store knows. It is large, because

@@ -13,7 +13,7 @@ public sealed record SnapshotChunk(ulong Index, ColumnFamily Family, IReadOnlyLi
 /// bounded chunks when the receiver requests them. Holds a RocksDB snapshot, so dispose it even if the receiver stops
 /// responding. Not thread-safe; blocks on the disk.
 /// </summary>
-public sealed class RegionSnapshotReader : IRegionSnapshotReader
+internal sealed class RegionSnapshotReader : IRegionSnapshotReader
 {
     private readonly IDataSnapshot _snapshot;
     private readonly IReadOnlyList<ColumnFamily> _families;

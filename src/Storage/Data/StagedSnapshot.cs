@@ -9,7 +9,7 @@ namespace TiKvActors.Storage.Data;
 /// column family, and a file 'complete' once all rows are durable. The folder's name contains region, term and index,
 /// so that the snapshot is found again after a restart. Not thread-safe; blocks on the disk.
 /// </summary>
-public sealed class StagedSnapshot : IStagedSnapshot
+internal sealed class StagedSnapshot : IStagedSnapshot
 {
     private const byte RecordVersion = 1;
 

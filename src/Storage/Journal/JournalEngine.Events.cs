@@ -41,7 +41,7 @@ public sealed partial class JournalEngine
         );
     }
 
-    internal IReadOnlyList<StoredEvent> ReadEvents(
+    public IReadOnlyList<StoredEvent> ReadEvents(
         string persistenceId,
         long from,
         long to,
@@ -79,7 +79,7 @@ public sealed partial class JournalEngine
     /// Appends events in order, all with the same sync; they are durable when the task completes. The caller encodes
     /// the records, so that this method can't fail half-way.
     /// </summary>
-    internal Task AppendAsync(List<(string PersistenceId, long SequenceNr, byte[] Record)> events)
+    public Task AppendAsync(List<(string PersistenceId, long SequenceNr, byte[] Record)> events)
     {
         long bytes = 0;
         foreach (var e in events)
@@ -100,7 +100,7 @@ public sealed partial class JournalEngine
     /// Returns the highest sequence number ever stored for the id, or 0 for an unknown id. Sees only durable events:
     /// await <see cref="WhenDurable"/> first.
     /// </summary>
-    internal long ReadHighestSequenceNr(string persistenceId) =>
+    public long ReadHighestSequenceNr(string persistenceId) =>
         Use(() =>
         {
             if (!_numbers.TryGetValue(persistenceId, out var number))
@@ -119,7 +119,7 @@ public sealed partial class JournalEngine
     /// Deletes all events up to and including <paramref name="toSequenceNr"/>, but remembers the highest sequence
     /// number. Await <see cref="WhenDurable"/> first.
     /// </summary>
-    internal Task DeleteEventsToAsync(string persistenceId, long toSequenceNr)
+    public Task DeleteEventsToAsync(string persistenceId, long toSequenceNr)
     {
         if (!_numbers.TryGetValue(persistenceId, out var number))
             return Task.CompletedTask;

@@ -7,7 +7,7 @@ public sealed partial class JournalEngine
     /// <summary>
     /// Saves a snapshot; it is durable when the task completes. Replaces a snapshot with the same sequence number.
     /// </summary>
-    internal Task SaveSnapshotAsync(string persistenceId, long sequenceNr, byte[] record) =>
+    public Task SaveSnapshotAsync(string persistenceId, long sequenceNr, byte[] record) =>
         _commits.Submit(
             (Engine: this, persistenceId, sequenceNr, record),
             static (batch, s) =>
@@ -24,7 +24,7 @@ public sealed partial class JournalEngine
     /// inclusive bounds; null if there is none. Await <see cref="WhenDurable"/> first.
     /// </summary>
     /// <exception cref="CorruptionException"/>
-    internal StoredSnapshot? ReadSnapshot(
+    public StoredSnapshot? ReadSnapshot(
         string persistenceId,
         long minSequenceNr,
         long maxSequenceNr,
@@ -41,7 +41,7 @@ public sealed partial class JournalEngine
     /// Deletes the snapshots for which <paramref name="fits"/> is true, with a sequence number within the inclusive
     /// bounds. Await <see cref="WhenDurable"/> first.
     /// </summary>
-    internal Task DeleteSnapshotsAsync(
+    public Task DeleteSnapshotsAsync(
         string persistenceId,
         long minSequenceNr,
         long maxSequenceNr,

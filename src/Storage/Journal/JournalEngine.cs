@@ -125,7 +125,7 @@ public sealed partial class JournalEngine
     /// </summary>
     internal LogDamage? LogDamage { get; }
 
-    internal int ReplayChunkEvents { get; }
+    public int ReplayChunkEvents { get; }
 
     /// <summary>Completes when everything submitted before is durable.</summary>
     public Task WhenDurable() => _commits.WhenDurable();

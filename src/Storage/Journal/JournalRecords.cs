@@ -22,7 +22,7 @@ public readonly record struct StoredEvent(
 
 /// <summary>A snapshot as it is stored, with a payload that is still serialized.</summary>
 /// <param name="Timestamp">UTC, in ticks.</param>
-internal readonly record struct StoredSnapshot(
+public readonly record struct StoredSnapshot(
     long SequenceNr,
     int SerializerId,
     string SerializerManifest,
@@ -51,7 +51,7 @@ internal readonly record struct JournalHead(long Highest, long DeletedTo)
 /// id         01 number(8, big-endian)
 /// </code>
 /// </summary>
-internal static class JournalRecords
+public static class JournalRecords
 {
     private const byte Version = 1;
     private const int HeadBytes = 17;
@@ -91,7 +91,7 @@ internal static class JournalRecords
         return writer.End(s.Payload.Span);
     }
 
-    public static byte[] Encode(JournalHead head)
+    internal static byte[] Encode(JournalHead head)
     {
         var record = new byte[HeadBytes];
         record[0] = Version;
@@ -137,7 +137,7 @@ internal static class JournalRecords
     }
 
     /// <exception cref="CorruptionException"/>
-    public static JournalHead DecodeHead(string file, ReadOnlySpan<byte> key, ReadOnlySpan<byte> record) =>
+    internal static JournalHead DecodeHead(string file, ReadOnlySpan<byte> key, ReadOnlySpan<byte> record) =>
         record is [Version, ..] && record.Length == HeadBytes
             ? new JournalHead(
                 BinaryPrimitives.ReadInt64BigEndian(record[1..]),

@@ -52,7 +52,7 @@ public sealed class ClearedRanges(int minKeys = 64)
     }
 
     /// <summary>A range that a scan is still extending.</summary>
-    public sealed class Search
+    internal sealed class Search
     {
         internal Search(byte[] start) => Start = start;
 
@@ -156,7 +156,7 @@ public sealed class ClearedRanges(int minKeys = 64)
     /// </summary>
     /// <param name="appliedIndex">The region's applied index in the scan's snapshot.</param>
     /// <returns>Null if there were too many writes since the snapshot.</returns>
-    public Search? Begin(ReadOnlySpan<byte> start, ulong appliedIndex)
+    internal Search? Begin(ReadOnlySpan<byte> start, ulong appliedIndex)
     {
         lock (_gate)
         {
@@ -175,7 +175,7 @@ public sealed class ClearedRanges(int minKeys = 64)
     /// <summary>Ends a search and adds the range that it has found.</summary>
     /// <param name="end">The exclusive end of the keys that the scan has passed.</param>
     /// <param name="newest">The timestamp of the newest record of these keys.</param>
-    public void End(Search search, ReadOnlySpan<byte> end, ulong newest, long keys)
+    internal void End(Search search, ReadOnlySpan<byte> end, ulong newest, long keys)
     {
         lock (_gate)
         {

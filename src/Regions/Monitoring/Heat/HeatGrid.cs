@@ -4,7 +4,7 @@ using TiKvActors.Protocol.Keys;
 namespace TiKvActors.Regions.Monitoring.Heat;
 
 /// <summary>Joins the records of all stores into a <see cref="HeatMap"/>.</summary>
-internal static class HeatGrid
+public static class HeatGrid
 {
     public const int MaxRows = 200;
     public const int MaxColumns = 120;

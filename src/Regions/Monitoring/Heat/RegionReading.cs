@@ -4,7 +4,7 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Regions.Monitoring.Heat;
 
 /// <summary>The load of a region since the last reading, and its size now.</summary>
-internal readonly record struct RegionReading(
+public readonly record struct RegionReading(
     ByteString StartKey,
     ByteString EndKey,
     long ReadKeys,

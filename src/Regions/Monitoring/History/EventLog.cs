@@ -43,7 +43,7 @@ public sealed class EventLog(TimeProvider time)
     }
 
     /// <summary>Returns copies of the events, newest first.</summary>
-    internal IReadOnlyList<NodeEvent> Read()
+    public IReadOnlyList<NodeEvent> Read()
     {
         List<Entry> all;
         lock (_gate)

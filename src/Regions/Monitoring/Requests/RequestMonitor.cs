@@ -9,7 +9,7 @@ namespace TiKvActors.Regions.Monitoring.Requests;
 /// <param name="TraceSampleRatio">
 /// The fraction of the requests without a trace context for which a trace begins, from 0 to 1.
 /// </param>
-internal sealed record RequestMonitorSettings(TimeSpan SlowThreshold, double TraceSampleRatio);
+public sealed record RequestMonitorSettings(TimeSpan SlowThreshold, double TraceSampleRatio);
 
 /// <summary>Counts, times and traces the requests of one node, and keeps the slow ones. Thread-safe.</summary>
 public sealed class RequestMonitor : IDisposable
@@ -27,7 +27,7 @@ public sealed class RequestMonitor : IDisposable
 
     /// <param name="node">host:port of the node.</param>
     /// <param name="logSlow">See <see cref="SlowLog"/>. Called on any thread.</param>
-    internal RequestMonitor(
+    public RequestMonitor(
         string node,
         RequestMonitorSettings settings,
         TimeProvider time,
@@ -44,7 +44,7 @@ public sealed class RequestMonitor : IDisposable
 
     internal string Node { get; }
 
-    internal TimeProvider Time { get; }
+    public TimeProvider Time { get; }
 
     internal RequestMetrics Metrics { get; }
 
@@ -70,7 +70,7 @@ public sealed class RequestMonitor : IDisposable
     /// <summary>Begins to watch a request. <see cref="End"/> has to follow when it is answered.</summary>
     /// <param name="arrivedAt">A timestamp of <see cref="Time"/>.</param>
     /// <returns>Null if the request is not watched: it is the cluster's own, or is not about data.</returns>
-    internal WatchedRequest? Begin(IRegionRequest request, long arrivedAt)
+    public WatchedRequest? Begin(IRegionRequest request, long arrivedAt)
     {
         if (request.Context?.Sender == RequestSender.Node || RequestKind.Of(request) is not { } kind)
             return null;
@@ -78,7 +78,7 @@ public sealed class RequestMonitor : IDisposable
         return new WatchedRequest(request, kind, new RequestTimeline(Time, arrivedAt, trace));
     }
 
-    internal void End(WatchedRequest watched, IMessage response)
+    public void End(WatchedRequest watched, IMessage response)
     {
         var (request, kind, timeline) = watched;
         timeline.End();
@@ -155,4 +155,4 @@ public sealed class RequestMonitor : IDisposable
 }
 
 /// <summary>A request between <see cref="RequestMonitor.Begin"/> and <see cref="RequestMonitor.End"/>.</summary>
-internal readonly record struct WatchedRequest(IRegionRequest Request, RequestKind Kind, RequestTimeline Timeline);
+public readonly record struct WatchedRequest(IRegionRequest Request, RequestKind Kind, RequestTimeline Timeline);

@@ -7,7 +7,7 @@ namespace TiKvActors.Regions.Monitoring.Requests;
 /// up to its duration. Nothing may be decided from a timeline, because it reads the clock; the simulation's requests
 /// have none. Only the thread that has the request may use it.
 /// </summary>
-internal sealed class RequestTimeline
+public sealed class RequestTimeline
 {
     [InlineArray(RequestStages.Count)]
     private struct StageSums

@@ -6,7 +6,7 @@ namespace TiKvActors.Regions.Monitoring.Requests;
 /// The spans of one request on this node: one for the request, and one below it for each stage. They contain neither
 /// keys nor values. A request moves between threads, so none of its spans ever stays <see cref="Activity.Current"/>.
 /// </summary>
-internal sealed class RequestTrace
+public sealed class RequestTrace
 {
     /// <summary>The name of the nodes' <see cref="ActivitySource"/>.</summary>
     public const string SourceName = "TiKvActors";
@@ -82,7 +82,7 @@ internal sealed class RequestTrace
             _stages.Add((stage, end));
     }
 
-    public void End(TimeSpan duration, RequestResult result)
+    internal void End(TimeSpan duration, RequestResult result)
     {
         using var outside = OutsideOfSpans.Enter();
         var origin = _span.StartTimeUtc;

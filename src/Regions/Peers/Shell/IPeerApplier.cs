@@ -5,7 +5,7 @@ using TiKvActors.Regions.Stores;
 namespace TiKvActors.Regions.Peers.Shell;
 
 /// <summary>The applier that writes a peer's committed entries to the data engine.</summary>
-internal interface IPeerApplier
+public interface IPeerApplier
 {
     void Register(RegionApplier applier);
 

@@ -8,7 +8,7 @@ namespace TiKvActors.Regions.Peers.Shell;
 /// <summary>The ids of a peer, and the settings and objects that it shares with the other peers of its store.</summary>
 /// <param name="HeartbeatInterval">How often a leader reports to PD.</param>
 /// <param name="SplitIdsTimeout">How long a split waits for its ids from PD.</param>
-internal sealed record PeerContext(
+public sealed record PeerContext(
     ulong ClusterId,
     ulong RegionId,
     ulong PeerId,

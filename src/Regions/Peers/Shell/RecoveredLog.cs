@@ -6,7 +6,7 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 namespace TiKvActors.Regions.Peers.Shell;
 
 /// <summary>Rebuilds a peer's Raft log and hard state from its journal.</summary>
-internal sealed class RecoveredLog
+public sealed class RecoveredLog
 {
     private readonly List<Entry> _entries = [];
     private readonly LogSegments _segments = new();

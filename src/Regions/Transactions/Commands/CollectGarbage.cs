@@ -13,7 +13,7 @@ namespace TiKvActors.Regions.Transactions.Commands;
 /// write, and one of them may be its rollback record.
 /// </summary>
 /// <param name="from">The region key at which the search begins.</param>
-internal sealed class CollectGarbage(GCRequest request, ByteString from) : TxnCommand
+public sealed class CollectGarbage(GCRequest request, ByteString from) : TxnCommand
 {
     private const int RecordsPerStep = 512;
     private const int KeysScannedPerStep = 10_000;
