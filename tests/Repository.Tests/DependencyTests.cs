@@ -25,194 +25,27 @@ public class DependencyTests
                 .Append("tkv"),
         ];
 
+    /// <param name="projects">The projects that it may use, besides Protocol.</param>
+    /// <param name="packages">The beginnings of the names of other assemblies that it may use.</param>
     [Theory]
-    [InlineData("TiKvActors.Protocol", "Google.Protobuf", "Grpc.Core.Api")]
-    [InlineData("TiKvActors.Raft", "TiKvActors.Protocol", "Google.Protobuf")]
-    [InlineData("TiKvActors.Storage", "TiKvActors.Protocol", "Google.Protobuf", "RocksDbSharp")]
-    [InlineData(
-        "TiKvActors.Regions.Meta",
-        "TiKvActors.Protocol",
-        "TiKvActors.Raft",
-        "TiKvActors.Storage",
-        "Google.Protobuf"
-    )]
-    [InlineData(
-        "TiKvActors.Regions",
-        "TiKvActors.Protocol",
-        "TiKvActors.Raft",
-        "TiKvActors.Storage",
-        "TiKvActors.Regions.Meta",
-        "Google.Protobuf",
-        "TiKvActors.Regions.Monitoring"
-    )]
-    [InlineData(
-        "TiKvActors.Regions.Transactions",
-        "TiKvActors.Protocol",
-        "TiKvActors.Regions",
-        "TiKvActors.Storage",
-        "Google.Protobuf",
-        "TiKvActors.Regions.Coprocessor"
-    )]
-    [InlineData("TiKvActors.Regions.Coprocessor", "TiKvActors.Protocol", "TiKvActors.Storage", "Google.Protobuf")]
-    [InlineData("TiKvActors.Placement", "TiKvActors.Protocol", "Google.Protobuf", "Cronos")]
-    [InlineData("TiKvActors.Protocol.Routing", "TiKvActors.Protocol", "Google.Protobuf")]
-    [InlineData("TiKvActors.Regions.Access", "TiKvActors.Protocol", "Google.Protobuf")]
-    [InlineData("TiKvActors.Placement.Etcd", "TiKvActors.Protocol", "Google.Protobuf")]
-    [InlineData(
-        "TiKvActors.Regions.Feeds",
-        "TiKvActors.Protocol",
-        "TiKvActors.Regions",
-        "TiKvActors.Storage",
-        "Google.Protobuf"
-    )]
-    [InlineData("TiKvActors.ActorProtocol", "TiKvActors.Protocol", "Google.Protobuf", "Akka")]
-    [InlineData(
-        "TiKvActors.Actors.Journal",
-        "TiKvActors.Protocol",
-        "TiKvActors.Storage",
-        "Google.Protobuf",
-        "Akka",
-        "Akka.Persistence"
-    )]
-    [InlineData(
-        "TiKvActors.Actors",
-        "TiKvActors.Protocol",
-        "TiKvActors.Raft",
-        "TiKvActors.Storage",
-        "TiKvActors.Regions",
-        "TiKvActors.Regions.Transactions",
-        "TiKvActors.Placement",
-        "TiKvActors.Protocol.Routing",
-        "TiKvActors.Actors.Journal",
-        "Google.Protobuf",
-        "Akka",
-        "Akka.Cluster",
-        "Akka.Cluster.Sharding",
-        "Akka.Cluster.Tools",
-        "Akka.Persistence",
-        "Akka.Remote",
-        "DotNetty.Transport",
-        "DotNetty.Common",
-        "DotNetty.Handlers",
-        "TiKvActors.Regions.Meta",
-        "TiKvActors.ActorProtocol",
-        "TiKvActors.Regions.Monitoring",
-        "TiKvActors.Placement.Etcd",
-        "TiKvActors.Regions.Feeds",
-        "Hyperion"
-    )]
-    [InlineData(
-        "TiKvActors.Client",
-        "TiKvActors.Protocol",
-        "TiKvActors.Protocol.Routing",
-        "Google.Protobuf",
-        "Grpc.Core.Api",
-        "Grpc.Net.Client"
-    )]
-    [InlineData(
-        "TiKvActors.Client.Admin",
-        "TiKvActors.Client",
-        "TiKvActors.Protocol",
-        "TiKvActors.Protocol.Routing",
-        "Google.Protobuf"
-    )]
-    [InlineData(
-        "TiKvActors.Backup",
-        "TiKvActors.Client",
-        "TiKvActors.Client.Admin",
-        "TiKvActors.Protocol",
-        "TiKvActors.Protocol.Routing",
-        "Google.Protobuf",
-        "AWSSDK.Core",
-        "AWSSDK.S3",
-        "ZstdSharp"
-    )]
-    [InlineData(
-        "TiKvActors.Hosting.Grpc",
-        "TiKvActors.Protocol",
-        "TiKvActors.Storage",
-        "TiKvActors.Actors.Journal",
-        "TiKvActors.Actors",
-        "TiKvActors.Regions.Monitoring",
-        "Google.Protobuf",
-        "Akka",
-        "Akka.Cluster",
-        "Grpc.Core.Api",
-        "Grpc.Net.Client",
-        "Grpc.Net.Common",
-        "Grpc.AspNetCore.Server",
-        "Grpc.AspNetCore.Server.Reflection",
-        "Grpc.AspNetCore.HealthChecks",
-        "Grpc.HealthCheck",
-        "Grpc.Reflection",
-        "TiKvActors.Placement.Etcd",
-        "TiKvActors.Regions.Feeds",
-        "TiKvActors.Regions.Access"
-    )]
-    [InlineData(
-        "TiKvActors.Hosting",
-        "TiKvActors.Protocol",
-        "TiKvActors.Storage",
-        "TiKvActors.Actors.Journal",
-        "TiKvActors.Actors",
-        "TiKvActors.Client",
-        "TiKvActors.Hosting.Grpc",
-        "Google.Protobuf",
-        "Akka",
-        "Akka.Cluster",
-        "Akka.Cluster.Sharding",
-        "TiKvActors.Protocol.Routing",
-        "Grpc.Core.Api",
-        "Akka.Hosting",
-        "Akka.DependencyInjection",
-        "TiKvActors.Backup",
-        "TiKvActors.Client"
-    )]
-    [InlineData("TiKvActors.Client.Caching", "TiKvActors.Client", "TiKvActors.Protocol")]
-    [InlineData("TiKvActors.Client.Locks", "TiKvActors.Client", "TiKvActors.Protocol", "DistributedLock.Core")]
-    [InlineData("TiKvActors.Client", "TiKvActors.Client", "Akka", "Akka.DependencyInjection", "Akka.Streams")]
-    [InlineData(
-        "TiKvActors.Coordination",
-        "TiKvActors.Client",
-        "TiKvActors.Client.Locks",
-        "TiKvActors.Client",
-        "Akka",
-        "Akka.Coordination",
-        "Akka.Hosting"
-    )]
-    [InlineData(
-        "TiKvActors.Persistence",
-        "TiKvActors.Client",
-        "TiKvActors.Client",
-        "TiKvActors.Protocol",
-        "Google.Protobuf",
-        "Akka",
-        "Akka.Hosting",
-        "Akka.Persistence",
-        "Akka.Persistence.Hosting",
-        "Akka.Persistence.Query",
-        "Akka.Streams"
-    )]
-    [InlineData(
-        "TiKvActors.WebConsole",
-        "TiKvActors.Client",
-        "TiKvActors.Client.Admin",
-        "TiKvActors.Regions.Monitoring",
-        "TiKvActors.Protocol",
-        "Google.Protobuf"
-    )]
-    public void Assembly_references_only_the_allowed_assemblies(string project, params string[] allowed)
+    [InlineData("Protocol", "", "Grpc.Core.Api")]
+    [InlineData("Raft", "", "")]
+    [InlineData("Storage", "", "RocksDbSharp")]
+    [InlineData("Regions", "Raft Storage", "")]
+    [InlineData("Placement", "", "Cronos")]
+    [InlineData("ActorProtocol", "", "Akka")]
+    [InlineData("Actors", "ActorProtocol Placement Raft Regions Storage", "Akka DotNetty")]
+    [InlineData("Client", "", "DistributedLock Grpc.Core.Api Grpc.Net.Client")]
+    [InlineData("Akka", "ActorProtocol Client", "Akka")]
+    [InlineData("Backup", "Client", "AWSSDK ZstdSharp")]
+    [InlineData("Hosting", "ActorProtocol Actors Akka Backup Client Placement Regions Storage", "Akka Grpc Hyperion")]
+    [InlineData("WebConsole", "Client Regions", "")]
+    public void Project_uses_only_the_allowed_assemblies(string project, string projects, string packages)
     {
-        var used = Assembly
-            .Load(project)
-            .GetReferencedAssemblies()
-            .Select(a => a.Name!)
-            .Where(name =>
-                !name.StartsWith("System", StringComparison.Ordinal)
-                && !name.StartsWith("Microsoft.", StringComparison.Ordinal)
-                && name != "netstandard"
-            );
-        Assert.Empty(used.Except(allowed));
+        var allowedProjects = $"Protocol {projects}".Split().Select(name => $"TiKvActors.{name}");
+        var allowedPrefixes = $"System Microsoft netstandard Google.Protobuf {packages}".Trim().Split();
+        var used = Assembly.Load($"TiKvActors.{project}").GetReferencedAssemblies().Select(assembly => assembly.Name!);
+        Assert.DoesNotContain(used.Except(allowedProjects), name => !allowedPrefixes.Any(name.StartsWith));
     }
 
     [Theory]

@@ -15,22 +15,11 @@ public sealed class PackageTests(PackageTests.Feed feed) : IClassFixture<Package
     [Fact]
     public void Every_package_has_a_licence_a_readme_an_icon_symbols_and_its_commit()
     {
-        string[] named =
-        [
-            "Client",
-            "Client.Admin",
-            "Backup",
-            "ActorProtocol",
-            "Hosting",
-            "Tool",
-            "Persistence",
-            "Locks",
-            "Coordination",
-            "Caching",
-        ];
+        string[] named = ["Akka", "Backup", "Client", "Hosting", "Tool"];
         var packages = Directory.GetFiles(feed.Packages, "*.nupkg");
-        Assert.Empty(
-            named.Select(name => $"TiKvActors.{name}.{Feed.Version}.nupkg").Except(packages.Select(Path.GetFileName))
+        Assert.Equal(
+            named.Select(name => $"TiKvActors.{name}.{Feed.Version}.nupkg"),
+            packages.Select(Path.GetFileName).Order()
         );
         Assert.All(packages, package =>
         {
@@ -67,7 +56,7 @@ public sealed class PackageTests(PackageTests.Feed feed) : IClassFixture<Package
     public async Task Actor_client_needs_neither_RocksDB_nor_a_cluster()
     {
         await feed.RunAsync(
-            "dotnet new console -o actors && cd actors && dotnet add package TiKvActors.ActorProtocol --prerelease"
+            "dotnet new console -o actors && cd actors && dotnet add package TiKvActors.Akka --prerelease"
         );
         Assert.DoesNotMatch(
             "(?i)\"(Akka.Cluster|RocksDB)",
@@ -106,6 +95,28 @@ public sealed class PackageTests(PackageTests.Feed feed) : IClassFixture<Package
         );
         Assert.True(await sample.ExitAsync() == 0, sample.Output);
         Assert.Contains("ada greets grace, greeting number 1", sample.Output);
+    }
+
+    [Fact]
+    public async Task Application_gets_the_engine_and_its_packages_but_cannot_compile_against_it()
+    {
+        await feed.RunAsync(
+            "dotnet new console -o engine && cd engine && dotnet add package TiKvActors.Hosting --prerelease"
+        );
+        File.WriteAllText(
+            feed.File("engine/Program.cs"),
+            """
+            using System.Reflection;
+
+            var ours = Directory.GetFiles(AppContext.BaseDirectory, "TiKvActors.*.dll");
+            foreach (var name in ours.SelectMany(file => Assembly.LoadFrom(file).GetReferencedAssemblies()))
+                Console.WriteLine(Assembly.Load(name).GetName().Name);
+            """
+        );
+        Assert.Contains("RocksDbSharp", await feed.RunAsync("dotnet run --project engine"));
+
+        File.WriteAllText(feed.File("engine/Program.cs"), "Console.WriteLine(typeof(TiKvActors.Raft.RaftNode));");
+        Assert.Contains("error CS0234", await feed.RunAsync("! dotnet build engine"));
     }
 
     [Fact]
