@@ -15,10 +15,10 @@ internal sealed class AccessCommand(CommonOptions common)
     private readonly Argument<string> _user = new("USER") { Description = "Common name of the user's certificate" };
 
     public Command CreateUser() =>
-        new("user", "Manage the grants of users\n\nExample: ./tkv ctl user list")
+        new("user", "Manage the grants of users\n\nExample: tkv ctl user list")
         {
             WithAction(
-                new Command("list", "List the grants of all users\n\nExample: ./tkv ctl user list"),
+                new Command("list", "List the grants of all users\n\nExample: tkv ctl user list"),
                 async (_, tikv, output, cancellation) =>
                     PrintGrants(output, await tikv.Admin.Access.GetAsync(cancellation))
             ),
@@ -29,7 +29,7 @@ internal sealed class AccessCommand(CommonOptions common)
                 access.RevokeAsync(grant, cancellation)
             ),
             WithAction(
-                new Command("remove", "Take all grants of a user away\n\nExample: ./tkv ctl user remove shop-app")
+                new Command("remove", "Take all grants of a user away\n\nExample: tkv ctl user remove shop-app")
                 {
                     _user,
                 },
@@ -42,10 +42,10 @@ internal sealed class AccessCommand(CommonOptions common)
         };
 
     public Command CreateAccess() =>
-        new("access", "Turn access control on or off\n\nExample: ./tkv ctl access show")
+        new("access", "Turn access control on or off\n\nExample: tkv ctl access show")
         {
             WithAction(
-                new Command("show", "Say whether access control is on\n\nExample: ./tkv ctl access show"),
+                new Command("show", "Say whether access control is on\n\nExample: tkv ctl access show"),
                 async (_, tikv, output, cancellation) =>
                     PrintState(output, (await tikv.Admin.Access.GetAsync(cancellation)).IsEnabled)
             ),
@@ -80,7 +80,7 @@ internal sealed class AccessCommand(CommonOptions common)
         };
         var command = new Command(
             "limit",
-            "Show or change the limits of keyspaces\n\nExample: ./tkv ctl keyspace limit shop --requests 5000 --size 10GiB"
+            "Show or change the limits of keyspaces\n\nExample: tkv ctl keyspace limit shop --requests 5000 --size 10GiB"
         )
         {
             name,
@@ -127,7 +127,7 @@ internal sealed class AccessCommand(CommonOptions common)
             Description = "Name of the keyspace, for read and write",
             Arity = ArgumentArity.ZeroOrOne,
         };
-        var command = new Command(verb, $"{description}\n\nExample: ./tkv ctl user {verb} shop-app write shop")
+        var command = new Command(verb, $"{description}\n\nExample: tkv ctl user {verb} shop-app write shop")
         {
             _user,
             privilege,
@@ -155,7 +155,7 @@ internal sealed class AccessCommand(CommonOptions common)
 
     private Command SwitchCommand(string verb, string description, bool isEnabled) =>
         WithAction(
-            new Command(verb, $"{description}\n\nExample: ./tkv ctl access {verb}"),
+            new Command(verb, $"{description}\n\nExample: tkv ctl access {verb}"),
             async (_, tikv, output, cancellation) =>
             {
                 Warn(output, await tikv.Admin.Access.SetEnabledAsync(isEnabled, cancellation));
@@ -255,7 +255,7 @@ internal sealed class AccessCommand(CommonOptions common)
         }
 
         if (!access.IsEnabled)
-            output.Message("access control is off, so grants are not checked: ./tkv ctl access enable");
+            output.Message("access control is off, so grants are not checked: tkv ctl access enable");
     }
 
     private static void PrintLimits(Output output, List<KeyspaceLimits> limits)

@@ -24,7 +24,7 @@ internal sealed class BackupCommand
         WithCommonOptions(
             new Command(
                 "backup",
-                "Back up a cluster to a folder or to S3, and manage backups\n\nExample: ./tkv backup create ./backups"
+                "Back up a cluster to a folder or to S3, and manage backups\n\nExample: tkv backup create ./backups"
             )
             {
                 Create(),
@@ -48,9 +48,9 @@ internal sealed class BackupCommand
             "restore",
             "Restore a backup into empty keyspaces or ranges\n\n"
                 + "Missing keyspaces are created. The ranges refuse requests until all keys are written and verified. "
-                + "After an interruption, the same command resumes; './tkv ctl import abort' undoes it.\n\n"
-                + "Example: ./tkv restore ./backups --keyspace shop --into shop-copy\n"
-                + "Example: ./tkv restore ./backups --keyspace shop --into shop-copy --to 2026-12-28T09:29:59Z"
+                + "After an interruption, the same command resumes; 'tkv ctl import abort' undoes it.\n\n"
+                + "Example: tkv restore ./backups --keyspace shop --into shop-copy\n"
+                + "Example: tkv restore ./backups --keyspace shop --into shop-copy --to 2026-12-28T09:29:59Z"
         )
         {
             _flags.Location,
@@ -87,7 +87,7 @@ internal sealed class BackupCommand
             Printer(parsed).Sections(backup, sections);
             if (!options.WithSettings && backup.Settings.Count + backup.PlacementRules.Count > 0)
                 display.Notice(
-                    "the backup's settings and placement rules were left out (--with-settings); './tkv backup show' lists them"
+                    "the backup's settings and placement rules were left out (--with-settings); 'tkv backup show' lists them"
                 );
         });
     }
@@ -114,7 +114,7 @@ internal sealed class BackupCommand
             "Back up the cluster, a keyspace or a range\n\n"
                 + "Transactional keys are read at one timestamp; raw keys are consistent within each region only. "
                 + "The name of an unfinished backup resumes it.\n\n"
-                + "Example: ./tkv backup create s3://backups/shop --keyspace shop"
+                + "Example: tkv backup create s3://backups/shop --keyspace shop"
         )
         {
             _flags.Location,
@@ -151,7 +151,7 @@ internal sealed class BackupCommand
 
     private Command List() =>
         WithAction(
-            new Command("list", "List the backups in a location, oldest first\n\nExample: ./tkv backup list ./backups")
+            new Command("list", "List the backups in a location, oldest first\n\nExample: tkv backup list ./backups")
             {
                 _flags.Location,
             },
@@ -173,7 +173,7 @@ internal sealed class BackupCommand
         WithAction(
             new Command(
                 "show",
-                "Describe a backup, with its checksums, and the times that logs can restore\n\nExample: ./tkv backup show ./backups"
+                "Describe a backup, with its checksums, and the times that logs can restore\n\nExample: tkv backup show ./backups"
             )
             {
                 _flags.Location,
@@ -194,7 +194,7 @@ internal sealed class BackupCommand
         WithAction(
             new Command(
                 "verify",
-                "Read and check every file of a backup and of the logs; needs no cluster\n\nExample: ./tkv backup verify ./backups"
+                "Read and check every file of a backup and of the logs; needs no cluster\n\nExample: tkv backup verify ./backups"
             )
             {
                 _flags.Location,
@@ -233,7 +233,7 @@ internal sealed class BackupCommand
                 "compare",
                 "Compare the checksums of a backup and of the cluster\n\n"
                     + "The exit status is 1 if they differ.\n\n"
-                    + "Example: ./tkv backup compare ./backups"
+                    + "Example: tkv backup compare ./backups"
             )
             {
                 _flags.Location,
@@ -266,7 +266,7 @@ internal sealed class BackupCommand
         return WithAction(
             new Command(
                 "delete",
-                "Delete a backup, or the log of a removed feed\n\nExample: ./tkv backup delete ./backups before-upgrade"
+                "Delete a backup, or the log of a removed feed\n\nExample: tkv backup delete ./backups before-upgrade"
             )
             {
                 _flags.Location,

@@ -22,7 +22,7 @@ internal static class BackupScheduleCommand
     public static Command Create(CommonOptions common) =>
         new(
             "schedule",
-            "Let the cluster make backups by itself, and delete old ones\n\nExample: ./tkv backup schedule list"
+            "Let the cluster make backups by itself, and delete old ones\n\nExample: tkv backup schedule list"
         )
         {
             Add(common),
@@ -77,7 +77,7 @@ internal static class BackupScheduleCommand
             "Add a schedule\n\n"
                 + "The node that runs PD makes the backups. So all PD nodes must share the folder, and have S3's credentials and the "
                 + "encryption key. Paths must be absolute. Without --keep and --keep-for, all backups are kept.\n\n"
-                + "Example: ./tkv backup schedule add nightly s3://backups/shop --cron @daily --keep 7"
+                + "Example: tkv backup schedule add nightly s3://backups/shop --cron @daily --keep 7"
         )
         {
             name,
@@ -106,9 +106,7 @@ internal static class BackupScheduleCommand
             };
             BackupSchedulePrinter.Print(output, [await schedules.AddAsync(schedule, cancellation)]);
             output.Flush();
-            output.Message(
-                $"to see that it works, make the first backup now: ./tkv backup schedule run {schedule.Name}"
-            );
+            output.Message($"to see that it works, make the first backup now: tkv backup schedule run {schedule.Name}");
         });
     }
 
@@ -117,7 +115,7 @@ internal static class BackupScheduleCommand
             common,
             new Command(
                 "list",
-                "List the schedules, with their last good backups and errors\n\nExample: ./tkv backup schedule list"
+                "List the schedules, with their last good backups and errors\n\nExample: tkv backup schedule list"
             ),
             async (schedules, _, output, cancellation) =>
                 BackupSchedulePrinter.Print(output, await schedules.ListAsync(cancellation))
@@ -196,7 +194,7 @@ internal static class BackupScheduleCommand
         new("NAME") { Description = "Name of the schedule; exit status 3 if there is none" };
 
     private static string Describe(string verb, string description) =>
-        $"{description}\n\nExample: ./tkv backup schedule {verb} nightly";
+        $"{description}\n\nExample: tkv backup schedule {verb} nightly";
 
     private static async Task<BackupScheduleInfo> FindAsync(
         BackupScheduleApi schedules,

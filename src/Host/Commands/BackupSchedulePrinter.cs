@@ -20,7 +20,7 @@ internal static class BackupSchedulePrinter
 
         if (schedules.Count == 0)
         {
-            output.Message("there are no backup schedules; './tkv backup schedule add' adds one");
+            output.Message("there are no backup schedules; 'tkv backup schedule add' adds one");
             return;
         }
 

@@ -29,7 +29,7 @@ internal static partial class BenchCommand
     private static readonly Option<bool> _apart = new("--apart")
     {
         Description =
-            "Spread the keys of each transaction over two regions; run './tkv ctl region split --txn benchx' first",
+            "Spread the keys of each transaction over two regions; run 'tkv ctl region split --txn benchx' first",
     };
 
     private static readonly Option<bool> _snapshot = new("--snapshot")
@@ -42,8 +42,8 @@ internal static partial class BenchCommand
         var command = new Command(
             "txn",
             "Run transactions that write random keys\n\n"
-                + "Example: ./tkv bench txn --clients 64 --writes 2\n"
-                + "Contention for a single key: ./tkv bench txn --clients 2000 --keys 1 --increment --pessimistic"
+                + "Example: tkv bench txn --clients 64 --writes 2\n"
+                + "Contention for a single key: tkv bench txn --clients 2000 --keys 1 --increment --pessimistic"
         )
         {
             _writes,
@@ -112,7 +112,7 @@ internal static partial class BenchCommand
             "scan",
             "Scan all transactional keys, each time at a new timestamp\n\n"
                 + "The keys are stored first if any is missing.\n\n"
-                + "Example: ./tkv bench scan --clients 1 --keys 1000000"
+                + "Example: tkv bench scan --clients 1 --keys 1000000"
         );
         command.SetAction(
             async (parsed, cancellation) =>

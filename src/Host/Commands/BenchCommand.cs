@@ -91,7 +91,7 @@ internal static partial class BenchCommand
     {
         var put = new Command(
             "put",
-            "Store random values under random keys\n\nExample: ./tkv bench put --clients 256 --seconds 30"
+            "Store random values under random keys\n\nExample: tkv bench put --clients 256 --seconds 30"
         );
         put.SetAction(
             (parsed, cancellation) =>
@@ -101,7 +101,7 @@ internal static partial class BenchCommand
         );
         var get = new Command(
             "get",
-            "Read random keys, after storing all of them\n\nExample: ./tkv bench get --clients 64 --seconds 30"
+            "Read random keys, after storing all of them\n\nExample: tkv bench get --clients 64 --seconds 30"
         );
         get.SetAction(
             (parsed, cancellation) =>
@@ -117,10 +117,7 @@ internal static partial class BenchCommand
                     )
         );
         get.Add(_snapshot);
-        var tso = new Command(
-            "tso",
-            "Request timestamps from PD\n\nExample: ./tkv bench tso --clients 64 --seconds 30"
-        );
+        var tso = new Command("tso", "Request timestamps from PD\n\nExample: tkv bench tso --clients 64 --seconds 30");
         tso.SetAction(
             (parsed, cancellation) =>
                 Run(
@@ -152,7 +149,7 @@ internal static partial class BenchCommand
             load.Add(option);
         foreach (var load in new[] { put, get, txn })
             load.Add(_zipf);
-        var command = new Command("bench", "Measure a cluster under load\n\nExample: ./tkv bench put --clients 256");
+        var command = new Command("bench", "Measure a cluster under load\n\nExample: tkv bench put --clients 256");
         command.AddGroup("Load a running cluster", put, get, tso, txn, scan, ycsb);
         command.AddGroup(
             "Start a cluster, and check or measure it",
@@ -190,7 +187,7 @@ internal static partial class BenchCommand
             e: 95% scans of up to 100 records, 5% inserts
             f: 50% reads, 50% read-modify-writes
 
-            Example: ./tkv bench ycsb a --clients 64 --rate 2000
+            Example: tkv bench ycsb a --clients 64 --rate 2000
             """
         )
         {

@@ -27,9 +27,9 @@ internal static class CertCommand
             Create an authority, or a certificate that it signs
 
             Example:
-              ./tkv cert create authority
-              ./tkv cert create node db1 --host db1.example.com --host 10.0.0.1
-              ./tkv cert create user shop-app
+              tkv cert create authority
+              tkv cert create node db1 --host db1.example.com --host 10.0.0.1
+              tkv cert create user shop-app
             """
         )
         {
@@ -38,7 +38,7 @@ internal static class CertCommand
             Node(folder),
             Issuing(folder, "user", "a user, which is named USER in grants", "shop-app", _ => []),
         };
-        return new Command("cert", "Create certificates for TLS\n\nExample: ./tkv cert create authority") { create };
+        return new Command("cert", "Create certificates for TLS\n\nExample: tkv cert create authority") { create };
     }
 
     private static Command Authority(Option<string> folder)
@@ -46,7 +46,7 @@ internal static class CertCommand
         var validFor = ValidFor("3650d");
         var command = new Command(
             "authority",
-            "Create an authority: ca.pem, and its secret ca.key\n\nExample: ./tkv cert create authority"
+            "Create an authority: ca.pem, and its secret ca.key\n\nExample: tkv cert create authority"
         )
         {
             validFor,
@@ -99,7 +99,7 @@ internal static class CertCommand
         };
         var command = new Command(
             kind,
-            $"Create the certificate of {owner}\n\nExample: ./tkv cert create {kind} {example}"
+            $"Create the certificate of {owner}\n\nExample: tkv cert create {kind} {example}"
         )
         {
             name,

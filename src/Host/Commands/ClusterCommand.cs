@@ -14,10 +14,7 @@ internal static class ClusterCommand
     private static readonly TimeSpan _pollInterval = TimeSpan.FromMilliseconds(200);
 
     public static Command Create(CommonOptions common) =>
-        new(
-            "cluster",
-            "Show, stop and remove nodes, and control the cluster version\n\nExample: ./tkv ctl cluster show"
-        )
+        new("cluster", "Show, stop and remove nodes, and control the cluster version\n\nExample: tkv ctl cluster show")
         {
             Show(common),
             Join(common),
@@ -33,7 +30,7 @@ internal static class ClusterCommand
         var command = new Command(
             "show",
             "List the members and their versions, as seen by the first endpoint that answers"
-                + "\n\nExample: ./tkv ctl cluster show --endpoint 127.0.0.1:2380"
+                + "\n\nExample: tkv ctl cluster show --endpoint 127.0.0.1:2380"
         );
         command.SetAction((parsed, cancellation) => RunAsync(common, parsed, async (client, output) =>
                 {
@@ -49,7 +46,7 @@ internal static class ClusterCommand
             "join",
             "Wait until the node at --endpoint has joined the cluster\n\n"
                 + "Nodes join without this command, too.\n\n"
-                + "Example: ./tkv ctl cluster join --endpoint 127.0.0.1:2381 --timeout 60"
+                + "Example: tkv ctl cluster join --endpoint 127.0.0.1:2381 --timeout 60"
         );
         command.SetAction((parsed, cancellation) => RunAsync(common, parsed, async (client, output) =>
                 {
@@ -100,7 +97,7 @@ internal static class ClusterCommand
             "safe-to-stop",
             "Check that all regions and PD keep a majority if a node stops now\n\n"
                 + "The exit status is 1 if they don't.\n\n"
-                + "Example: ./tkv ctl cluster safe-to-stop 127.0.0.1:2553"
+                + "Example: tkv ctl cluster safe-to-stop 127.0.0.1:2553"
         )
         {
             node,
@@ -147,7 +144,7 @@ internal static class ClusterCommand
     )
     {
         var node = Node();
-        var command = new Command(name, $"{what}\n\nExample: ./tkv ctl cluster {name} 127.0.0.1:2553") { node };
+        var command = new Command(name, $"{what}\n\nExample: tkv ctl cluster {name} 127.0.0.1:2553") { node };
         command.SetAction((parsed, cancellation) => RunAsync(common, parsed, async (client, output) =>
                 {
                     var address = await FindAsync(client, parsed.GetRequiredValue(node), cancellation);
@@ -181,7 +178,7 @@ internal static class ClusterCommand
         Func<AdminApi, CancellationToken, Task<ClusterVersionStatus>> change
     )
     {
-        var command = new Command(name, $"{what}\n\nExample: ./tkv ctl cluster {name}");
+        var command = new Command(name, $"{what}\n\nExample: tkv ctl cluster {name}");
         command.SetAction((parsed, cancellation) => common.WithTikv(parsed, cancellation, async (tikv, output) =>
                 {
                     var status = await change(tikv.Admin, cancellation);

@@ -20,7 +20,7 @@ internal static class CompactCommand
     {
         var ids = new Argument<ulong[]>("STORE_ID")
         {
-            Description = "Ids of the stores, as './tkv ctl store list' shows them (default: all stores)",
+            Description = "Ids of the stores, as 'tkv ctl store list' shows them (default: all stores)",
             Arity = ArgumentArity.ZeroOrMore,
         };
         var command = new Command(
@@ -31,7 +31,7 @@ internal static class CompactCommand
                 + "of it now.\n"
                 + "A store serves meanwhile, but more slowly. If the command is interrupted, the current store goes "
                 + "on.\n\n"
-                + "Example: ./tkv ctl compact 4"
+                + "Example: tkv ctl compact 4"
         )
         {
             ids,
@@ -75,7 +75,7 @@ internal static class CompactCommand
         if (ids.Except(stores).ToList() is [var unknown, ..])
             throw new CommandException(
                 ExitCode.NotFound,
-                $"no such store: {unknown}. './tkv ctl store list' shows the stores"
+                $"no such store: {unknown}. 'tkv ctl store list' shows the stores"
             );
         return ids.Length == 0 ? stores : ids.Distinct();
     }

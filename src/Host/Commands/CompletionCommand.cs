@@ -15,24 +15,24 @@ internal static class CompletionCommand
           local words=$("${COMP_WORDS[0]}" "[suggest:$((COMP_POINT - ${#COMP_WORDS[0]} - 1))]" "$line" 2>/dev/null)
           COMPREPLY=($(compgen -W "$words" -- "${COMP_WORDS[COMP_CWORD]}"))
         }
-        complete -o default -F _tkv tkv ./tkv
+        complete -o default -F _tkv tkv tkv
         """;
 
     private const string Zsh = """
-        #compdef tkv ./tkv
+        #compdef tkv tkv
         _tkv() {
           local line=${BUFFER#* }
           local -a candidates=("${(@f)$("${words[1]}" "[suggest:$((CURSOR - ${#words[1]} - 1))]" "$line" 2>/dev/null)}")
           compadd -a candidates
         }
-        compdef _tkv tkv ./tkv
+        compdef _tkv tkv tkv
         """;
 
     private const string Fish = """
         function __tkv_complete
             set -l line (commandline -cp)
             set -l rest (string replace -r '^\S+ ?' '' -- $line)
-            ./tkv "[suggest:"(string length -- $rest)"]" "$rest" 2>/dev/null
+            tkv "[suggest:"(string length -- $rest)"]" "$rest" 2>/dev/null
         end
         complete -c tkv -f -a '(__tkv_complete)'
         """;
@@ -43,7 +43,7 @@ internal static class CompletionCommand
         shell.AcceptOnlyFromAmong("bash", "zsh", "fish");
         var command = new Command(
             "completion",
-            "Print a completion script for a shell\n\nExample: source <(./tkv completion bash)"
+            "Print a completion script for a shell\n\nExample: source <(tkv completion bash)"
         )
         {
             shell,

@@ -18,7 +18,7 @@ internal static class ConfigCommand
         };
         var set = new Command(
             "set",
-            "Change a setting at once; PD remembers it\n\nExample: ./tkv ctl config set region-schedule-limit 8"
+            "Change a setting at once; PD remembers it\n\nExample: tkv ctl config set region-schedule-limit 8"
         )
         {
             name,
@@ -36,7 +36,7 @@ internal static class ConfigCommand
         );
         var show = new Command(
             "show",
-            "Show the settings that can be changed, and their values\n\nExample: ./tkv ctl config show"
+            "Show the settings that can be changed, and their values\n\nExample: tkv ctl config show"
         );
         show.SetAction(
             (parsed, cancellation) =>
@@ -44,7 +44,7 @@ internal static class ConfigCommand
                     Print(output, await admin.Scheduling.GetSettingsAsync(0, cancellation))
                 )
         );
-        return new("config", "Show and change PD's settings\n\nExample: ./tkv ctl config show") { show, set };
+        return new("config", "Show and change PD's settings\n\nExample: tkv ctl config show") { show, set };
     }
 
     public static void Print(Output output, IReadOnlyList<PdSetting> settings)

@@ -10,7 +10,7 @@ internal static class CtlCommand
 
     public static Command Create()
     {
-        var command = new Command("ctl", "Administer a cluster\n\nExample: ./tkv ctl region list");
+        var command = new Command("ctl", "Administer a cluster\n\nExample: tkv ctl region list");
         command.AddGroup(
             "Monitor",
             TopCommand.Create(_common, _keys),

@@ -22,7 +22,7 @@ internal static class DiagnoseCommand
             "diagnose",
             "Check the cluster, and say what to do about each problem\n\n"
                 + "The exit status is 1 if there is a warning or worse.\n\n"
-                + "Example: ./tkv ctl diagnose --bundle report.zip"
+                + "Example: tkv ctl diagnose --bundle report.zip"
         )
         {
             bundle,

@@ -19,7 +19,7 @@ internal sealed class FeedCommand(CommonOptions common)
     private static readonly TimeSpan _maxFinalLag = TimeSpan.FromSeconds(30);
 
     public Command CreateFeed() =>
-        new("feed", "Manage the named feeds, which write log backups\n\nExample: ./tkv ctl feed list")
+        new("feed", "Manage the named feeds, which write log backups\n\nExample: tkv ctl feed list")
         {
             Create("ctl feed create"),
             List("ctl feed list"),
@@ -33,7 +33,7 @@ internal sealed class FeedCommand(CommonOptions common)
     public Command CreateLog() =>
         new(
             "log",
-            "Back up every change, for restoring to a point in time\n\nExample: ./tkv backup log start s3://backups/shop"
+            "Back up every change, for restoring to a point in time\n\nExample: tkv backup log start s3://backups/shop"
         )
         {
             Create("backup log start"),
@@ -60,7 +60,7 @@ internal sealed class FeedCommand(CommonOptions common)
             The node that runs PD does that. So all PD nodes must share the folder, and have S3's credentials and the
             encryption key. Paths must be absolute.
 
-            Example: ./tkv {path} s3://backups/shop --keyspace shop
+            Example: tkv {path} s3://backups/shop --keyspace shop
             """
         )
         {
@@ -95,7 +95,7 @@ internal sealed class FeedCommand(CommonOptions common)
         WithAction(
             new Command(
                 VerbOf(path),
-                $"List the feeds, with their lag and the times that can be restored\n\nExample: ./tkv {path}"
+                $"List the feeds, with their lag and the times that can be restored\n\nExample: tkv {path}"
             ),
             (_, _, _, _) => Task.CompletedTask
         );
@@ -104,7 +104,7 @@ internal sealed class FeedCommand(CommonOptions common)
     {
         var name = NameArgument();
         var help =
-            $"Remove a feed after its next checkpoint; its log can still be restored\n\nExample: ./tkv {path} {DefaultName}";
+            $"Remove a feed after its next checkpoint; its log can still be restored\n\nExample: tkv {path} {DefaultName}";
         return WithAction(new Command(VerbOf(path), help) { name }, (client, parsed, output, cancellation) =>
             RemoveAsync(client, parsed.GetRequiredValue(name), output, cancellation)
         );
@@ -114,7 +114,7 @@ internal sealed class FeedCommand(CommonOptions common)
     {
         var name = NameArgument();
         return WithAction(
-            new Command(VerbOf(path), $"{description}\n\nExample: ./tkv {path} {DefaultName}") { name },
+            new Command(VerbOf(path), $"{description}\n\nExample: tkv {path} {DefaultName}") { name },
             async (client, parsed, _, cancellation) =>
                 await change(client.Admin.Feeds)(
                     (await FindAsync(client.Admin.Feeds, parsed.GetRequiredValue(name), cancellation)).Feed.Name,
@@ -167,7 +167,7 @@ internal sealed class FeedCommand(CommonOptions common)
         if (info.State == FeedState.Failing)
             throw new CommandException(
                 ExitCode.Failed,
-                $"feed {name} fails on PD's node: {info.Error} (it keeps trying until: ./tkv ctl feed remove {name})"
+                $"feed {name} fails on PD's node: {info.Error} (it keeps trying until: tkv ctl feed remove {name})"
             );
     }
 
@@ -208,7 +208,7 @@ internal sealed class FeedCommand(CommonOptions common)
                 output.Message($"feed {info.Feed.Name} waits for {info.WaitingFor}");
             if (info.GapReason is not null)
                 output.Message(
-                    $"the log of feed {info.Feed.Name} has a gap, because {info.GapReason}. './tkv backup show' lists the times before it"
+                    $"the log of feed {info.Feed.Name} has a gap, because {info.GapReason}. 'tkv backup show' lists the times before it"
                 );
         }
     }

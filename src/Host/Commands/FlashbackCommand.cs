@@ -35,7 +35,7 @@ internal static class FlashbackCommand
                 + "The keys get the values that they had at TIME, as long as garbage collection has kept them. Meanwhile the range refuses "
                 + "requests, and its open transactions are rolled back. Keys that did not exist then are deleted. "
                 + "Raw keys have no history, and don't change.\n\n"
-                + "Example: ./tkv ctl flashback user: 'user;' --to 5m"
+                + "Example: tkv ctl flashback user: 'user;' --to 5m"
         )
         {
             start,
@@ -66,7 +66,7 @@ internal static class FlashbackCommand
                     );
                     var undo = await client.Backups.FlashbackAsync(first, limit, timestamp, cancellation);
                     output.Message(
-                        $"done; --to {undo} undoes it, until garbage collection passes that time (./tkv ctl gc)"
+                        $"done; --to {undo} undoes it, until garbage collection passes that time (tkv ctl gc)"
                     );
                     if (output.Json)
                     {

@@ -19,7 +19,7 @@ internal static class GcCommand
                 + "Old versions below the GC safe point are removed. Clients cannot read below the transactions' "
                 + "safe point. PD does not move a safe point past a barrier until the barrier expires or is "
                 + "deleted.\n\n"
-                + "Example: ./tkv ctl gc"
+                + "Example: tkv ctl gc"
         );
         command.SetAction(
             async (parsed, cancellation) =>

@@ -13,7 +13,7 @@ internal static class ImportCommand
             "import",
             "Manage unfinished restores and bulk loads\n\n"
                 + "Their keys are closed to clients.\n\n"
-                + "Example: ./tkv ctl import list"
+                + "Example: tkv ctl import list"
         )
         {
             List(common),
@@ -24,7 +24,7 @@ internal static class ImportCommand
     {
         var command = new Command(
             "list",
-            "List the running and the interrupted imports\n\nExample: ./tkv ctl import list"
+            "List the running and the interrupted imports\n\nExample: tkv ctl import list"
         );
         command.SetAction((parsed, cancellation) => common.WithTikv(parsed, cancellation, async (client, output) =>
                 {
@@ -65,7 +65,7 @@ internal static class ImportCommand
         var id = new Argument<ulong>("ID") { Description = "Id of the import" };
         var command = new Command(
             "abort",
-            "Delete what an import has written, and open its keys again\n\nExample: ./tkv ctl import abort 471445379297247232"
+            "Delete what an import has written, and open its keys again\n\nExample: tkv ctl import abort 471445379297247232"
         )
         {
             id,
@@ -75,7 +75,7 @@ internal static class ImportCommand
                     if (!await client.Imports.AbortAsync(parsed.GetValue(id), cancellation))
                         throw new CommandException(
                             ExitCode.NotFound,
-                            $"there is no import {parsed.GetValue(id)}: see ./tkv ctl import list"
+                            $"there is no import {parsed.GetValue(id)}: see tkv ctl import list"
                         );
                     output.Message($"aborted import {parsed.GetValue(id)}");
                     return ExitCode.Done;

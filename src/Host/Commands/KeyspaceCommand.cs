@@ -14,7 +14,7 @@ namespace TiKvActors.Host.Commands;
 internal static class KeyspaceCommand
 {
     public static Command Create(CommonOptions common) =>
-        new("keyspace", "Create, disable and limit keyspaces (API mode v2)\n\nExample: ./tkv ctl keyspace list")
+        new("keyspace", "Create, disable and limit keyspaces (API mode v2)\n\nExample: tkv ctl keyspace list")
         {
             New(common),
             List(common),
@@ -47,7 +47,7 @@ internal static class KeyspaceCommand
         var name = new Argument<string>("NAME") { Description = "Name of 1 to 20 letters, digits, - and _" };
         var command = new Command(
             "create",
-            "Create a keyspace and print its id, which is part of each of its keys\n\nExample: ./tkv ctl keyspace create shop"
+            "Create a keyspace and print its id, which is part of each of its keys\n\nExample: tkv ctl keyspace create shop"
         )
         {
             name,
@@ -67,7 +67,7 @@ internal static class KeyspaceCommand
 
     private static Command List(CommonOptions common)
     {
-        var command = new Command("list", "List the keyspaces by id\n\nExample: ./tkv ctl keyspace list");
+        var command = new Command("list", "List the keyspaces by id\n\nExample: tkv ctl keyspace list");
         command.SetAction(
             (parsed, cancellation) =>
                 common.WithAdmin(parsed, cancellation, async (admin, output) =>
@@ -85,7 +85,7 @@ internal static class KeyspaceCommand
     )
     {
         var name = new Argument<string>("NAME") { Description = "Name of the keyspace" };
-        var command = new Command(verb, $"{description}\n\nExample: ./tkv ctl keyspace {verb} shop") { name };
+        var command = new Command(verb, $"{description}\n\nExample: tkv ctl keyspace {verb} shop") { name };
         command.SetAction((parsed, cancellation) => common.WithAdmin(parsed, cancellation, async (admin, output) =>
                 {
                     var wanted = parsed.GetRequiredValue(name);

@@ -22,7 +22,7 @@ internal static class LogLevelCommand
         };
         var command = new Command(
             "log-level",
-            "Show or change the log level of running nodes\n\nExample: ./tkv ctl log-level debug 127.0.0.1:2552"
+            "Show or change the log level of running nodes\n\nExample: tkv ctl log-level debug 127.0.0.1:2552"
         )
         {
             level,

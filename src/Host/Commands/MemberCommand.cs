@@ -22,7 +22,7 @@ internal static class MemberCommand
     };
 
     public static Command Create(CommonOptions common) =>
-        new("member", "Manage the members of the meta group, which stores PD's state\n\nExample: ./tkv ctl member list")
+        new("member", "Manage the members of the meta group, which stores PD's state\n\nExample: tkv ctl member list")
         {
             List(common),
             Add(common),
@@ -34,7 +34,7 @@ internal static class MemberCommand
     {
         var command = new Command(
             "list",
-            "List the members, as seen by the group's leader\n\nExample: ./tkv ctl member list"
+            "List the members, as seen by the group's leader\n\nExample: tkv ctl member list"
         );
         var all = new Option<bool>("--all") { Description = "Include removed members, whose ids cannot be used again" };
         command.Add(all);
@@ -57,7 +57,7 @@ internal static class MemberCommand
             "add",
             "Add a member\n\n"
                 + "Start its node before or after this command. The node's tikv.meta.members must name it under the same id.\n\n"
-                + "Example: ./tkv ctl member add 4 10.0.0.4:2551"
+                + "Example: tkv ctl member add 4 10.0.0.4:2551"
         )
         {
             id,
@@ -90,7 +90,7 @@ internal static class MemberCommand
             "Remove a member\n\n"
                 + "The exit status is 3 if it does not exist.\n\n"
                 + "Its id cannot be used again. Its node keeps running as a store.\n\n"
-                + "Example: ./tkv ctl member remove 3"
+                + "Example: tkv ctl member remove 3"
         )
         {
             id,
@@ -122,7 +122,7 @@ internal static class MemberCommand
             "replace",
             "Replace a member, for example one whose directory was lost\n\n"
                 + "The old member is removed once the new one has caught up.\n\n"
-                + "Example: ./tkv ctl member replace 3 4 10.0.0.3:2551"
+                + "Example: tkv ctl member replace 3 4 10.0.0.3:2551"
         )
         {
             old,

@@ -17,7 +17,7 @@ internal static class MvccCommand
             "get",
             "Show the lock and all versions of a key\n\n"
                 + "The exit status is 3 if it has none.\n\n"
-                + "Example: ./tkv ctl mvcc get user:1"
+                + "Example: tkv ctl mvcc get user:1"
         )
         {
             key,
@@ -38,7 +38,7 @@ internal static class MvccCommand
             "find",
             "Find keys that a transaction has locked or changed\n\n"
                 + "It reads all records, and finds one key per region. The exit status is 3 if there is none.\n\n"
-                + "Example: ./tkv ctl mvcc find 461234567890123456"
+                + "Example: tkv ctl mvcc find 461234567890123456"
         )
         {
             start,
@@ -65,7 +65,7 @@ internal static class MvccCommand
                 }));
         return new Command(
             "mvcc",
-            "Show the locks and versions of transactional keys\n\nExample: ./tkv ctl mvcc get user:1"
+            "Show the locks and versions of transactional keys\n\nExample: tkv ctl mvcc get user:1"
         )
         {
             get,

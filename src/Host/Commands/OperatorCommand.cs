@@ -14,7 +14,7 @@ internal static class OperatorCommand
     {
         var add = new Command(
             "add",
-            "Begin a change of a region, in place of the one that PD may have begun\n\nExample: ./tkv ctl operator add transfer-leader 4 2"
+            "Begin a change of a region, in place of the one that PD may have begun\n\nExample: tkv ctl operator add transfer-leader 4 2"
         )
         {
             Add(common, "transfer-leader", "Let another store lead a region", ["REGION", "STORE"], (admin, ids, c) =>
@@ -34,10 +34,7 @@ internal static class OperatorCommand
                 admin.Scheduling.ScatterRegionAsync(ids[0], c)
             ),
         };
-        return new(
-            "operator",
-            "Manage operators, which are PD's changes of regions\n\nExample: ./tkv ctl operator list"
-        )
+        return new("operator", "Manage operators, which are PD's changes of regions\n\nExample: tkv ctl operator list")
         {
             List(common),
             add,
@@ -52,7 +49,7 @@ internal static class OperatorCommand
             Json(output, begun);
         else
             output.Message(
-                $"begun: {Goal(begun)}; './tkv ctl operator list --region {Text(begun.RegionId)}' shows the progress"
+                $"begun: {Goal(begun)}; 'tkv ctl operator list --region {Text(begun.RegionId)}' shows the progress"
             );
     }
 
@@ -64,7 +61,7 @@ internal static class OperatorCommand
             HelpName = "ID",
         };
         var ended = new Option<bool>("--ended") { Description = "Also show the last operators that have ended" };
-        var command = new Command("list", "List the operators\n\nExample: ./tkv ctl operator list --ended")
+        var command = new Command("list", "List the operators\n\nExample: tkv ctl operator list --ended")
         {
             region,
             ended,
@@ -105,7 +102,7 @@ internal static class OperatorCommand
     private static Command Cancel(CommonOptions common)
     {
         var id = new Argument<ulong>("REGION") { Description = "Id of the region" };
-        var command = new Command("cancel", "Cancel the operator of a region\n\nExample: ./tkv ctl operator cancel 4")
+        var command = new Command("cancel", "Cancel the operator of a region\n\nExample: tkv ctl operator cancel 4")
         {
             id,
         };
@@ -137,7 +134,7 @@ internal static class OperatorCommand
             .ToList();
         var command = new Command(
             name,
-            $"{description}\n\nExample: ./tkv ctl operator add {name} {string.Join(' ', Enumerable.Range(4, ids.Count))}"
+            $"{description}\n\nExample: tkv ctl operator add {name} {string.Join(' ', Enumerable.Range(4, ids.Count))}"
         );
         ids.ForEach(command.Add);
         command.SetAction(

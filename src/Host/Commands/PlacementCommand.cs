@@ -14,7 +14,7 @@ internal sealed class PlacementCommand(CommonOptions common, KeyNotation keys)
     public Command Create() =>
         new(
             "placement",
-            "Set how many replicas a key range has, and on which stores\n\nExample: ./tkv ctl placement show"
+            "Set how many replicas a key range has, and on which stores\n\nExample: tkv ctl placement show"
         )
         {
             Show(),
@@ -27,7 +27,7 @@ internal sealed class PlacementCommand(CommonOptions common, KeyNotation keys)
         var command = new Command(
             "show",
             "Show the placement rules, and the stores that they allow\n\nThey are in the order in which they apply.\n\n"
-                + "Example: ./tkv ctl placement show"
+                + "Example: tkv ctl placement show"
         );
         command.SetAction((parsed, cancellation) => common.WithAdmin(parsed, cancellation, async (admin, output) =>
                 {
@@ -122,11 +122,11 @@ internal sealed class PlacementCommand(CommonOptions common, KeyNotation keys)
             "set",
             "Say how many replicas a key range has, and on which stores; PD moves them at once\n\n"
                 + "Of the rules without a group, the one with the narrowest range counts, for voters and for learners separately.\n"
-                + "Rules with a group add up, as in TiKV's PD. The default rule is in the group pd. See also: ./tkv ctl site\n\n"
-                + "Example: ./tkv ctl placement set orders --start order: --end 'order;' --count 5\n"
-                + "Example: ./tkv ctl placement set fast --start cart: --end 'cart;' --in disk=ssd\n"
-                + "Example: ./tkv ctl placement set copy --role learner --in zone=z3\n"
-                + "Example: ./tkv ctl placement set pd/far --role follower --count 2 --in zone=z3 --isolation-level host"
+                + "Rules with a group add up, as in TiKV's PD. The default rule is in the group pd. See also: tkv ctl site\n\n"
+                + "Example: tkv ctl placement set orders --start order: --end 'order;' --count 5\n"
+                + "Example: tkv ctl placement set fast --start cart: --end 'cart;' --in disk=ssd\n"
+                + "Example: tkv ctl placement set copy --role learner --in zone=z3\n"
+                + "Example: tkv ctl placement set pd/far --role follower --count 2 --in zone=z3 --isolation-level host"
         )
         {
             id,
@@ -207,7 +207,7 @@ internal sealed class PlacementCommand(CommonOptions common, KeyNotation keys)
     private Command Remove()
     {
         var id = new Argument<string>("RULE") { Description = "Id of the rule, as 'show' prints it" };
-        var command = new Command("remove", "Remove a placement rule\n\nExample: ./tkv ctl placement remove orders")
+        var command = new Command("remove", "Remove a placement rule\n\nExample: tkv ctl placement remove orders")
         {
             id,
         };

@@ -89,7 +89,7 @@ internal static class PlaygroundCommand
         var set = ServerCommand.Setting();
         var command = new Command(
             "playground",
-            "Run a whole cluster on this machine until Ctrl-C\n\nExample: ./tkv playground --demo"
+            "Run a whole cluster on this machine until Ctrl-C\n\nExample: tkv playground --demo"
         )
         {
             demo,

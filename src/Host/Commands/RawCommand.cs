@@ -16,7 +16,7 @@ internal static class RawCommand
     {
         var command = new Command(
             "raw",
-            "Read and write raw keys\n\nExample: ./tkv raw put hello world && ./tkv raw get hello"
+            "Read and write raw keys\n\nExample: tkv raw put hello world && tkv raw get hello"
         )
         {
             Get(),
@@ -42,7 +42,7 @@ internal static class RawCommand
             "get",
             "Print the value of a key\n\n"
                 + "The exit status is 3 if the key is absent.\n\n"
-                + "Example: ./tkv raw get hello"
+                + "Example: tkv raw get hello"
         )
         {
             key,
@@ -64,10 +64,7 @@ internal static class RawCommand
     {
         var key = KeyArgument("KEY");
         var ttl = TtlOption();
-        var command = new Command(
-            "put",
-            "Store a value under a key\n\nExample: ./tkv raw put session:7 open --ttl 3600"
-        )
+        var command = new Command("put", "Store a value under a key\n\nExample: tkv raw put session:7 open --ttl 3600")
         {
             key,
         };
@@ -89,7 +86,7 @@ internal static class RawCommand
     private static Command Delete()
     {
         var keys = new Argument<string[]>("KEY") { Arity = ArgumentArity.OneOrMore };
-        var command = new Command("delete", "Delete keys; absent keys are ignored\n\nExample: ./tkv raw delete hello")
+        var command = new Command("delete", "Delete keys; absent keys are ignored\n\nExample: tkv raw delete hello")
         {
             keys,
         };
@@ -111,7 +108,7 @@ internal static class RawCommand
             "scan",
             "Print the keys from START (inclusive) to END (exclusive)\n\n"
                 + "To copy keys with their times to live, use 'export'.\n\n"
-                + "Example: ./tkv raw scan user: user:\\xFF --limit 10"
+                + "Example: tkv raw scan user: user:\\xFF --limit 10"
         )
         {
             start,
@@ -160,7 +157,7 @@ internal static class RawCommand
         var command = new Command(
             "delete-range",
             "Delete every key from START (inclusive) to END (exclusive); neither may be empty\n\n"
-                + "Example: ./tkv raw delete-range user:100 user:200"
+                + "Example: tkv raw delete-range user:100 user:200"
         )
         {
             start,
@@ -184,7 +181,7 @@ internal static class RawCommand
             "cas",
             "Store a value only if the key has the expected value\n\n"
                 + "Otherwise the command reports the current value, with exit status 3.\n\n"
-                + "Example: ./tkv raw cas lock --absent --value me"
+                + "Example: tkv raw cas lock --absent --value me"
         )
         {
             key,
@@ -236,7 +233,7 @@ internal static class RawCommand
             "ttl",
             "Print the seconds until a key expires, or 'none' if it never does\n\n"
                 + "The exit status is 3 if the key is absent.\n\n"
-                + "Example: ./tkv raw ttl session:7"
+                + "Example: tkv raw ttl session:7"
         )
         {
             key,
@@ -271,7 +268,7 @@ internal static class RawCommand
         var (start, end) = RangeArguments();
         var command = new Command(
             "checksum",
-            "Print the checksum, number and size of the pairs in a range\n\nExample: ./tkv raw checksum"
+            "Print the checksum, number and size of the pairs in a range\n\nExample: tkv raw checksum"
         )
         {
             start,

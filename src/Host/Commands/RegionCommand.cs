@@ -13,7 +13,7 @@ namespace TiKvActors.Host.Commands;
 internal sealed class RegionCommand(CommonOptions common, KeyNotation keys)
 {
     public Command Create() =>
-        new("region", "Inspect, split, merge, move and verify regions\n\nExample: ./tkv ctl region list")
+        new("region", "Inspect, split, merge, move and verify regions\n\nExample: tkv ctl region list")
         {
             List(),
             Show(),
@@ -52,7 +52,7 @@ internal sealed class RegionCommand(CommonOptions common, KeyNotation keys)
         var limit = Numbers.Option("--limit", "Maximum number of regions", 1000, 1, 10_000);
         var command = new Command(
             "list",
-            "List the regions with their sizes and loads\n\nExample: ./tkv ctl region list --sort writes --limit 10"
+            "List the regions with their sizes and loads\n\nExample: tkv ctl region list --sort writes --limit 10"
         )
         {
             store,
@@ -84,9 +84,7 @@ internal sealed class RegionCommand(CommonOptions common, KeyNotation keys)
         var id = Id();
         var command = new Command(
             "show",
-            "Show one region\n\n"
-                + "The exit status is 3 if it does not exist.\n\n"
-                + "Example: ./tkv ctl region show 4"
+            "Show one region\n\n" + "The exit status is 3 if it does not exist.\n\n" + "Example: tkv ctl region show 4"
         )
         {
             id,
@@ -108,9 +106,9 @@ internal sealed class RegionCommand(CommonOptions common, KeyNotation keys)
             "check",
             "Count the regions that have a problem\n\n"
                 + "The exit status is 1 if there are any.\n\n"
-                + "PD repairs most problems by itself. './tkv ctl region why ID' says what it waits for.\n"
-                + "Replicas that differ (inconsistent-peer) wait for your choice: see './tkv ctl region verify'.\n\n"
-                + "Example: ./tkv ctl region check"
+                + "PD repairs most problems by itself. 'tkv ctl region why ID' says what it waits for.\n"
+                + "Replicas that differ (inconsistent-peer) wait for your choice: see 'tkv ctl region verify'.\n\n"
+                + "Example: tkv ctl region check"
         );
         command.SetAction((parsed, cancellation) => common.WithTikv(parsed, cancellation, async (tikv, output) =>
                 {
@@ -179,7 +177,7 @@ internal sealed class RegionCommand(CommonOptions common, KeyNotation keys)
             "why",
             "Explain a region's place, and what prevents a move or a merge\n\n"
                 + "The exit status is 3 if it does not exist.\n\n"
-                + "Example: ./tkv ctl region why 4"
+                + "Example: tkv ctl region why 4"
         )
         {
             id,
@@ -261,8 +259,8 @@ internal sealed class RegionCommand(CommonOptions common, KeyNotation keys)
         var command = new Command(
             "split",
             "Split regions so that each given key is the first key of a region\n\n"
-                + "PD merges regions that stay small, after split-merge-interval ('./tkv ctl config show').\n\n"
-                + "Example: ./tkv ctl region split user:5000 user:7000"
+                + "PD merges regions that stay small, after split-merge-interval ('tkv ctl config show').\n\n"
+                + "Example: tkv ctl region split user:5000 user:7000"
         )
         {
             starts,
@@ -294,7 +292,7 @@ internal sealed class RegionCommand(CommonOptions common, KeyNotation keys)
         var command = new Command(
             "merge",
             "Merge a region into an adjacent one\n\nPD merges small regions by itself.\n\n"
-                + "Example: ./tkv ctl region merge 4 8"
+                + "Example: tkv ctl region merge 4 8"
         )
         {
             id,
@@ -325,7 +323,7 @@ internal sealed class RegionCommand(CommonOptions common, KeyNotation keys)
         };
         var command = new Command(
             "transfer-leader",
-            "Let another store lead a region\n\nExample: ./tkv ctl region transfer-leader 4 2"
+            "Let another store lead a region\n\nExample: tkv ctl region transfer-leader 4 2"
         )
         {
             id,
@@ -352,7 +350,7 @@ internal sealed class RegionCommand(CommonOptions common, KeyNotation keys)
         var id = Id();
         var command = new Command(
             "scatter",
-            "Move the replicas and the leader of a region to stores that have few\n\nExample: ./tkv ctl region scatter 4"
+            "Move the replicas and the leader of a region to stores that have few\n\nExample: tkv ctl region scatter 4"
         )
         {
             id,

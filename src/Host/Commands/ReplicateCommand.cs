@@ -30,7 +30,7 @@ internal static class ReplicateCommand
             "replicate",
             "Set the number of replicas of every region, each on its own store\n\n"
                 + "PD adds the missing replicas, even if this command is interrupted.\n\n"
-                + "Example: ./tkv ctl region replicate 3"
+                + "Example: tkv ctl region replicate 3"
         )
         {
             replicas,

@@ -18,7 +18,7 @@ internal static class ResetPdCommand
         Ids and timestamps move ahead of all that were issued. The other PD members can never return.
         The command shows what it would do and asks first. It can be interrupted and repeated.
 
-        Example: ./tkv ctl unsafe reset-pd --data /var/lib/tikv
+        Example: tkv ctl unsafe reset-pd --data /var/lib/tikv
         """;
 
     private const int MaxSkippedSeconds = 86_400;
@@ -110,7 +110,7 @@ internal static class ResetPdCommand
                 ExitCode.Failed,
                 $"nothing was changed: nodes still run at {Text(running)}, "
                     + $"so PD has a majority{(reset.HasState ? " with this node" : "")}. "
-                    + "Start this node, and replace lost members with './tkv ctl member replace'. If those are new nodes, stop them first"
+                    + "Start this node, and replace lost members with 'tkv ctl member replace'. If those are new nodes, stop them first"
             );
         }
     }
@@ -163,8 +163,8 @@ internal static class ResetPdCommand
                 ? "1. Start this node as before, and all other nodes that are left"
                 : $"1. Start this node with --role pd,store, and give it and all other nodes that are left --seed {seed}"
         );
-        output.Message("2. If stores are lost, too: './tkv ctl store list', then './tkv ctl unsafe recover ID...'");
-        output.Message("3. Add PD nodes again: './tkv ctl member add'");
+        output.Message("2. If stores are lost, too: 'tkv ctl store list', then 'tkv ctl unsafe recover ID...'");
+        output.Message("3. Add PD nodes again: 'tkv ctl member add'");
     }
 
     private static string Text(IEnumerable<MetaMember> members) =>

@@ -23,7 +23,7 @@ internal static class SchedulerCommand
         });
         return new(
             "scheduler",
-            "Manage the schedulers, which balance regions and leaders\n\nExample: ./tkv ctl scheduler list"
+            "Manage the schedulers, which balance regions and leaders\n\nExample: tkv ctl scheduler list"
         )
         {
             List(common, keys),
@@ -38,7 +38,7 @@ internal static class SchedulerCommand
     {
         var command = new Command(
             "list",
-            "List the schedulers and what they last found\n\nExample: ./tkv ctl scheduler list"
+            "List the schedulers and what they last found\n\nExample: tkv ctl scheduler list"
         );
         command.SetAction((parsed, cancellation) => common.WithAdmin(parsed, cancellation, async (admin, output) =>
                 {
@@ -98,7 +98,7 @@ internal static class SchedulerCommand
         var command = new Command(
             verb,
             $"{description}\n\nExample: "
-                + $"./tkv ctl scheduler {verb} {(change == SchedulerChange.Pause ? "balance-region 600" : "evict-leader --store 2")}"
+                + $"tkv ctl scheduler {verb} {(change == SchedulerChange.Pause ? "balance-region 600" : "evict-leader --store 2")}"
         )
         {
             name,

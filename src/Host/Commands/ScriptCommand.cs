@@ -9,14 +9,12 @@ namespace TiKvActors.Host.Commands;
 /// </summary>
 internal static class ScriptCommand
 {
-    private const string ScriptVariable = "TKV_SCRIPT";
-
     /// <param name="path">The words of the command after <c>./tkv</c>.</param>
     public static Command Create(string path, string description)
     {
         var command = new Command(path.Split(' ')[^1], description)
         {
-            Hidden = Environment.GetEnvironmentVariable(ScriptVariable) is null,
+            Hidden = !RepositoryScript.IsInUse,
             TreatUnmatchedTokensAsErrors = false,
         };
         command.SetAction(

@@ -17,9 +17,9 @@ internal static class ServerCommand
         Options override these variables, variables override --set and the --config files, and these override the defaults in hocon/.
 
         Example: three nodes on this machine, each in a terminal of its own
-          ./tkv server --data data/1 --seed 127.0.0.1:2551,127.0.0.1:2552,127.0.0.1:2553
-          ./tkv server --data data/2 --seed 127.0.0.1:2551,127.0.0.1:2552,127.0.0.1:2553 --port-offset 1
-          ./tkv server --data data/3 --seed 127.0.0.1:2551,127.0.0.1:2552,127.0.0.1:2553 --port-offset 2
+          tkv server --data data/1 --seed 127.0.0.1:2551,127.0.0.1:2552,127.0.0.1:2553
+          tkv server --data data/2 --seed 127.0.0.1:2551,127.0.0.1:2552,127.0.0.1:2553 --port-offset 1
+          tkv server --data data/3 --seed 127.0.0.1:2551,127.0.0.1:2552,127.0.0.1:2553 --port-offset 2
         """;
 
     private static readonly Option<string?> _stopWait = new("--stop-wait")

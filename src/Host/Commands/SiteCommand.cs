@@ -22,7 +22,7 @@ internal sealed class SiteCommand(CommonOptions common)
     };
 
     public Command Create() =>
-        new("site", "Spread the cluster over sites, and choose the primary one\n\nExample: ./tkv ctl site set a b c")
+        new("site", "Spread the cluster over sites, and choose the primary one\n\nExample: tkv ctl site set a b c")
         {
             Show(),
             Set(),
@@ -34,7 +34,7 @@ internal sealed class SiteCommand(CommonOptions common)
     {
         var command = new Command(
             "show",
-            "Show the sites, the plans, and which failures the cluster survives\n\nExample: ./tkv ctl site show"
+            "Show the sites, the plans, and which failures the cluster survives\n\nExample: tkv ctl site show"
         );
         command.SetAction(
             (parsed, cancellation) =>
@@ -74,8 +74,8 @@ internal sealed class SiteCommand(CommonOptions common)
 
             A site without voters gets a learner of each region, which serves reads nearby.
 
-            Example: ./tkv ctl site set a b c
-            Example: ./tkv ctl site set b a --survive node --keyspace orders
+            Example: tkv ctl site set a b c
+            Example: tkv ctl site set b a --survive node --keyspace orders
             """
         )
         {
@@ -116,7 +116,7 @@ internal sealed class SiteCommand(CommonOptions common)
         var site = new Argument<string>("SITE") { Description = "New primary site" };
         var command = new Command(
             "move",
-            "Move the leaders and PD to another site while they serve\n\nExample: ./tkv ctl site move b"
+            "Move the leaders and PD to another site while they serve\n\nExample: tkv ctl site move b"
         )
         {
             site,
@@ -131,7 +131,7 @@ internal sealed class SiteCommand(CommonOptions common)
                     )
                         ?? throw new CommandException(
                             ExitCode.Failed,
-                            $"{Owner(keyspace)} has no plan for sites: make one with ./tkv ctl site set"
+                            $"{Owner(keyspace)} has no plan for sites: make one with tkv ctl site set"
                         );
                     return await ApplyAsync(
                         plan with
@@ -156,7 +156,7 @@ internal sealed class SiteCommand(CommonOptions common)
 
             A keyspace then follows the plan of the cluster. Without that, regions have max-replicas voters in any sites.
 
-            Example: ./tkv ctl site remove --keyspace orders
+            Example: tkv ctl site remove --keyspace orders
             """
         )
         {
@@ -283,7 +283,7 @@ internal sealed class SiteCommand(CommonOptions common)
             output.Line($"({progress})");
         FindingPrinter.PrintSurvival(report, output);
         if (FindingPrinter.Worst(report) > Finding.Types.Severity.Note)
-            output.Message($"\n{report.Findings[0].Problem} See ./tkv ctl diagnose");
+            output.Message($"\n{report.Findings[0].Problem} See tkv ctl diagnose");
         else if (
             plans.Count > 0
             && plans.All(plan => plan.Survives == SurvivalGoal.Site)
@@ -291,7 +291,7 @@ internal sealed class SiteCommand(CommonOptions common)
             && sites.Exists(site => report.Survival.Any(s => s.Failure == $"site {site.Name}" && s.Stops.Length > 0))
         )
             output.Message(
-                "\nThe goal is not met. Check the PD nodes, and other rules that replace the plan: ./tkv ctl placement show"
+                "\nThe goal is not met. Check the PD nodes, and other rules that replace the plan: tkv ctl placement show"
             );
     }
 

@@ -16,7 +16,7 @@ internal static class StoreCommand
     public static Command Create(CommonOptions common) =>
         new(
             "store",
-            "Inspect and remove stores; set their weights, limits and labels\n\n" + "Example: ./tkv ctl store list"
+            "Inspect and remove stores; set their weights, limits and labels\n\n" + "Example: tkv ctl store list"
         )
         {
             List(common),
@@ -32,7 +32,7 @@ internal static class StoreCommand
     {
         var command = new Command(
             "list",
-            "List all stores, including removed ones, and warn if data has too few replicas\n\nExample: ./tkv ctl store list"
+            "List all stores, including removed ones, and warn if data has too few replicas\n\nExample: tkv ctl store list"
         );
         command.SetAction((parsed, cancellation) => common.WithAdmin(parsed, cancellation, async (admin, output) =>
                 {
@@ -55,7 +55,7 @@ internal static class StoreCommand
             "show",
             "Show one store, its weights and limit, and what its removal waits for\n\n"
                 + "The exit status is 3 if it does not exist.\n\n"
-                + "Example: ./tkv ctl store show 4"
+                + "Example: tkv ctl store show 4"
         )
         {
             id,
@@ -85,7 +85,7 @@ internal static class StoreCommand
             "Move all data off a store, dead or alive, and remove it from the cluster\n\n"
                 + "The exit status is 3 if it does not exist.\n\n"
                 + "'show' reports the progress. The store's data directory cannot be used again.\n\n"
-                + "Example: ./tkv ctl store remove 4"
+                + "Example: tkv ctl store remove 4"
         )
         {
             id,
@@ -96,7 +96,7 @@ internal static class StoreCommand
                     var store = await FindAsync(admin, parsed.GetRequiredValue(id), cancellation);
                     await admin.Stores.RemoveAsync(store.Store.Id, parsed.GetValue(force), cancellation);
                     output.Message(
-                        $"store {Text(store.Store.Id)} is being removed; './tkv ctl store show {Text(store.Store.Id)}' shows the progress"
+                        $"store {Text(store.Store.Id)} is being removed; 'tkv ctl store show {Text(store.Store.Id)}' shows the progress"
                     );
                 }));
         return command;
@@ -110,7 +110,7 @@ internal static class StoreCommand
             "Cancel the removal of a store\n\n"
                 + "The exit status is 3 if it does not exist.\n\n"
                 + "PD then balances the stores again, so the store gets its share of the data.\n\n"
-                + "Example: ./tkv ctl store cancel-remove 4"
+                + "Example: tkv ctl store cancel-remove 4"
         )
         {
             id,
@@ -200,7 +200,7 @@ internal static class StoreCommand
     )
     {
         var id = new Argument<ulong>("ID") { Description = "Id of the store, as 'list' shows it" };
-        var command = new Command(verb, $"{description}\n\nExample: ./tkv ctl store {verb} {example}") { id };
+        var command = new Command(verb, $"{description}\n\nExample: tkv ctl store {verb} {example}") { id };
         foreach (var argument in arguments)
             command.Add(argument);
         command.SetAction((parsed, cancellation) => common.WithAdmin(parsed, cancellation, async (admin, _) =>

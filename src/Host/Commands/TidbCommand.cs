@@ -7,7 +7,7 @@ namespace TiKvActors.Host.Commands;
 /// <summary>The command <c>tkv tidb</c>.</summary>
 internal static class TidbCommand
 {
-    private const string Example = "\n\nExample: ./tkv tidb init-sql";
+    private const string Example = "\n\nExample: tkv tidb init-sql";
 
     public static Command Create()
     {

@@ -24,7 +24,7 @@ internal static class TimestampCommand
         });
         var command = new Command(
             "tso",
-            "Request a timestamp from PD, or show the time of a given one\n\nExample: ./tkv ctl tso"
+            "Request a timestamp from PD, or show the time of a given one\n\nExample: tkv ctl tso"
         )
         {
             given,

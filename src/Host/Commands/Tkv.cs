@@ -28,12 +28,6 @@ internal static class Tkv
             return ExitCode.BadUsage;
         }
 
-        if (InstalledTool.IsRunning)
-        {
-            InstalledTool.RewordHelp(root);
-            Console.SetError(InstalledTool.Reword(Console.Error));
-        }
-
         return await RunAsync(
             root,
             args,
@@ -83,7 +77,7 @@ internal static class Tkv
     {
         var root = new RootCommand(
             "TiKvActors: a distributed key-value store with TiKV's data model\n\n"
-                + "Example: ./tkv playground, then in a second terminal: ./tkv raw put hello world"
+                + "Example: tkv playground, then in a second terminal: tkv raw put hello world"
         );
         root.AddGroup(
             "Run a cluster",

@@ -32,7 +32,7 @@ internal static class TopCommand
             "top",
             "Show the health, the load of each node, and the busiest regions\n\n"
                 + "It runs until q or Ctrl-C. With --json, or without a terminal, it prints successive snapshots.\n\n"
-                + "Example: ./tkv ctl top --json --count 1"
+                + "Example: tkv ctl top --json --count 1"
         )
         {
             interval,

@@ -60,7 +60,7 @@ internal sealed class TransferCommands(CommonOptions common, KeyNotation keys, b
                         ? ""
                         : " With a third field, ttl=SECONDS, the key expires that many seconds after the import."
                 )
-                + $"\n\nExample: ./tkv {Parent} import words.tsv"
+                + $"\n\nExample: tkv {Parent} import words.tsv"
         )
         {
             file,
@@ -231,7 +231,7 @@ internal sealed class TransferCommands(CommonOptions common, KeyNotation keys, b
                         ? "All keys are read from one snapshot."
                         : "If the key expires, <TAB>ttl=SECONDS follows, with the remaining time to live."
                 )
-                + $" 'import' reads this format.\n\nExample: ./tkv {Parent} export > keys.tsv"
+                + $" 'import' reads this format.\n\nExample: tkv {Parent} export > keys.tsv"
         )
         {
             start,

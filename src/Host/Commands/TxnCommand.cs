@@ -18,7 +18,7 @@ internal static class TxnCommand
         var command = new Command(
             "txn",
             "Read and write transactional keys, and run transactions\n\n"
-                + "Example: ./tkv txn put hello world && ./tkv txn get hello"
+                + "Example: tkv txn put hello world && tkv txn get hello"
         )
         {
             Get(),
@@ -42,7 +42,7 @@ internal static class TxnCommand
             "get",
             "Print the value of a key\n\n"
                 + "The exit status is 3 if the key is absent.\n\n"
-                + "Example: ./tkv txn get hello"
+                + "Example: tkv txn get hello"
         )
         {
             key,
@@ -65,7 +65,7 @@ internal static class TxnCommand
     private static Command Put()
     {
         var key = new Argument<string>("KEY");
-        var command = new Command("put", "Store a value under a key\n\nExample: ./tkv txn put hello world") { key };
+        var command = new Command("put", "Store a value under a key\n\nExample: tkv txn put hello world") { key };
         var value = ValueInput.AddArgument(command, _keys);
         command.SetAction(
             (parsed, cancellation) =>
@@ -83,7 +83,7 @@ internal static class TxnCommand
     private static Command Delete()
     {
         var key = new Argument<string>("KEY");
-        var command = new Command("delete", "Delete a key; an absent key is ignored\n\nExample: ./tkv txn delete hello")
+        var command = new Command("delete", "Delete a key; an absent key is ignored\n\nExample: tkv txn delete hello")
         {
             key,
         };
@@ -101,7 +101,7 @@ internal static class TxnCommand
         var (start, end) = RawCommand.RangeArguments();
         var command = new Command(
             "scan",
-            "Print the keys from START (inclusive) to END (exclusive) in order\n\nExample: ./tkv txn scan user: user:\\xFF --limit 10"
+            "Print the keys from START (inclusive) to END (exclusive) in order\n\nExample: tkv txn scan user: user:\\xFF --limit 10"
         )
         {
             start,
@@ -136,7 +136,7 @@ internal static class TxnCommand
             "run",
             "Run all operations of a file in one transaction\n\n"
                 + $"Operations: {TxnSession.Steps}\n\n"
-                + "Example: printf 'put a 1\\nput b 2\\n' | ./tkv txn run -"
+                + "Example: printf 'put a 1\\nput b 2\\n' | tkv txn run -"
         )
         {
             file,
@@ -173,7 +173,7 @@ internal static class TxnCommand
                 + "Without begin, each operation is its own transaction. Put words that contain blanks in quotes. "
                 + "An operation that fails rolls back its transaction; it also ends the shell if the input is not a terminal. "
                 + "A transaction that is open at the end is rolled back, with exit status 1 if it has written anything.\n\n"
-                + "Example: ./tkv txn shell"
+                + "Example: tkv txn shell"
         );
         command.SetAction((parsed, cancellation) => WithClient(parsed, cancellation, async (client, output) =>
                 {

@@ -17,7 +17,7 @@ internal static class UnsafeCommand
     public static Command Create(CommonOptions common, KeyNotation keys) =>
         new(
             "unsafe",
-            "Recover from the loss of a majority, which can lose data\n\n" + "Example: ./tkv ctl unsafe recover 4 5"
+            "Recover from the loss of a majority, which can lose data\n\n" + "Example: tkv ctl unsafe recover 4 5"
         )
         {
             Recover(common, keys),
@@ -28,7 +28,7 @@ internal static class UnsafeCommand
     {
         var ids = new Argument<ulong[]>("STORE_ID")
         {
-            Description = "Ids of the stores that are destroyed for good, as './tkv ctl store list' shows them",
+            Description = "Ids of the stores that are destroyed for good, as 'tkv ctl store list' shows them",
             Arity = ArgumentArity.OneOrMore,
         };
         var command = new Command(
@@ -37,7 +37,7 @@ internal static class UnsafeCommand
                 + "The remaining replicas go on alone, even learners. Writes that only the destroyed stores had are lost.\n"
                 + "The command shows what it would do and asks first. It can be interrupted and repeated.\n"
                 + "It fails if it makes no progress for the time of --timeout.\n\n"
-                + "Example: ./tkv ctl unsafe recover 4 5"
+                + "Example: tkv ctl unsafe recover 4 5"
         )
         {
             ids,
@@ -104,7 +104,7 @@ internal static class UnsafeCommand
                 );
                 End([], format);
                 output.Message(
-                    "no region lacks a majority. To give up a destroyed store, use ./tkv ctl store remove ID --force"
+                    "no region lacks a majority. To give up a destroyed store, use tkv ctl store remove ID --force"
                 );
                 return;
             }
@@ -129,7 +129,7 @@ internal static class UnsafeCommand
             }
 
             End(lost, format);
-            output.Message("PD now adds the missing replicas; './tkv ctl region check' shows the progress");
+            output.Message("PD now adds the missing replicas; 'tkv ctl region check' shows the progress");
         }
 
         private async Task<RegionRecovery> UntilAsync(bool isConfirmed, bool fills, Func<RegionRecovery, bool> isDone)

@@ -29,7 +29,7 @@ internal static class VerifyCommands
                 + "The exit status is 1 unless all are equal, 3 if a region does not exist.\n\n"
                 + "All replicas of a region hash their rows at the same entry of its log. The region keeps "
                 + "serving.\n\n"
-                + "Example: ./tkv ctl region verify 4"
+                + "Example: tkv ctl region verify 4"
         )
         {
             ids,
@@ -57,7 +57,7 @@ internal static class VerifyCommands
                     {
                         output.Alert(
                             "The replica that differs may be the only right one. "
-                                + "Choose which ones go: ./tkv ctl region replace-replica ID STORE (docs/operating/recovery.md)"
+                                + "Choose which ones go: tkv ctl region replace-replica ID STORE (docs/operating/recovery.md)"
                         );
                     }
 
@@ -86,7 +86,7 @@ internal static class VerifyCommands
                 + "The exit status is 3 if the region does not exist.\n\n"
                 + "What only these replicas have is lost. Name all wrong ones at once, so that none of them is "
                 + "copied.\n\n"
-                + "Example: ./tkv ctl region replace-replica 4 2"
+                + "Example: tkv ctl region replace-replica 4 2"
         )
         {
             id,
@@ -98,7 +98,7 @@ internal static class VerifyCommands
                     await FindAsync(admin, regionId, cancellation);
                     await admin.Regions.ReplaceReplicasAsync(regionId, parsed.GetRequiredValue(stores), cancellation);
                     output.Message(
-                        $"PD replaces the replicas; './tkv ctl region why {Text(regionId)}' shows the progress"
+                        $"PD replaces the replicas; 'tkv ctl region why {Text(regionId)}' shows the progress"
                     );
                 }));
         return command;

@@ -59,7 +59,7 @@ internal sealed class WatchCommand
             Each line has the time of the commit, the kind of change, the key and the value, separated by tabs. Ctrl-C ends the watch,
             and prints the cursor from which it resumes.
 
-            Example: ./tkv watch user: --prefix --from 5m
+            Example: tkv watch user: --prefix --from 5m
             """
         )
         {

@@ -152,7 +152,7 @@ internal sealed class ManagementServer : IAsyncDisposable
         if (!settings.AllowsChanges)
         {
             return Results.Text(
-                "changes are off: set tikv.management.allow-changes = on, or use ./tkv ctl cluster\n",
+                "changes are off: set tikv.management.allow-changes = on, or use tkv ctl cluster\n",
                 statusCode: StatusCodes.Status403Forbidden
             );
         }

@@ -1,5 +1,6 @@
 using System.Text.Json;
 using TiKvActors.Host.Certificates;
+using TiKvActors.Host.Terminal;
 
 namespace TiKvActors.Host.Playground;
 
@@ -36,7 +37,7 @@ internal sealed class PlaygroundTls
         ];
 
     public string Hint =>
-        $"Commands need a certificate, and browsers ./tkv console. For the user {User}:\n"
+        $"Commands need a certificate, and browsers tkv console. For the user {User}:\n"
         + $"  export TKV_CACERT='{_folder.CertificateFile(CertificateFolder.Authority)}' TKV_CERT='{_folder.CertificateFile(User)}' "
-        + $"TKV_KEY='{_folder.KeyFile(User)}'\nFor further users:\n  ./tkv cert create user NAME --dir '{_path}'";
+        + $"TKV_KEY='{_folder.KeyFile(User)}'\nFor further users:\n  {RepositoryScript.ProgramName} cert create user NAME --dir '{_path}'";
 }

@@ -1,4 +1,5 @@
 using System.Globalization;
+using TiKvActors.Host.Terminal;
 using TiKvActors.Protocol.Common;
 
 namespace TiKvActors.Host.Playground;
@@ -49,14 +50,15 @@ internal static class Welcome
         var commands = "";
         if (options.IsDemo)
             commands =
-                $"Watch regions split and spread: open the console, or run in a second terminal\n  ./tkv ctl top{endpoint}\n";
+                $"Watch regions split and spread: open the console, or run in a second terminal\n  {RepositoryScript.ProgramName} ctl top{endpoint}\n";
         else if (options.TidbProgram is not null)
             commands = "Try it in a second terminal, with the mysql command above.\n";
         else if (Endpoints(options).Length > 0)
-            commands = $"Try it in a second terminal:\n  ./tkv raw put hello world{endpoint}\n";
+            commands =
+                $"Try it in a second terminal:\n  {RepositoryScript.ProgramName} raw put hello world{endpoint}\n";
         if (options.Sites is { Names: [var site, ..] })
         {
-            return $"Look at the sites in a second terminal:\n  ./tkv ctl site show --endpoint {Endpoints(options)}\n"
+            return $"Look at the sites in a second terminal:\n  {RepositoryScript.ProgramName} ctl site show --endpoint {Endpoints(options)}\n"
                 + $"Enter 'cut {site}' here to cut that site off, and 'heal {site}'; or 'stop {site}' and 'start {site}'. Ctrl-C ends all.";
         }
 

@@ -72,7 +72,7 @@ internal sealed record SiteProgress(long Replicas, long Leaders, string PdSite, 
             {
                 throw new CommandException(
                     ExitCode.Failed,
-                    $"the plan is stored, and PD continues in the background; {now}. See ./tkv ctl "
+                    $"the plan is stored, and PD continues in the background; {now}. See tkv ctl "
                         + (now.Example == 0 ? "diagnose" : $"region why {now.Example}")
                 );
             }
