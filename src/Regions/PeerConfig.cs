@@ -115,7 +115,7 @@ public sealed record PeerConfig
     /// How long a region that has prepared a merge waits for its replicas and for the other region, in ticks. Then the
     /// merge is rolled back. The region serves no requests meanwhile.
     /// </summary>
-    public int MergePatienceTicks { get; init; } = 50;
+    public int MergeTimeoutTicks { get; init; } = 50;
 
     /// <summary>How long a busy peer asks clients to wait before they try again.</summary>
     public TimeSpan BusyBackoff { get; init; } = TimeSpan.FromMilliseconds(50);

@@ -23,7 +23,7 @@ public sealed class OutgoingSnapshots(Replica replica, RaftNode raft, PeerConfig
     /// <summary>
     /// The number of election timeouts for which the leader waits for an offer, and then for each sign of life.
     /// </summary>
-    private const int PatienceTimeouts = 3;
+    private const int MaxElectionTimeouts = 3;
 
     /// <summary>What a leader has asked for, by the follower's id.</summary>
     private readonly SortedList<ulong, Request> _requests = [];
@@ -132,7 +132,7 @@ public sealed class OutgoingSnapshots(Replica replica, RaftNode raft, PeerConfig
                 request.WaitedTicks++;
                 if (
                     request.WaitedTicks
-                    > PatienceTimeouts * config.Raft.ElectionTimeoutTicks + config.Topology.ExtraTicks
+                    > MaxElectionTimeouts * config.Raft.ElectionTimeoutTicks + config.Topology.ExtraTicks
                 )
                     End(request, delivered: false);
                 else

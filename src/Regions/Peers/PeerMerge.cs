@@ -338,7 +338,7 @@ internal sealed class PeerMerge(
             return;
         }
 
-        var isLate = _ticksSincePrepare > replica.Config.MergePatienceTicks;
+        var isLate = _ticksSincePrepare > replica.Config.MergeTimeoutTicks;
         if (!isLate && !isStored)
             return;
         var step = new MergeMessage

@@ -16,7 +16,7 @@ namespace TiKvActors.Regions.Tests.Peers;
 /// </summary>
 public sealed class MergeTests
 {
-    private readonly PeerCluster _cluster = new(3, c => c with { MergePatienceTicks = 20 });
+    private readonly PeerCluster _cluster = new(3, c => c with { MergeTimeoutTicks = 20 });
     private readonly ulong _left;
 
     public MergeTests()

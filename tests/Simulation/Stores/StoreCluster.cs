@@ -92,7 +92,7 @@ internal sealed class StoreCluster
             HibernateAfterTicks = world.Pick([0, 1, 1, 2, 6]),
             MaxReadAhead = Timeout / 10,
             Split = profile.SplitBytes == 0 ? new SplitSettings() : new SplitSettings { Bytes = profile.SplitBytes },
-            MergePatienceTicks = profile.MergeWeight > 0 ? world.Pick([3, 30, 30]) : 30,
+            MergeTimeoutTicks = profile.MergeWeight > 0 ? world.Pick([3, 30, 30]) : 30,
         };
         for (var id = 1ul; id <= (ulong)stores; id++)
         {
