@@ -151,8 +151,8 @@ static void Measure(string what, Func<int> run)
     Console.WriteLine(
         string.Create(
             CultureInfo.InvariantCulture,
-            $"{what}: {found:N0} in {watch.Elapsed.TotalSeconds:0.00} s, {found / cpuSeconds:N0} per second of CPU time, "
-                + $"{(GC.GetTotalAllocatedBytes() - allocated) / found} bytes allocated for each"
+            $"{what}: {found:N0} in {watch.Elapsed.TotalSeconds:0.00} s, {found / cpuSeconds:N0} per second of CPU "
+                + $"time, {(GC.GetTotalAllocatedBytes() - allocated) / found} bytes allocated for each"
         )
     );
 }

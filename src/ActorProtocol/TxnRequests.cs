@@ -252,7 +252,8 @@ public sealed class TxnRequests
                 ?? throw new InvalidOperationException(
                     _writes == 0
                         ? "the transaction has no writes, so it has no outcome"
-                        : "the primary key is unknown: after a refused lock, wait for the response to a write before you commit"
+                        : "the primary key is unknown: after a refused lock, "
+                            + "wait for the response to a write before you commit"
                 ),
         };
 

@@ -43,8 +43,8 @@ internal static class LogMessages
 
     public static void BudgetChosen(this ILoggingAdapter log, TikvSettings settings) =>
         log.Info(
-            "TKA174 This node plans with {MemoryMiB} MiB of memory: {BlockCacheMiB} MiB for the block cache, and {HeapMiB} MiB of heap with "
-                + "{RequestsMiB} MiB for requests and {ResponsesMiB} MiB for responses",
+            "TKA174 This node plans with {MemoryMiB} MiB of memory: {BlockCacheMiB} MiB for the block cache, "
+                + "and {HeapMiB} MiB of heap with {RequestsMiB} MiB for requests and {ResponsesMiB} MiB for responses",
             settings.Budget.MemoryBytes >> 20,
             settings.Storage.BlockCacheBytes >> 20,
             settings.Budget.HeapBytes >> 20,
@@ -57,7 +57,8 @@ internal static class LogMessages
     /// </remarks>
     public static void ConnectionsRefused(this ILoggingAdapter log, long limit) =>
         log.Warning(
-            "TKA175 Refusing new connections, to keep file descriptors free for the storage engines (limit {Limit}). {Remedy}",
+            "TKA175 Refusing new connections, to keep file descriptors free for the storage engines (limit {Limit}). "
+                + "{Remedy}",
             limit,
             FileDescriptors.Remedy
         );
@@ -76,8 +77,9 @@ internal static class LogMessages
     /// </summary>
     public static void SlowRequest(this ILoggingAdapter log, Protocol.SlowRequest request, int notLogged) =>
         log.Info(
-            "TKA503 Slow {Request} in region {RegionId}: {Milliseconds} ms, mostly in {Stage} ({Stages}), result {Result}, "
-                + "start timestamp {StartTs}, trace {TraceId}; slow requests not logged before it: {NotLogged}",
+            "TKA503 Slow {Request} in region {RegionId}: "
+                + "{Milliseconds} ms, mostly in {Stage} ({Stages}), result {Result}, start timestamp {StartTs}, "
+                + "trace {TraceId}; slow requests not logged before it: {NotLogged}",
             args:
             [
                 request.Kind,
@@ -157,14 +159,16 @@ internal static class LogMessages
 
     public static void LeadersMoved(this ILoggingAdapter log, string component, int regionCount) =>
         log.Info(
-            "TKA114 Before stopping, {Component} transferred its leaderships to other nodes; regions that it may still lead: {RegionCount}",
+            "TKA114 Before stopping, {Component} transferred its leaderships to other nodes; "
+                + "regions that it may still lead: {RegionCount}",
             component,
             regionCount
         );
 
     public static void LeadersNotMoved(this ILoggingAdapter log, string component, string directory) =>
         log.Warning(
-            "TKA115 The {Component} in {Directory} did not respond in time and stops without transferring its leaderships",
+            "TKA115 The {Component} in {Directory} did not respond in time and stops without transferring its "
+                + "leaderships",
             component,
             directory
         );
@@ -208,7 +212,8 @@ internal static class LogMessages
 
     public static void EvidenceNotSaved(this ILoggingAdapter log, string directory, Exception cause) =>
         log.Warning(
-            "TKA188 Cannot write to {Directory}, so after a restart this node may not notice that it or another node has lost writes: {Reason}",
+            "TKA188 Cannot write to {Directory}, "
+                + "so after a restart this node may not notice that it or another node has lost writes: {Reason}",
             directory,
             cause.Message
         );
@@ -224,7 +229,8 @@ internal static class LogMessages
         long bytesAfter
     ) =>
         log.Info(
-            "TKA158 Compacted {What} in {Directory}: the files had {MebibytesBefore} MiB, and now have {MebibytesAfter} MiB",
+            "TKA158 Compacted {What} in {Directory}: "
+                + "the files had {MebibytesBefore} MiB, and now have {MebibytesAfter} MiB",
             what,
             directory,
             bytesBefore >> 20,
@@ -317,7 +323,8 @@ internal static class LogMessages
 
     public static void ClusterBootstrapped(this ILoggingAdapter log, ulong regionId, string storeIds) =>
         log.Info(
-            "TKA403 The cluster is bootstrapped: its first region {RegionId} has a voter on each of the stores {StoreIds}",
+            "TKA403 The cluster is bootstrapped: "
+                + "its first region {RegionId} has a voter on each of the stores {StoreIds}",
             regionId,
             storeIds
         );
@@ -363,8 +370,9 @@ internal static class LogMessages
 
     public static void PdClockBehind(this ILoggingAdapter log, string address, TimeSpan behind) =>
         log.Warning(
-            "TKA414 The clock of PD's node {Address} is {BehindSeconds} s behind PD's timestamps: it was ahead earlier, or is wrong now. "
-                + "Timestamps continue at the usual pace. Correct the clock, and keep it synchronized (NTP)",
+            "TKA414 The clock of PD's node {Address} is {BehindSeconds} s behind PD's timestamps: "
+                + "it was ahead earlier, or is wrong now. Timestamps continue at the usual pace. "
+                + "Correct the clock, and keep it synchronized (NTP)",
             address,
             (long)behind.TotalSeconds
         );
@@ -492,7 +500,8 @@ internal static class LogMessages
 
     public static void ClusterFounded(this ILoggingAdapter log, ulong incarnation, ulong incarnationId) =>
         log.Info(
-            "TKA602 Created Akka cluster incarnation {Incarnation} ({IncarnationId:x16}), because no PD node that responded is in a cluster",
+            "TKA602 Created Akka cluster incarnation {Incarnation} ({IncarnationId:x16}), "
+                + "because no PD node that responded is in a cluster",
             incarnation,
             incarnationId
         );

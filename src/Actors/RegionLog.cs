@@ -29,7 +29,8 @@ internal sealed class RegionLog(ILoggingAdapter log, EventLog? events = null, ul
 
     public void PeerStarted(ulong regionId, ulong peerId, ulong term, ulong appliedIndex, ulong lastIndex) =>
         log.RegionDebug(
-            "TKA202 Region {RegionId}: peer {PeerId} started in term {Term}, with applied index {AppliedIndex} and last index {LastIndex}",
+            "TKA202 Region {RegionId}: peer {PeerId} started in term {Term}, "
+                + "with applied index {AppliedIndex} and last index {LastIndex}",
             regionId,
             peerId,
             term,
@@ -72,7 +73,8 @@ internal sealed class RegionLog(ILoggingAdapter log, EventLog? events = null, ul
     public void RegionMerged(ulong regionId, ulong peerId, ulong sourceId, bool isLeader)
     {
         log.Info(
-            "TKA223 Region {RegionId}: peer {PeerId} took over the range of region {SourceId}, which was merged into this region",
+            "TKA223 Region {RegionId}: peer {PeerId} took over the range of region {SourceId}, "
+                + "which was merged into this region",
             regionId,
             peerId,
             sourceId
@@ -108,7 +110,8 @@ internal sealed class RegionLog(ILoggingAdapter log, EventLog? events = null, ul
     /// </remarks>
     public void PeerDamaged(ulong regionId, ulong peerId, string reason) =>
         log.RegionError(
-            "TKA208 Region {RegionId}: peer {PeerId} is damaged and neither votes nor serves until it is replaced: {Reason}",
+            "TKA208 Region {RegionId}: peer {PeerId} is damaged and neither votes nor serves until it is replaced: "
+                + "{Reason}",
             regionId,
             peerId,
             reason
@@ -133,7 +136,8 @@ internal sealed class RegionLog(ILoggingAdapter log, EventLog? events = null, ul
 
     public void LogTruncationFailed(ulong regionId, ulong peerId, Exception cause) =>
         log.RegionWarning(
-            "TKA211 Region {RegionId}: peer {PeerId} could not truncate its Raft log and keeps the old entries for now: {Reason}",
+            "TKA211 Region {RegionId}: peer {PeerId} could not truncate its Raft log and keeps the old entries for "
+                + "now: {Reason}",
             regionId,
             peerId,
             cause.Message
@@ -158,7 +162,8 @@ internal sealed class RegionLog(ILoggingAdapter log, EventLog? events = null, ul
         {
             case RaftEventKind.VoteRefused:
                 log.RegionDebug(
-                    "TKA214 Region {RegionId}: peer {PeerId} refused {MessageType} of term {MessageTerm} from peer {OtherPeerId}: {Reason}",
+                    "TKA214 Region {RegionId}: peer {PeerId} refused {MessageType} of term {MessageTerm} from peer "
+                        + "{OtherPeerId}: {Reason}",
                     regionId,
                     peerId,
                     message?.MsgType,
@@ -169,8 +174,8 @@ internal sealed class RegionLog(ILoggingAdapter log, EventLog? events = null, ul
                 break;
             case RaftEventKind.MessageIgnored:
                 log.RegionDebug(
-                    "TKA215 Region {RegionId}: peer {PeerId} in term {Term} ignored {MessageType} of term {MessageTerm} "
-                        + "from peer {OtherPeerId}",
+                    "TKA215 Region {RegionId}: peer {PeerId} in term {Term} ignored {MessageType} of term "
+                        + "{MessageTerm} from peer {OtherPeerId}",
                     regionId,
                     peerId,
                     state.Term,
@@ -224,7 +229,8 @@ internal sealed class RegionLog(ILoggingAdapter log, EventLog? events = null, ul
                 break;
             case RaftEventKind.TransferGivenUp:
                 log.RegionDebug(
-                    "TKA219 Region {RegionId}: peer {PeerId} gave up the leader transfer to peer {OtherPeerId} in term {Term}: {Reason}",
+                    "TKA219 Region {RegionId}: peer {PeerId} gave up the leader transfer to peer {OtherPeerId} in "
+                        + "term {Term}: {Reason}",
                     regionId,
                     peerId,
                     otherPeerId,

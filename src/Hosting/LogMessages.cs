@@ -50,7 +50,8 @@ internal static partial class LogMessages
 
     public static void SessionsRolledBack(this ILoggingAdapter log, int sessionCount, TimeSpan timeout) =>
         log.Warning(
-            "TKA802 Rolling back {SessionCount} transaction sessions that did not end within {TimeoutSeconds} s, because this node is stopping",
+            "TKA802 Rolling back {SessionCount} transaction sessions that did not end within {TimeoutSeconds} s, "
+                + "because this node is stopping",
             sessionCount,
             timeout.TotalSeconds
         );

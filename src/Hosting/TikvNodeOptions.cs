@@ -233,21 +233,26 @@ public sealed record TikvNodeOptions
         var isClient = Roles.Contains(TikvRoles.Client);
         var hasDirectory = !string.IsNullOrWhiteSpace(config.GetString("tikv.data-directory"));
         if (!isClient && !hasDirectory)
-            return $"{nameof(DataDirectory)} is not set: a node with the role pd or store needs a directory for its data";
+            return $"{nameof(DataDirectory)} is not set: "
+                + "a node with the role pd or store needs a directory for its data";
         if (isClient && hasDirectory)
             return $"{nameof(DataDirectory)} is set, but a node with the role client keeps no data";
         if (string.IsNullOrWhiteSpace(Host))
             return $"{nameof(Host)} is empty: it must be the name or address under which other nodes reach this one";
         if (Port < (isClient ? 0 : 1) || Port > IPEndPoint.MaxPort)
-            return $"{nameof(Port)} = {Port} is not allowed: it must be 1 to 65535, or 0 on a node with the role client";
+            return $"{nameof(Port)} = {Port} is not allowed: "
+                + "it must be 1 to 65535, or 0 on a node with the role client";
         if (PublicPort is < 1 or > IPEndPoint.MaxPort)
             return $"{nameof(PublicPort)} = {PublicPort} is not allowed: it must be 1 to 65535";
         if (config.GetStringList("tikv.meta.members").Count == 0)
-            return $"{nameof(Members)} is empty: a node without the role pd needs the PD nodes of its cluster, as id@host:port";
+            return $"{nameof(Members)} is empty: a node without the role pd needs the PD nodes of its cluster, "
+                + "as id@host:port";
         if (!string.IsNullOrEmpty(Client.Endpoints))
-            return $"{nameof(Client)}.{nameof(Client.Endpoints)} must be empty: the node's client finds PD through the node";
+            return $"{nameof(Client)}.{nameof(Client.Endpoints)} must be empty: "
+                + "the node's client finds PD through the node";
         if (!GrpcNodeSettings.From(config).Enabled)
-            return $"{nameof(Settings)}: tikv.grpc.enabled must be on, because the node's client reaches PD through these ports";
+            return $"{nameof(Settings)}: tikv.grpc.enabled must be on, "
+                + "because the node's client reaches PD through these ports";
         _ = TikvSettings.From(config);
         return null;
     }

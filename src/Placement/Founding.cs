@@ -25,6 +25,7 @@ public static class Founding
     public static string? WhyOtherMode(ClusterIdentityDecided identity, PdConfig config) =>
         config.ApiVersion is not { } wanted || identity.ApiVersion == wanted
             ? null
-            : $"cluster {identity.ClusterId} has API mode {identity.ApiVersion}, but the configuration says {wanted}. The mode of a cluster "
-                + $"cannot change: configure {identity.ApiVersion}, or start with an empty data directory";
+            : $"cluster {identity.ClusterId} has API mode {identity.ApiVersion}, but the configuration says {wanted}. "
+                + "The mode of a cluster cannot change: "
+                + $"configure {identity.ApiVersion}, or start with an empty data directory";
 }

@@ -344,7 +344,8 @@ public sealed class PdState
         {
             return _cluster.ErrorHeader(
                 ErrorType.NotBootstrapped,
-                $"{_stores.Count} of {_cluster.InitialStores} initial stores have registered: the cluster waits for the other stores"
+                $"{_stores.Count} of {_cluster.InitialStores} initial stores have registered: "
+                    + "the cluster waits for the other stores"
             );
         }
 
@@ -394,8 +395,8 @@ public sealed class PdState
             ? null
             : _cluster.ErrorHeader(
                 ErrorType.InvalidValue,
-                $"timestamp {request.Timestamp} is {days} days ahead of the clock of PD's node, and the limit is {MaxRaiseDays}: "
-                    + "check that clock, and that of the cluster which issued the timestamp"
+                $"timestamp {request.Timestamp} is {days} days ahead of the clock of PD's node, and the limit is "
+                    + $"{MaxRaiseDays}: check that clock, and that of the cluster which issued the timestamp"
             );
     }
 

@@ -34,11 +34,12 @@ public sealed record ProgramVersion(string Release, uint Oldest, uint Newest)
     public string? WhyUnsupported(uint clusterVersion, string subject)
     {
         if (clusterVersion > Newest)
-            return $"this program ({Release}) is too old: {subject} has cluster version {clusterVersion}, and the program supports "
-                + $"at most {Newest}. Start the node with a newer release ({Guide})";
+            return $"this program ({Release}) is too old: {subject} has cluster version {clusterVersion}, "
+                + $"and the program supports at most {Newest}. Start the node with a newer release ({Guide})";
         if (clusterVersion < Oldest)
-            return $"this program ({Release}) is too new: {subject} has cluster version {clusterVersion}, and the program needs "
-                + $"at least {Oldest}. First upgrade all nodes to a release that supports both ({Guide})";
+            return $"this program ({Release}) is too new: "
+                + $"{subject} has cluster version {clusterVersion}, and the program needs at least {Oldest}. "
+                + $"First upgrade all nodes to a release that supports both ({Guide})";
         return null;
     }
 }

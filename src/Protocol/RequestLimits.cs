@@ -36,7 +36,8 @@ public static class RequestLimits
             return "the key is empty: a key has 1 to 8192 bytes";
         return userKey.Length <= MaxKeyBytes
             ? null
-            : $"max key size exceeded: key {KeyText.Brief(userKey)} has {userKey.Length} bytes, the limit is {MaxKeyBytes}";
+            : $"max key size exceeded: key {KeyText.Brief(userKey)} has {userKey.Length} bytes, "
+                + $"the limit is {MaxKeyBytes}";
     }
 
     public static string? CheckEntry(ReadOnlySpan<byte> userKey, long valueBytes)
@@ -46,7 +47,8 @@ public static class RequestLimits
             ?? (
                 entryBytes <= MaxEntryBytes
                     ? null
-                    : $"entry too large: key {KeyText.Brief(userKey)} and its value have {entryBytes} bytes, the limit is {MaxEntryBytes}"
+                    : $"entry too large: key {KeyText.Brief(userKey)} and its value have {entryBytes} bytes, "
+                        + $"the limit is {MaxEntryBytes}"
             );
     }
 
@@ -57,9 +59,11 @@ public static class RequestLimits
     public static string? CheckRange(ReadOnlySpan<byte> start, ReadOnlySpan<byte> end)
     {
         if (start.Length > MaxKeyBytes)
-            return $"max key size exceeded: start {KeyText.Brief(start)} has {start.Length} bytes, the limit is {MaxKeyBytes}";
+            return $"max key size exceeded: start {KeyText.Brief(start)} has {start.Length} bytes, "
+                + $"the limit is {MaxKeyBytes}";
         if (end.Length > MaxKeyBytes)
-            return $"max key size exceeded: end {KeyText.Brief(end)} has {end.Length} bytes, the limit is {MaxKeyBytes}";
+            return $"max key size exceeded: end {KeyText.Brief(end)} has {end.Length} bytes, "
+                + $"the limit is {MaxKeyBytes}";
         return end.IsEmpty || start.SequenceCompareTo(end) <= 0
             ? null
             : $"inverted range: start {KeyText.Brief(start)} is greater than end {KeyText.Brief(end)}";

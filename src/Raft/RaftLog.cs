@@ -33,11 +33,13 @@ internal sealed class RaftLog
         Committed = Math.Max(initial.HardState.Commit, Applied);
         Invariant.Check(
             Applied >= TruncatedIndex,
-            $"applied index {Applied} is below the truncated index {TruncatedIndex} ({_name}): the data may be older than the log"
+            $"applied index {Applied} is below the truncated index {TruncatedIndex} ({_name}): "
+                + $"the data may be older than the log"
         );
         Invariant.Check(
             Committed <= LastIndex,
-            $"committed index {Committed} is above the last log index {LastIndex} ({_name}): the end of the journal may be missing"
+            $"committed index {Committed} is above the last log index {LastIndex} ({_name}): "
+                + $"the end of the journal may be missing"
         );
     }
 
@@ -136,7 +138,8 @@ internal sealed class RaftLog
             return;
         Invariant.Check(
             index <= LastIndex,
-            $"commit index {index} is above the last log index {LastIndex} ({_name}): the log may have lost its last entries"
+            $"commit index {index} is above the last log index {LastIndex} ({_name}): "
+                + $"the log may have lost its last entries"
         );
         Committed = index;
     }
@@ -204,7 +207,8 @@ internal sealed class RaftLog
     {
         Invariant.Check(
             index <= Committed && index <= DurableIndex,
-            $"entry {index} must not be applied yet: committed index {Committed}, durable index {DurableIndex} ({_name})"
+            $"entry {index} must not be applied yet: "
+                + $"committed index {Committed}, durable index {DurableIndex} ({_name})"
         );
         HandedOut = index;
     }
@@ -284,8 +288,8 @@ internal sealed class RaftLog
     {
         Invariant.Check(
             index > Committed,
-            $"a leader replaces the committed entry {index} of term {TermAt(index)} by one of term {newTerm} (committed index {Committed}, "
-                + $"{_name}): there may have been two leaders, or a write was lost"
+            $"a leader replaces the committed entry {index} of term {TermAt(index)} by one of term {newTerm} "
+                + $"(committed index {Committed}, {_name}): there may have been two leaders, or a write was lost"
         );
         _cache.RemoveFrom(index);
         _terms.RemoveFrom(index);

@@ -387,8 +387,8 @@ public sealed partial class RaftNode
     {
         Invariant.Check(
             index <= LastIndex,
-            $"peer {peer.Id} acknowledged entry {index}, but the leader's last entry is {LastIndex} (term {Term}, {_config.Name}): "
-                + $"there may be two leaders"
+            $"peer {peer.Id} acknowledged entry {index}, but the leader's last entry is {LastIndex} (term {Term}, "
+                + $"{_config.Name}): there may be two leaders"
         );
         var isSpare =
             index <= CommittedIndex || index <= _group.Reached(id => id == Id ? LastIndex : _progress[id].Match);
@@ -416,7 +416,8 @@ public sealed partial class RaftNode
     {
         Invariant.Check(
             !IsLeader,
-            $"term {Term} has two leaders, this peer and peer {message.From} ({_config.Name}): a vote was forgotten or counted twice"
+            $"term {Term} has two leaders, this peer and peer {message.From} ({_config.Name}): "
+                + $"a vote was forgotten or counted twice"
         );
         if (Role != RaftRole.Follower || LeaderId != message.From)
             BecomeFollower(Term, message.From, "another peer leads this term", message);
@@ -615,7 +616,8 @@ public sealed partial class RaftNode
     private void CheckIsApplied(ulong to, Snapshot snapshot) =>
         Invariant.Check(
             snapshot.Metadata.Index <= AppliedIndex,
-            $"the snapshot for peer {to} is at {snapshot.Metadata.Index}, above the applied index {AppliedIndex} ({_config.Name})"
+            $"the snapshot for peer {to} is at {snapshot.Metadata.Index}, "
+                + $"above the applied index {AppliedIndex} ({_config.Name})"
         );
 
     // ---- voters without data
@@ -713,8 +715,8 @@ public sealed partial class RaftNode
             return ConfState;
         Invariant.Check(
             index > AppliedIndex && index <= _log.HandedOut,
-            $"configuration change {index} is applied out of order: applied index {AppliedIndex}, handed out up to {_log.HandedOut} "
-                + $"({_config.Name})"
+            $"configuration change {index} is applied out of order: "
+                + $"applied index {AppliedIndex}, handed out up to {_log.HandedOut} ({_config.Name})"
         );
         var next = _group.With(change, out var problem);
         Invariant.Check(

@@ -378,7 +378,8 @@ public sealed partial class RaftNode
     {
         Invariant.Check(
             ReferenceEquals(ready, _writing),
-            $"Ready {ready.Number} was reported as written, but the write in flight is that of Ready {_writing?.Number} ({_config.Name})"
+            $"Ready {ready.Number} was reported as written, "
+                + $"but the write in flight is that of Ready {_writing?.Number} ({_config.Name})"
         );
         _writing = null;
         _durableTerm = ready.HardState!.Term;
@@ -500,7 +501,8 @@ public sealed partial class RaftNode
                     && entries[i].Index <= ApplicableIndex
                     && _log.Matches(entries[i].Index, entries[i].Term),
                 $"the journal returned entry {entries[i].Index} of term {entries[i].Term}, but the log has entry "
-                    + $"{read.FirstIndex + (ulong)i} of term {_log.TermAt(read.FirstIndex + (ulong)i)} there ({_config.Name})"
+                    + $"{read.FirstIndex + (ulong)i} of term {_log.TermAt(read.FirstIndex + (ulong)i)} there "
+                    + $"({_config.Name})"
             );
         }
         _readToApply = entries;

@@ -168,7 +168,8 @@ public static class RegionState
                 return null;
             case ConfChangeType.RemoveNode when onStore is not null && onStore.Id == peer.Id:
                 if (joint && onStore.Role == PeerRole.Voter)
-                    return $"voter {peer.Id} cannot be removed together with other changes: demote it to a learner first";
+                    return $"voter {peer.Id} cannot be removed together with other changes: "
+                        + "demote it to a learner first";
                 region.Peers.Remove(onStore);
                 return null;
             default:
@@ -221,7 +222,8 @@ public static class RegionState
                 );
             if (split.NewPeerIds.Count != region.Peers.Count)
                 return (
-                    $"region {region.Id} has {region.Peers.Count} peers, but the split has ids for {split.NewPeerIds.Count}",
+                    $"region {region.Id} has {region.Peers.Count} peers, "
+                        + $"but the split has ids for {split.NewPeerIds.Count}",
                     [],
                     0
                 );
@@ -297,7 +299,8 @@ public static class RegionState
         if (source.MergeIsUnsettled || target.MergeIsUnsettled)
             return $"{names}: an earlier merge is not stored by all replicas yet";
         if (!IsBefore(source, target) && !IsBefore(target, source))
-            return $"{names}: their ranges {KeyRanges.Describe(source)} and {KeyRanges.Describe(target)} are not adjacent";
+            return $"{names}: their ranges {KeyRanges.Describe(source)} and {KeyRanges.Describe(target)} are not "
+                + "adjacent";
         if (
             IsJoint(source)
             || IsJoint(target)

@@ -67,7 +67,8 @@ public sealed record RequestScope(IResponder Responder, APIVersion Mode, int Max
         {
             var refusal = (IRegionResponse)response.Descriptor.Parser.ParseFrom(ByteString.Empty);
             refusal.RegionError = RegionErrors.ServerIsBusy(
-                "this node has no memory for the response (tikv.gateway.max-responses-size): retry, or request fewer keys at a time",
+                "this node has no memory for the response (tikv.gateway.max-responses-size): "
+                    + "retry, or request fewer keys at a time",
                 _memoryBackoff
             );
             Responder.Respond(refusal);

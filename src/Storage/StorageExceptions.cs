@@ -24,8 +24,8 @@ internal sealed class DirectoryInUseException(string directory, string holder, E
 /// <summary>Thrown when a newer version of the program wrote the directory.</summary>
 internal sealed class NewerFormatException(string directory, uint found, uint known)
     : StorageException(
-        $"data directory {directory} has format version {found}, this program knows versions up to {known}: use the program that wrote it, "
-            + "or a newer one"
+        $"data directory {directory} has format version {found}, this program knows versions up to {known}: "
+            + "use the program that wrote it, or a newer one"
     );
 
 /// <summary>Thrown when the program is too old or too new for the cluster version of the directory.</summary>
@@ -36,8 +36,8 @@ internal sealed class UnsupportedVersionException(string message) : StorageExcep
 /// </summary>
 internal sealed class IdentityMismatchException(string directory, string what, string found, string expected)
     : StorageException(
-        $"data directory {directory} belongs to {what} {found}, but is opened for {what} {expected}: use the directory of "
-            + $"{what} {expected}, or an empty one"
+        $"data directory {directory} belongs to {what} {found}, but is opened for {what} {expected}: "
+            + $"use the directory of {what} {expected}, or an empty one"
     );
 
 /// <summary>

@@ -19,8 +19,8 @@ public sealed class ConsoleSite(ConsoleOptions options)
     /// No script but the console's own can run, even if a key or value were to get into a page as markup.
     /// </summary>
     private const string ContentPolicy =
-        "default-src 'self'; style-src 'self' 'unsafe-inline'; img-src 'self' data:; base-uri 'none'; form-action 'self'; "
-        + "frame-ancestors 'none'";
+        "default-src 'self'; style-src 'self' 'unsafe-inline'; img-src 'self' data:; base-uri 'none'; "
+        + "form-action 'self'; frame-ancestors 'none'";
 
     private static readonly TimeSpan _pageTimeout = TimeSpan.FromSeconds(3);
     private static readonly TimeSpan _actionTimeout = TimeSpan.FromSeconds(10);

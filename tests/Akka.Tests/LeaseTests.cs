@@ -120,7 +120,8 @@ public sealed class LeaseTests(SharedCluster shared)
 
         static void AllowPartitions(AkkaConfigurationBuilder akka) =>
             akka.AddHocon(
-                "akka.remote.dot-netty.tcp.applied-adapters = [trttl]\nakka.cluster.split-brain-resolver.stable-after = 5s",
+                "akka.remote.dot-netty.tcp.applied-adapters = [trttl]\n"
+                    + "akka.cluster.split-brain-resolver.stable-after = 5s",
                 HoconAddMode.Prepend
             );
     }

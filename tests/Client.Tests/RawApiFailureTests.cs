@@ -286,9 +286,9 @@ public class RawApiFailureTests
                 : throw new NodeUnreachableException(address, "connection refused");
         var e = await Assert.ThrowsAsync<RegionUnavailableException>(() => client.GetAsync(K));
         Assert.Contains(
-            "region 1 has no quorum (of its 3 voters, store 1 did not answer: store 1 at n1:1: connection refused; store 2 answered: "
-                + "region 1 has no known leader; "
-                + "store 3 did not answer: store 3 at n3:3: connection refused)",
+            "region 1 has no quorum (of its 3 voters, store 1 did not answer: store 1 at n1:1: "
+                + "connection refused; store 2 answered: region 1 has no known leader; store 3 did not answer: "
+                + "store 3 at n3:3: connection refused)",
             e.Message
         );
     }

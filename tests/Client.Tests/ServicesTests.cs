@@ -24,7 +24,8 @@ public sealed class ServicesTests
         Assert.Equal(
             expected,
             TikvClientOptions.Parse(
-                "pd1:2379, [::1]:2380, KEYSPACE=shop, callTimeout=1.5s, lockTtl=00:01:00, apiVersion=v2, tls.authorityFile=ca.pem"
+                "pd1:2379, [::1]:2380, KEYSPACE=shop, callTimeout=1.5s, lockTtl=00:01:00, apiVersion=v2, "
+                    + "tls.authorityFile=ca.pem"
             )
         );
         Assert.NotNull(TikvClientOptions.Parse("pd1,tls=true").Tls);

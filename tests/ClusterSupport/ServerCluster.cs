@@ -87,7 +87,8 @@ internal sealed class ServerCluster : IAsyncDisposable
             ? $"--port-offset {PortOffset + node}"
             : $"--host {_network.AddressOf(node + 1)} --allow-plaintext";
         return _nodes[node] = new TkvProcess(
-            $"server {place} --data \"{Path.Combine(Root ?? _directory.Path, $"node-{node}")}\" {seed} {Settings} {arguments} "
+            $"server {place} --data \"{Path.Combine(Root ?? _directory.Path, $"node-{node}")}\" {seed} {Settings} "
+                + $"{arguments} "
                 + (HasManagement ? "" : "--set tikv.management.enabled=off"),
             Environment(node),
             within ?? _network?.On(node + 1)
@@ -177,7 +178,8 @@ internal sealed class ServerCluster : IAsyncDisposable
                 return views.All(v => v.All == nodes.Length && nodes.All(n => v.Up.Contains(AddressOf(n))));
             },
             () =>
-                $"nodes {string.Join(", ", nodes)} are the cluster:\n{string.Join('\n', nodes.Select(n => this[n].Output))}"
+                $"nodes {string.Join(", ", nodes)} are the cluster:\n"
+                + $"{string.Join('\n', nodes.Select(n => this[n].Output))}"
         );
 
     /// <summary>

@@ -182,7 +182,8 @@ internal sealed class Load(int writers, int seed)
             if (!happened && found != _acknowledged && !_mayStillHappen.Contains(Name(found)))
                 throw new LostWriteException(
                     $"{Keys[0]} is {Brief(found)}, "
-                        + $"acknowledged was {Brief(_acknowledged)}{(wasUnknown ? $", then attempted {Brief(_attempted)}" : "")}"
+                        + "acknowledged was "
+                        + $"{Brief(_acknowledged)}{(wasUnknown ? $", then attempted {Brief(_attempted)}" : "")}"
                 );
             _acknowledged = found;
             _isUnknown = false;
@@ -222,8 +223,8 @@ internal sealed class Load(int writers, int seed)
                     if (found != _acknowledged && _mayStillHappen.Contains(Name(found)))
                         throw new SwapLateException(found);
                     throw new LostWriteException(
-                        $"{Keys[0]} is {Brief(found)}, acknowledged was {Brief(_acknowledged)}, to be {Brief(_attempted)}; "
-                            + $"before: {string.Join(", ", _outcomes)}"
+                        $"{Keys[0]} is {Brief(found)}, acknowledged was {Brief(_acknowledged)}, "
+                            + $"to be {Brief(_attempted)}; before: {string.Join(", ", _outcomes)}"
                     );
             }
         }

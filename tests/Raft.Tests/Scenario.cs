@@ -216,7 +216,8 @@ internal sealed class Scenario
         PrintList(id, "sends", ready.Messages.Select(Describe));
         if (ready.Snapshot is { } snapshot)
             Print(
-                $"{id} installs snapshot {snapshot.Metadata.Term}/{snapshot.Metadata.Index} {Describe(snapshot.Metadata.ConfState)}"
+                $"{id} installs snapshot {snapshot.Metadata.Term}/{snapshot.Metadata.Index} "
+                    + $"{Describe(snapshot.Metadata.ConfState)}"
             );
         if (ready.HardState is { } hard)
             Print(
@@ -247,9 +248,9 @@ internal sealed class Scenario
         {
             var node = peer.Node;
             Print(
-                $"{id}: {node.Role} term {node.Term} leader {node.LeaderId} log ({node.TruncatedIndex}, {node.LastIndex}] "
-                    + $"durable {node.DurableIndex} committed {node.CommittedIndex} "
-                    + $"applied {node.AppliedIndex} {Describe(node.ConfState)}{(node.HasLease(Group.Now) ? " lease" : "")}"
+                $"{id}: {node.Role} term {node.Term} leader {node.LeaderId} log ({node.TruncatedIndex}, "
+                    + $"{node.LastIndex}] durable {node.DurableIndex} committed {node.CommittedIndex} applied "
+                    + $"{node.AppliedIndex} {Describe(node.ConfState)}{(node.HasLease(Group.Now) ? " lease" : "")}"
             );
         }
     }
@@ -298,8 +299,8 @@ internal sealed class Scenario
         var head = $"{m.MsgType.ToString()[3..]} to {m.To} term {m.Term}";
         return m.MsgType switch
         {
-            MessageType.MsgAppend =>
-                $"{head} after {m.LogTerm}/{m.Index} commit {m.Commit}{string.Concat(m.Entries.Select(e => " " + Describe(e)))}",
+            MessageType.MsgAppend => $"{head} after {m.LogTerm}/{m.Index} commit "
+                + $"{m.Commit}{string.Concat(m.Entries.Select(e => " " + Describe(e)))}",
             MessageType.MsgAppendResponse when m.Reject => $"{head} rejects {m.Index}, hint {m.LogTerm}/{m.RejectHint}",
             MessageType.MsgAppendResponse => $"{head} has {m.Index}",
             MessageType.MsgRequestVote or MessageType.MsgRequestPreVote =>
@@ -307,8 +308,8 @@ internal sealed class Scenario
                     + (m.Context.IsEmpty ? "" : " for a transfer"),
             MessageType.MsgRequestVoteResponse or MessageType.MsgRequestPreVoteResponse =>
                 $"{head} {(m.Reject ? "refused" : "granted")}, committed {m.LogTerm}/{m.Commit}",
-            MessageType.MsgSnapshot =>
-                $"{head} {m.Snapshot.Metadata.Term}/{m.Snapshot.Metadata.Index} {Describe(m.Snapshot.Metadata.ConfState)}",
+            MessageType.MsgSnapshot => $"{head} {m.Snapshot.Metadata.Term}/{m.Snapshot.Metadata.Index} "
+                + $"{Describe(m.Snapshot.Metadata.ConfState)}",
             MessageType.MsgHeartbeat => $"{head} commit {m.Commit}",
             _ => head,
         };

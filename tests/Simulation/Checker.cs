@@ -106,7 +106,8 @@ internal sealed class Checker
             _ => 0ul,
         };
         World.Check(vote == 0 || disk.HardState.Vote == vote, () =>
-            $"durability: peer {node.Id} votes for {vote} in term {message.Term}, and its disk knows a vote for {disk.HardState.Vote}"
+            $"durability: peer {node.Id} votes for {vote} in term {message.Term}, "
+            + $"and its disk knows a vote for {disk.HardState.Vote}"
         );
         World.Check(message.MsgType != MessageType.MsgAppendResponse || message.Index <= disk.LastIndex, () =>
             $"durability: peer {node.Id} acknowledges {message.Index}, and its disk ends at {disk.LastIndex}"
@@ -163,8 +164,8 @@ internal sealed class Checker
     {
         var isRead = operation.Kind == OperationKind.Read;
         World.Check(isRead ? position >= floor : position > floor, () =>
-            $"linearizability: {operation} took effect at {position}, but an operation that was completed before it began "
-            + $"shows {floor}"
+            $"linearizability: {operation} took effect at {position}, "
+            + $"but an operation that was completed before it began shows {floor}"
         );
         if (isRead)
         {
@@ -181,8 +182,8 @@ internal sealed class Checker
     {
         var rival = all.FirstOrDefault(n => n.Raft is { IsLeader: true } raft && raft.Term > reader.Raft!.Term);
         World.Check(rival is null, () =>
-            $"lease: peer {reader.Id} serves a read by its lease of term {reader.Raft!.Term} while peer {rival!.Id} leads "
-            + $"term {rival.Raft!.Term}"
+            $"lease: peer {reader.Id} serves a read by its lease of term {reader.Raft!.Term} while peer {rival!.Id} "
+            + $"leads term {rival.Raft!.Term}"
         );
     }
 
@@ -204,8 +205,8 @@ internal sealed class Checker
         for (var index = first; index <= LastCommitted && At(index).ByLeaderOf < raft.Term; index++)
         {
             World.Check(raft.TermAt(index) == At(index).Term, () =>
-                $"leader completeness: entry {index} of peer {node.Id}, leader of term {raft.Term}, has term {raft.TermAt(index)}; "
-                + $"committed is {At(index).Term}"
+                $"leader completeness: entry {index} of peer {node.Id}, leader of term {raft.Term}, "
+                + $"has term {raft.TermAt(index)}; committed is {At(index).Term}"
             );
         }
     }
@@ -218,7 +219,8 @@ internal sealed class Checker
         if (index <= LastCommitted)
         {
             World.Check(At(index).Term == term, () =>
-                $"committed entries: peer {node.Id} has committed entry {index} with term {term}, another peer with {At(index).Term}"
+                $"committed entries: peer {node.Id} has committed entry {index} with term {term}, "
+                + $"another peer with {At(index).Term}"
             );
             return;
         }
@@ -243,7 +245,8 @@ internal sealed class Checker
                 continue;
             var holders = voters.Count(v => all.Any(n => n.Id == v && n.Disk.Holds(index, term)));
             World.Check(holders > voters.Count / 2, () =>
-                $"durability: entry {index} of term {term} is committed, but durable on only {holders} of voters {voters}"
+                $"durability: entry {index} of term {term} is committed, "
+                + $"but durable on only {holders} of voters {voters}"
             );
         }
     }

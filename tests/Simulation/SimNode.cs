@@ -93,7 +93,8 @@ internal sealed partial class SimNode
         ObservedCommit = Disk.State.Applied;
         if (_world.IsTracing)
             _world.Trace(
-                $"{Id} starts: term {Raft.Term} log ({Raft.TruncatedIndex}, {Raft.LastIndex}] applied {Raft.AppliedIndex}"
+                $"{Id} starts: term {Raft.Term} log ({Raft.TruncatedIndex}, "
+                    + $"{Raft.LastIndex}] applied {Raft.AppliedIndex}"
             );
         ScheduleTick();
     }

@@ -116,8 +116,8 @@ internal sealed class Simulation
             "; ",
             _cluster.Nodes.Select(n =>
                 n.Raft is { } raft
-                    ? $"{n.Id}: {raft.Role} term {raft.Term} committed {raft.CommittedIndex} applied {raft.AppliedIndex} "
-                        + $"last {raft.LastIndex} {raft.ConfState}"
+                    ? $"{n.Id}: {raft.Role} term {raft.Term} committed {raft.CommittedIndex} applied "
+                        + $"{raft.AppliedIndex} last {raft.LastIndex} {raft.ConfState}"
                     : $"{n.Id}: {(n.IsDestroyed ? "destroyed" : "down")}"
             )
         );

@@ -128,7 +128,8 @@ public sealed class StoreEnginesTests : IDisposable
                     .GetFiles(_store.Directory, "*", SearchOption.AllDirectories)
                     .Order()
                     .Select(file =>
-                        $"{file} {Convert.ToHexString(System.Security.Cryptography.SHA256.HashData(File.ReadAllBytes(file)))}"
+                        $"{file} "
+                        + $"{Convert.ToHexString(System.Security.Cryptography.SHA256.HashData(File.ReadAllBytes(file)))}"
                     ),
             ];
     }

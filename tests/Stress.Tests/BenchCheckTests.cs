@@ -263,7 +263,8 @@ public class BenchCheckTests
     [Theory]
     [InlineData(
         "--faults kill,flood: must be none, "
-            + "or some of kill,pause,stop,partition,client-partition,client-kill,transfer,split,merge,move,shuffle,power-loss",
+            + "or some of "
+            + "kill,pause,stop,partition,client-partition,client-kill,transfer,split,merge,move,shuffle,power-loss",
         "--faults",
         "kill,flood"
     )]

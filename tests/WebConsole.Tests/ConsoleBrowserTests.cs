@@ -242,7 +242,8 @@ public sealed class ConsoleBrowserTests
                 var hidden = await browser
                     .Page.Locator(".records td")
                     .EvaluateAllAsync<string[]>(
-                        "cells => cells.filter(cell => cell.getBoundingClientRect().right > innerWidth).map(cell => cell.innerText)"
+                        "cells => cells.filter(cell => cell.getBoundingClientRect().right > innerWidth).map(cell => "
+                            + "cell.innerText)"
                     );
                 Assert.True(
                     hidden.Length == 0,
@@ -284,7 +285,8 @@ public sealed class ConsoleBrowserTests
     public async Task Console_is_loaded_by_its_first_request_and_obeys_its_settings()
     {
         await using var playground = await StartAsync(
-            "--stores 1 --set tikv.management.allow-changes=off --set tikv.management.data=off --set tikv.allowed-hosts=[db]"
+            "--stores 1 --set tikv.management.allow-changes=off --set tikv.management.data=off --set "
+                + "tikv.allowed-hosts=[db]"
         );
         using var http = new HttpClient
         {

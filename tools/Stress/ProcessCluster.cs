@@ -158,7 +158,8 @@ internal sealed class ProcessCluster : IAsyncDisposable
         foreach (var region in regions)
         {
             if (!region.StartKey.Equals(end) || (region == regions[^1]) != region.EndKey.IsEmpty)
-                return $"region {region.Id} does not begin where the previous one ends, or does not end where the next one begins";
+                return $"region {region.Id} does not begin where the previous one ends, "
+                    + "or does not end where the next one begins";
             end = region.EndKey;
             var found = replicas[region.Id].ToList();
             if (

@@ -81,8 +81,9 @@ internal sealed class FirstWrites(IActorRef gateway, GatewaySettings settings, T
         request.Scope.Responder.Respond(
             request.Scope.Fail(
                 request.Message,
-                $"this cluster of API mode v1 stores only {these} keys, because its first write was {these}, and refuses {others} requests. "
-                    + "Use another cluster for these, or one created with tikv.pd.api-version = v2 (--api v2), which stores both kinds"
+                $"this cluster of API mode v1 stores only {these} keys, because its first write was {these}, "
+                    + $"and refuses {others} requests. Use another cluster for these, "
+                    + "or one created with tikv.pd.api-version = v2 (--api v2), which stores both kinds"
             )
         );
     }

@@ -73,7 +73,8 @@ public sealed class ClusterAdministration(Func<Task<IReadOnlyList<string>>> whyU
         var address = NetworkAddress.Normalize(request.Address);
         if (cluster.State.Members.FirstOrDefault(m => m.Address.HostAndPort() == address) is not { } member)
         {
-            return $"{request.Address} is not a member of the cluster. The members known to {cluster.SelfAddress.HostAndPort()} are "
+            return $"{request.Address} is not a member of the cluster. "
+                + $"The members known to {cluster.SelfAddress.HostAndPort()} are "
                 + $"[{string.Join(", ", cluster.State.Members.Select(m => m.Address.HostAndPort()))}]";
         }
 

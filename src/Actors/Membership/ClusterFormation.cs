@@ -246,7 +246,8 @@ internal sealed class ClusterFormation
             Restart(
                 new RestartReason(
                     RestartCause.Isolated,
-                    $"this actor system has quarantined PD node {address}, which is still running, and lacks a majority of the PD nodes"
+                    $"this actor system has quarantined PD node {address}, which is still running, "
+                        + "and lacks a majority of the PD nodes"
                 )
             );
     }
@@ -444,7 +445,8 @@ internal sealed class ClusterFormation
             Restart(
                 new RestartReason(
                     RestartCause.OutdatedIncarnation,
-                    $"this node is a member of cluster incarnation {Incarnation}, but the newest is {_newestIncarnation}"
+                    $"this node is a member of cluster incarnation {Incarnation}, "
+                        + $"but the newest is {_newestIncarnation}"
                 )
             );
     }

@@ -101,8 +101,8 @@ internal sealed class IdentityCheck(string self, IReadOnlyList<string> listed)
             ? new IdentityDecision(IdentityVerdict.Confirmed)
             : new IdentityDecision(
                 IdentityVerdict.Waits,
-                $"the data directory belongs to {Name(own)}, but none of the nodes [{string.Join(", ", Others)}] has confirmed yet "
-                    + "that it belongs to the same cluster"
+                $"the data directory belongs to {Name(own)}, but none of the nodes [{string.Join(", ", Others)}] has "
+                    + "confirmed yet that it belongs to the same cluster"
             );
     }
 

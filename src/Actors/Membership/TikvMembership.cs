@@ -38,7 +38,8 @@ public sealed class TikvMembership : IExtension
             );
         if (system.Name != SystemName)
             throw new ConfigurationException(
-                $"the actor system \"{system.Name}\" cannot join the cluster, whose members must all be named \"{SystemName}\". "
+                $"the actor system \"{system.Name}\" cannot join the cluster, "
+                    + $"whose members must all be named \"{SystemName}\". "
                     + "Rename it, or keep it and run the node in a second actor system with AddTiKvActors or WithTikv"
             );
         var meta = TikvSettings.ReadMeta(system.Settings.Config);
@@ -49,8 +50,8 @@ public sealed class TikvMembership : IExtension
         _cluster = Cluster.Get(system);
         if (!_cluster.Settings.SeedNodes.IsEmpty)
             throw new ArgumentException(
-                "akka.cluster.seed-nodes must be empty if tikv.meta.members is set: the nodes find each other by tikv.meta.members, "
-                    + "and a seed node could form a second cluster"
+                "akka.cluster.seed-nodes must be empty if tikv.meta.members is set: "
+                    + "the nodes find each other by tikv.meta.members, and a seed node could form a second cluster"
             );
         var settings = TikvSettings.ReadCluster(system.Settings.Config);
         system.RegisterOnTermination(() =>
@@ -114,7 +115,8 @@ public sealed class TikvMembership : IExtension
                 .. PdNodes
                     .Except(present)
                     .Select(address =>
-                        $"PD node {address} is not in the cluster, or cannot be reached: PD needs a majority of its nodes"
+                        $"PD node {address} is not in the cluster, or cannot be reached: "
+                        + "PD needs a majority of its nodes"
                     ),
             ];
         }

@@ -248,9 +248,9 @@ internal sealed partial class MetaGroup
     private void StopAsDuplicate(Address other)
     {
         var why =
-            $"member {_self} of the meta group runs at {other.HostAndPort()}. The directory {_node.Engines.Directory} of this node "
-            + $"at {_address} has the same identity, so it may be a copy. For a new node, start it with an empty directory. "
-            + "To move the member, stop the other process first";
+            $"member {_self} of the meta group runs at {other.HostAndPort()}. The directory {_node.Engines.Directory} "
+            + $"of this node at {_address} has the same identity, so it may be a copy. "
+            + "For a new node, start it with an empty directory. To move the member, stop the other process first";
         _log.MetaMemberRefused(_self, why);
         _node.MemberAcceptance = Acceptance.Refused(why);
         Become(Ended);

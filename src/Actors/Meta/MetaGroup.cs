@@ -400,14 +400,16 @@ internal sealed partial class MetaGroup : PeerSupervisor
                 break;
             case MetaGroupSuperseded notice when _admission.IsSupersededBy(notice, ClusterId):
                 throw new StaleDirectoryException(
-                    $"data directory {_node.Engines.Directory} belongs to member {_self} of a meta group that was given up for lost. "
-                        + $"Member {notice.FounderId} at {Sender.Path.Address.HostAndPort()} has founded a new one. "
-                        + "To join the cluster, start this node with an empty directory and the new seeds"
+                    $"data directory {_node.Engines.Directory} belongs to member {_self} of a meta group that was "
+                        + $"given up for lost. Member {notice.FounderId} at {Sender.Path.Address.HostAndPort()} has "
+                        + "founded a new one. To join the cluster, "
+                        + "start this node with an empty directory and the new seeds"
                 );
             case MetaGroupSuperseded notice when _admission.GivesWayTo(notice):
                 _node.ReportRemoval(
                     $"PD was reset both on this node and on member {notice.FounderId} at {Sender.Path.Address.Host}:"
-                        + $"{Sender.Path.Address.Port}, which goes on. Delete the files meta and members in {_node.Engines.Directory}, "
+                        + $"{Sender.Path.Address.Port}, which goes on. "
+                        + $"Delete the files meta and members in {_node.Engines.Directory}, "
                         + "and start this node with only the role store, and with that member as its seed"
                 );
                 break;

@@ -28,8 +28,9 @@ internal static class AkkaSettingsCheck
         )
         {
             throw new ConfigurationException(
-                $"{FrameSize} must be at least {settings.Peer.Raft.MaxEntryBytes} bytes, or tikv.region.max-entry-size must be lower: "
-                    + "a region would stop for good at the first write that is too large to be sent to its other replicas"
+                $"{FrameSize} must be at least {settings.Peer.Raft.MaxEntryBytes} bytes, "
+                    + "or tikv.region.max-entry-size must be lower: a region would stop for good at the first write "
+                    + "that is too large to be sent to its other replicas"
             );
         }
     }
@@ -71,8 +72,8 @@ internal static class AkkaSettingsCheck
             )
             {
                 throw new ConfigurationException(
-                    $"akka.cluster.{setting} = {lease} is not allowed in the store's own cluster: the lease needs PD, and PD needs "
-                        + "this cluster. Use the lease in an actor system of the application"
+                    $"akka.cluster.{setting} = {lease} is not allowed in the store's own cluster: the lease needs PD, "
+                        + "and PD needs this cluster. Use the lease in an actor system of the application"
                 );
             }
         }

@@ -49,7 +49,8 @@ internal sealed class NodeEventWatch : UntypedActor
             case ClusterEvent.MemberUp { Member: var member } when member.UniqueAddress == _cluster!.SelfUniqueAddress:
                 Record(
                     member,
-                    $"joined the cluster, with the roles {string.Join(", ", member.Roles.Order(StringComparer.Ordinal))}"
+                    "joined the cluster, with the roles "
+                        + $"{string.Join(", ", member.Roles.Order(StringComparer.Ordinal))}"
                 );
                 break;
             case ClusterEvent.UnreachableMember { Member: var member }:

@@ -57,7 +57,8 @@ public static class NodeOutages
     public static IEnumerable<string> Warnings(TikvExtension node)
     {
         if (!FileDescriptors.HasRoomFor(ConnectionKind.Client))
-            yield return $"the node refuses new connections of clients, because file descriptors are short (limit {FileDescriptors.Limit})";
+            yield return "the node refuses new connections of clients, "
+                + $"because file descriptors are short (limit {FileDescriptors.Limit})";
         if (node.CertificateWarning is { } problem)
             yield return problem;
         foreach (var warning in node.AccessWarnings)

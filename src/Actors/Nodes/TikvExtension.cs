@@ -76,12 +76,14 @@ public sealed class TikvExtension : IExtension
             : ClientAddresses.None;
         if (Settings is { DataDirectory.Length: 0, PdEnabled: true })
             throw new ArgumentException(
-                "tikv.data-directory is not set: a node that may run PD needs a directory for its member of the meta group"
+                "tikv.data-directory is not set: a node that may run PD needs a directory for its member of the meta "
+                    + "group"
             );
         var limit = FileDescriptors.Limit;
         if (limit < FileDescriptors.MinLimit)
             throw new ArgumentException(
-                $"the process may open only {limit} files, but a node needs {FileDescriptors.MinLimit}: raise the limit (ulimit -n)"
+                $"the process may open only {limit} files, but a node needs {FileDescriptors.MinLimit}: "
+                    + "raise the limit (ulimit -n)"
             );
         RequestMonitor = new RequestMonitor(Address, Settings.RequestMonitor, TimeProvider.System, _log.SlowRequest);
         system.RegisterOnTermination(RequestMonitor.Dispose);

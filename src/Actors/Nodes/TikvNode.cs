@@ -331,7 +331,8 @@ internal sealed class TikvNode : UntypedActor, IWithTimers
             case Terminated terminated:
                 _parts.Remove(terminated.ActorRef);
                 StopParts(
-                    $"actor {terminated.ActorRef.Path.Name} has stopped{(_failure is null ? "" : $": {_failure.Message}")}"
+                    $"actor {terminated.ActorRef.Path.Name} has "
+                        + $"stopped{(_failure is null ? "" : $": {_failure.Message}")}"
                 );
                 break;
             case SaveEvidence:

@@ -213,8 +213,8 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
         }
 
         var why =
-            $"the data directory of {_settings.Config.Address} belongs to cluster {existing}, but this meta group has no state of that "
-            + "cluster's PD: check --seed (tikv.meta.members)";
+            $"the data directory of {_settings.Config.Address} belongs to cluster {existing}, "
+            + "but this meta group has no state of that cluster's PD: check --seed (tikv.meta.members)";
         _state.RefuseRequests(why);
         _log.PdCannotStart(why);
     }

@@ -46,7 +46,8 @@ internal sealed class PdEvents(EventLog events)
         var seconds = (ended.EndedAt - ended.Began).TotalSeconds.ToString("0.#", CultureInfo.InvariantCulture);
         events.Record(
             Kind.Move,
-            $"Operator {goal.Kind} of region {goal.RegionId} ({Describe(goal)}) {Describe(ended.Status)} after {seconds} s"
+            $"Operator {goal.Kind} of region {goal.RegionId} ({Describe(goal)}) {Describe(ended.Status)} after "
+                + $"{seconds} s"
                 + (ended.Detail.Length > 0 ? $": {ended.Detail}" : ""),
             goal.RegionId
         );

@@ -96,7 +96,8 @@ public static class PortSecurity
         if (!ReferenceEquals(system.Setup.Get<DotNettySslSetup>().Value, tls.ForAkka))
         {
             throw new ConfigurationException(
-                $"another {nameof(DotNettySslSetup)} replaces tikv.tls: remove it, or the certificate in the options of WithRemoting"
+                $"another {nameof(DotNettySslSetup)} replaces tikv.tls: "
+                    + "remove it, or the certificate in the options of WithRemoting"
             );
         }
 

@@ -126,7 +126,8 @@ internal sealed class DiskWatch : UntypedActor, IWithTimers
         var isFull = free < _settings.ReserveBytes;
         _state.Available = Math.Max(0, free - _settings.ReserveBytes);
         _state.Full = isFull
-            ? $"the disk of {_directory} has {free >> 20} MiB free, less than the {_settings.ReserveBytes >> 20} MiB of tikv.disk.reserve"
+            ? $"the disk of {_directory} has {free >> 20} MiB free, "
+                + $"less than the {_settings.ReserveBytes >> 20} MiB of tikv.disk.reserve"
             : null;
         if (isFull && !wasFull)
             _log.DiskFull(_state.Full!);

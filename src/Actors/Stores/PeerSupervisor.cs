@@ -402,7 +402,8 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
                 _log.MessagesRefused(
                     from,
                     $"{Sender.Path.Address}",
-                    $"store {from} is registered at {_services.Addresses[from]}, and another process may run on a copy of its directory"
+                    $"store {from} is registered at {_services.Addresses[from]}, "
+                        + "and another process may run on a copy of its directory"
                 );
             return;
         }
@@ -413,9 +414,10 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
         if (batch.Journal is { } report && !_node.Engines.Witness.Accept(NameOf(from), report))
         {
             throw new StaleDirectoryException(
-                $"data directory {_node.Engines.Directory} lacks writes that it has acknowledged: {NameOf(from)} has seen sync "
-                    + $"{report.Seen.Number} of its journal. The directory was replaced by an older copy, or the disk has lost synced "
-                    + "writes. It must not be used again. Replace the node by a new one, which copies the data from the other nodes"
+                $"data directory {_node.Engines.Directory} lacks writes that it has acknowledged: "
+                    + $"{NameOf(from)} has seen sync {report.Seen.Number} of its journal. "
+                    + "The directory was replaced by an older copy, or the disk has lost synced writes. It must not "
+                    + "be used again. Replace the node by a new one, which copies the data from the other nodes"
             );
         }
 
@@ -449,8 +451,8 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
         var wrong = header switch
         {
             null => "they have no header",
-            { ProtocolVersion: not StoreProtocol.Version } =>
-                $"they have protocol version {header.ProtocolVersion}, but this store uses version {StoreProtocol.Version}",
+            { ProtocolVersion: not StoreProtocol.Version } => $"they have protocol version {header.ProtocolVersion}, "
+                + $"but this store uses version {StoreProtocol.Version}",
             _ when header.ClusterId != _services.ClusterId =>
                 $"they come from cluster {header.ClusterId}, but this store belongs to cluster {_services.ClusterId}",
             _ when header.GroupId != 0 && GroupId != 0 && header.GroupId != GroupId =>

@@ -309,8 +309,9 @@ internal sealed partial class Store
             case PutStoreResponse { ServedAt.Length: > 0 } response:
                 End(
                     $"{response.Header.Error.Message}. "
-                        + $"The directory {_node.Engines.Directory} of this node at {_address} has the same identity, so it may be a copy. "
-                        + "For a new store, start the node with an empty directory. To move the store, stop the other process first"
+                        + $"The directory {_node.Engines.Directory} of this node at {_address} has the same identity, "
+                        + "so it may be a copy. For a new store, start the node with an empty directory. "
+                        + "To move the store, stop the other process first"
                 );
                 return true;
             case PutStoreResponse response:

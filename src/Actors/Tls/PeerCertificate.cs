@@ -26,7 +26,8 @@ public sealed class PeerCertificate(X509Certificate2 shown, X509Chain? sent)
         chain.ChainPolicy.ApplicationPolicy.Add(new Oid(ForServers));
         return chain.Build(_shown)
             ? null
-            : $"its certificate ({_shown.Subject}) is not trusted: {string.Join(", ", chain.ChainStatus.Select(status => status.Status))}";
+            : $"its certificate ({_shown.Subject}) is not trusted: "
+                + $"{string.Join(", ", chain.ChainStatus.Select(status => status.Status))}";
     }
 
     /// <summary>

@@ -31,7 +31,8 @@ internal sealed class NodeConnectionLimit : ITransportAdapterProvider
     private static FieldInfo FieldOf(Type type, string name) =>
         type.GetField(name, BindingFlags.Instance | BindingFlags.NonPublic)
         ?? throw new ConfigurationException(
-            $"tikv-connection-limit must be the first of akka.remote.dot-netty.tcp.applied-adapters: {type.Name} has no field {name}"
+            "tikv-connection-limit must be the first of akka.remote.dot-netty.tcp.applied-adapters: "
+                + $"{type.Name} has no field {name}"
         );
 
     private sealed class LimitedTransport : Transport

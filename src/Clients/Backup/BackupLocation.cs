@@ -183,7 +183,8 @@ public sealed class BackupLocation : IDisposable
         if (LogFiles.IsName(name))
             throw new InvalidRequestException($"{name} is a log, not a full backup: it needs a time to restore to");
         throw new InvalidRequestException(
-            $"\"{name}\" cannot be the name of a backup: use 1 to 100 letters, digits, hyphens, underscores and dots, with no dot first"
+            $"\"{name}\" cannot be the name of a backup: "
+                + "use 1 to 100 letters, digits, hyphens, underscores and dots, with no dot first"
         );
     }
 
@@ -252,7 +253,8 @@ public sealed class BackupLocation : IDisposable
         if (complete.FindLast(backup => !backup.SharesHistoryWith(complete[^1])) is { } rival)
         {
             throw new InvalidRequestException(
-                $"the cluster was set back, so {rival.Name} and {complete[^1].Name} are of different histories: give the name of one"
+                $"the cluster was set back, so {rival.Name} and {complete[^1].Name} are of different histories: "
+                    + "give the name of one"
             );
         }
 

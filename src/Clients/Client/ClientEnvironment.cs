@@ -84,8 +84,8 @@ internal sealed class ClientEnvironment(TikvClientOptions options)
             return new PermissionDeniedException($"{operation} failed: {text}");
         if (text.Contains(ErrorTexts.ClusterIdMismatch, StringComparison.Ordinal))
             return new ServerErrorException(
-                $"{operation} failed: {text}. The endpoints now belong to another cluster, so this client's data is not there: "
-                    + "if that is intended, create a new client or restart the application"
+                $"{operation} failed: {text}. The endpoints now belong to another cluster, so this client's data is "
+                    + "not there: if that is intended, create a new client or restart the application"
             );
         return new ServerErrorException($"{operation} failed: {text}") { ClosedBy = closedBy };
     }
@@ -95,7 +95,8 @@ internal sealed class ClientEnvironment(TikvClientOptions options)
 
     public override Exception Undetermined(Operation operation, string text) =>
         new UndeterminedException(
-            $"the outcome of {operation} is unknown: it may or may not have happened ({text}); read the data before you repeat the call"
+            $"the outcome of {operation} is unknown: "
+                + $"it may or may not have happened ({text}); read the data before you repeat the call"
         );
 
     public override bool IsUndetermined(Exception exception) => exception is UndeterminedException;

@@ -39,7 +39,8 @@ public sealed class ClusterClock
             ? timestamp
             : throw new InvalidRequestException(
                 $"cannot tell which moment {Timeline.TextOf(milliseconds)} was: {doubt}. "
-                    + $"Give another time, or a timestamp. The cluster's clock, right or wrong, showed that time near timestamp {timestamp}"
+                    + "Give another time, or a timestamp. "
+                    + $"The cluster's clock, right or wrong, showed that time near timestamp {timestamp}"
             );
     }
 }

@@ -50,7 +50,8 @@ internal static class StrictSettings
         {
             var property = properties.Find(p => p.Name.Equals(given.Key, StringComparison.OrdinalIgnoreCase))
                 ?? throw new InvalidRequestException(
-                    $"unknown setting {prefix}{given.Key}; the settings are {string.Join(", ", properties.Select(p => p.Name))}"
+                    $"unknown setting {prefix}{given.Key}; "
+                        + $"the settings are {string.Join(", ", properties.Select(p => p.Name))}"
                 );
             property.SetValue(target, ValueOf(property, property.GetValue(target), [.. given], prefix + property.Name));
         }

@@ -102,7 +102,8 @@ public static class TikvClientServices
         services.GetKeyedService<ITikvClient>(name)
         ?? throw new InvalidOperationException(
             name is null
-                ? "the application's services have no client: call AddTikvClient or AddTiKvActors (WithTikv can't add services)"
+                ? "the application's services have no client: "
+                    + "call AddTikvClient or AddTiKvActors (WithTikv can't add services)"
                 : $"the application's services have no client named \"{name}\": call AddKeyedTikvClient"
         );
 

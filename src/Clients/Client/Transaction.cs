@@ -461,8 +461,8 @@ internal sealed class Transaction : ITransaction
         var timeout = wait + _cluster.Options.CallTimeout;
         return await _cluster.CallTurns.EnterAsync(this, timeout, cancellationToken).ConfigureAwait(false)
             ?? throw new DeadlineExceededException(
-                $"the call has waited {timeout.TotalSeconds:0.###} s for earlier calls of its pessimistic transaction, which lock their "
-                    + "keys one after the other: lock many keys with a single LockAsync"
+                $"the call has waited {timeout.TotalSeconds:0.###} s for earlier calls of its pessimistic "
+                    + "transaction, which lock their keys one after the other: lock many keys with a single LockAsync"
             );
     }
 
@@ -554,8 +554,8 @@ internal sealed class Transaction : ITransaction
         _failure is TxnRetryableException or OperationCanceledException && _commit is null
             ? _failure
             : new InvalidOperationException(
-                $"transaction {StartTimestamp} has ended, so this call has no effect: await all calls and scans of a transaction before you "
-                    + "commit it, roll it back or dispose of it",
+                $"transaction {StartTimestamp} has ended, so this call has no effect: "
+                    + "await all calls and scans of a transaction before you commit it, roll it back or dispose of it",
                 _failure
             );
 
@@ -566,8 +566,8 @@ internal sealed class Transaction : ITransaction
     {
         if (_isReadOnly)
             throw new InvalidRequestException(
-                "a transaction with a given start timestamp can only read, because another one may have the same timestamp: "
-                    + "begin one without it, and compare the values that must not have changed"
+                "a transaction with a given start timestamp can only read, because another one may have the same "
+                    + "timestamp: begin one without it, and compare the values that must not have changed"
             );
     }
 

@@ -54,9 +54,11 @@ public sealed record WatchOptions
             ?? this switch
             {
                 _ when range.End.Span is [0] || (!range.End.IsEmpty && range.Start == range.End) =>
-                    $"the range from {KeyText.Brief(range.Start.Span)} up to {KeyText.Brief(range.End.Span)} has no keys",
+                    $"the range from {KeyText.Brief(range.Start.Span)} up to {KeyText.Brief(range.End.Span)} has no "
+                        + "keys",
                 { Raw: true } and ({ Ordered: true } or { PreviousValues: true } or { From: not null }) =>
-                    "raw keys have no versions: a watch of them can't be ordered, begin in the past, or have previous values",
+                    "raw keys have no versions: a watch of them can't be ordered, begin in the past, "
+                        + "or have previous values",
                 { MaxBufferBytes: < 1024 } => "MaxBufferBytes must be at least 1024",
                 _ => null,
             };

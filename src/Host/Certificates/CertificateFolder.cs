@@ -122,7 +122,8 @@ internal sealed partial class CertificateFolder(string path)
                 ExitCode.Failed,
                 Has(Authority)
                     ? $"cannot use the authority in {path}: {e.Message}"
-                    : $"{path} has no authority: create one with tkv cert create authority, or name its folder with --dir"
+                    : $"{path} has no authority: create one with tkv cert create authority, "
+                        + "or name its folder with --dir"
             );
         }
     }

@@ -80,7 +80,8 @@ internal sealed class AccessCommand(CommonOptions common)
         };
         var command = new Command(
             "limit",
-            "Show or change the limits of keyspaces\n\nExample: tkv ctl keyspace limit shop --requests 5000 --size 10GiB"
+            "Show or change the limits of keyspaces\n\n"
+                + "Example: tkv ctl keyspace limit shop --requests 5000 --size 10GiB"
         )
         {
             name,
@@ -119,7 +120,8 @@ internal sealed class AccessCommand(CommonOptions common)
         var privilege = new Argument<string>("GRANT")
         {
             Description =
-                "read, or write (which includes read), on a keyspace; monitor, to see the cluster's state; admin, for everything",
+                "read, or write (which includes read), on a keyspace; monitor, to see the cluster's state; "
+                + "admin, for everything",
         };
         privilege.AcceptOnlyFromAmong([.. Enum.GetValues<Privilege>().Select(NameOf)]);
         var keyspace = new Argument<string?>("KEYSPACE")

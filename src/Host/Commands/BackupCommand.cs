@@ -82,12 +82,14 @@ internal sealed class BackupCommand
                 );
             var (backup, sections) = await client.Backups.RestoreAsync(location, options, cancellation);
             display.Notice(
-                $"restored and verified {BackupPrinter.Amount(sections.Sum(s => s.Keys), sections.Sum(s => s.Bytes), watch.Elapsed)}"
+                "restored and verified "
+                    + $"{BackupPrinter.Amount(sections.Sum(s => s.Keys), sections.Sum(s => s.Bytes), watch.Elapsed)}"
             );
             Printer(parsed).Sections(backup, sections);
             if (!options.WithSettings && backup.Settings.Count + backup.PlacementRules.Count > 0)
                 display.Notice(
-                    "the backup's settings and placement rules were left out (--with-settings); 'tkv backup show' lists them"
+                    "the backup's settings and placement rules were left out (--with-settings); "
+                        + "'tkv backup show' lists them"
                 );
         });
     }
@@ -173,7 +175,8 @@ internal sealed class BackupCommand
         WithAction(
             new Command(
                 "show",
-                "Describe a backup, with its checksums, and the times that logs can restore\n\nExample: tkv backup show ./backups"
+                "Describe a backup, with its checksums, and the times that logs can restore\n\n"
+                    + "Example: tkv backup show ./backups"
             )
             {
                 _flags.Location,
@@ -194,7 +197,8 @@ internal sealed class BackupCommand
         WithAction(
             new Command(
                 "verify",
-                "Read and check every file of a backup and of the logs; needs no cluster\n\nExample: tkv backup verify ./backups"
+                "Read and check every file of a backup and of the logs; needs no cluster\n\n"
+                    + "Example: tkv backup verify ./backups"
             )
             {
                 _flags.Location,
@@ -221,7 +225,8 @@ internal sealed class BackupCommand
                 var watch = Stopwatch.StartNew();
                 var backup = await location.VerifyAsync(name, _flags.ReadKey(parsed), display, cancellation);
                 display.Notice(
-                    $"backup {backup.Name} is intact: checked {BackupPrinter.Amount(backup.Keys, backup.Bytes, watch.Elapsed)}"
+                    $"backup {backup.Name} is intact: checked "
+                        + $"{BackupPrinter.Amount(backup.Keys, backup.Bytes, watch.Elapsed)}"
                 );
                 Printer(parsed).Sections(backup, backup.Sections);
             }

@@ -40,7 +40,8 @@ internal sealed class BackupFlags
         {
             Description =
                 "Size of the keys and values to move in a second, such as 50MiB, or 'unlimited' "
-                + $"(default: {BackupOptions.DefaultBytesPerSecondPerStore >> 20}MiB for each store when backing up, otherwise unlimited)",
+                + $"(default: {BackupOptions.DefaultBytesPerSecondPerStore >> 20}MiB for each store when backing up, "
+                + "otherwise unlimited)",
             HelpName = "SIZE",
         };
 

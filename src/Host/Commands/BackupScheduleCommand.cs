@@ -75,8 +75,9 @@ internal static class BackupScheduleCommand
         var command = new Command(
             "add",
             "Add a schedule\n\n"
-                + "The node that runs PD makes the backups. So all PD nodes must share the folder, and have S3's credentials and the "
-                + "encryption key. Paths must be absolute. Without --keep and --keep-for, all backups are kept.\n\n"
+                + "The node that runs PD makes the backups. "
+                + "So all PD nodes must share the folder, and have S3's credentials and the encryption key. "
+                + "Paths must be absolute. Without --keep and --keep-for, all backups are kept.\n\n"
                 + "Example: tkv backup schedule add nightly s3://backups/shop --cron @daily --keep 7"
         )
         {

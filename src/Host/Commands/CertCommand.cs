@@ -140,7 +140,8 @@ internal static class CertCommand
         parsed.InvocationConfiguration.Output.Write(
             string.Create(
                 CultureInfo.InvariantCulture,
-                $"wrote {certificates.CertificateFile(name)} and {certificates.KeyFile(name)}, valid until {end.UtcDateTime:u}\n"
+                $"wrote {certificates.CertificateFile(name)} and {certificates.KeyFile(name)}, "
+                    + $"valid until {end.UtcDateTime:u}\n"
             )
         );
 }

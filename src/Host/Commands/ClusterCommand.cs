@@ -63,7 +63,8 @@ internal static class ClusterCommand
                         if (watch.Elapsed > common.Timeout(parsed))
                             throw new CommandException(
                                 ExitCode.Failed,
-                                $"{why}: check that it runs, and its PD nodes, too (all of them for the cluster's first start, else a majority)"
+                                $"{why}: check that it runs, and its PD nodes, "
+                                    + "too (all of them for the cluster's first start, else a majority)"
                             );
                         await Task.Delay(_pollInterval, cancellation);
                     }
@@ -110,7 +111,8 @@ internal static class ClusterCommand
                         output.JsonLine(json => ClusterJson.WriteSafeToStop(json, reasons));
                     else
                         output.Line(
-                            $"{address} is {(reasons.Count == 0 ? "safe to stop" : $"not safe to stop: {string.Join("; ", reasons)}")}"
+                            $"{address} is "
+                                + $"{(reasons.Count == 0 ? "safe to stop" : $"not safe to stop: {string.Join("; ", reasons)}")}"
                         );
                     return reasons.Count == 0 ? ExitCode.Done : ExitCode.Failed;
                 }));

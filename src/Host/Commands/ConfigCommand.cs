@@ -13,7 +13,8 @@ internal static class ConfigCommand
         var value = new Argument<string>("VALUE")
         {
             Description =
-                "New value, for example 8, 30m, on, or zone,host for a list; without it, the value of the configuration file applies again",
+                "New value, for example 8, 30m, on, or zone,host for a list; "
+                + "without it, the value of the configuration file applies again",
             Arity = ArgumentArity.ZeroOrOne,
         };
         var set = new Command(

@@ -104,7 +104,8 @@ internal sealed class FeedCommand(CommonOptions common)
     {
         var name = NameArgument();
         var help =
-            $"Remove a feed after its next checkpoint; its log can still be restored\n\nExample: tkv {path} {DefaultName}";
+            "Remove a feed after its next checkpoint; its log can still be restored\n\n"
+            + $"Example: tkv {path} {DefaultName}";
         return WithAction(new Command(VerbOf(path), help) { name }, (client, parsed, output, cancellation) =>
             RemoveAsync(client, parsed.GetRequiredValue(name), output, cancellation)
         );
@@ -208,7 +209,8 @@ internal sealed class FeedCommand(CommonOptions common)
                 output.Message($"feed {info.Feed.Name} waits for {info.WaitingFor}");
             if (info.GapReason is not null)
                 output.Message(
-                    $"the log of feed {info.Feed.Name} has a gap, because {info.GapReason}. 'tkv backup show' lists the times before it"
+                    $"the log of feed {info.Feed.Name} has a gap, because {info.GapReason}. "
+                        + "'tkv backup show' lists the times before it"
                 );
         }
     }

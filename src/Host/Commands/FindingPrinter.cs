@@ -74,7 +74,8 @@ internal static class FindingPrinter
             output.Line("\nRight now, the loss of");
         foreach (var outcome in report.Survival)
             output.Line(
-                $"    {outcome.Failure, -14} {(outcome.Stops.Length == 0 ? "would stop nothing" : $"could stop {outcome.Stops}")}"
+                $"    {outcome.Failure, -14} "
+                    + $"{(outcome.Stops.Length == 0 ? "would stop nothing" : $"could stop {outcome.Stops}")}"
             );
     }
 

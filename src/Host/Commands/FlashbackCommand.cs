@@ -32,9 +32,9 @@ internal static class FlashbackCommand
         var command = new Command(
             "flashback",
             "Undo recent changes of transactional keys\n\n"
-                + "The keys get the values that they had at TIME, as long as garbage collection has kept them. Meanwhile the range refuses "
-                + "requests, and its open transactions are rolled back. Keys that did not exist then are deleted. "
-                + "Raw keys have no history, and don't change.\n\n"
+                + "The keys get the values that they had at TIME, as long as garbage collection has kept them. "
+                + "Meanwhile the range refuses requests, and its open transactions are rolled back. "
+                + "Keys that did not exist then are deleted. Raw keys have no history, and don't change.\n\n"
                 + "Example: tkv ctl flashback user: 'user;' --to 5m"
         )
         {

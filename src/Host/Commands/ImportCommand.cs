@@ -65,7 +65,8 @@ internal static class ImportCommand
         var id = new Argument<ulong>("ID") { Description = "Id of the import" };
         var command = new Command(
             "abort",
-            "Delete what an import has written, and open its keys again\n\nExample: tkv ctl import abort 471445379297247232"
+            "Delete what an import has written, and open its keys again\n\n"
+                + "Example: tkv ctl import abort 471445379297247232"
         )
         {
             id,

@@ -47,7 +47,8 @@ internal static class KeyspaceCommand
         var name = new Argument<string>("NAME") { Description = "Name of 1 to 20 letters, digits, - and _" };
         var command = new Command(
             "create",
-            "Create a keyspace and print its id, which is part of each of its keys\n\nExample: tkv ctl keyspace create shop"
+            "Create a keyspace and print its id, which is part of each of its keys\n\n"
+                + "Example: tkv ctl keyspace create shop"
         )
         {
             name,

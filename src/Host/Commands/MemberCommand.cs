@@ -56,7 +56,8 @@ internal static class MemberCommand
         var command = new Command(
             "add",
             "Add a member\n\n"
-                + "Start its node before or after this command. The node's tikv.meta.members must name it under the same id.\n\n"
+                + "Start its node before or after this command. "
+                + "The node's tikv.meta.members must name it under the same id.\n\n"
                 + "Example: tkv ctl member add 4 10.0.0.4:2551"
         )
         {

@@ -14,7 +14,8 @@ internal static class OperatorCommand
     {
         var add = new Command(
             "add",
-            "Begin a change of a region, in place of the one that PD may have begun\n\nExample: tkv ctl operator add transfer-leader 4 2"
+            "Begin a change of a region, in place of the one that PD may have begun\n\n"
+                + "Example: tkv ctl operator add transfer-leader 4 2"
         )
         {
             Add(common, "transfer-leader", "Let another store lead a region", ["REGION", "STORE"], (admin, ids, c) =>

@@ -37,7 +37,8 @@ internal static class PlaygroundCommand
         var pds = new Option<int?>("--pds")
         {
             Description =
-                "Number of stores whose nodes can run PD, counted from the first; fixed at the first start (default: all, at most 3)",
+                "Number of stores whose nodes can run PD, counted from the first; fixed at the first start (default: "
+                + "all, at most 3)",
             HelpName = "N",
         };
         pds.Validators.Add(result =>
@@ -195,7 +196,8 @@ internal static class PlaygroundCommand
             throw new CommandException(
                 ExitCode.Failed,
                 $"the cluster in {directory} was created "
-                    + $"{(known is null ? "without --sites" : $"with --sites {known}")}: start it that way, or use an empty directory"
+                    + $"{(known is null ? "without --sites" : $"with --sites {known}")}: "
+                    + "start it that way, or use an empty directory"
             );
         }
 

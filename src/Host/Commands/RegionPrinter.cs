@@ -75,7 +75,8 @@ internal static class RegionPrinter
         if (region.Status is not { } status)
             return;
         output.Line(
-            $"size    {Sizes.Text(status.Statistics?.ApproximateSize ?? 0)}, about {Text(status.Statistics?.ApproximateKeys ?? 0)} keys"
+            $"size    {Sizes.Text(status.Statistics?.ApproximateSize ?? 0)}, "
+                + $"about {Text(status.Statistics?.ApproximateKeys ?? 0)} keys"
         );
         output.Line($"load    {Rate(region, s => s.WriteRequests)} writes, {Rate(region, s => s.ReadRequests)} reads");
         output.Line($"state   {Problems(region)}");

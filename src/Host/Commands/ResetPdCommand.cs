@@ -52,7 +52,8 @@ internal static class ResetPdCommand
         var skip = new Option<int>("--skip-seconds")
         {
             Description =
-                "How far timestamps move beyond this machine's clock; raise it if the clocks of the lost nodes were ahead",
+                "How far timestamps move beyond this machine's clock; "
+                + "raise it if the clocks of the lost nodes were ahead",
             HelpName = "SECONDS",
             DefaultValueFactory = _ => 3,
         };
@@ -110,7 +111,8 @@ internal static class ResetPdCommand
                 ExitCode.Failed,
                 $"nothing was changed: nodes still run at {Text(running)}, "
                     + $"so PD has a majority{(reset.HasState ? " with this node" : "")}. "
-                    + "Start this node, and replace lost members with 'tkv ctl member replace'. If those are new nodes, stop them first"
+                    + "Start this node, and replace lost members with 'tkv ctl member replace'. "
+                    + "If those are new nodes, stop them first"
             );
         }
     }
@@ -135,10 +137,12 @@ internal static class ResetPdCommand
 
     private static string Describe(PdReset reset) =>
         reset.HasState
-            ? $"member {Text([reset.Member])} goes on without {(reset.Others.Count == 0 ? "other members" : Text(reset.Others))}. "
+            ? $"member {Text([reset.Member])} goes on without "
+                + $"{(reset.Others.Count == 0 ? "other members" : Text(reset.Others))}. "
                 + "PD's last changes, such as new keyspaces or settings, may be lost"
-            : $"this node has no copy of PD's state. It becomes member {Text([reset.Member])} in place of {Text(reset.Others)}. "
-                + "The names of keyspaces, placement rules, settings and GC barriers are lost. If a PD node is left, run the command there";
+            : $"this node has no copy of PD's state. It becomes member {Text([reset.Member])} in place of "
+                + $"{Text(reset.Others)}. The names of keyspaces, placement rules, "
+                + "settings and GC barriers are lost. If a PD node is left, run the command there";
 
     private static void Report(PdReset reset, Output output)
     {
@@ -161,7 +165,8 @@ internal static class ResetPdCommand
         output.Message(
             reset.HasState
                 ? "1. Start this node as before, and all other nodes that are left"
-                : $"1. Start this node with --role pd,store, and give it and all other nodes that are left --seed {seed}"
+                : "1. Start this node with --role pd,store, "
+                    + $"and give it and all other nodes that are left --seed {seed}"
         );
         output.Message("2. If stores are lost, too: 'tkv ctl store list', then 'tkv ctl unsafe recover ID...'");
         output.Message("3. Add PD nodes again: 'tkv ctl member add'");

@@ -22,7 +22,8 @@ internal sealed class ScanFlags
         _limit = new Option<int?>("--limit")
         {
             Description =
-                $"Print at most this many keys (default: {defaultLimit?.ToString(CultureInfo.InvariantCulture) ?? "all"})",
+                "Print at most this many keys (default: "
+                + $"{defaultLimit?.ToString(CultureInfo.InvariantCulture) ?? "all"})",
             HelpName = "N",
         };
         _limit.Validators.Add(result =>

@@ -98,7 +98,8 @@ internal static class SchedulerCommand
         var command = new Command(
             verb,
             $"{description}\n\nExample: "
-                + $"tkv ctl scheduler {verb} {(change == SchedulerChange.Pause ? "balance-region 600" : "evict-leader --store 2")}"
+                + $"tkv ctl scheduler {verb} "
+                + $"{(change == SchedulerChange.Pause ? "balance-region 600" : "evict-leader --store 2")}"
         )
         {
             name,

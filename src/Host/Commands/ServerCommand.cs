@@ -25,8 +25,8 @@ internal static class ServerCommand
     private static readonly Option<string?> _stopWait = new("--stop-wait")
     {
         Description =
-            "After Ctrl-C or SIGTERM, keep serving for up to this time, such as 2m, until the cluster can spare the node "
-            + "(default: stop at once)",
+            "After Ctrl-C or SIGTERM, keep serving for up to this time, such as 2m, "
+            + "until the cluster can spare the node (default: stop at once)",
         HelpName = "TIME",
     };
 
@@ -42,13 +42,15 @@ internal static class ServerCommand
         var role = new Option<string?>("--role")
         {
             Description =
-                "Roles of the node: pd, store or both; auto is both if --seed names this node, else store (default: pd,store)",
+                "Roles of the node: pd, store or both; auto is both if --seed names this node, else store (default: "
+                + "pd,store)",
             HelpName = "pd,store",
         };
         var site = new Option<string?>("--site")
         {
             Description =
-                "Data centre or zone of the node, in a cluster over several sites; it becomes the label zone (default: none)",
+                "Data centre or zone of the node, in a cluster over several sites; "
+                + "it becomes the label zone (default: none)",
             HelpName = "NAME",
         };
         var data = new Option<DirectoryInfo?>("--data")
@@ -65,14 +67,15 @@ internal static class ServerCommand
         var host = new Option<string?>("--host")
         {
             Description =
-                "Name, IPv4 or IPv6 address on which this node listens, and by which other nodes reach it; the node waits "
-                + "until a name resolves (default: 127.0.0.1)",
+                "Name, IPv4 or IPv6 address on which this node listens, and by which other nodes reach it; "
+                + "the node waits until a name resolves (default: 127.0.0.1)",
             HelpName = "HOST",
         };
         var advertiseHost = new Option<string?>("--advertise-host")
         {
             Description =
-                "Name or address by which clients reach this node (default: --host); for mapped ports, see tikv.grpc.advertised-port",
+                "Name or address by which clients reach this node (default: "
+                + "--host); for mapped ports, see tikv.grpc.advertised-port",
             HelpName = "HOST",
         };
         var port = new Option<int?>("--port")
@@ -106,7 +109,8 @@ internal static class ServerCommand
         var noGrpc = new Option<bool>("--no-grpc")
         {
             Description =
-                "Do not open the ports for clients (PD 2379, store 20160, status of the store 20180; settings: tikv.grpc)",
+                "Do not open the ports for clients (PD 2379, store 20160, status of the store 20180; settings: "
+                + "tikv.grpc)",
         };
         var allowPlaintext = new Option<bool>("--allow-plaintext")
         {
@@ -123,8 +127,8 @@ internal static class ServerCommand
         var probes = new Option<string?>("--probes")
         {
             Description =
-                "Further port without TLS, for Kubernetes and load balancers; it has only the statuses of /alive and /ready "
-                + "(default: none)",
+                "Further port without TLS, for Kubernetes and load balancers; "
+                + "it has only the statuses of /alive and /ready (default: none)",
             HelpName = "HOST:PORT",
         };
         var command = new Command("server", Description)

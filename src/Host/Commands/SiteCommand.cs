@@ -168,7 +168,8 @@ internal sealed class SiteCommand(CommonOptions common)
                     output.Message($"removed the plan of {Owner(parsed.GetValue(_keyspace))}");
                     if (parsed.GetValue(_keyspace) is null)
                         output.Message(
-                            "replicas, leaders and PD may now move to any site, so the loss of one could stop the cluster"
+                            "replicas, leaders and PD may now move to any site, "
+                                + "so the loss of one could stop the cluster"
                         );
                 }));
         return command;
@@ -291,7 +292,8 @@ internal sealed class SiteCommand(CommonOptions common)
             && sites.Exists(site => report.Survival.Any(s => s.Failure == $"site {site.Name}" && s.Stops.Length > 0))
         )
             output.Message(
-                "\nThe goal is not met. Check the PD nodes, and other rules that replace the plan: tkv ctl placement show"
+                "\nThe goal is not met. Check the PD nodes, and other rules that replace the plan: "
+                    + "tkv ctl placement show"
             );
     }
 

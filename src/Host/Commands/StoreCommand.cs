@@ -32,7 +32,8 @@ internal static class StoreCommand
     {
         var command = new Command(
             "list",
-            "List all stores, including removed ones, and warn if data has too few replicas\n\nExample: tkv ctl store list"
+            "List all stores, including removed ones, and warn if data has too few replicas\n\n"
+                + "Example: tkv ctl store list"
         );
         command.SetAction((parsed, cancellation) => common.WithAdmin(parsed, cancellation, async (admin, output) =>
                 {
@@ -78,7 +79,8 @@ internal static class StoreCommand
         var force = new Option<bool>("--force")
         {
             Description =
-                "Declare the store destroyed for good, so that a new store can use its address at once; refused while the store is alive",
+                "Declare the store destroyed for good, so that a new store can use its address at once; "
+                + "refused while the store is alive",
         };
         var command = new Command(
             "remove",
@@ -96,7 +98,8 @@ internal static class StoreCommand
                     var store = await FindAsync(admin, parsed.GetRequiredValue(id), cancellation);
                     await admin.Stores.RemoveAsync(store.Store.Id, parsed.GetValue(force), cancellation);
                     output.Message(
-                        $"store {Text(store.Store.Id)} is being removed; 'tkv ctl store show {Text(store.Store.Id)}' shows the progress"
+                        $"store {Text(store.Store.Id)} is being removed; "
+                            + $"'tkv ctl store show {Text(store.Store.Id)}' shows the progress"
                     );
                 }));
         return command;

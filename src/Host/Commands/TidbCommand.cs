@@ -18,7 +18,8 @@ internal static class TidbCommand
         var initSql = new Command(
             "init-sql",
             "Print the SQL statements that make TiDB push down only what the stores implement\n\n"
-                + $"Give them to TiDB's first start with -initialize-sql-file, or run them on every TiDB server.{Example}"
+                + "Give them to TiDB's first start with -initialize-sql-file, "
+                + $"or run them on every TiDB server.{Example}"
         )
         {
             scansOnly,

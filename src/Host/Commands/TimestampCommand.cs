@@ -15,7 +15,8 @@ internal static class TimestampCommand
         {
             Arity = ArgumentArity.ZeroOrOne,
             Description =
-                "Timestamp to explain, without asking PD how far it was ahead of the time of day (default: request a new one)",
+                "Timestamp to explain, without asking PD how far it was ahead of the time of day (default: "
+                + "request a new one)",
         };
         given.Validators.Add(result =>
         {

@@ -25,7 +25,8 @@ internal sealed class TransferCommands(CommonOptions common, KeyNotation keys, b
         var file = new Argument<string>("FILE")
         {
             Description =
-                $"File of key<TAB>value{(isTransactional ? "" : "[<TAB>ttl=SECONDS]")} lines in UTF-8, or - for standard input",
+                $"File of key<TAB>value{(isTransactional ? "" : "[<TAB>ttl=SECONDS]")} lines in UTF-8, "
+                + "or - for standard input",
         };
         var fromLine = new Option<long>("--from-line")
         {

@@ -101,7 +101,8 @@ internal static class TxnCommand
         var (start, end) = RawCommand.RangeArguments();
         var command = new Command(
             "scan",
-            "Print the keys from START (inclusive) to END (exclusive) in order\n\nExample: tkv txn scan user: user:\\xFF --limit 10"
+            "Print the keys from START (inclusive) to END (exclusive) in order\n\n"
+                + "Example: tkv txn scan user: user:\\xFF --limit 10"
         )
         {
             start,
@@ -155,7 +156,8 @@ internal static class TxnCommand
                         if (words is ["begin" or "commit" or "rollback", ..])
                             throw new CommandException(
                                 ExitCode.BadUsage,
-                                $"\"{words[0]}\" is not allowed: the file is a single transaction; nothing was committed"
+                                $"\"{words[0]}\" is not allowed: "
+                                    + "the file is a single transaction; nothing was committed"
                             );
                         await session.ExecuteAsync(words, cancellation);
                     }
@@ -171,8 +173,9 @@ internal static class TxnCommand
             "Run operations interactively\n\n"
                 + $"Operations: {TxnSession.Operations}. exit or quit ends the shell.\n\n"
                 + "Without begin, each operation is its own transaction. Put words that contain blanks in quotes. "
-                + "An operation that fails rolls back its transaction; it also ends the shell if the input is not a terminal. "
-                + "A transaction that is open at the end is rolled back, with exit status 1 if it has written anything.\n\n"
+                + "An operation that fails rolls back its transaction; "
+                + "it also ends the shell if the input is not a terminal. A transaction that is open at the end is "
+                + "rolled back, with exit status 1 if it has written anything.\n\n"
                 + "Example: tkv txn shell"
         );
         command.SetAction((parsed, cancellation) => WithClient(parsed, cancellation, async (client, output) =>

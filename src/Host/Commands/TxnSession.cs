@@ -101,7 +101,8 @@ internal sealed partial class TxnSession(
             ? [.. words.Groups["word"].Captures.Select(word => word.Value)]
             : throw new CommandException(
                 ExitCode.BadUsage,
-                $"{line}: a word that begins with a quote must end at the next quote; inside it, write \\x22 for \" and \\x27 for '"
+                $"{line}: a word that begins with a quote must end at the next quote; "
+                    + "inside it, write \\x22 for \" and \\x27 for '"
             );
     }
 

@@ -34,7 +34,8 @@ internal static class UnsafeCommand
         var command = new Command(
             "recover",
             "Recover regions that lost the majority of their replicas with destroyed stores\n\n"
-                + "The remaining replicas go on alone, even learners. Writes that only the destroyed stores had are lost.\n"
+                + "The remaining replicas go on alone, even learners. "
+                + "Writes that only the destroyed stores had are lost.\n"
                 + "The command shows what it would do and asks first. It can be interrupted and repeated.\n"
                 + "It fails if it makes no progress for the time of --timeout.\n\n"
                 + "Example: tkv ctl unsafe recover 4 5"
@@ -170,7 +171,8 @@ internal static class UnsafeCommand
         private static string Describe(RegionRecovery now, bool fills) =>
             now.WaitsForStores.Count > 0
                 ? $"waiting for the regions of store {string.Join(", ", now.WaitsForStores)}"
-                : $"{Words.Count(now.Regions.Count, "region")} without a majority, {now.WithoutLeader} more without a leader"
+                : $"{Words.Count(now.Regions.Count, "region")} without a majority, "
+                    + $"{now.WithoutLeader} more without a leader"
                     + (fills ? $", {Words.Count(now.LostRanges.Count, "empty region")} to create" : "");
 
         private void Show(RegionRecovery found, RegionPrinter.KeyFormat format)
@@ -178,8 +180,8 @@ internal static class UnsafeCommand
             if (found.Regions.Count > 0)
             {
                 output.Message(
-                    $"{Words.Count(found.Regions.Count, "region")} lost the majority of the replicas, and can go on without them. "
-                        + "The last writes may be lost:"
+                    $"{Words.Count(found.Regions.Count, "region")} lost the majority of the replicas, "
+                        + "and can go on without them. The last writes may be lost:"
                 );
                 Show(found.Regions, format);
                 ShowLoss(found);
@@ -207,8 +209,8 @@ internal static class UnsafeCommand
                     $"A learner's copy takes over in {Words.Count(inherited, "region")}, because no voter is left."
                 );
             output.Message(
-                "Writes are lost from about a second before the remaining replicas last heard from their leader's store, "
-                    + "or from earlier if they were catching up:"
+                "Writes are lost from about a second before the remaining replicas last heard from their leader's "
+                    + "store, or from earlier if they were catching up:"
             );
             foreach (var (store, time) in found.LastHeard.OrderBy(heard => heard.Key))
                 output.Message($"  store {store}: {time?.ToString("u", CultureInfo.InvariantCulture) ?? "unknown"}");

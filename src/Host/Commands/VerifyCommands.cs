@@ -57,7 +57,8 @@ internal static class VerifyCommands
                     {
                         output.Alert(
                             "The replica that differs may be the only right one. "
-                                + "Choose which ones go: tkv ctl region replace-replica ID STORE (docs/operating/recovery.md)"
+                                + "Choose which ones go: tkv ctl region replace-replica ID STORE "
+                                + "(docs/operating/recovery.md)"
                         );
                     }
 

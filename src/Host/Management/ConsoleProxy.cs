@@ -96,7 +96,8 @@ internal sealed class ConsoleProxy : IAsyncDisposable
         {
             await Results
                 .Text(
-                    "open the address that tkv console has printed; it works once, so run the command again for another browser\n",
+                    "open the address that tkv console has printed; "
+                        + "it works once, so run the command again for another browser\n",
                     statusCode: StatusCodes.Status403Forbidden
                 )
                 .ExecuteAsync(http);

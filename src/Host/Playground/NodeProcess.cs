@@ -92,7 +92,8 @@ internal sealed class NodeProcess(int number, string root, PlaygroundOptions opt
             messages(
                 string.Create(
                     CultureInfo.InvariantCulture,
-                    $"node {number} did not stop within {_stopTimeout.TotalSeconds:0} s: killing process {child.Process.Id}"
+                    $"node {number} did not stop within {_stopTimeout.TotalSeconds:0} s: "
+                        + $"killing process {child.Process.Id}"
                 )
             );
             await KillAsync();

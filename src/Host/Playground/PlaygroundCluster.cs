@@ -78,7 +78,8 @@ internal sealed class PlaygroundCluster : IAsyncDisposable
         {
             if (_tidb is not null)
                 _output.Alert(
-                    $"{await _tidb.EndedAsync(cancellation)}. Its log is {_tidb.LogFile}. Restart the playground to get SQL back"
+                    $"{await _tidb.EndedAsync(cancellation)}. Its log is {_tidb.LogFile}. "
+                        + "Restart the playground to get SQL back"
                 );
         }
         catch (OperationCanceledException) when (cancellation.IsCancellationRequested)
@@ -206,7 +207,8 @@ internal sealed class PlaygroundCluster : IAsyncDisposable
         {
             throw new CommandException(
                 ExitCode.Failed,
-                $"the stores were not ready within {_startTimeout.TotalSeconds:0} s: PD needs a majority of the stores that can run it"
+                $"the stores were not ready within {_startTimeout.TotalSeconds:0} s: "
+                    + "PD needs a majority of the stores that can run it"
             );
         }
 

@@ -38,6 +38,7 @@ internal sealed class PlaygroundTls
 
     public string Hint =>
         $"Commands need a certificate, and browsers tkv console. For the user {User}:\n"
-        + $"  export TKV_CACERT='{_folder.CertificateFile(CertificateFolder.Authority)}' TKV_CERT='{_folder.CertificateFile(User)}' "
-        + $"TKV_KEY='{_folder.KeyFile(User)}'\nFor further users:\n  {RepositoryScript.ProgramName} cert create user NAME --dir '{_path}'";
+        + $"  export TKV_CACERT='{_folder.CertificateFile(CertificateFolder.Authority)}' "
+        + $"TKV_CERT='{_folder.CertificateFile(User)}' TKV_KEY='{_folder.KeyFile(User)}'\nFor further users:\n"
+        + $"  {RepositoryScript.ProgramName} cert create user NAME --dir '{_path}'";
 }

@@ -51,8 +51,9 @@ internal sealed class TidbProcess(string program, string directory, int portOffs
         Directory.CreateDirectory(directory);
         await File.WriteAllTextAsync(Path.Combine(directory, "init.sql"), TidbSetup.Script(), cancellation);
         var arguments =
-            $"-store tikv -path {endpoints} -host {PlaygroundAddress.Host} -P {Port} -status-host {PlaygroundAddress.Host} "
-            + $"-status {StatusPort} -socket= -temp-dir temp -log-file tidb.log -initialize-sql-file init.sql";
+            $"-store tikv -path {endpoints} -host {PlaygroundAddress.Host} -P {Port} -status-host "
+            + $"{PlaygroundAddress.Host} -status {StatusPort} -socket= -temp-dir temp -log-file tidb.log "
+            + "-initialize-sql-file init.sql";
         try
         {
             _process = ChildProcess.Start(new ProcessStartInfo(program, arguments) { WorkingDirectory = directory });

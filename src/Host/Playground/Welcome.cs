@@ -50,7 +50,8 @@ internal static class Welcome
         var commands = "";
         if (options.IsDemo)
             commands =
-                $"Watch regions split and spread: open the console, or run in a second terminal\n  {RepositoryScript.ProgramName} ctl top{endpoint}\n";
+                "Watch regions split and spread: open the console, or run in a second terminal\n"
+                + $"  {RepositoryScript.ProgramName} ctl top{endpoint}\n";
         else if (options.TidbProgram is not null)
             commands = "Try it in a second terminal, with the mysql command above.\n";
         else if (Endpoints(options).Length > 0)
@@ -58,8 +59,10 @@ internal static class Welcome
                 $"Try it in a second terminal:\n  {RepositoryScript.ProgramName} raw put hello world{endpoint}\n";
         if (options.Sites is { Names: [var site, ..] })
         {
-            return $"Look at the sites in a second terminal:\n  {RepositoryScript.ProgramName} ctl site show --endpoint {Endpoints(options)}\n"
-                + $"Enter 'cut {site}' here to cut that site off, and 'heal {site}'; or 'stop {site}' and 'start {site}'. Ctrl-C ends all.";
+            return "Look at the sites in a second terminal:\n"
+                + $"  {RepositoryScript.ProgramName} ctl site show --endpoint {Endpoints(options)}\n"
+                + $"Enter 'cut {site}' here to cut that site off, and 'heal {site}'; "
+                + $"or 'stop {site}' and 'start {site}'. Ctrl-C ends all.";
         }
 
         var store = Math.Min(2, options.Stores);

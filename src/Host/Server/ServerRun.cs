@@ -124,7 +124,8 @@ internal sealed class ServerRun(ServerOptions options, Output output)
     private static string Describe(GrpcNode? clients) =>
         clients is null
             ? ""
-            : $"; for clients PD {clients.Advertised.Pd}{(clients.StoreAddress is null ? "" : $", store {clients.Advertised.Store}")}";
+            : "; for clients PD "
+                + $"{clients.Advertised.Pd}{(clients.StoreAddress is null ? "" : $", store {clients.Advertised.Store}")}";
 
     private static string Describe(TimeSpan after, TikvHost host, TikvNodeOptions node, ManagementSettings management)
     {

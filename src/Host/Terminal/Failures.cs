@@ -28,7 +28,8 @@ internal static class Failures
             TikvException e => (ExitCode.Failed, e.Message),
             RemoteTransportException { InnerException: SocketException cause } e => (
                 ExitCode.Failed,
-                $"{e.Message.Replace(". See InnerException for details.", "", StringComparison.Ordinal)}: {cause.Message}"
+                $"{e.Message.Replace(". See InnerException for details.", "", StringComparison.Ordinal)}: "
+                    + $"{cause.Message}"
             ),
             RemoteTransportException e => (ExitCode.Failed, e.Message),
             OperationCanceledException => (ExitCode.Failed, "interrupted"),

@@ -51,6 +51,7 @@ internal sealed class ProgressLine(TextWriter messages, string what, long? total
             return rate;
         var share = Math.Min(1, (double)bytes / totalBytes.Value);
         var bar = (int)(share * 20);
-        return $"[{new string('#', bar)}{new string('.', 20 - bar)}] {share.ToString("P0", CultureInfo.InvariantCulture)} {rate}";
+        return $"[{new string('#', bar)}{new string('.', 20 - bar)}] "
+            + $"{share.ToString("P0", CultureInfo.InvariantCulture)} {rate}";
     }
 }

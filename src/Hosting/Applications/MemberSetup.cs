@@ -109,7 +109,8 @@ internal sealed class MemberSetup(NodePlan plan, SerializationSetup? serializers
             if (actual != needed)
                 throw new ConfigurationException(
                     $"a call after WithTikv has changed {key} from \"{needed}\" to \"{actual}\": "
-                        + $"move that call before WithTikv, and set the node's address and roles in {nameof(TikvNodeOptions)}"
+                        + "move that call before WithTikv, "
+                        + $"and set the node's address and roles in {nameof(TikvNodeOptions)}"
                 );
         }
     }

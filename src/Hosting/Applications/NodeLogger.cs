@@ -60,7 +60,8 @@ internal sealed class NodeLogger : UntypedActor, IRequiresMessageQueue<ILoggerMe
         new(level =>
             log.IsEnabled(LevelOf(level))
                 ? null
-                : $"the node's application drops such messages. First enable the level {LevelOf(level)} for its logging category {Category}"
+                : "the node's application drops such messages. "
+                    + $"First enable the level {LevelOf(level)} for its logging category {Category}"
         );
 
     protected override void OnReceive(object message)

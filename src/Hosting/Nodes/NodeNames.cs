@@ -50,7 +50,8 @@ internal static class NodeNames
                     report(
                         addresses.Length == 0
                             ? $"this node's name {name} does not resolve yet"
-                            : $"this node's name {name} resolves to {addresses[0]}, which is not an address of this machine"
+                            : $"this node's name {name} resolves to {addresses[0]}, "
+                                + "which is not an address of this machine"
                     );
                     reported = Stopwatch.StartNew();
                 }

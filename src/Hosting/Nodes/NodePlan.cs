@@ -12,7 +12,8 @@ namespace TiKvActors.Hosting.Nodes;
 internal sealed record NodePlan(Config Config, IReadOnlyList<Setup> Setups, GrpcNodeSettings Grpc)
 {
     public const string OneSerializationSetup =
-        "Akka keeps only one SerializationSetup: list all types in one TikvHyperion.Allow, and other serializers in HOCON";
+        "Akka keeps only one SerializationSetup: "
+        + "list all types in one TikvHyperion.Allow, and other serializers in HOCON";
 
     private static readonly Config _withTls = ConfigurationFactory.ParseString(
         "akka.remote.dot-netty.tcp.enable-ssl = on"

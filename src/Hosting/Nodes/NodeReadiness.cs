@@ -56,13 +56,13 @@ internal sealed record NodeReadiness(bool StorageOpen, bool MemberUp, bool PdKno
                         {
                             true => null,
                             false when Obstacle.Length > 0 => $"not a member of the cluster: {Obstacle}",
-                            false =>
-                                "not a member of the cluster yet (a new cluster needs all PD nodes, with the same tikv.meta.members; "
-                                    + "later, a majority is enough)",
+                            false => "not a member of the cluster yet (a new cluster needs all PD nodes, "
+                                + "with the same tikv.meta.members; later, a majority is enough)",
                         },
                         PdKnown ? null : "PD does not answer",
                         PdKnown && !Accepted && Refusals.Count == 0
-                            ? "PD has not registered the node's store yet, or the meta group has not accepted its member"
+                            ? "PD has not registered the node's store yet, "
+                                + "or the meta group has not accepted its member"
                             : null,
                         .. Refusals,
                         CatchingUp.Length == 0 ? null : CatchingUp,

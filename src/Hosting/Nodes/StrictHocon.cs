@@ -49,7 +49,8 @@ internal static class StrictHocon
         {
             if (!names.TryGetValue(name, out var meant))
                 throw new FormatException(
-                    $"{path}.{name} is not a setting; {path} has {string.Join(", ", names.Keys.Order(StringComparer.Ordinal))}"
+                    $"{path}.{name} is not a setting; {path} has "
+                        + $"{string.Join(", ", names.Keys.Order(StringComparer.Ordinal))}"
                 );
             if (value.IsEmpty)
                 throw new FormatException($"{path}.{name} has no value");

@@ -283,7 +283,8 @@ internal sealed class TikvHost : IAsyncDisposable
         {
             if (!_ownsSystem)
                 throw new InvalidOperationException(
-                    $"this actor system cannot be a member of the cluster any more: {reason.Why}. Start the application again to rejoin"
+                    $"this actor system cannot be a member of the cluster any more: {reason.Why}. "
+                        + "Start the application again to rejoin"
                 );
             Restarting?.Invoke(reason);
             // The next system could not listen without its name. Until the name resolves, this one serves what it can.

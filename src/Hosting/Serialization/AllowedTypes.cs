@@ -204,7 +204,8 @@ internal sealed class AllowedTypes
 
     private static ArgumentException Refused(Type type, string path) =>
         new(
-            $"{path} can't be sent with Hyperion, because it is or contains a {type}. Use numbers, strings, times, enums, actor references, "
-                + "the application's own types, and collections of these (docs/start/applications.md, \"Messages of your own\")"
+            $"{path} can't be sent with Hyperion, because it is or contains a {type}. "
+                + "Use numbers, strings, times, enums, actor references, the application's own types, "
+                + "and collections of these (docs/start/applications.md, \"Messages of your own\")"
         );
 }

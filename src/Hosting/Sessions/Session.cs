@@ -208,7 +208,8 @@ internal sealed class Session : UntypedActor, IWithTimers
         if (_waiting.Count >= _host.Settings.MaxWaiting)
             return SessionErrors.Of(
                 Kind.ServerIsBusy,
-                $"{_waiting.Count} requests of this session are already waiting: wait for responses before you send more"
+                $"{_waiting.Count} requests of this session are already waiting: "
+                    + "wait for responses before you send more"
             );
         if (request is not (TxnPutRequest or TxnDeleteRequest or TxnLockRequest))
             return null;
@@ -216,12 +217,14 @@ internal sealed class Session : UntypedActor, IWithTimers
         if (_bytes + bytes > _host.Settings.MaxSessionBytes)
             return SessionErrors.Of(
                 Kind.TooLarge,
-                $"the session would have {_bytes + bytes} bytes, the limit is {_host.Settings.MaxSessionBytes}: use several transactions"
+                $"the session would have {_bytes + bytes} bytes, the limit is {_host.Settings.MaxSessionBytes}: "
+                    + "use several transactions"
             );
         if (!_host.TryReserve(bytes))
             return SessionErrors.Of(
                 Kind.ServerIsBusy,
-                "the sessions of this node have reached their memory limit (tikv.txn.max-sessions-size): begin again later"
+                "the sessions of this node have reached their memory limit (tikv.txn.max-sessions-size): "
+                    + "begin again later"
             );
         _bytes += bytes;
         return null;

@@ -33,8 +33,9 @@ internal static class SessionErrors
         request is TxnCommitRequest
             ? Of(
                 Kind.Undetermined,
-                $"session {request.Session} no longer exists, and may have been committed: send a TxnOutcomeRequest to find out, "
-                    + "with its start timestamp and its primary key, which is the first key that it wrote or locked"
+                $"session {request.Session} no longer exists, and may have been committed: "
+                    + "send a TxnOutcomeRequest to find out, with its start timestamp and its primary key, "
+                    + "which is the first key that it wrote or locked"
             )
             : Of(
                 Kind.Aborted,

@@ -55,7 +55,8 @@ internal sealed class SessionHost(ActorSystem system, SessionSettings settings)
         {
             _client ??= CreateClient?.Invoke()
                 ?? throw new ConnectionFailedException(
-                    "transaction sessions need the node's ports for gRPC clients, which are not open (tikv.grpc.enabled)"
+                    "transaction sessions need the node's ports for gRPC clients, "
+                        + "which are not open (tikv.grpc.enabled)"
                 );
             return _client.Transactions;
         }

@@ -31,7 +31,8 @@ internal sealed class SessionRouter(SessionHost host, IActorRef region) : Untype
             case ITxnSessionRequest request when SessionIds.ShardOf(request.Session) is null:
                 Refuse(
                     request,
-                    $"\"{request.Session}\" is not the name of a session: use the name in the response to TxnBeginRequest"
+                    $"\"{request.Session}\" is not the name of a session: "
+                        + "use the name in the response to TxnBeginRequest"
                 );
                 break;
             case ITxnSessionRequest:

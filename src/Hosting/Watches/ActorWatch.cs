@@ -98,8 +98,8 @@ internal sealed class ActorWatch(SubscribeRequest request, long maxMessageBytes,
             if (bytes > _limit)
             {
                 throw new InvalidRequestException(
-                    $"a change of key {KeyText.Brief(change.Key.Span)} has {bytes} bytes, but there is room for {Math.Max(0, _limit)}: "
-                        + "raise max_response_bytes and the frame size, or set keys_only"
+                    $"a change of key {KeyText.Brief(change.Key.Span)} has {bytes} bytes, but there is room for "
+                        + $"{Math.Max(0, _limit)}: raise max_response_bytes and the frame size, or set keys_only"
                 );
             }
 

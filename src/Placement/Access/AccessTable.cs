@@ -177,7 +177,8 @@ internal sealed class AccessTable(
         return (grant.Privilege, grant.Keyspace) switch
         {
             _ when !IsName(grant.User) =>
-                $"a user's name has 1 to {MaxNameLength} characters, without slashes, control characters, or spaces at its ends",
+                $"a user's name has 1 to {MaxNameLength} characters, without slashes, control characters, "
+                    + "or spaces at its ends",
             (Privilege.Read or Privilege.Write, "") => $"the grant {Describe(grant)} needs a keyspace",
             (Privilege.Read or Privilege.Write, var name) => keyspace is null
                 ? $"there is no keyspace named {name}"

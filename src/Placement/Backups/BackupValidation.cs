@@ -14,7 +14,8 @@ internal static partial class BackupValidation
     public static string? WhyInvalid(BackupScheduleSpec? spec, long wall)
     {
         if (spec is null || !Name().IsMatch(spec.Name))
-            return "the name of a backup schedule must have 1 to 40 letters, digits, - and _, and begin with a letter or a digit";
+            return "the name of a backup schedule must have 1 to 40 letters, digits, - and _, "
+                + "and begin with a letter or a digit";
         if (spec.CalculateSize() > MaxBytes)
             return $"a backup schedule may have at most {MaxBytes} bytes";
         if (spec.KeepCount < 0 || spec.KeepMillis < 0 || spec.BytesPerSecond < 0)
@@ -45,8 +46,8 @@ internal static partial class BackupValidation
                 : "the location must be s3://BUCKET/PREFIX, or the absolute path of a folder";
         return S3Url().IsMatch(Uri.UnescapeDataString(location))
             ? null
-            : "the location must be s3://BUCKET/PREFIX, with no parameters but endpoint=URL and region=REGION, and without credentials: "
-                + "the PD nodes read those from their environment";
+            : "the location must be s3://BUCKET/PREFIX, with no parameters but endpoint=URL and region=REGION, "
+                + "and without credentials: the PD nodes read those from their environment";
     }
 
     private static string? WhyInvalidKey(string keyFile, string keyVariable) =>

@@ -92,7 +92,8 @@ public sealed class MergeChecker(long splitBytes, long splitRows)
         if (config.MergeScheduleLimit == 0)
             return "PD merges no regions, because merge-schedule-limit is 0";
         if (view.Stores.Uptime(view.Now) < config.SplitMergeInterval)
-            return "PD merges no regions until it has run for split-merge-interval, because it does not know earlier splits";
+            return "PD merges no regions until it has run for split-merge-interval, "
+                + "because it does not know earlier splits";
         if (WhyNotReady(info, view) is { Length: > 0 } why)
             return $"the region does not merge: {why}";
         if (new ReplicaChecker(view).Check(info) is { } repair)
@@ -124,7 +125,8 @@ public sealed class MergeChecker(long splitBytes, long splitRows)
         if (target is null)
             return "there is no region";
         if (view.IsBorder(border))
-            return $"the keys of region {target.Region.Id} belong to another keyspace, are of another kind, or have another placement rule";
+            return $"the keys of region {target.Region.Id} belong to another keyspace, are of another kind, "
+                + "or have another placement rule";
         if (
             SizeOf(info) + SizeOf(target) > MaxPart * splitBytes
             || info.Statistics.ApproximateKeys + target.Statistics.ApproximateKeys > MaxPart * splitRows

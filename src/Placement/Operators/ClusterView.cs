@@ -186,7 +186,8 @@ internal sealed class ClusterView(
     /// </summary>
     public string WhyNoSpace(Region region, IEnumerable<ulong> storeIds) =>
         storeIds.FirstOrDefault(id => IsFull(id) && region.Peers.All(p => p.StoreId != id)) is not 0 and var full
-            ? $"the disk of store {full} is full, so it takes no new replicas: free some space there, or use another store"
+            ? $"the disk of store {full} is full, so it takes no new replicas: "
+                + "free some space there, or use another store"
             : "";
 
     /// <summary>

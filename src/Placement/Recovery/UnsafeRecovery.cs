@@ -228,8 +228,9 @@ internal sealed class UnsafeRecovery(
                 return $"there is no store {id}: tkv ctl store list shows the stores";
             if (!StoreTable.IsGone(store) && stores.IsAlive(id, now))
             {
-                return $"store {id} may be alive: PD heard from it, or started, {stores.SilenceOf(id, now).TotalSeconds:0} s ago. "
-                    + $"If the store is destroyed, try again when it has been silent for {stores.DisconnectTime.TotalSeconds:0} s";
+                return $"store {id} may be alive: PD heard from it, or started, "
+                    + $"{stores.SilenceOf(id, now).TotalSeconds:0} s ago. If the store is destroyed, "
+                    + $"try again when it has been silent for {stores.DisconnectTime.TotalSeconds:0} s";
             }
         }
 

@@ -105,7 +105,8 @@ internal sealed class RegionExplainer(
         finding.Conclusion =
             able.Count == 0
                 ? "no store is better than the current ones"
-                : $"it could move from store {source} to store {able.MinBy(c => c.Score)!.StoreId}, if no other region is chosen first";
+                : $"it could move from store {source} to store {able.MinBy(c => c.Score)!.StoreId}, "
+                    + "if no other region is chosen first";
         return finding;
 
         string ObstacleOf(ulong target)

@@ -126,8 +126,8 @@ internal sealed class PlacementRuleService(
     {
         if (rule is { Group: "", Id: PlacementRule.DefaultId })
         {
-            return "the default rule has the number of voters that max-replicas says (tkv ctl config set max-replicas N). "
-                + $"To replace the rule, name its group, {PlacementRule.DefaultGroup}";
+            return "the default rule has the number of voters that max-replicas says (tkv ctl config set "
+                + $"max-replicas N). To replace the rule, name its group, {PlacementRule.DefaultGroup}";
         }
 
         if (!IsName(rule.Id) || (rule.Group.Length > 0 && !IsName(rule.Group)))
@@ -135,9 +135,11 @@ internal sealed class PlacementRuleService(
         if (rule is { Group: "" } and ({ Index: not 0 } or { Override: true }))
             return "a rule with an index, or that overrides, needs a group";
         if (!PlacementRule.RoleNames.Contains(rule.RoleName))
-            return $"a placement rule can't have the role {rule.Role}: use {string.Join(", ", PlacementRule.RoleNames)}";
+            return $"a placement rule can't have the role {rule.Role}: "
+                + $"use {string.Join(", ", PlacementRule.RoleNames)}";
         if (rule is { Role: PeerRole.Voter, HasCount: true, Count: 0 })
-            return "a region needs at least 1 voter. Without a number, the rule wants as many voters as max-replicas says";
+            return "a region needs at least 1 voter. "
+                + "Without a number, the rule wants as many voters as max-replicas says";
         if (rule is { Leadership: RuleLeadership.Leads, Count: > 1 })
             return "a region has only 1 leader: add a rule for voters on the same stores";
         if (!rule.EndKey.IsEmpty && KeyRanges.Compare(rule.StartKey, rule.EndKey) >= 0)
@@ -152,7 +154,8 @@ internal sealed class PlacementRuleService(
         );
         return wrong is null
             ? null
-            : $"the constraint for label \"{wrong.Key}\" is not valid: in and not-in need values, exists and not-exists have none";
+            : $"the constraint for label \"{wrong.Key}\" is not valid: "
+                + "in and not-in need values, exists and not-exists have none";
     }
 
     private static string? WhyUnclear(PlacementRule rule, PlacementRules rules)
@@ -163,8 +166,9 @@ internal sealed class PlacementRuleService(
             other.StartKey.Equals(rule.StartKey) && other.EndKey.Equals(rule.EndKey)
                 ? "the same range"
                 : "a part of this range";
-        return $"rule {other.Name} has {overlap}, so it would not be clear which rule counts. Use a range inside or around "
-            + $"that of rule {other.Name}, change rule {other.Name}, or remove it: tkv ctl placement remove {other.Name}";
+        return $"rule {other.Name} has {overlap}, so it would not be clear which rule counts. "
+            + $"Use a range inside or around that of rule {other.Name}, change rule {other.Name}, "
+            + $"or remove it: tkv ctl placement remove {other.Name}";
     }
 
     private static string? WhyNoLeader(RegionRules rules)
@@ -204,7 +208,8 @@ internal sealed class PlacementRuleService(
         var found = fit.CountIsolated(allowed);
         return found >= fit.Wanted
             ? null
-            : $"placement {string.Join(", and ", rules.All.Select(rule => $"rule {rule.Name} wants {Describe(rule)}"))}. "
+            : "placement "
+                + $"{string.Join(", and ", rules.All.Select(rule => $"rule {rule.Name} wants {Describe(rule)}"))}. "
                 + $"That takes {fit.Wanted} stores, but only {found} fit"
                 + (fit.Keep(allowed).Count > found ? $" with the isolation level {fit.IsolationLevel}" : "")
                 + ". Start more nodes, or let a rule want fewer replicas";

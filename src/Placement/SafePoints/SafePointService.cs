@@ -170,7 +170,8 @@ internal sealed class SafePointService(
         return target <= end
             ? null
             : points.Refuse(
-                $"safe point {target} is beyond every timestamp that PD has issued (up to {end}): no transaction could begin any more"
+                $"safe point {target} is beyond every timestamp that PD has issued (up to {end}): "
+                    + "no transaction could begin any more"
             );
     }
 

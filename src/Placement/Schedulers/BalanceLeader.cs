@@ -47,8 +47,8 @@ internal sealed class BalanceLeader : IScheduler
         }
 
         var scores =
-            $"store {stores[0]} has the highest score, {view.LeaderScore(stores[0]):0.#}, and store {stores[^1]} the lowest, "
-            + $"{view.LeaderScore(stores[^1]):0.#}";
+            $"store {stores[0]} has the highest score, {view.LeaderScore(stores[0]):0.#}, "
+            + $"and store {stores[^1]} the lowest, {view.LeaderScore(stores[^1]):0.#}";
         return Proposal.Nothing(
             IsWorthIt(view, stores[0], stores[^1])
                 ? $"not balanced: {scores}. {view.ExplainLeader(stores[0], "it has enough leaders or load")}"
@@ -87,6 +87,7 @@ internal sealed class BalanceLeader : IScheduler
                 Name,
                 info,
                 target,
-                $"store {source} has the score {view.LeaderScore(source):0.#}, and store {target} has {view.LeaderScore(target):0.#}"
+                $"store {source} has the score {view.LeaderScore(source):0.#}, "
+                    + $"and store {target} has {view.LeaderScore(target):0.#}"
             );
 }

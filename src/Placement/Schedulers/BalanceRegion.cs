@@ -64,7 +64,8 @@ internal sealed class BalanceRegion : IScheduler
         // A store with the weight 0 is meant to be empty.
         lowest = stores.LastOrDefault(s => view.Stores.PolicyOf(s.Id).RegionWeight > 0, lowest);
         var scores =
-            $"store {highest.Id} has the highest score, {highest.Score:0}, and store {lowest.Id} the lowest, {lowest.Score:0}";
+            $"store {highest.Id} has the highest score, {highest.Score:0}, and store {lowest.Id} the lowest, "
+            + $"{lowest.Score:0}";
         return Proposal.Nothing(
             FindObstacle(view, highest.Id, lowest.Id, tolerance) is { } obstacle
                 ? $"not balanced: {scores}. {obstacle}"

@@ -58,7 +58,8 @@ internal sealed class HotRegions(bool areReads) : IScheduler
         }
 
         return Proposal.Nothing(
-            $"store {source} has the highest load, but none of its busy regions can move to a store where the load would be lower"
+            $"store {source} has the highest load, "
+                + "but none of its busy regions can move to a store where the load would be lower"
         );
     }
 
@@ -75,7 +76,8 @@ internal sealed class HotRegions(bool areReads) : IScheduler
             !mustLeave
             && load >= RegionTable.SmallestLoad
             && LoadOf(view, target, areReads) + load > LoadOf(view, source, areReads) * (1 + Tolerance / 2)
-            ? $"the region has many {(areReads ? "reads" : "writes")}, and the store would be busier than store {source}"
+            ? $"the region has many {(areReads ? "reads" : "writes")}, "
+                + $"and the store would be busier than store {source}"
             : "";
     }
 

@@ -48,7 +48,8 @@ internal static class SchedulerExtensions
                 $"store {id}: {(view.WhyCannotLead(id, info) is { Length: > 0 } obstacle ? obstacle : otherwise)}"
             )
             .DefaultIfEmpty("it has no other replica");
-        return $"Region {info.Region.Id}: {(view.WhyLeaderStays(info) is { Length: > 0 } why ? why : string.Join("; ", obstacles))}";
+        return $"Region {info.Region.Id}: "
+            + $"{(view.WhyLeaderStays(info) is { Length: > 0 } why ? why : string.Join("; ", obstacles))}";
     }
 
     /// <summary>

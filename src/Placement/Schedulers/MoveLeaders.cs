@@ -27,7 +27,8 @@ internal sealed class EvictLeader(string kind, Func<ClusterView, ulong?> choose)
         return Proposal.Nothing(
             leaders.Count == 0
                 ? $"store {storeId} leads no region"
-                : $"store {storeId} leads {leaders.Count} regions, and none can move now. {view.ExplainLeader(storeId, "it could lead")}"
+                : $"store {storeId} leads {leaders.Count} regions, and none can move now. "
+                    + $"{view.ExplainLeader(storeId, "it could lead")}"
         );
     }
 }

@@ -22,7 +22,8 @@ internal static class SlowStores
     /// <summary>Returns why <see cref="Find"/> finds no store.</summary>
     public static string WhyNone(StoreTable stores, TimeSpan now) =>
         All(stores, before: 0, now) is { Count: > 1 } slow
-            ? $"stores {string.Join(", ", slow)} are slow, so the reason is not one store's disk or network, and no leaders move"
+            ? $"stores {string.Join(", ", slow)} are slow, so the reason is not one store's disk or network, "
+                + "and no leaders move"
             : "no store is slow";
 
     private static List<ulong> All(StoreTable stores, ulong before, TimeSpan now) =>

@@ -79,7 +79,8 @@ internal sealed class Coordinator(
         // These two don't compare the stores.
         return scheduler is EvictLeader or GrantLeader || KnowsLeaders(now)
             ? null
-            : $"it waits, because the leaders of only {regions.CountWithLeader} of {regions.Count} regions have reported since PD started";
+            : $"it waits, because the leaders of only {regions.CountWithLeader} of {regions.Count} regions have "
+                + "reported since PD started";
     }
 
     /// <summary>

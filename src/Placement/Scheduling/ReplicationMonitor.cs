@@ -58,7 +58,8 @@ internal sealed class ReplicationMonitor(
         }
         else if (cluster.IsBootstrapped && status.Replicas < safe && up > status.Replicas)
         {
-            yield return $"each region has only {ReplicaCount.Describe(status.Replicas)}, though there are {up} stores: "
+            yield return $"each region has only {ReplicaCount.Describe(status.Replicas)}, "
+                + $"though there are {up} stores: "
                 + (
                     status.Replicas == 1
                         ? "if a store is lost, so is its data"
@@ -69,8 +70,9 @@ internal sealed class ReplicationMonitor(
 
         if (up > 1 && members.Count <= 1)
         {
-            yield return $"PD's state is stored on a single node, {members.OwnAddress}: if that node is lost, the cluster is lost. "
-                + "Store it on other nodes, too: tkv ctl member add ID HOST:PORT (docs/operating/nodes.md)";
+            yield return $"PD's state is stored on a single node, {members.OwnAddress}: "
+                + "if that node is lost, the cluster is lost. Store it on other nodes, too: "
+                + "tkv ctl member add ID HOST:PORT (docs/operating/nodes.md)";
         }
     }
 }

@@ -59,7 +59,8 @@ public sealed class ReplicaCount(ClusterInfo cluster, StoreTable stores)
         {
             call.Fail(
                 ErrorType.InvalidValue,
-                $"{Describe(replicas)} need as many stores, but only {up} of {stores.All.Count(s => s.State == StoreState.Up)} are up: "
+                $"{Describe(replicas)} need as many stores, "
+                    + $"but only {up} of {stores.All.Count(s => s.State == StoreState.Up)} are up: "
                     + "start more nodes first (tkv ctl store list)"
             );
         }

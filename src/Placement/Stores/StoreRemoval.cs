@@ -153,15 +153,16 @@ internal sealed class StoreRemoval(
         var isAlive = stores.IsAlive(store.Id, now);
         if (isAlive && isDestroyed)
         {
-            return $"store {store.Id} is alive: its last heartbeat came {stores.SilenceOf(store.Id, now).TotalSeconds:0.#} s ago. "
-                + "If it has just died, wait until it is disconnected. Else stop it first, or remove it without --force, "
-                + "so that its regions move to other stores";
+            return $"store {store.Id} is alive: its last heartbeat came "
+                + $"{stores.SilenceOf(store.Id, now).TotalSeconds:0.#} s ago. "
+                + "If it has just died, wait until it is disconnected. "
+                + "Else stop it first, or remove it without --force, so that its regions move to other stores";
         }
 
         if (isAlive && cluster.IsBootstrapped && others < replicas.Current)
         {
-            return $"store {store.Id} cannot be removed: {ReplicaCount.Describe(replicas.Current)} need as many stores, "
-                + $"and only {others} would be left. Add one first";
+            return $"store {store.Id} cannot be removed: {ReplicaCount.Describe(replicas.Current)} need as many "
+                + $"stores, and only {others} would be left. Add one first";
         }
 
         if (isAlive && rules.WhyStoreIsNeeded(store.Id) is { } needed)
@@ -189,7 +190,8 @@ internal sealed class StoreRemoval(
             regions.On(storeId).Peers.All.FirstOrDefault(id => checker.IsolationNeeds(regions.Find(id)!, storeId))
                 is not 0
                     and var stuck
-            ? $"every store that could take its replica of region {stuck} {view.VoterFit(regions.Find(stuck)!.Region).IsolationConflict}. "
+            ? $"every store that could take its replica of region {stuck} "
+                + $"{view.VoterFit(regions.Find(stuck)!.Region).IsolationConflict}. "
                 + $"First start a store in the same {level} as store {storeId}, or in a new one"
             : null;
     }

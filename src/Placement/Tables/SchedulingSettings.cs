@@ -161,15 +161,16 @@ public static class SchedulingSettings
         if (config.MaxStoreDownTime < disconnectTime)
         {
             throw new ArgumentException(
-                $"max-store-down-time {Text(config.MaxStoreDownTime)} is less than store-disconnect-time, {Text(disconnectTime)}: "
-                    + "stores would lose their peers between two heartbeats"
+                $"max-store-down-time {Text(config.MaxStoreDownTime)} is less than store-disconnect-time, "
+                    + $"{Text(disconnectTime)}: stores would lose their peers between two heartbeats"
             );
         }
 
         return config.IsolationLevel.Length == 0 || config.LocationLabels.Contains(config.IsolationLevel)
             ? config
             : throw new ArgumentException(
-                $"isolation-level {config.IsolationLevel} is not one of location-labels ({string.Join(", ", config.LocationLabels)})"
+                $"isolation-level {config.IsolationLevel} is not one of location-labels "
+                    + $"({string.Join(", ", config.LocationLabels)})"
             );
     }
 

@@ -96,7 +96,8 @@ public sealed class ReplicaReplacement(
         foreach (var warning in suspects.Take(MaxWarnings).SelectMany(info => WarningsOf(info, now)))
             yield return warning;
         if (suspects.Count > MaxWarnings)
-            yield return $"{suspects.Count - MaxWarnings} more regions have different or damaged replicas: tkv ctl region check";
+            yield return $"{suspects.Count - MaxWarnings} more regions have different or damaged replicas: "
+                + "tkv ctl region check";
     }
 
     private IEnumerable<string> WarningsOf(RegionInfo info, TimeSpan now)
@@ -104,10 +105,12 @@ public sealed class ReplicaReplacement(
         var id = info.Region.Id;
         var unfit = health.UnfitOf(info.Region);
         if (health.FindingOf(id) is { } finding && (finding.Verdict == Verdict.Different || unfit.Count == 0))
-            yield return $"region {id}: {ReplicaHealth.Describe(finding)}{(unfit.Count == 0 ? $". {Remedy(id, finding)}" : "")}";
+            yield return $"region {id}: "
+                + $"{ReplicaHealth.Describe(finding)}{(unfit.Count == 0 ? $". {Remedy(id, finding)}" : "")}";
         foreach (var peer in unfit)
         {
-            yield return $"region {id}: PD replaces its {(health.IsDamaged(peer) ? "damaged " : "")}replica on store {peer.StoreId}"
+            yield return $"region {id}: PD replaces its {(health.IsDamaged(peer) ? "damaged " : "")}replica on store "
+                + $"{peer.StoreId}"
                 + (controller.WhyRepairWaits(info, now) is { Length: > 0 } why ? $", but has to wait. {why}" : "");
         }
     }

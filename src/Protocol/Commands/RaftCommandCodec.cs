@@ -50,7 +50,7 @@ public static class RaftCommandCodec
 /// <param name="version">Null if there is no version byte.</param>
 internal sealed class UnknownRaftCommandVersionException(byte? version)
     : Exception(
-        $"unknown Raft command version {version?.ToString(System.Globalization.CultureInfo.InvariantCulture) ?? "(none)"}, "
-            + $"this program knows version {RaftCommandCodec.Version}: "
-            + "a newer program may have used the data directory"
+        "unknown Raft command version "
+            + $"{version?.ToString(System.Globalization.CultureInfo.InvariantCulture) ?? "(none)"}, this program "
+            + $"knows version {RaftCommandCodec.Version}: a newer program may have used the data directory"
     );

@@ -75,7 +75,8 @@ public abstract class KeySpace
     {
         if (!Contains(requestKey))
             throw new FormatException(
-                $"key {KeyText.Brief(requestKey.Span)} does not begin with {KeyText.Escape(_prefix)} (keyspace {Keyspace})"
+                $"key {KeyText.Brief(requestKey.Span)} does not begin with {KeyText.Escape(_prefix)} (keyspace "
+                    + $"{Keyspace})"
             );
         return requestKey.Memory[_prefix.Length..];
     }

@@ -95,8 +95,8 @@ public static class KeyText
             return 4;
         }
         throw new FormatException(
-            $"malformed escape at character {position + 1} (\"{escape[..Math.Min(4, escape.Length)]}\"): write \\xNN for a byte, "
-                + "\\\\ for a backslash"
+            $"malformed escape at character {position + 1} (\"{escape[..Math.Min(4, escape.Length)]}\"): "
+                + "write \\xNN for a byte, \\\\ for a backslash"
         );
     }
 

@@ -238,7 +238,8 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
                 // The request was still in this client's queue. That says nothing about the store; requests that were
                 // sent show whether it answers.
                 text =
-                    $"the request could not be sent to store {peer.StoreId} at {address} within {timeout.TotalSeconds:0.###} s";
+                    $"the request could not be sent to store {peer.StoreId} at {address} within "
+                    + $"{timeout.TotalSeconds:0.###} s";
                 if (!isCutShort || !call.FailedOnTls)
                     call.Failed(Problem.ServerIsBusy, $"{text}: too many requests are waiting for that store");
                 await call.PauseAsync(BackoffKind.ServerIsBusy).ConfigureAwait(false);
@@ -449,7 +450,8 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
         catch (FormatException e)
         {
             throw call.Refused(
-                $"region {region!.Id} begins or ends at a key that is not transactional ({e.Message}): does this cluster store raw keys?"
+                $"region {region!.Id} begins or ends at a key that is not transactional ({e.Message}): "
+                    + "does this cluster store raw keys?"
             );
         }
     }

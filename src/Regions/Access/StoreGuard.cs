@@ -90,7 +90,8 @@ public sealed class StoreGuard(IGuardedStore store)
                 TikvResponses
                     .ResponseTo(request)
                     .WithError(
-                        $"keyspace {limit.Keyspace} has reached its size limit of {limit.MaxBytes >> 20} MiB: delete keys, or raise the limit"
+                        $"keyspace {limit.Keyspace} has reached its size limit of {limit.MaxBytes >> 20} MiB: "
+                            + "delete keys, or raise the limit"
                     )
             );
         }

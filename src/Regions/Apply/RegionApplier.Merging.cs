@@ -67,7 +67,8 @@ public sealed partial class RegionApplier
                 && source.MergeState.Commit == commit.Commit
                 && source.MergeState.Target.Id == Region.Id
                 && source.Region.RegionEpoch.Equals(commit.Source.RegionEpoch),
-            $"region {Region.Id}, entry {index}: cannot commit the merge that region {commit.Source.Id} prepared at entry {commit.Commit}, "
+            $"region {Region.Id}, entry {index}: "
+                + $"cannot commit the merge that region {commit.Source.Id} prepared at entry {commit.Commit}, "
                 + $"because the state of that region on this store is {source?.ToString() ?? "unknown"}"
         );
         var before = Region;

@@ -349,8 +349,8 @@ public sealed partial class RegionApplier(
                 return;
             default:
                 throw new InvariantViolationException(
-                    $"region {Region.Id}, entry {entry.Index}: admin command {command.AdminRequest.CmdType} is unknown: "
-                        + "a newer program may have written it"
+                    $"region {Region.Id}, entry {entry.Index}: admin command {command.AdminRequest.CmdType} is "
+                        + "unknown: a newer program may have written it"
                 );
         }
     }

@@ -123,7 +123,8 @@ public static class MemberTable
             );
         if (oldId == newId)
             return Refused(
-                $"the member that replaces member {oldId} needs a new id, because the votes of member {oldId} may be lost",
+                $"the member that replaces member {oldId} needs a new id, "
+                    + $"because the votes of member {oldId} may be lost",
                 table
             );
         if (

@@ -209,10 +209,12 @@ public sealed class MetaAdmission
     public string? WhyStray(MetaHello hello)
     {
         if (hello.Header is not { ProtocolVersion: StoreProtocol.Version } header)
-            return $"its protocol version is {hello.Header?.ProtocolVersion ?? 0}, but member {_self} uses version {StoreProtocol.Version}";
+            return $"its protocol version is {hello.Header?.ProtocolVersion ?? 0}, "
+                + $"but member {_self} uses version {StoreProtocol.Version}";
         return header.ToStoreId == _self
             ? null
-            : $"this is member {_self}, not member {header.ToStoreId}: check the address of member {header.ToStoreId} in tikv.meta.members";
+            : $"this is member {_self}, not member {header.ToStoreId}: "
+                + $"check the address of member {header.ToStoreId} in tikv.meta.members";
     }
 
     private string? WhyRefused(MetaHello hello)
@@ -222,8 +224,8 @@ public sealed class MetaAdmission
         var header = hello.Header;
         if (Text(hello.Members) != Text(_members))
         {
-            return $"member {header.FromStoreId} has the member list {Text(hello.Members)}, but member {_self} has {Text(_members)}: "
-                + "tikv.meta.members must be the same on all members";
+            return $"member {header.FromStoreId} has the member list {Text(hello.Members)}, "
+                + $"but member {_self} has {Text(_members)}: tikv.meta.members must be the same on all members";
         }
 
         if (Others.All(m => m.Id != header.FromStoreId))

@@ -120,8 +120,8 @@ internal sealed class IncomingSnapshot(Replica replica, RaftNode raft, PeerReque
         var region = RaftSnapshotData.Parser.ParseFrom(ready.Snapshot.Data).Region;
         Invariant.Check(
             !replica.IsInitialized || !region.MergeIsUnsettled || region.MergeIndex <= replica.AppliedIndex,
-            $"{replica.RegionName}, peer {replica.Self.Id}: the snapshot at {metadata.Index} would skip the merge at {region.MergeIndex}, "
-                + $"and only {replica.AppliedIndex} is applied"
+            $"{replica.RegionName}, peer {replica.Self.Id}: the snapshot at {metadata.Index} would skip the merge at "
+                + $"{region.MergeIndex}, and only {replica.AppliedIndex} is applied"
         );
         replica.State = PeerState.Applying;
         requests.FailAll(

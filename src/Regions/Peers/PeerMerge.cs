@@ -116,7 +116,8 @@ internal sealed class PeerMerge(
                 : $"region {Region.Id} cannot merge into region {request.Target.Id}, which has changed";
         if (error is null && !raft.Followers.All(f => f is { State: ReplicationState.Replicate, SilentChecks: < 2 }))
             error =
-                $"region {Region.Id} cannot merge into region {request.Target.Id} while a replica is behind or does not respond";
+                $"region {Region.Id} cannot merge into region {request.Target.Id} while a replica is behind or does "
+                + "not respond";
         if (error is not null)
         {
             replica.Reply(request, RegionErrors.Other(error));

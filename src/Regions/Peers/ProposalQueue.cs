@@ -279,7 +279,8 @@ internal sealed class ProposalQueue(Replica replica, RaftNode raft, TxnScheduler
         {
             _proposals.RemoveLast();
             var error = RegionErrors.UndeterminedResult(
-                $"entry {last.Value.Index} of term {last.Value.Term} in {replica.RegionName} is no longer in the log of peer {replica.Self.Id}"
+                $"entry {last.Value.Index} of term {last.Value.Term} in {replica.RegionName} is no longer in the log "
+                    + $"of peer {replica.Self.Id}"
             );
             Settle(last.Value, error);
         }

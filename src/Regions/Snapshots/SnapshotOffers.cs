@@ -74,7 +74,8 @@ public sealed class SnapshotOffers<TPeer>(
             {
                 reader.Dispose();
                 throw new InvalidOperationException(
-                    $"the applied index {reader.ApplyState.AppliedIndex} is below {minIndex}, the first index of the log"
+                    $"the applied index {reader.ApplyState.AppliedIndex} is below {minIndex}, "
+                        + "the first index of the log"
                 );
             }
 
@@ -112,7 +113,8 @@ public sealed class SnapshotOffers<TPeer>(
         )
         {
             response.Error =
-                $"store {storeId} has no open snapshot of region {key.RegionId} at index {key.Index} for peer {key.ToPeer.Id}";
+                $"store {storeId} has no open snapshot of region {key.RegionId} at index {key.Index} for peer "
+                + $"{key.ToPeer.Id}";
             return response;
         }
 

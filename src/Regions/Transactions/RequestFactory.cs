@@ -339,7 +339,8 @@ public sealed class RequestFactory(MonotonicClock clock, PdTime pdTime, Func<Pin
         if (request.Pairs.Count == 0)
             return "a batch put needs at least one pair";
         if (request.Ttls.Count > 1 && request.Ttls.Count != request.Pairs.Count)
-            return $"{request.Ttls.Count} TTLs for {request.Pairs.Count} pairs: send none, one for all pairs, or one for each pair";
+            return $"{request.Ttls.Count} TTLs for {request.Pairs.Count} pairs: "
+                + "send none, one for all pairs, or one for each pair";
         return First(request.Pairs, p => RawKeys.CheckEntry(p.Key, p.Value.Length, mode))
             ?? First(request.Ttls, t => RawKeys.CheckTtl(t, mode))
 #pragma warning disable CS0612 // Old clients set it.

@@ -65,7 +65,8 @@ public sealed class DataBatch : IDataBatch
         var order = from.AsSpan().SequenceCompareTo(to);
         if (order > 0)
             throw new ArgumentException(
-                $"inverted range: {Protocol.Keys.KeyText.Brief(start)} is greater than {Protocol.Keys.KeyText.Brief(end)}",
+                $"inverted range: {Protocol.Keys.KeyText.Brief(start)} is greater than "
+                    + $"{Protocol.Keys.KeyText.Brief(end)}",
                 nameof(end)
             );
         if (order == 0)

@@ -49,7 +49,8 @@ internal static class ManifestMark
         {
             throw new CorruptionException(
                 path,
-                $"durable writes are missing ({manifest.Name} had {durable} bytes, but was truncated to {manifest.Length}). "
+                $"durable writes are missing ({manifest.Name} had {durable} bytes, "
+                    + $"but was truncated to {manifest.Length}). "
                     + CorruptionException.RemedyForMissingFiles
             );
         }

@@ -63,7 +63,8 @@ public static class RocksDbLibrary
             if (FindLibrary(folder) is { } found)
             {
                 throw new StorageException(
-                    $"RocksDB would be loaded from the working directory ({found}): remove that, or start the program elsewhere"
+                    $"RocksDB would be loaded from the working directory ({found}): "
+                        + "remove that, or start the program elsewhere"
                 );
             }
         }

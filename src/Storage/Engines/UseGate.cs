@@ -77,7 +77,8 @@ internal sealed class UseGate(string name)
             return true;
         var left = Interlocked.Add(ref _state, -Closing);
         throw new StorageException(
-            $"{name} cannot be closed: {left} snapshots, cursors or calls are still in use after {timeout.TotalSeconds:0.#} s"
+            $"{name} cannot be closed: {left} snapshots, "
+                + $"cursors or calls are still in use after {timeout.TotalSeconds:0.#} s"
         );
     }
 

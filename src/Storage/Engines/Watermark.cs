@@ -53,8 +53,9 @@ internal sealed class Watermark : IDisposable
         {
             throw new CorruptionException(
                 path,
-                $"durable writes are missing (sync {durable} was completed, but the files end with sync {found}). A file *.log was deleted "
-                    + $"or truncated, or the directory was replaced by an older copy. {CorruptionException.RemedyForMissingFiles}"
+                $"durable writes are missing (sync {durable} was completed, but the files end with sync {found}). "
+                    + "A file *.log was deleted or truncated, or the directory was replaced by an older copy. "
+                    + $"{CorruptionException.RemedyForMissingFiles}"
             );
         }
     }

@@ -147,7 +147,8 @@ internal sealed class GroupCommit : IDisposable
             {
                 Fail(
                     new JournalFailedException(
-                        $"a write to the journal failed, and it is unknown which of its events are on disk: {e.Message}",
+                        "a write to the journal failed, and it is unknown which of its events are on disk: "
+                            + $"{e.Message}",
                         e
                     )
                 );
@@ -204,8 +205,8 @@ internal sealed class GroupCommit : IDisposable
         if (elapsed >= _writeTimeout)
             Fail(
                 new JournalFailedException(
-                    $"a write to the journal has taken {elapsed.TotalSeconds:0.#} s (limit {_writeTimeout.TotalSeconds:0.#} s), "
-                        + "and its outcome is unknown: the disk may hang",
+                    $"a write to the journal has taken {elapsed.TotalSeconds:0.#} s (limit "
+                        + $"{_writeTimeout.TotalSeconds:0.#} s), and its outcome is unknown: the disk may hang",
                     null
                 )
             );

@@ -178,7 +178,8 @@ public sealed partial class JournalEngine
     {
         if (!_commits.Close(timeout))
             throw new StorageException(
-                $"journal {_path} cannot be closed: a write to the disk has not ended within {timeout.TotalSeconds:0.#} s"
+                $"journal {_path} cannot be closed: "
+                    + $"a write to the disk has not ended within {timeout.TotalSeconds:0.#} s"
             );
         if (!_gate.Close(timeout))
             return;

@@ -211,7 +211,8 @@ public static class JournalRecords
                     key,
                     record.IsEmpty
                         ? "the record is empty"
-                        : $"the record has version {record[0]}, this program knows version {Version}: a newer program may have written it"
+                        : $"the record has version {record[0]}, this program knows version {Version}: "
+                            + "a newer program may have written it"
                 );
             _left = record[1..];
         }

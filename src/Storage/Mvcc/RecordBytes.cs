@@ -86,7 +86,8 @@ internal ref struct RecordParser(ReadOnlySpan<byte> record, string file, ReadOnl
         new(
             file,
             _key,
-            $"{why} in a record of {_record.Length} bytes: {Convert.ToHexString(_record[..Math.Min(64, _record.Length)])}"
+            $"{why} in a record of {_record.Length} bytes: "
+                + $"{Convert.ToHexString(_record[..Math.Min(64, _record.Length)])}"
         );
 
     private ReadOnlySpan<byte> Take(ulong count)

@@ -106,12 +106,14 @@ public readonly ref struct RawValue
             throw Unknown(mode);
         var flags =
             mode == APIVersion.V2 && !stored.IsEmpty
-                ? $", flags {stored[^1]:x2}{((stored[^1] & IsDeleted) != 0 ? " (a deleted value, which is never stored)" : "")}"
+                ? ", flags "
+                    + $"{stored[^1]:x2}{((stored[^1] & IsDeleted) != 0 ? " (a deleted value, which is never stored)" : "")}"
                 : "";
         throw new CorruptionException(
             "data (default)",
             regionKey,
-            $"{stored.Length} bytes cannot be decoded as a raw value of API mode {mode}{flags}: another mode may have written them"
+            $"{stored.Length} bytes cannot be decoded as a raw value of API mode {mode}{flags}: "
+                + "another mode may have written them"
         );
     }
 

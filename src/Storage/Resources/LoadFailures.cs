@@ -48,7 +48,8 @@ public static class LoadFailures
             TypeInitializationException { TypeName: { } name } => name,
             _ => "a library",
         };
-        return $"the process ran out of file descriptors (limit {FileDescriptors.Limit}) while .NET loaded {code}, and must be restarted. "
+        return $"the process ran out of file descriptors (limit {FileDescriptors.Limit}) while .NET loaded {code}, "
+            + "and must be restarted. "
             + FileDescriptors.Remedy;
     }
 }

@@ -56,7 +56,8 @@ public static class DiskErrors
         e switch
         {
             RocksDbException or IOException when FileDescriptors.IsCauseOf(e) => new StorageException(
-                $"{place} cannot be opened: too many open files (limit {FileDescriptors.Limit}). {FileDescriptors.Remedy}",
+                $"{place} cannot be opened: too many open files (limit {FileDescriptors.Limit}). "
+                    + $"{FileDescriptors.Remedy}",
                 e
             ),
             RocksDbException or IOException when IsFull(e) => DiskSpace.Exhausted(place, FreeBytes(place), e),

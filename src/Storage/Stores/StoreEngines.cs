@@ -339,14 +339,15 @@ public sealed class StoreEngines : IDisposable
         if (identity.Ident is { } ident && missing is not null)
             throw new CorruptionException(
                 directory.Root,
-                $"the directory belongs to store {ident.StoreId}, but {missing} is missing. {CorruptionException.Remedy}"
+                $"the directory belongs to store {ident.StoreId}, but {missing} is missing. "
+                    + $"{CorruptionException.Remedy}"
             );
         if (missing is not null && directory.ReadMeta() is { } member)
             throw new CorruptionException(
                 directory.Root,
-                $"the directory belongs to member {member.MemberId} of the meta group, but {missing} is missing. The member's votes are "
-                    + "lost, so it must not return under this id. Replace it by a new member: "
-                    + $"tkv ctl member replace {member.MemberId} NEW-ID HOST:PORT"
+                $"the directory belongs to member {member.MemberId} of the meta group, but {missing} is missing. "
+                    + "The member's votes are lost, so it must not return under this id. "
+                    + $"Replace it by a new member: tkv ctl member replace {member.MemberId} NEW-ID HOST:PORT"
             );
         return identity;
     }

@@ -69,7 +69,8 @@ internal static class AccessChanges
         return Prepare(
             visit,
             $"Set the limits of keyspace {keyspace}",
-            $"The limit of requests {Effect(requests, "a second on each store")}. The size limit {Effect(mebibytes, "MiB")}.",
+            $"The limit of requests {Effect(requests, "a second on each store")}. "
+                + $"The size limit {Effect(mebibytes, "MiB")}.",
             access => access.SetLimitsAsync(keyspace, requests, mebibytes << 20)
         );
 
@@ -109,7 +110,8 @@ internal static class AccessChanges
         return Task.FromResult(
             new Change(title, [effect], async () =>
                 await make(visit.Client().Admin.Access) is [_, ..] unconfirmed
-                    ? $"The change is recorded. These nodes get it when they reach PD: {string.Join(", ", unconfirmed)}."
+                    ? "The change is recorded. These nodes get it when they reach PD: "
+                        + $"{string.Join(", ", unconfirmed)}."
                     : "The change is in force on all nodes."
             )
         );

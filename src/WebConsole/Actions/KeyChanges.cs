@@ -18,7 +18,8 @@ internal static class KeyChanges
             new Change(
                 $"Write a {Describe(key)}",
                 [
-                    $"The key {Format.Preview(key.Key)} gets a value of {Format.Count(value.Length, "byte")}: {Format.Preview(value)}",
+                    $"The key {Format.Preview(key.Key)} gets a value of {Format.Count(value.Length, "byte")}: "
+                        + $"{Format.Preview(value)}",
                     key.Kind == KeyKind.Raw
                         ? "Its present value and its TTL are lost."
                         : "The write is a transaction of its own.",

@@ -27,8 +27,10 @@ internal static class StoreChanges
         return new Change(
             $"Drain store {id}",
             [
-                $"PD moves the {Format.Count(store.Leaders, "leader")} of this store to other stores, and gives it no new ones.",
-                "Its replicas stay. Once it leads nothing, you can restart it without an election. Undrain it afterwards.",
+                $"PD moves the {Format.Count(store.Leaders, "leader")} of this store to other stores, "
+                    + "and gives it no new ones.",
+                "Its replicas stay. Once it leads nothing, you can restart it without an election. "
+                    + "Undrain it afterwards.",
             ],
             async () =>
             {
@@ -45,7 +47,8 @@ internal static class StoreChanges
                     ? []
                     :
                     [
-                        "Other stores are drained, too. A region keeps its leader if all of its replicas are on drained stores.",
+                        "Other stores are drained, too. "
+                            + "A region keeps its leader if all of its replicas are on drained stores.",
                     ],
         };
     }
@@ -75,7 +78,8 @@ internal static class StoreChanges
                 $"Remove store {id}",
                 [
                     $"PD moves the {Format.Count(store.Regions, "replica")} of this store to other stores.",
-                    "You can cancel until the last one has left, which may take only seconds. After that, the store can never return.",
+                    "You can cancel until the last one has left, which may take only seconds. "
+                        + "After that, the store can never return.",
                 ],
                 async () =>
                 {
@@ -126,7 +130,8 @@ internal static class StoreChanges
         var report = visit.Report;
         var others = report.Stores.Count(other => other != store && other.Condition == StoreCondition.Up);
         if (report.Replication?.Replicas is { } count && others < count)
-            yield return $"Regions need {count} replicas, but only {Format.Count(others, "other store")} can take them. Add a store first.";
+            yield return $"Regions need {count} replicas, "
+                + $"but only {Format.Count(others, "other store")} can take them. Add a store first.";
 
         var node = report.Nodes.FirstOrDefault(n => n.StoreId == store.Store.Id)?.Address;
         if (
@@ -137,8 +142,9 @@ internal static class StoreChanges
         )
         {
             yield return Format.Sentence(
-                $"its node is member {member.Id} of the meta group, in which PD persists. The removal won't finish until you use "
-                    + $"tkv ctl member replace {member.Id} NEW-ID HOST:PORT, or tkv ctl member remove {member.Id}"
+                $"its node is member {member.Id} of the meta group, in which PD persists. "
+                    + $"The removal won't finish until you use tkv ctl member replace {member.Id} NEW-ID HOST:PORT, "
+                    + $"or tkv ctl member remove {member.Id}"
             );
         }
     }

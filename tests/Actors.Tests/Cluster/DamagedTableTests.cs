@@ -117,7 +117,8 @@ public sealed class DamagedTableTests
         await Eventually.TrueAsync(
             () => node.Log.Of("TKA150").Count == 1 && node.Log.Of("TKA250").Count == 1,
             () =>
-                $"the store and the replica are each logged once as damaged:\n{string.Join('\n', node.Log.Of("TKA150", "TKA250"))}"
+                "the store and the replica are each logged once as damaged:\n"
+                + $"{string.Join('\n', node.Log.Of("TKA150", "TKA250"))}"
         );
         Assert.Empty(node.Log.Of("TKA205"));
 

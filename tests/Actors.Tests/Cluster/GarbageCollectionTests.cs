@@ -133,7 +133,8 @@ public sealed class GarbageCollectionTests
     public async Task Locks_of_a_dead_client_are_removed_before_the_safe_point_passes_them()
     {
         await using var cluster = await TestCluster.StartAsync(
-            config: "tikv { gc { life-time = 1h, run-interval = 100ms, lock-check-interval = 200ms }\n region.lasting-lock-time = 200ms }"
+            config: "tikv { gc { life-time = 1h, run-interval = 100ms, lock-check-interval = 200ms }\n"
+                + " region.lasting-lock-time = 200ms }"
         );
         await using var tikv = await ActorClient.ConnectAsync(
             EndpointsOf(cluster),
@@ -252,7 +253,8 @@ public sealed class GarbageCollectionTests
         Eventually.TrueAsync(
             () => cluster.Running.All(n => Count(n, ColumnFamily.Write) == expected),
             () =>
-                $"{expected} records are left, not {string.Join(", ", cluster.Running.Select(n => Count(n, ColumnFamily.Write)))}"
+                $"{expected} records are left, not "
+                + $"{string.Join(", ", cluster.Running.Select(n => Count(n, ColumnFamily.Write)))}"
         );
 
     private static int Count(TestNode node, ColumnFamily family)

@@ -72,7 +72,8 @@ public sealed class ManyRegionsTests(ITestOutputHelper output)
         before = load.Acknowledged;
         await Eventually.TrueAsync(() => ServesAsync(node), "the loaded region serves");
         output.WriteLine(
-            $"first write after {watch.Elapsed.TotalSeconds:0.0} s, with {node.Tikv.Node!.Services!.Router.Peers.Count} peers recovered"
+            $"first write after {watch.Elapsed.TotalSeconds:0.0} s, "
+                + $"with {node.Tikv.Node!.Services!.Router.Peers.Count} peers recovered"
         );
         await Eventually.TrueAsync(
             () => node.Tikv.Node?.Services is { } services && services.Router.Peers.Count == IdleRegions + 2,
@@ -85,7 +86,8 @@ public sealed class ManyRegionsTests(ITestOutputHelper output)
         before = load.Acknowledged;
         await AllLeadAsync(node);
         output.WriteLine(
-            $"all peers lead after {watch.Elapsed.TotalSeconds:0.0} s; {load.Acknowledged - before} more writes acknowledged"
+            $"all peers lead after {watch.Elapsed.TotalSeconds:0.0} s; "
+                + $"{load.Acknowledged - before} more writes acknowledged"
         );
         await load.ProgressAsync(100);
         await load.StopAsync();

@@ -75,7 +75,8 @@ public sealed class NemesisTests
                 default:
                     var moved = await cluster.MoveLeadershipAsync($"c{random.Next(Counters)}");
                     story.Add(
-                        $"region {moved.Status.Region.Id} went to store {moved.Status.Self.StoreId} in term {moved.Status.Term}"
+                        $"region {moved.Status.Region.Id} went to store {moved.Status.Self.StoreId} in term "
+                            + $"{moved.Status.Term}"
                     );
                     break;
             }

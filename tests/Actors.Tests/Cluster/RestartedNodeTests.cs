@@ -35,7 +35,8 @@ public sealed class RestartedNodeTests
                 await Eventually.TrueAsync(
                     () => heard.Count == ports.Count * (ports.Count - 1),
                     () =>
-                        $"everybody hears everybody after restart {restart} of {port}; heard: {string.Join(", ", heard.Keys)}"
+                        $"everybody hears everybody after restart {restart} of {port}; heard: "
+                        + $"{string.Join(", ", heard.Keys)}"
                 );
             }
         }

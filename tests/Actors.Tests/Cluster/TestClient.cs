@@ -104,7 +104,8 @@ internal sealed class TestClient(ActorSystem system, TestCluster cluster)
                 var node = NextNode();
                 var response = node is null ? null : await AskAsync<T>(node, WithContext(build()));
                 last =
-                    $"node {node?.Number.ToString(CultureInfo.InvariantCulture) ?? "none"}: {response?.ToString() ?? "silent"}";
+                    $"node {node?.Number.ToString(CultureInfo.InvariantCulture) ?? "none"}: "
+                    + $"{response?.ToString() ?? "silent"}";
                 return response is not null && MayStand(response) ? response : null;
             },
             () => $"{build().Descriptor.Name} is answered; last, {last}"

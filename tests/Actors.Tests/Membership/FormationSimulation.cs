@@ -218,8 +218,9 @@ internal sealed class FormationSimulation
         string.Join(
             "; ",
             _nodes.Select(n =>
-                $"{Show([n.Id])}{(n.Votes ? "*" : "")}{(n.IsRunning ? "" : " stopped")} {n.Phase} in incarnation {n.Core?.Incarnation} "
-                + $"of {_records.Count}, members [{Show(n.Members)}], quarantined [{Show(n.Quarantined)}]"
+                $"{Show([n.Id])}{(n.Votes ? "*" : "")}{(n.IsRunning ? "" : " stopped")} {n.Phase} in incarnation "
+                + $"{n.Core?.Incarnation} of {_records.Count}, members [{Show(n.Members)}], "
+                + $"quarantined [{Show(n.Quarantined)}]"
             )
         );
 

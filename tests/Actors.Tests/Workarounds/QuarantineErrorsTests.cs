@@ -38,6 +38,7 @@ public sealed class QuarantineErrorsTests : IAsyncLifetime
         (ExtendedActorSystem)
             ActorSystem.Create(
                 "quarantine",
-                "akka { loglevel = OFF, actor.provider = remote, remote.dot-netty.tcp { hostname = 127.0.0.1, port = 0 } }"
+                "akka { loglevel = OFF, actor.provider = remote, remote.dot-netty.tcp { hostname = 127.0.0.1, "
+                    + "port = 0 } }"
             );
 }

@@ -38,7 +38,8 @@ public sealed class ResolveCachesTests
         var system = (ExtendedActorSystem)
             ActorSystem.Create(
                 "short",
-                "akka { loglevel = WARNING, actor.provider = remote, remote.dot-netty.tcp { hostname = 127.0.0.1, port = 0 } }"
+                "akka { loglevel = WARNING, actor.provider = remote, remote.dot-netty.tcp { hostname = 127.0.0.1, "
+                    + "port = 0 } }"
             );
         system.Provider.ResolveActorRef($"{system.Provider.DefaultAddress}/user");
         system.Terminate().Wait();

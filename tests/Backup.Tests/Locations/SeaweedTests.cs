@@ -79,7 +79,8 @@ public sealed class SeaweedTests : BackupTestBase
         endpoint = $"http://127.0.0.1:{20160 + offset}";
         var arguments =
             "server -dir=. -ip=127.0.0.1 -ip.bind=127.0.0.1 -master.telemetry=false -master.volumeSizeLimitMB=16 "
-            + "-volume.max=32 -s3 -s3.ip.bind=127.0.0.1 -s3.port.iceberg=0 -s3.localSocket=s3.sock -filer.localSocket=filer.sock";
+            + "-volume.max=32 -s3 -s3.ip.bind=127.0.0.1 -s3.port.iceberg=0 -s3.localSocket=s3.sock "
+            + "-filer.localSocket=filer.sock";
         var command = $"{Program} -logdir=. {arguments} {string.Join(' ', ports)}";
         return new TestProcess(command.Split(' '), CredentialsWith(Secret), data.Path);
     }

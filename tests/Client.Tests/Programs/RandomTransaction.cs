@@ -95,7 +95,8 @@ internal sealed class RandomTransaction(ProgramRun run, string name, ITransactio
     private void NoteOutcome(string call, Exception? failure, CancellationToken token)
     {
         run.Note(
-            $"{name} {call}: {failure?.GetType().Name ?? "committed"} ({transaction.StartTimestamp}, {transaction.CommitTimestamp})"
+            $"{name} {call}: {failure?.GetType().Name ?? "committed"} ({transaction.StartTimestamp}, "
+                + $"{transaction.CommitTimestamp})"
         );
         _isReportedCommitted |= failure is null;
         _isUndetermined |= failure is UndeterminedException;

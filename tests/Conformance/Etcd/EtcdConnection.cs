@@ -44,8 +44,8 @@ internal sealed class EtcdConnection : IDisposable
                 + response switch
                 {
                     LeaseLeasesResponse all => string.Join(' ', all.Leases.Select(lease => lease.ID).Order()),
-                    LeaseTimeToLiveResponse lease =>
-                        $"{lease.ID} {Math.Sign(lease.TTL)} {lease.GrantedTTL} {string.Concat(lease.Keys.Select(k => k.ToBase64()).Order())}",
+                    LeaseTimeToLiveResponse lease => $"{lease.ID} {Math.Sign(lease.TTL)} {lease.GrantedTTL} "
+                        + $"{string.Concat(lease.Keys.Select(k => k.ToBase64()).Order())}",
                     _ => response.ToString(),
                 };
         }

@@ -47,7 +47,8 @@ internal sealed record Answer(int Error, List<string> Rows, SortedSet<int> Warni
 
     /// <summary>Describes the answer, without the rows that another one has, too.</summary>
     public string Beside(Answer other) =>
-        $"error {Error}, warnings [{string.Join(' ', Warnings)}], {Rows.Count} rows: {string.Join("; ", Rows.Except(other.Rows).Take(3))}";
+        $"error {Error}, warnings [{string.Join(' ', Warnings)}], {Rows.Count} rows: "
+        + $"{string.Join("; ", Rows.Except(other.Rows).Take(3))}";
 
     /// <summary>
     /// TiDB passes on only some codes from a store, and reports the others as 1105. Those are recognized by their text.

@@ -16,60 +16,71 @@ internal sealed partial class RandomSql
     private static readonly Dictionary<char, string[]> _types = Parse(
         "i TINYINT; SMALLINT UNSIGNED; INT; BIGINT; BIGINT UNSIGNED; BIGINT UNSIGNED; YEAR; BIT(7); BIT(64)",
         "r DOUBLE; DOUBLE; FLOAT; DOUBLE(12,3); DOUBLE UNSIGNED",
-        "d DECIMAL(10,2); DECIMAL(65,30); DECIMAL(65,0); DECIMAL(30,30); DECIMAL(18,9); DECIMAL(20,0) UNSIGNED; DECIMAL(5,4)",
-        "s VARCHAR(40); CHAR(12); VARCHAR(40) COLLATE utf8mb4_general_ci; CHAR(9) COLLATE utf8mb4_general_ci; VARBINARY(40); BINARY(4); "
-            + "TEXT; VARCHAR(9) CHARSET latin1; VARCHAR(20) COLLATE utf8mb4_0900_bin; ENUM('b','a','12','','Ä'); SET('b','a','1')",
+        "d DECIMAL(10,2); DECIMAL(65,30); DECIMAL(65,0); DECIMAL(30,30); DECIMAL(18,9); DECIMAL(20,0) UNSIGNED; "
+            + "DECIMAL(5,4)",
+        "s VARCHAR(40); CHAR(12); VARCHAR(40) COLLATE utf8mb4_general_ci; CHAR(9) COLLATE utf8mb4_general_ci; "
+            + "VARBINARY(40); BINARY(4); TEXT; VARCHAR(9) CHARSET latin1; VARCHAR(20) COLLATE utf8mb4_0900_bin; "
+            + "ENUM('b','a','12','','Ä'); SET('b','a','1')",
         "t DATE; DATETIME; DATETIME(6); TIMESTAMP NULL; TIMESTAMP(3) NULL",
         "u TIME; TIME(2); TIME(6)",
         "j JSON"
     );
 
     private static readonly Dictionary<char, string[]> _values = Parse(
-        "i 0; 1; -1; 2; 3; -2; 7; 64; 127; -128; 2024; 65535; 999999999; -2147483648; 4294967296; 9007199254740993; 9223372036854775807; "
-            + "-9223372036854775808; 9223372036854775808; 18446744073709551615; #; -#",
+        "i 0; 1; -1; 2; 3; -2; 7; 64; 127; -128; 2024; 65535; 999999999; -2147483648; 4294967296; 9007199254740993; "
+            + "9223372036854775807; -9223372036854775808; 9223372036854775808; 18446744073709551615; #; -#",
         "r 0e0; 1e0; -1e0; 0.5e0; -0.5e0; 2.5e0; 0.1e0; 1e-7; 1e15; 1e21; 3.4e38; 1.7e308; -1.7e308; 5e-324; 1e-81; "
             + "9.223372036854775808e18; 1.8446744073709552e19; -1e19; #.#e0; -#e-9",
-        "d 0.0; 1.0; -1.00; 0.5; -0.5; 2.5; 0.005; -0.0001; 99999999.995; 999999999.999999999; 9223372036854775807.5; #.#; -#.#; 0.#; "
-            + "0.000000000000000000000000000001; 99999999999999999999999999999999999.999999999999999999999999999999; "
-            + "18446744073709551615.5; ###.; -##.#",
+        "d 0.0; 1.0; -1.00; 0.5; -0.5; 2.5; 0.005; -0.0001; 99999999.995; 999999999.999999999; "
+            + "9223372036854775807.5; #.#; -#.#; 0.#; 0.000000000000000000000000000001; "
+            + "99999999999999999999999999999999999.999999999999999999999999999999; 18446744073709551615.5; ###.; "
+            + "-##.#",
         """s ''; ' '; 'a'; 'A'; 'a '; ' a'; 'a\t'; 'b'; 'ab'; 'a,b'; 'Ä'; 'ä'; 'ß'; 's'; 'ıİ'; '日本'; '😀'; '😁'; 'a%'; 'a_b'; 'a\\'; """
             + """'0'; '1'; '12'; '-1'; '+1.5'; ' 7 '; '1e3'; '1e'; '.5x'; '-'; '1e400'; '1e-90'; '1\02'; '18446744073709551616'; '#'; """
             + """'-#.#'; '2024-02-29'; '"a\\n"'; '[1, 2]'; 'null'; 0x61; x'ff61'""",
         "t '0000-00-00'; '2024-00-00'; '2024-02-31'; '0000-01-01'; '0001-01-01'; '9999-12-31 23:59:59'; '1970-01-02'; "
-            + "'2024-02-29 12:00:00.5'; '2021-01-03 23:59:59.999999'; '2024-12-30 00:00:00.000001'; '2024-03-31 01:00:00'; "
-            + "'2024-10-27 00:30:00'; '2024-10-27 01:30:00'; '2024-11-03 06:10:00'; '1999-12-31 13:14:15'; '2023-01-01'; '2038-01-18'",
-        "u '00:00:00'; '838:59:59'; '-838:59:59'; '00:00:00.5'; '-00:00:00.5'; '-01:02:03.456789'; '23:59:59.999999'; '12:00:00'",
+            + "'2024-02-29 12:00:00.5'; '2021-01-03 23:59:59.999999'; '2024-12-30 00:00:00.000001'; "
+            + "'2024-03-31 01:00:00'; '2024-10-27 00:30:00'; '2024-10-27 01:30:00'; '2024-11-03 06:10:00'; "
+            + "'1999-12-31 13:14:15'; '2023-01-01'; '2038-01-18'",
+        "u '00:00:00'; '838:59:59'; '-838:59:59'; '00:00:00.5'; '-00:00:00.5'; '-01:02:03.456789'; "
+            + "'23:59:59.999999'; '12:00:00'",
         """j 'null'; 'true'; 'false'; '0'; '1'; '1.0'; '-1.5e-7'; '1e21'; '18446744073709551615'; '"a"'; '"12"'; '""'; '[]'; '{ }'; """
             + """'"\\u00e4\\b\\"\\u2028"'; '[1,"a",null,[2,1]]'; '{"a": 1}'; '{"b": [1, {"a": 2.5}], "a": {"a": "x"}, "ä b": true}'; """
-            + "'[1]'; CAST(DATE '2024-02-29' AS JSON); JSON_ARRAY(TIME '01:02:03', TIMESTAMP '2024-01-01 01:02:03', x'ff')",
+            + "'[1]'; CAST(DATE '2024-02-29' AS JSON); "
+            + "JSON_ARRAY(TIME '01:02:03', TIMESTAMP '2024-01-01 01:02:03', x'ff')",
         """p '$'; '$.a'; '$.a.a'; '$.b[1].a'; '$[0]'; '$[last]'; '$[last - 1]'; '$[1 to 2]'; '$[0 to last]'; '$[*]'; '$.*'; '$**.a'; """
             + """'$**[0]'; '$."ä b"'; ' $ .a'; '$[3][0]'; '$.'; '$[2 to 1]'""",
         """l '%'; '_'; 'a%'; '%a'; '%a%b'; '_%_'; 'a\\%'; 'a\\_b'; 'A_'; '%ä%'; '1%2'; '%\\'; ''; 'a|%' ESCAPE '|'""",
-        "f '%Y-%m-%d %H:%i:%s.%f'; '%a %b %c %D %e %j %M %W %w %y'; '%U %u %V %v %X %x'; '%h %I %k %l %p %r %S %T %% %q ä%'; '0'",
+        "f '%Y-%m-%d %H:%i:%s.%f'; '%a %b %c %D %e %j %M %W %w %y'; '%U %u %V %v %X %x'; "
+            + "'%h %I %k %l %p %r %S %T %% %q ä%'; '0'",
         "o =; <>; <; <=; >; >=; <=>",
         "a +; -; *; /; %; DIV"
     );
 
     private static readonly Dictionary<char, string[]> _templates = Parse(
-        "b {=} {o} {=}; {=} {o} {=}; {=} {o} {=}; {x} {o} {x}; {=} IN ({=}, {=}, {=}); {=} NOT IN ({=}, {=}); {=} BETWEEN {=} AND {=}; "
-            + "{x} IS NULL; {x} IS TRUE; {n} IS FALSE; NOT {x}; {b} AND {x}; {b} OR {x}; {b} XOR {n}; {s} LIKE {l}; {s} LIKE {s}; "
-            + "JSON_VALID({s}); JSON_VALID({j}); JSON_CONTAINS({j}, {j}); JSON_CONTAINS({j}, {j}, {p}); {x} MEMBER OF ({j})",
-        "i {i} {a} {i}; {i} {a} {i}; {i} % {i}; {n} DIV {n}; -{i}; ABS({i}); ROUND({i}); CEIL({n}); FLOOR({n}); SIGN({n}); {b}; ~{x}; "
-            + "{n} & {i}; {i} | {i}; {i} ^ {i}; {i} << {i}; {i} >> {i}; CAST({x} AS SIGNED); CAST({x} AS UNSIGNED); LENGTH({x}); "
-            + "CHAR_LENGTH({s}); BIT_LENGTH({s}); ASCII({s}); CRC32({x}); STRCMP({s}, {s}); FIELD({=}, {=}, {=}); YEAR({t}); MONTH({t}); "
-            + "DAYOFMONTH({t}); DAYOFWEEK({t}); DAYOFYEAR({t}); WEEKOFYEAR({t}); WEEK({t}); DATEDIFF({t}, {t}); HOUR({u}); MINUTE({t}); "
-            + "SECOND({u}); MICROSECOND({u}); TIME_TO_SEC({u}); JSON_LENGTH({j}); JSON_LENGTH({j}, {p})",
-        "r {r} {a} {r}; {r} {a} {x}; -{r}; ABS({r}); ROUND({r}); SQRT({n}); CAST({x} AS DOUBLE); CAST({x} AS FLOAT); SIN({r})",
-        "d {d} {a} {d}; {d} {a} {d}; {d} * {d}; {d} / {d}; {d} {a} {i}; -{d}; ABS({d}); ROUND({d}); CEIL({d}); FLOOR({d}); "
-            + "CAST({x} AS DECIMAL(10,2)); CAST({x} AS DECIMAL(65,30)); CAST({x} AS DECIMAL)",
-        "s CAST({x} AS CHAR); CAST({x} AS CHAR(3)); CAST({x} AS BINARY(5)); CONCAT({s}, {x}); CONCAT_WS({s}, {x}, {s}); UPPER({s}); "
-            + "LOWER({s}); LTRIM({s}); RTRIM({s}); REVERSE({s}); REPLACE({s}, {s}, {s}); RIGHT({s}, {i}); SUBSTRING({s}, {i}); "
-            + "MID({s}, {i}, {i}); HEX({x}); MD5({x}); SHA1({s}); ELT({i}, {s}, {s}); DATE_FORMAT({t}, {f}); JSON_TYPE({j}); "
-            + "JSON_UNQUOTE({j}); JSON_UNQUOTE({s})",
+        "b {=} {o} {=}; {=} {o} {=}; {=} {o} {=}; {x} {o} {x}; {=} IN ({=}, {=}, {=}); {=} NOT IN ({=}, {=}); "
+            + "{=} BETWEEN {=} AND {=}; {x} IS NULL; {x} IS TRUE; {n} IS FALSE; NOT {x}; {b} AND {x}; {b} OR {x}; "
+            + "{b} XOR {n}; {s} LIKE {l}; {s} LIKE {s}; JSON_VALID({s}); JSON_VALID({j}); JSON_CONTAINS({j}, {j}); "
+            + "JSON_CONTAINS({j}, {j}, {p}); {x} MEMBER OF ({j})",
+        "i {i} {a} {i}; {i} {a} {i}; {i} % {i}; {n} DIV {n}; -{i}; ABS({i}); ROUND({i}); CEIL({n}); FLOOR({n}); "
+            + "SIGN({n}); {b}; ~{x}; {n} & {i}; {i} | {i}; {i} ^ {i}; {i} << {i}; {i} >> {i}; CAST({x} AS SIGNED); "
+            + "CAST({x} AS UNSIGNED); LENGTH({x}); CHAR_LENGTH({s}); BIT_LENGTH({s}); ASCII({s}); CRC32({x}); "
+            + "STRCMP({s}, {s}); FIELD({=}, {=}, {=}); YEAR({t}); MONTH({t}); DAYOFMONTH({t}); DAYOFWEEK({t}); "
+            + "DAYOFYEAR({t}); WEEKOFYEAR({t}); WEEK({t}); DATEDIFF({t}, {t}); HOUR({u}); MINUTE({t}); SECOND({u}); "
+            + "MICROSECOND({u}); TIME_TO_SEC({u}); JSON_LENGTH({j}); JSON_LENGTH({j}, {p})",
+        "r {r} {a} {r}; {r} {a} {x}; -{r}; ABS({r}); ROUND({r}); SQRT({n}); CAST({x} AS DOUBLE); CAST({x} AS FLOAT); "
+            + "SIN({r})",
+        "d {d} {a} {d}; {d} {a} {d}; {d} * {d}; {d} / {d}; {d} {a} {i}; -{d}; ABS({d}); ROUND({d}); CEIL({d}); "
+            + "FLOOR({d}); CAST({x} AS DECIMAL(10,2)); CAST({x} AS DECIMAL(65,30)); CAST({x} AS DECIMAL)",
+        "s CAST({x} AS CHAR); CAST({x} AS CHAR(3)); CAST({x} AS BINARY(5)); CONCAT({s}, {x}); "
+            + "CONCAT_WS({s}, {x}, {s}); UPPER({s}); LOWER({s}); LTRIM({s}); RTRIM({s}); REVERSE({s}); REPLACE({s}, "
+            + "{s}, {s}); RIGHT({s}, {i}); SUBSTRING({s}, {i}); MID({s}, {i}, {i}); HEX({x}); MD5({x}); SHA1({s}); "
+            + "ELT({i}, {s}, {s}); DATE_FORMAT({t}, {f}); JSON_TYPE({j}); JSON_UNQUOTE({j}); JSON_UNQUOTE({s})",
         "t DATE({t}); {t} + INTERVAL 1 DAY; IF({i}, {t}, NULL); CASE WHEN {i} THEN {t} END",
         "u CAST({t} AS TIME); CAST({u} AS TIME(1))",
         "j CAST({x} AS JSON); JSON_EXTRACT({j}, {p}); JSON_EXTRACT({j}, {p}); JSON_EXTRACT({j}, {p}, {p})",
-        "= IF({b}, {=}, {=}); IFNULL({=}, {=}); COALESCE({=}, {=}, {x}); COALESCE({=}, {=}); CASE WHEN {x} THEN {=} WHEN {b} THEN {=} END"
+        "= IF({b}, {=}, {=}); IFNULL({=}, {=}); COALESCE({=}, {=}, {x}); COALESCE({=}, {=}); "
+            + "CASE WHEN {x} THEN {=} WHEN {b} THEN {=} END"
     );
 
     private static readonly string[] _zones =
@@ -98,8 +109,9 @@ internal sealed partial class RandomSql
         _columns = [.. (Kinds + "irstuj").Select((kind, i) => ($"{kind}{i}", kind, Pick(_types[kind])))];
         // TiDB's parallel aggregation has no fixed order, and hides some errors.
         Settings =
-            $"SET time_zone = '{Pick(_zones)}', sql_mode = {Pick(_modes)}, div_precision_increment = {Pick([4, 4, 0, 12])}, "
-            + "tidb_executor_concurrency = 1, tidb_distsql_scan_concurrency = 1, tidb_stats_load_sync_wait = 0";
+            $"SET time_zone = '{Pick(_zones)}', sql_mode = {Pick(_modes)}, "
+            + $"div_precision_increment = {Pick([4, 4, 0, 12])}, tidb_executor_concurrency = 1, "
+            + "tidb_distsql_scan_concurrency = 1, tidb_stats_load_sync_wait = 0";
     }
 
     public string Table { get; }
@@ -123,7 +135,8 @@ internal sealed partial class RandomSql
         for (var id = 0; id < Rows; id++)
         {
             yield return $"SET tidb_row_format_version = {Pick([1, 2, 2])}; INSERT IGNORE INTO {Table} VALUES "
-                + $"({id}, {id}, {Pick(["'a'", "'A  '", "'ß'"])}, {string.Join(", ", _columns.Select(column => Value(column.Kind)))})";
+                + $"({id}, {id}, {Pick(["'a'", "'A  '", "'ß'"])}, "
+                + $"{string.Join(", ", _columns.Select(column => Value(column.Kind)))})";
         }
 
         if (_random.Next(4) == 0)
@@ -147,13 +160,12 @@ internal sealed partial class RandomSql
             13 => $"UPDATE {from.Replace("WHERE", "SET n = n WHERE")} AND {condition}",
             14 => $"{select} n FROM {from} ORDER BY {value} {Pick(["", "DESC"])}, n LIMIT {_random.Next(1, 6)}",
             // TiDB itself mixes up the groups of decimals with more than 30 fractional digits.
-            15 =>
-                $"{select} COUNT(*), SUM(id) FROM {Table} GROUP BY {Pick([value.ContainsAny('*', '/') ? column : value, column])}",
+            15 => $"{select} COUNT(*), SUM(id) FROM {Table} GROUP BY "
+                + $"{Pick([value.ContainsAny('*', '/') ? column : value, column])}",
             16 => $"{select} {Bytes($"{Pick(["COUNT", "BIT_AND", "BIT_OR", "BIT_XOR"])}({value})")} FROM {from}",
             17 => $"{select} {Sum(Pick(["SUM", "AVG", "MIN"]))} FROM {from} GROUP BY n % 3",
-            18 =>
-                $"SELECT id, {Bytes(column)}, k FROM {Table} WHERE {Expand($"{column} {{o}}", 0, 'x')} {Value(column[0])} "
-                    + $"ORDER BY id {Pick(["", "DESC"])} LIMIT {_random.Next(1, Rows)}",
+            18 => $"SELECT id, {Bytes(column)}, k FROM {Table} WHERE {Expand($"{column} {{o}}", 0, 'x')} "
+                + $"{Value(column[0])} ORDER BY id {Pick(["", "DESC"])} LIMIT {_random.Next(1, Rows)}",
             _ => $"SELECT id, JSON_EXTRACT({ColumnOf('j')}, {Pick(_values['p'])}) FROM {from}",
         };
         // With this collation, TiDB's own _ matches a byte in some plans and a character in others.
@@ -162,7 +174,8 @@ internal sealed partial class RandomSql
 
     /// <summary>Returns a query with the types of its columns.</summary>
     public string Describe(string query) =>
-        $"{query} -- {string.Join(", ", _columns.Where(c => query.Contains(c.Name)).Select(c => $"{c.Name} {c.Type}"))}";
+        $"{query} -- "
+        + $"{string.Join(", ", _columns.Where(c => query.Contains(c.Name)).Select(c => $"{c.Name} {c.Type}"))}";
 
     /// <summary>Lets TiDB print a value with all its digits, which the driver then needn't understand.</summary>
     private static string Bytes(string expression) => $"CAST({expression} AS BINARY)";

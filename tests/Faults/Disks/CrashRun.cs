@@ -83,7 +83,8 @@ internal sealed class CrashRun : IDisposable
             await _output.WriteLineAsync(
                 string.Create(
                     CultureInfo.InvariantCulture,
-                    $"round {round}: {_load.Acknowledged:N0} writes acknowledged so far, {clock.Elapsed.TotalSeconds:0} s"
+                    $"round {round}: {_load.Acknowledged:N0} writes acknowledged so far, "
+                        + $"{clock.Elapsed.TotalSeconds:0} s"
                 )
             );
         }
@@ -92,10 +93,12 @@ internal sealed class CrashRun : IDisposable
         var losses = _options.PowerLoss ? $"{_files:N0} files lost something unsynced; " : "";
         return string.Create(
             CultureInfo.InvariantCulture,
-            $"{_options.Rounds} kills ({_killedAtStart} of them while starting){(_options.PowerLoss ? " with loss of power" : "")} "
-                + $"in {clock.Elapsed.TotalSeconds:0} s; {losses}{_load.Acknowledged:N0} acknowledged writes are there; "
-                + $"of {_load.UnknownThatHappened + _load.UnknownThatDidNot} unanswered ones {_load.UnknownThatHappened} are wholly there "
-                + $"and {_load.UnknownThatDidNot} wholly absent; replicas are equal"
+            $"{_options.Rounds} kills ({_killedAtStart} of them while "
+                + $"starting){(_options.PowerLoss ? " with loss of power" : "")} in {clock.Elapsed.TotalSeconds:0} s; "
+                + $"{losses}{_load.Acknowledged:N0} acknowledged writes are there; "
+                + $"of {_load.UnknownThatHappened + _load.UnknownThatDidNot} unanswered ones "
+                + $"{_load.UnknownThatHappened} are wholly there and {_load.UnknownThatDidNot} wholly absent; "
+                + $"replicas are equal"
         );
     }
 

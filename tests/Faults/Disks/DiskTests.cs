@@ -107,7 +107,8 @@ public sealed class DiskTests
         await Eventually.TrueAsync(
             () => drive.TotalSize - drive.AvailableFreeSpace < 160 << 20,
             () =>
-                $"only the logs' reserved space is used; {drive.AvailableFreeSpace >> 20} MiB are free:\n{playground.Output}"
+                $"only the logs' reserved space is used; {drive.AvailableFreeSpace >> 20} MiB are free:\n"
+                + $"{playground.Output}"
         );
         await tikv.Raw.PutAsync(Key(written), value);
         foreach (var store in await tikv.Admin.Stores.ListAsync())

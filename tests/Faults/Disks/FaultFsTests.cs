@@ -179,7 +179,8 @@ public sealed class FaultFsTests
             var errors = await probe.StandardError.ReadToEndAsync();
             Assert.True(
                 errors == "" && ulong.TryParse(said, out var found) && found >= synced,
-                $"round {round}: index {synced} was synced, index {said} was found. {errors}\nthe power loss before it:\n{loss}"
+                $"round {round}: index {synced} was synced, index {said} was found. {errors}\n"
+                    + $"the power loss before it:\n{loss}"
             );
             // The kill may have cut the last line short.
             synced = $"{said}\n{await probe.StandardOutput.ReadToEndAsync()}".Split('\n').SkipLast(1).Max(ulong.Parse);

@@ -15,7 +15,8 @@ public sealed class BundleTests : IDisposable
     );
 
     private static readonly string _text =
-        $"at {Secrets.Key}, {KeyText.Escape(_regionKey.Span)}, {Convert.ToHexString(_regionKey.Span)} or {_regionKey.ToBase64()}";
+        $"at {Secrets.Key}, {KeyText.Escape(_regionKey.Span)}, "
+        + $"{Convert.ToHexString(_regionKey.Span)} or {_regionKey.ToBase64()}";
 
     private readonly TemporaryDirectory _directory = new();
 

@@ -73,7 +73,8 @@ public sealed class TlsTests(ITestOutputHelper print) : IDisposable
         await OthersServeAsync();
         var wrong = cluster.Launch(
             2,
-            $"--set tikv.tls.certificate-file={_directory.File("wrong.pem")} --set tikv.tls.key-file={_directory.File("wrong.key")}"
+            $"--set tikv.tls.certificate-file={_directory.File("wrong.pem")} --set "
+                + $"tikv.tls.key-file={_directory.File("wrong.key")}"
         );
         await wrong.PrintsAsync("the node's certificate is not for its host 127.0.0.1");
         await cluster[0].PrintsAsync("is for another host");
@@ -226,7 +227,8 @@ public sealed class TlsTests(ITestOutputHelper print) : IDisposable
         + (
             certificate is null
                 ? ""
-                : $" --cert \"{_directory.File(certificate + ".pem")}\" --key \"{_directory.File(certificate + ".key")}\""
+                : $" --cert \"{_directory.File(certificate + ".pem")}\" --key "
+                    + $"\"{_directory.File(certificate + ".key")}\""
         );
 
     /// <summary>Runs the program as a separate process. Its output is what it writes to both streams.</summary>

@@ -981,7 +981,8 @@ public class CommandLineTests(SharedPlayground cluster)
         Assert.Equal(
             (
                 0,
-                "timestamp  450000000000000000\ntime       2024-05-25 05:09:29.531Z (1716613769531 ms), logical 65536\n",
+                "timestamp  450000000000000000\ntime       2024-05-25 05:09:29.531Z (1716613769531 ms), "
+                    + "logical 65536\n",
                 ""
             ),
             await RunAsync("ctl", "tso", "450000000000000000")

@@ -17,7 +17,8 @@ public class UnsafeCommandTests
     public async Task Recovery_begins_only_when_yes_is_typed_at_a_terminal()
     {
         await using var playground = await PlaygroundProcess.StartAsync(
-            "--ephemeral --stores 2 --pds 1 --set tikv.pd.store-disconnect-time=3s --set tikv.store.pd-heartbeat-interval=500ms"
+            "--ephemeral --stores 2 --pds 1 --set tikv.pd.store-disconnect-time=3s --set "
+                + "tikv.store.pd-heartbeat-interval=500ms"
         );
         await using var tikv = await TikvClient.ConnectAsync(playground.Endpoint);
         await tikv.Raw.PutAsync("kept"u8.ToArray(), "1"u8.ToArray());

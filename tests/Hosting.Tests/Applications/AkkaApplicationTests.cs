@@ -168,7 +168,8 @@ public sealed class AkkaApplicationTests : IDisposable
                 .Ask<Booked>(message, TestApplication.Timeout);
             Assert.Equal(message.ToString(), answer.What);
             seen.Add(
-                $"{message.GetType().Name} by {system.Serialization.FindSerializerFor(message).GetType().Name}: {answer.Number}"
+                $"{message.GetType().Name} by {system.Serialization.FindSerializerFor(message).GetType().Name}: "
+                    + $"{answer.Number}"
             );
         }
 

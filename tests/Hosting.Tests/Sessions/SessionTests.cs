@@ -26,7 +26,8 @@ public sealed class SessionTests(ITestOutputHelper print) : IAsyncLifetime
     private readonly ServerCluster _cluster = new(3, print)
     {
         Settings =
-            $"--set tikv.txn.drain-timeout=8s --set tikv.txn.max-session-size=64KiB --set tikv.txn.max-sessions={MaxSessions}",
+            "--set tikv.txn.drain-timeout=8s --set tikv.txn.max-session-size=64KiB --set "
+            + $"tikv.txn.max-sessions={MaxSessions}",
     };
 
     /// <summary>The actor system of an application that is not a member of the cluster.</summary>

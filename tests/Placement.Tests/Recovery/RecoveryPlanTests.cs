@@ -40,7 +40,8 @@ public sealed partial class RecoveryPlanTests
         var output = new StringBuilder();
         foreach (var region in plan.Regions)
             output.Append(
-                $"recover {region.Id}:{Range(region.StartKey, region.EndKey)}@{region.RegionEpoch.Version}.{region.RegionEpoch.ConfVer}\n"
+                $"recover "
+                    + $"{region.Id}:{Range(region.StartKey, region.EndKey)}@{region.RegionEpoch.Version}.{region.RegionEpoch.ConfVer}\n"
             );
         foreach (var region in plan.Regions.Where(r => plan.Heirs.ContainsKey(r.Id)))
             output.Append($"the learner on store {plan.Heirs[region.Id]} takes over {region.Id}\n");

@@ -412,7 +412,8 @@ public class RandomHistoryTests
                 var value = Read(key, ts).Value;
                 Assert.True(
                     Equals(newest?.Kind == WriteKind.Put ? newest.ShortValue : null, value),
-                    $"seed {seed}: {key.ToStringUtf8()} at {ts} is {value?.ToStringUtf8()}, and was written by {newest?.StartTs}"
+                    $"seed {seed}: {key.ToStringUtf8()} at {ts} is {value?.ToStringUtf8()}, "
+                        + $"and was written by {newest?.StartTs}"
                 );
             }
         }

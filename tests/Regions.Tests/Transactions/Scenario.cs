@@ -288,7 +288,8 @@ internal sealed class Scenario
     {
         var state = _region.State;
         if (_arguments is ["count"])
-            return $"{state.Lock.All.Length} locks, {state.Write.All.Length} write records, {state.Default.All.Length} long values\n";
+            return $"{state.Lock.All.Length} locks, {state.Write.All.Length} write records, "
+                + $"{state.Default.All.Length} long values\n";
         var output = new StringBuilder();
         foreach (var family in (ColumnFamily[])[ColumnFamily.Lock, ColumnFamily.Write, ColumnFamily.Default])
         {

@@ -182,7 +182,8 @@ internal sealed class ContainerEngine : IAsyncDisposable
         await Task.WhenAll(_containers.Select(c => c.Process.DisposeAsync().AsTask()));
         foreach (var (spec, process) in _containers)
             _print.WriteLine(
-                $"---- {spec.Name} at {AddressOf(spec.Host)}\n{string.Join('\n', process.Output.Split('\n').TakeLast(40))}"
+                $"---- {spec.Name} at {AddressOf(spec.Host)}\n"
+                    + $"{string.Join('\n', process.Output.Split('\n').TakeLast(40))}"
             );
         await _network.DisposeAsync();
         _directory.Dispose();

@@ -73,7 +73,8 @@ internal sealed class ImportRun
             var visible = _rounds.Find(r => r.IsCommitted && r.CommitTs <= timestamp && timestamp < r.DeletedAt[key]);
             Check(
                 value == (visible?.Value ?? ByteString.Empty),
-                $"a read of {key.ToStringUtf8()} at {timestamp} found '{value.ToStringUtf8()}' instead of '{visible?.Id}'"
+                $"a read of {key.ToStringUtf8()} at {timestamp} found '{value.ToStringUtf8()}' instead of "
+                    + $"'{visible?.Id}'"
             );
         }
     }

@@ -54,7 +54,8 @@ internal sealed class SimPeer : IPeerActor, IPeerJournal, IPeerApplier, IPeerTra
         Shell = new PeerShell(context, start, this, this, this, this, this);
         if (World.IsTracing)
             World.Trace(
-                $"{Name} is started ({start.State?.State.ToString() ?? "uninitialised"}, applied {start.Apply?.AppliedIndex})"
+                $"{Name} is started ({start.State?.State.ToString() ?? "uninitialised"}, "
+                    + $"applied {start.Apply?.AppliedIndex})"
             );
         store.Journal.Read(disk => _mailbox.Post(() => Run(() => Recover(disk))));
     }
@@ -155,8 +156,9 @@ internal sealed class SimPeer : IPeerActor, IPeerJournal, IPeerApplier, IPeerTra
         if (m.ExtraMsg is { } extra)
             return $"region {m.RegionId}: {m.FromPeer.Id} -> {m.ToPeer.Id} {extra}";
         if (m.Message is null)
-            return $"region {m.RegionId}: {m.FromPeer?.Id} -> {m.ToPeer?.Id} {(m.IsTombstone ? "is gone" : "asks whether it is a member")} "
-                + $"epoch {m.RegionEpoch?.Version}.{m.RegionEpoch?.ConfVer}";
+            return $"region {m.RegionId}: {m.FromPeer?.Id} -> {m.ToPeer?.Id} "
+                + $"{(m.IsTombstone ? "is gone" : "asks whether it is a member")} epoch "
+                + $"{m.RegionEpoch?.Version}.{m.RegionEpoch?.ConfVer}";
         return $"region {m.RegionId}: {m.FromPeer.Id} -> {m.ToPeer.Id} {m.Message.MsgType} term {m.Message.Term} "
             + $"index {m.Message.Index}/{m.Message.LogTerm} commit {m.Message.Commit}"
             + (

@@ -48,7 +48,8 @@ internal sealed class StoreChecker(StoreCluster cluster)
                 ObserveElected(peer, state.Raft.Term);
             var known = _leaders[(peer.RegionId, state.Raft.Term)];
             Check(known == state.Self.Id, () =>
-                $"election safety: peers {known} and {state.Self.Id} of region {peer.RegionId} both lead term {state.Raft.Term}"
+                $"election safety: peers {known} and {state.Self.Id} of region {peer.RegionId} both lead term "
+                + $"{state.Raft.Term}"
             );
         }
 
@@ -99,7 +100,8 @@ internal sealed class StoreChecker(StoreCluster cluster)
             )
                 continue;
             Check(!other.Raft.HasLease(store.Now), () =>
-                $"lease: {elected.Name} is elected in term {term} while {holder.Name} reads by its lease of term {other.Raft.Term}"
+                $"lease: {elected.Name} is elected in term {term} while {holder.Name} reads by its lease of term "
+                + $"{other.Raft.Term}"
             );
         }
     }
@@ -123,7 +125,8 @@ internal sealed class StoreChecker(StoreCluster cluster)
             }
 
             Check(peer.DurableLog?.Holds(entry.Index, entry.Term) == true, () =>
-                $"durability: {peer.Name} applies entry {entry.Index} of term {entry.Term}, which its own journal does not hold"
+                $"durability: {peer.Name} applies entry {entry.Index} of term {entry.Term}, "
+                + "which its own journal does not hold"
             );
         }
     }
@@ -141,7 +144,8 @@ internal sealed class StoreChecker(StoreCluster cluster)
         var hardState = log?.HardState
             ?? new HardState { Term = peer.Start.State is null ? 0 : RegionState.InitialLogTerm };
         Check(message.Term <= hardState.Term, () =>
-            $"durability: {peer.Name} sends {message.MsgType} of term {message.Term}, and its journal knows term {hardState.Term}"
+            $"durability: {peer.Name} sends {message.MsgType} of term {message.Term}, "
+            + $"and its journal knows term {hardState.Term}"
         );
         if (message.Reject || message.Term != hardState.Term)
             return;
@@ -152,7 +156,8 @@ internal sealed class StoreChecker(StoreCluster cluster)
             _ => 0ul,
         };
         Check(vote == 0 || hardState.Vote == vote, () =>
-            $"durability: {peer.Name} votes for {vote} in term {message.Term}, and its journal knows a vote for {hardState.Vote}"
+            $"durability: {peer.Name} votes for {vote} in term {message.Term}, "
+            + $"and its journal knows a vote for {hardState.Vote}"
         );
         var last = Math.Max(log?.LastIndex ?? 0, Math.Max(log?.Snapshot?.Index ?? 0, RegionState.InitialLogIndex));
         Check(message.MsgType != MessageType.MsgAppendResponse || message.Index <= last, () =>
@@ -316,7 +321,8 @@ internal sealed class StoreChecker(StoreCluster cluster)
     {
         CheckRanges(store, store.Data.State);
         Check(start.State?.State == PeerState.Tombstone || !_destroyed.Contains((start.RegionId, start.Self.Id)), () =>
-            $"peer {start.Self.Id} of region {start.RegionId} comes back on store {store.Id} after its destruction was acknowledged"
+            $"peer {start.Self.Id} of region {start.RegionId} comes back on store {store.Id} after its destruction "
+            + "was acknowledged"
         );
     }
 

@@ -225,7 +225,8 @@ internal sealed class StoreSimulation
 
     private static string Describe(SimPeer peer) =>
         peer.Shell.Peer is { } p
-            ? $"region {peer.RegionId} peer {p.Self.Id} {p.Replica.State} {p.Raft.Role} term {p.Raft.Term} committed {p.Raft.CommittedIndex} "
-                + $"applied {p.Replica.AppliedIndex} last {p.Raft.LastIndex} epoch {p.Region.RegionEpoch}"
+            ? $"region {peer.RegionId} peer {p.Self.Id} {p.Replica.State} {p.Raft.Role} term {p.Raft.Term} committed "
+                + $"{p.Raft.CommittedIndex} applied {p.Replica.AppliedIndex} last {p.Raft.LastIndex} epoch "
+                + $"{p.Region.RegionEpoch}"
             : $"region {peer.RegionId} recovering";
 }

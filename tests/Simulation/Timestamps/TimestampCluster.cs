@@ -109,7 +109,8 @@ internal sealed class TimestampCluster
         var first = answer.Last - answer.Count + 1;
         World.Trace($"incarnation {by.Id} issues {Show(first)} to {Show(answer.Last)}");
         World.Check(first > answer.Caller.Floor, () =>
-            $"incarnation {by.Id} issued {Show(first)}; {Show(answer.Caller.Floor)} had been delivered before the request arrived"
+            $"incarnation {by.Id} issued {Show(first)}; "
+            + $"{Show(answer.Caller.Floor)} had been delivered before the request arrived"
         );
         World.Check(first > _lastIssued, () => $"incarnation {by.Id} issued {Show(first)} after {Show(_lastIssued)}");
         World.Check(TimestampLayout.Physical(first) == TimestampLayout.Physical(answer.Last), () =>

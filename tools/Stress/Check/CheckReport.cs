@@ -96,7 +96,8 @@ internal sealed class CheckReport
         output.Line(
             string.Create(
                 CultureInfo.InvariantCulture,
-                $"checked    {_verdict.Operations:N0} operations on {_verdict.Keys:N0} keys in {_checkTime.TotalSeconds:0.0} s"
+                $"checked    {_verdict.Operations:N0} operations on {_verdict.Keys:N0} keys in "
+                    + $"{_checkTime.TotalSeconds:0.0} s"
             )
         );
         foreach (var finding in _verdict.Findings.OrderBy(f => f.CounterExample.Count).Take(PrintedFindings))
@@ -133,7 +134,8 @@ internal sealed class CheckReport
         );
         output.Line("");
         output.Line(
-            $"overlap    several faults at the same time for {Seconds(faults.TimeWithSeveral)} of {Seconds(faults.Length)} s"
+            $"overlap    several faults at the same time for {Seconds(faults.TimeWithSeveral)} of "
+                + $"{Seconds(faults.Length)} s"
         );
         var resumptions = faults.Resumptions(_writes);
         var worst =
@@ -141,7 +143,8 @@ internal sealed class CheckReport
                 ? ""
                 : $"; after each time, writes resumed within {Seconds(resumptions[0].Length)} s";
         output.Line(
-            $"majority   lost {Text(faults.TimesWithoutMajority)} times, for {Seconds(faults.TimeWithoutMajority)} s in total{worst}"
+            $"majority   lost {Text(faults.TimesWithoutMajority)} times, "
+                + $"for {Seconds(faults.TimeWithoutMajority)} s in total{worst}"
         );
         foreach (var (what, gap) in Gaps(faults))
         {

@@ -20,7 +20,8 @@ public sealed record KeyFinding(
         if (Verdict == RegisterVerdict.Undecided)
             return $"key \"{Key}\" is undecided: its {Operations} operations have too many possible orders to check";
         var text = new StringBuilder(
-            $"key \"{Key}\" is not linearizable. No order explains these {CounterExample.Count} of its {Operations} operations:\n"
+            $"key \"{Key}\" is not linearizable. "
+                + $"No order explains these {CounterExample.Count} of its {Operations} operations:\n"
         );
         text.Append("     invoked ms  completed ms\n");
         foreach (var operation in CounterExample)

@@ -280,7 +280,8 @@ internal sealed class Nemesis(
             Holds(fault.Direction, to == store && IsClient(from), from == store && IsClient(to));
         await CutAsync(fault, IsCut, cancellation);
         var whom = fault.Other == 0 ? "all clients" : $"client process {fault.Other}";
-        return $"connections between store {store.Number} and {whom} cut{How(fault, "the store")} for {Text(fault.Length)}";
+        return $"connections between store {store.Number} and {whom} cut{How(fault, "the store")} for "
+            + $"{Text(fault.Length)}";
     }
 
     private static bool Holds(CutDirection direction, bool isInward, bool isOutward) =>
@@ -326,7 +327,8 @@ internal sealed class Nemesis(
         await leader.AskAsync(
             string.Create(CultureInfo.InvariantCulture, $"transfer {region.Region.Id} {target.StoreId}")
         );
-        return $"leader of region {region.Region.Id} transferred from the store with id {region.Leader.StoreId} to {target.StoreId}";
+        return $"leader of region {region.Region.Id} transferred from the store with id {region.Leader.StoreId} to "
+            + $"{target.StoreId}";
     }
 
     private async Task<string> MovePrimaryAsync(SitePlan sitePlan, PlannedFault fault, CancellationToken cancellation)
@@ -382,7 +384,8 @@ internal sealed class Nemesis(
             now => now.Any(r => r.Region.Id == region.Id && r.Region.Peers.All(p => p.StoreId != from)),
             cancellation
         );
-        return $"replica of region {region.Id} {(isDone ? "moved" : "told to move")} from the store with id {from} to {to}";
+        return $"replica of region {region.Id} {(isDone ? "moved" : "told to move")} from the store with id {from} to "
+            + $"{to}";
     }
 
     private async Task<string> ShuffleAsync(PlannedFault fault, CancellationToken cancellation)

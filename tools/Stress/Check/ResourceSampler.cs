@@ -37,8 +37,8 @@ internal sealed class ResourceSampler(RelayedCluster cluster, Action<string> mes
                 messages(
                     string.Create(
                         CultureInfo.InvariantCulture,
-                        $"in use: {sample.MemoryBytes >> 20} MiB of memory, {sample.Descriptors} descriptors, {sample.Threads} threads, "
-                            + $"{sample.DiskBytes >> 20} MiB on all disks"
+                        $"in use: {sample.MemoryBytes >> 20} MiB of memory, {sample.Descriptors} descriptors, "
+                            + $"{sample.Threads} threads, {sample.DiskBytes >> 20} MiB on all disks"
                     )
                 );
         }

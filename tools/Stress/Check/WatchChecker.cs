@@ -71,7 +71,8 @@ internal static class WatchChecker
                 var writer = writers[$"{change.Value}"];
                 var read = writer.Values[writer.Keys.ToList().IndexOf($"{change.Key}")] ?? "";
                 if (read != $"{copy.GetValueOrDefault(change.Key)}" || read != $"{change.PreviousValue}")
-                    return $"the watch saw {change} after {copy.GetValueOrDefault(change.Key)}, but it has replaced {read}";
+                    return $"the watch saw {change} after {copy.GetValueOrDefault(change.Key)}, "
+                        + $"but it has replaced {read}";
                 if (change.CommitTimestamp <= mark || (isOrdered && change.CommitTimestamp < last))
                     return $"the watch saw {change} after timestamp {Math.Max(mark, last)}";
                 last = change.CommitTimestamp;

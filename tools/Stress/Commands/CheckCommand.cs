@@ -33,7 +33,8 @@ internal static class CheckCommand
         {
             if (Parse(result.GetValueOrDefault<string>()) is null)
                 result.AddError(
-                    $"--faults {result.GetValueOrDefault<string>()}: must be none, or some of {Names(Enum.GetValues<FaultKind>())}"
+                    $"--faults {result.GetValueOrDefault<string>()}: "
+                        + $"must be none, or some of {Names(Enum.GetValues<FaultKind>())}"
                 );
         });
         var history = new Option<FileInfo?>("--history")
@@ -195,7 +196,8 @@ internal static class CheckCommand
         var workload = new Option<string>("--workload")
         {
             Description =
-                "Operations of the clients: raw (calls of every kind), or txn (transactions that move money between keys)",
+                "Operations of the clients: raw (calls of every kind), "
+                + "or txn (transactions that move money between keys)",
             HelpName = "raw|txn",
             DefaultValueFactory = _ => CheckOptions.NameOf(KeyKind.Raw),
         };

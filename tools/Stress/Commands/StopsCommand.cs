@@ -29,7 +29,8 @@ internal static class StopsCommand
         );
         var clients = Numbers.Option(
             "--clients",
-            "Number of concurrent clients: half of them write, half read; one more per eight clients requests timestamps",
+            "Number of concurrent clients: half of them write, half read; "
+                + "one more per eight clients requests timestamps",
             32,
             2,
             10_000
@@ -91,7 +92,8 @@ internal static class StopsCommand
                 if (parsed.GetValue(together) * 2 >= parsed.GetValue(nodes))
                     throw new CommandException(
                         ExitCode.BadUsage,
-                        $"--together {parsed.GetValue(together)}: a majority of the {parsed.GetValue(nodes)} nodes must keep running"
+                        $"--together {parsed.GetValue(together)}: "
+                            + $"a majority of the {parsed.GetValue(nodes)} nodes must keep running"
                     );
                 var options = new StopsOptions
                 {
@@ -137,8 +139,8 @@ internal static class StopsCommand
             string.Create(
                 CultureInfo.InvariantCulture,
                 $"{subject} {Done(measured.Kind)}: no write for {Milliseconds(measured.WriteGap):N0} ms, "
-                    + $"no read for {Milliseconds(measured.ReadGap):N0} ms, no timestamp for {Milliseconds(measured.TimestampGap):N0} ms, "
-                    + $"{measured.Errors} errors"
+                    + $"no read for {Milliseconds(measured.ReadGap):N0} ms, "
+                    + $"no timestamp for {Milliseconds(measured.TimestampGap):N0} ms, {measured.Errors} errors"
             )
         );
         output.Flush();

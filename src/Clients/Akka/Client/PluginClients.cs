@@ -41,7 +41,8 @@ internal sealed class PluginClients(ActorSystem system) : IExtension
             return setup.Value.ClientOf(system);
         return FindService<ITikvClient>()
             ?? throw new ConfigurationException(
-                "the plugin has no cluster: give it a connection string, or call AddTikvClient, AddTiKvActors or WithTikv"
+                "the plugin has no cluster: give it a connection string, or call AddTikvClient, "
+                    + "AddTiKvActors or WithTikv"
             );
     }
 

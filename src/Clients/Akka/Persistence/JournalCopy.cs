@@ -199,7 +199,8 @@ public sealed class JournalCopy
         {
             var envelope = envelopes[stored.SequenceNr].LastOrDefault()
                 ?? throw new InvalidOperationException(
-                    $"ReadJournal lacks event {stored.SequenceNr}: if it lags, or the event was just deleted, run the copy again"
+                    $"ReadJournal lacks event {stored.SequenceNr}: "
+                        + "if it lags, or the event was just deleted, run the copy again"
                 );
             var tagged = new Tagged(
                 stored.Payload,

@@ -82,7 +82,8 @@ internal sealed partial class BackupFiles(IBackupStorage storage, string name, B
             ? throw new BackupException($"backup {this} is not encrypted, but an encryption key was given")
             : manifest.Content
                 ?? throw new BackupException(
-                    $"backup {this} is encrypted: its key must be given (tkv: --encryption-key-file or --encryption-key-env)"
+                    $"backup {this} is encrypted: its key must be given (tkv: "
+                        + "--encryption-key-file or --encryption-key-env)"
                 );
 
     public Task WriteProgressAsync(Summary summary, Content content, CancellationToken cancellation) =>

@@ -75,7 +75,8 @@ internal sealed partial class LogFiles(IBackupStorage storage, string name, Back
         backup.Name.StartsWith(BackupPrefixOf(log), StringComparison.Ordinal);
 
     public static string DescribeLoss(string log, ulong after) =>
-        $"log {log} lacks changes after timestamp {after}: a segment is missing. Put it back, or restore a time that the log still has";
+        $"log {log} lacks changes after timestamp {after}: a segment is missing. "
+        + "Put it back, or restore a time that the log still has";
 
     /// <summary>
     /// Creates the file of the log's end before the first segment, so that a log without it has lost it.
@@ -143,7 +144,8 @@ internal sealed partial class LogFiles(IBackupStorage storage, string name, Back
             ?? [];
         foreach (var foreign in segments.Except(own))
             problems.Add(
-                $"{storage.Describe($"{name}/{foreign.File}")} is of another cluster or keyspace than the rest of its log"
+                $"{storage.Describe($"{name}/{foreign.File}")} is of another cluster or keyspace than the rest of its "
+                    + "log"
             );
         // Logs of earlier builds have neither marks nor that file. A new log may have got it since the first read.
         if (

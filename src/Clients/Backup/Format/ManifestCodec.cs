@@ -109,8 +109,8 @@ internal static class ManifestCodec
         if ((version, type) != (Version, expectedType))
         {
             throw new BackupUnreadableException(
-                $"{name} describes a {type} backup of format version {version}, but this program reads only {expectedType} backups "
-                    + $"of version {Version}: use a newer program"
+                $"{name} describes a {type} backup of format version {version}, "
+                    + $"but this program reads only {expectedType} backups of version {Version}: use a newer program"
             );
         }
 

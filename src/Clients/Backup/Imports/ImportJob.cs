@@ -215,8 +215,8 @@ internal sealed class ImportJob(BulkClient cluster, TransferOptions options)
                 if (!await IsStoredAsync(piece, importId: 0, token))
                 {
                     throw new JobEndedException(
-                        $"an earlier run has committed import {import.Id}, but the {piece.Range} differ from its rows now. "
-                            + "Unless clients or TTLs explain that, delete these keys and import them again"
+                        $"an earlier run has committed import {import.Id}, but the {piece.Range} differ from its rows "
+                            + "now. Unless clients or TTLs explain that, delete these keys and import them again"
                     );
                 }
             },
@@ -327,8 +327,9 @@ internal sealed class ImportJob(BulkClient cluster, TransferOptions options)
         return expected == found
             ? written
             : throw new BackupException(
-                $"the {range} from {KeyText.Brief(range.UserKeyOf(range.Start).Span)} on differ from what was written: {found.Keys} keys "
-                    + $"with checksum {found.Checksum:x16}, instead of {expected.Keys} with {expected.Checksum:x16}"
+                $"the {range} from {KeyText.Brief(range.UserKeyOf(range.Start).Span)} on differ from what was "
+                    + $"written: {found.Keys} keys with checksum {found.Checksum:x16}, "
+                    + $"instead of {expected.Keys} with {expected.Checksum:x16}"
             );
     }
 

@@ -49,7 +49,8 @@ internal sealed class ImportRecords(BulkClient cluster)
 
     public static BackupException InTheWay(Import import) =>
         new(
-            $"import {import.Id} ({import.Description}) has closed these keys: let it finish, or undo it with tkv ctl import abort {import.Id}"
+            $"import {import.Id} ({import.Description}) has closed these keys: "
+                + $"let it finish, or undo it with tkv ctl import abort {import.Id}"
         );
 
     public async Task<Import> BeginAsync(ImportPlan plan, CancellationToken cancellation)

@@ -25,7 +25,8 @@ internal sealed class BackupJob(BulkClient cluster, BackupFiles files, BackupOpt
     /// <summary>Versions that the backup needs were erased.</summary>
     private sealed class ErasedException(RowRange range)
         : BackupException(
-            $"a range of {range} was deleted with all its versions (KvDeleteRange) after the backup began, so the backup was discarded"
+            $"a range of {range} was deleted with all its versions (KvDeleteRange) after the backup began, "
+                + "so the backup was discarded"
         );
 
     public async Task<BackupInfo> RunAsync(CancellationToken cancellation)

@@ -128,7 +128,8 @@ internal sealed class BulkLoadJob(BulkClient cluster, BulkLoadOptions options)
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
             throw new BackupException(
-                $"cannot sort in {folder} ({e.Message}): choose another BulkLoadOptions.TemporaryFolder (tkv: --temp-dir)",
+                $"cannot sort in {folder} ({e.Message}): choose another BulkLoadOptions.TemporaryFolder (tkv: "
+                    + "--temp-dir)",
                 e
             );
         }

@@ -36,7 +36,8 @@ internal sealed class S3Storage : IBackupStorage
         {
             throw new InvalidRequestException(
                 "an S3 location is s3://BUCKET/PREFIX, with at most the parameters endpoint=URL and region=NAME. "
-                    + "Credentials come from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, a profile, or the machine's role"
+                    + "Credentials come from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, a profile, "
+                    + "or the machine's role"
             );
         }
         var query = HttpUtility.ParseQueryString(uri.Query);

@@ -96,7 +96,8 @@ internal sealed class LogJob(
             if (last is null || last.IsIn((await cluster.ClockAsync(cancellation)).Timeline))
                 return reason;
             reason =
-                $"{Timeline.SetBack}. The former history stays in log {_log.Name} and its full backups, until you delete them";
+                $"{Timeline.SetBack}. The former history stays in log {_log.Name} and its full backups, "
+                + "until you delete them";
             _logNumber++;
             _log = location.LogOf(LogFiles.NameOf(feed, _logNumber), key);
         }

@@ -73,7 +73,8 @@ internal static class PointInTime
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
             throw new BackupException(
-                $"cannot sort the log in {folder} ({e.Message}): choose another RestoreOptions.TemporaryFolder (tkv: --temp-dir)",
+                $"cannot sort the log in {folder} ({e.Message}): choose another RestoreOptions.TemporaryFolder (tkv: "
+                    + "--temp-dir)",
                 e
             );
         }

@@ -83,11 +83,13 @@ public sealed record SitePlan(IReadOnlyList<string> Sites, string Primary, Survi
         if (Voters is not (3 or 5 or 7 or 9))
             return $"a region can't have {Voters} voters here: use 3, 5, 7 or 9";
         if (Survives == SurvivalGoal.Site && Sites.Count < VotingSites)
-            return "it takes three sites to survive the loss of one. With fewer, the goal must be to survive the loss of a node";
+            return "it takes three sites to survive the loss of one. "
+                + "With fewer, the goal must be to survive the loss of a node";
         if (VotersIn(Primary) == 0)
             return $"site {Primary} can't be the primary one: only the first three sites have voters";
         return Sites.FirstOrDefault(site => stores[site] < VotersIn(site)) is { } small
-            ? $"site {small} needs {VotersIn(small)} stores for its voters, but has only {stores[small]}: start more nodes there"
+            ? $"site {small} needs {VotersIn(small)} stores for its voters, but has only {stores[small]}: "
+                + "start more nodes there"
                 + (Voters > 3 ? ", or ask for 3 voters" : "")
             : null;
     }

@@ -193,7 +193,8 @@ internal sealed class ClusterConnection : IAsyncDisposable
             );
         if (options.KeyspaceId != KeyspaceId.Default && mode != APIVersion.V2)
             throw new InvalidRequestException(
-                $"the option Keyspace is {options.Keyspace}, but a cluster of API mode {(TikvApiVersion)mode} has no keyspaces"
+                $"the option Keyspace is {options.Keyspace}, "
+                    + $"but a cluster of API mode {(TikvApiVersion)mode} has no keyspaces"
             );
         var keyspace =
             options.Keyspace is null || mode != APIVersion.V2

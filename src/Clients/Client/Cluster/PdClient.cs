@@ -115,12 +115,12 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
                     {
                         { Problem: null } => $"{endpoint}: {answer.Response!.Header.Error.Message}",
                         { WasCutOff: true } when environment.Options.Tls is not null =>
-                            $"{answer.Problem}; is this a PD port with TLS, do both sides show a certificate that the other one trusts, "
-                                + "and has neither expired?",
+                            $"{answer.Problem}; is this a PD port with TLS, do both sides show a certificate that the "
+                                + "other one trusts, and has neither expired?",
                         // Typical for the port of the actor protocol, which nodes use among themselves.
                         { WasCutOff: true } =>
-                            $"{endpoint} does not speak gRPC without TLS, or has just stopped; if it is the port of the actor protocol, "
-                                + $"use the node's PD port (usually {Endpoint.DefaultPort})",
+                            $"{endpoint} does not speak gRPC without TLS, or has just stopped; if it is the port of "
+                                + $"the actor protocol, use the node's PD port (usually {Endpoint.DefaultPort})",
                         _ => answer.Problem,
                     }
                 );
@@ -277,7 +277,8 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
         if (members.Status == StatusCode.Unimplemented)
             return new(
                 null,
-                $"{address} is not a port of PD; if it is a store's, use the node's PD port (usually {Endpoint.DefaultPort})",
+                $"{address} is not a port of PD; if it is a store's, "
+                    + $"use the node's PD port (usually {Endpoint.DefaultPort})",
                 members.Status,
                 IsRefused: true
             );
@@ -310,7 +311,8 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
                 ? new(expected, null)
                 : new(
                     null,
-                    $"{address}: answered {request.Descriptor.Name} with {response.Descriptor.Name}: does it run another version?"
+                    $"{address}: answered {request.Descriptor.Name} with {response.Descriptor.Name}: "
+                        + "does it run another version?"
                 );
         }
         catch (OperationCanceledException) when (call.Cancellation.IsCancellationRequested)

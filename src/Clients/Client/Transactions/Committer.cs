@@ -352,8 +352,8 @@ internal sealed class Committer
         {
             var primary = _cluster.Keys.ToUserKey(_primary).ToArray();
             throw new CommitUndeterminedException(
-                $"transaction {_startTs} with the primary key {KeyText.Brief(primary)} may have committed: find out its outcome before you "
-                    + $"run it again. Its commit was not answered, and {e.Message}",
+                $"transaction {_startTs} with the primary key {KeyText.Brief(primary)} may have committed: "
+                    + $"find out its outcome before you run it again. Its commit was not answered, and {e.Message}",
                 _startTs,
                 primary,
                 failure

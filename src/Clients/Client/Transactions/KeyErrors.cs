@@ -9,7 +9,8 @@ namespace TiKvActors.Client.Transactions;
 internal static class KeyErrors
 {
     private const string RolledBack =
-        "the transaction was rolled back, because its locks had expired or a client has asked for its outcome: run it again";
+        "the transaction was rolled back, because its locks had expired or a client has asked for its outcome: "
+        + "run it again";
 
     /// <returns>The locks among the errors; empty if there are none.</returns>
     /// <exception cref="TikvException">One of the errors is not a lock.</exception>
@@ -32,8 +33,8 @@ internal static class KeyErrors
             { Conflict: { } conflict } => new WriteConflictException(
                 conflict.Reason == WriteConflict.Types.Reason.SelfRolledBack
                     ? RolledBack
-                    : $"another transaction wrote key {Text(conflict.Key, keys)} after this one began at {conflict.StartTs}: "
-                        + "run this one again",
+                    : $"another transaction wrote key {Text(conflict.Key, keys)} after this one began at "
+                        + $"{conflict.StartTs}: run this one again",
                 UserKey(conflict.Key, keys),
                 conflict.ConflictCommitTs
             ),
@@ -41,8 +42,8 @@ internal static class KeyErrors
             // The only assertion that this client makes is that a key is absent.
             { AssertionFailed.Key: var key } => Exists(key, keys),
             { Deadlock: { } deadlock } => new DeadlockException(
-                $"deadlock: key {Text(deadlock.LockKey, keys)} is locked by transaction {deadlock.LockTs}, which waits for this one: "
-                    + "run this one again, and lock keys in the same order everywhere",
+                $"deadlock: key {Text(deadlock.LockKey, keys)} is locked by transaction {deadlock.LockTs}, "
+                    + "which waits for this one: run this one again, and lock keys in the same order everywhere",
                 [.. deadlock.WaitChain.Select(wait => new LockWait(wait.Txn, wait.WaitForTxn, UserKey(wait.Key, keys)))]
             ),
             { TxnLockNotFound: not null } or { TxnNotFound: not null } => new TxnAbortedException(RolledBack),

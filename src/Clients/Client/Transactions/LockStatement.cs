@@ -133,8 +133,8 @@ internal sealed class LockStatement(
         _isBlocked = true;
         if (RemainingWait == TimeSpan.Zero)
             throw new LockTimeoutException(
-                $"{KeyErrors.Describe(inTheWay, cluster.Keys)}, which did not release it within {wait!.Value.TotalSeconds:0.###} s: "
-                    + "try again, or wait longer"
+                $"{KeyErrors.Describe(inTheWay, cluster.Keys)}, "
+                    + $"which did not release it within {wait!.Value.TotalSeconds:0.###} s: try again, or wait longer"
             );
         // A request that has waited at the store is repeated at once, to keep its place in the queue. If the store
         // answered quickly, pause first, to avoid flooding it.

@@ -191,7 +191,8 @@ internal sealed class WriteBuffer(TikvClientOptions settings)
         var index = _savepoints.FindLastIndex(own => own.Savepoint == savepoint);
         if (index < 0)
             throw new ArgumentException(
-                "the savepoint belongs to another transaction, or the transaction has since returned to an earlier savepoint",
+                "the savepoint belongs to another transaction, "
+                    + "or the transaction has since returned to an earlier savepoint",
                 nameof(savepoint)
             );
         _savepoints.RemoveRange(index + 1, _savepoints.Count - index - 1);
@@ -241,8 +242,9 @@ internal sealed class WriteBuffer(TikvClientOptions settings)
     {
         if (count > settings.MaxTransactionKeys || bytes > settings.MaxTransactionBytes)
             throw new TxnTooLargeException(
-                $"the transaction would have {count} keys and {bytes} bytes; the limits are {settings.MaxTransactionKeys} keys and "
-                    + $"{settings.MaxTransactionBytes} bytes: split it into several transactions"
+                $"the transaction would have {count} keys and {bytes} bytes; "
+                    + $"the limits are {settings.MaxTransactionKeys} keys and {settings.MaxTransactionBytes} bytes: "
+                    + "split it into several transactions"
             );
     }
 

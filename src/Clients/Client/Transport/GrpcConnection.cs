@@ -134,7 +134,8 @@ internal sealed class GrpcConnection : IDisposable
         }
 
         return _stream is TlsStream { HasReceived: false }
-            ? "the server closed the connection right after the TLS handshake, so it probably does not accept the client's certificate"
+            ? "the server closed the connection right after the TLS handshake, "
+                + "so it probably does not accept the client's certificate"
             : null;
     }
 

@@ -270,7 +270,8 @@ internal sealed class StoreConnection : IAsyncDisposable
                 request.Fail(
                     new NodeUnreachableException(
                         _address,
-                        $"answered {request.Request.Descriptor.Name} with {batch.Responses[i].CmdCase}: does it run another version?"
+                        $"answered {request.Request.Descriptor.Name} with {batch.Responses[i].CmdCase}: "
+                            + "does it run another version?"
                     )
                 );
         }

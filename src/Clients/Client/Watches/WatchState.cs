@@ -116,8 +116,10 @@ internal sealed class WatchState
                 break;
             case Event.EventOneofCase.LongTxn when received.LongTxn.TxnInfo is [var blocker, ..]:
                 span.Obstacle = blocker.Primary.IsEmpty
-                    ? $"the restore, bulk load or flashback {blocker.StartTs}, which has closed region {received.RegionId}"
-                    : $"transaction {blocker.StartTs} with primary key {KeyText.Brief(_keys.UserKeyOf(blocker.Primary).Span)}, "
+                    ? $"the restore, bulk load or flashback {blocker.StartTs}, "
+                        + $"which has closed region {received.RegionId}"
+                    : $"transaction {blocker.StartTs} with primary key "
+                        + $"{KeyText.Brief(_keys.UserKeyOf(blocker.Primary).Span)}, "
                         + $"which has locks in region {received.RegionId}";
                 break;
             case Event.EventOneofCase.Error:

@@ -18,8 +18,8 @@ internal static class LogMessages
     /// <remarks>See docs/operating/access.md#nodes-are-trusted.</remarks>
     public static void UserHasNodeCertificate(this ILoggingAdapter log, string user) =>
         log.Warning(
-            "TKA913 The certificate of user {User} is also valid for servers. So it is a node's, and may do everything, whatever the grants. "
-                + "Issue one with extendedKeyUsage = clientAuth",
+            "TKA913 The certificate of user {User} is also valid for servers. So it is a node's, "
+                + "and may do everything, whatever the grants. Issue one with extendedKeyUsage = clientAuth",
             user
         );
 

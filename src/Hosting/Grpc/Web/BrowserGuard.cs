@@ -60,7 +60,8 @@ internal sealed class BrowserGuard(IReadOnlyCollection<string> names)
             && !names.Contains("*")
             && !names.Append("localhost").Contains(host, StringComparer.OrdinalIgnoreCase)
         )
-            return $"this port does not answer to \"{host}\": use its IP address, or add the name to tikv.allowed-hosts";
+            return $"this port does not answer to \"{host}\": "
+                + "use its IP address, or add the name to tikv.allowed-hosts";
         // The scheme is not compared, because a reverse proxy may have ended TLS.
         var isForeign =
             request.Headers.Origin is { Count: > 0 } origin

@@ -41,7 +41,8 @@ internal sealed record Collation(bool IsPadded = false, bool IsGeneral = false, 
         Find(id)
         ?? throw new RefusalException(
             $"the store does not implement the collation {_all.GetValueOrDefault(-id).Name ?? $"{-id}"}: use one of "
-                + $"{string.Join(", ", _all.Values.Where(c => c.Rules is not null).Select(c => c.Name))}; or {RefusalException.UseScansOnly}"
+                + $"{string.Join(", ", _all.Values.Where(c => c.Rules is not null).Select(c => c.Name))}; "
+                + $"or {RefusalException.UseScansOnly}"
         );
 
     public int Compare(ReadOnlySpan<byte> a, ReadOnlySpan<byte> b)

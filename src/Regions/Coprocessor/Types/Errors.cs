@@ -40,6 +40,7 @@ internal sealed class RefusalException(string message) : Exception(message)
 
     public static RefusalException Unsupported(string what) =>
         new(
-            $"the store does not implement {what}: run the statements that 'tkv tidb init-sql' prints on every TiDB server"
+            $"the store does not implement {what}: "
+                + "run the statements that 'tkv tidb init-sql' prints on every TiDB server"
         );
 }

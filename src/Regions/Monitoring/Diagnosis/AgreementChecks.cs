@@ -39,7 +39,8 @@ internal static class AgreementChecks
             Severity.Warning,
             Checks.Clocks,
             wrong.Count == 1
-                ? $"the clock of {Nodes(wrong)} is {seconds} {(Offset(worst) > 0 ? "ahead of" : "behind")} that of {middle.Address}"
+                ? $"the clock of {Nodes(wrong)} is {seconds} {(Offset(worst) > 0 ? "ahead of" : "behind")} that of "
+                    + $"{middle.Address}"
                 : $"the clocks of {Nodes(wrong)} differ from that of {middle.Address} by up to {seconds}",
             "synchronize the clocks, for example by NTP: timestamps and the expiry of values follow them"
         );
@@ -58,9 +59,11 @@ internal static class AgreementChecks
                 Checks.Clocks,
                 string.Create(
                     CultureInfo.InvariantCulture,
-                    $"timestamps are {leadMillis / 1000.0:0} s ahead of the time of day, after a clock that was ahead or a restore"
+                    $"timestamps are {leadMillis / 1000.0:0} s ahead of the time of day, "
+                        + $"after a clock that was ahead or a restore"
                 ),
-                "restores and flashbacks allow for that. In other programs, such as TiDB, name past moments by their timestamps"
+                "restores and flashbacks allow for that. "
+                    + "In other programs, such as TiDB, name past moments by their timestamps"
             );
 
     /// <param name="status">Null if PD's view of the versions is not known.</param>
@@ -91,7 +94,8 @@ internal static class AgreementChecks
                 Severity.Note,
                 Checks.Versions,
                 $"the cluster version is held at {status.Version}, although the nodes support {status.Next}",
-                "once no node has to go back to its former release, turn the new features on: tkv ctl cluster release-version"
+                "once no node has to go back to its former release, turn the new features on: "
+                    + "tkv ctl cluster release-version"
             );
     }
 

@@ -19,7 +19,8 @@ internal static class AvailabilityChecks
                 Severity.Critical,
                 Checks.Pd,
                 $"PD does not serve ({report.PdError}), so clients can't connect or begin transactions",
-                "PD needs a few seconds to start or to move to another node. If this lasts longer, read the logs of the PD nodes"
+                "PD needs a few seconds to start or to move to another node. "
+                    + "If this lasts longer, read the logs of the PD nodes"
             );
         }
         else if (report.Meta is null && report.Cluster.Members.Count > 0)

@@ -38,15 +38,18 @@ internal static class BackupChecks
             { Failures: > 0 } => Found(
                     Severity.Warning,
                     Checks.Backups,
-                    $"backup schedule {name} has had {Count((ulong)schedule.Failures, "failed attempt")}, and {lastGood}",
-                    $"PD keeps trying. Remove the cause on all PD nodes, and try at once with tkv backup schedule run {name}"
+                    $"backup schedule {name} has had {Count((ulong)schedule.Failures, "failed attempt")}, "
+                        + $"and {lastGood}",
+                    "PD keeps trying. Remove the cause on all PD nodes, "
+                        + $"and try at once with tkv backup schedule run {name}"
                 )
                 .Quoting(schedule.LastError),
             _ when status.IsOverdue => Found(
                 Severity.Warning,
                 Checks.Backups,
                 $"backup schedule {name} is overdue: {lastGood}",
-                "look at its progress with tkv backup schedule list. If backups take too long, raise their rate or make fewer"
+                "look at its progress with tkv backup schedule list. "
+                    + "If backups take too long, raise their rate or make fewer"
             ),
             { LastGood.Error.Length: > 0 } => Found(
                     Severity.Warning,
@@ -71,7 +74,8 @@ internal static class BackupChecks
                 minutes < MaxIdleMinutes ? Severity.Note : Severity.Warning,
                 Checks.Backups,
                 $"feed {name} is paused, and its log is {behind}",
-                $"it keeps old versions on the stores' disks, up to its limit. Resume it with tkv ctl feed resume {name}"
+                "it keeps old versions on the stores' disks, up to its limit. "
+                    + $"Resume it with tkv ctl feed resume {name}"
             ),
             FeedStatus.Types.State.Failing => Found(
                     Severity.Warning,
@@ -113,10 +117,12 @@ internal static class BackupChecks
             : Found(
                 Severity.Warning,
                 Checks.Backups,
-                $"import {import.Id} has made no progress for {Count((ulong)minutes, "minute")}, and its keys are closed to clients",
+                $"import {import.Id} has made no progress for {Count((ulong)minutes, "minute")}, "
+                    + "and its keys are closed to clients",
                 import.State is ImportState.Committed or ImportState.Aborted
                     ? "PD keeps trying to open them. The log of its node says why it cannot (TKA465)"
-                    : $"run the same restore or bulk load again to resume it, or give it up with tkv ctl import abort {import.Id}"
+                    : "run the same restore or bulk load again to resume it, "
+                        + $"or give it up with tkv ctl import abort {import.Id}"
             );
     }
 }

@@ -74,7 +74,8 @@ internal static class RedundancyChecks
         {
             lacks.Add($"each region has only {Count(replicas, "replica")}");
             steps.Add(
-                $"{(stores < SafeReplicas ? $"run {SafeReplicas} stores and " : "")}raise the number of replicas to {SafeReplicas}"
+                $"{(stores < SafeReplicas ? $"run {SafeReplicas} stores and " : "")}raise the number of replicas to "
+                    + $"{SafeReplicas}"
             );
         }
 

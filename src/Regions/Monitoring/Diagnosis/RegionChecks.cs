@@ -37,7 +37,8 @@ internal static class RegionChecks
                 Severity.Critical,
                 Checks.Regions,
                 $"{RegionsHave(leaderless.Regions)} no leader{Examples(leaderless)}",
-                "an election takes a few seconds. If this lasts longer, read the logs of their stores, and check the network between them"
+                "an election takes a few seconds. If this lasts longer, read the logs of their stores, "
+                    + "and check the network between them"
             );
         }
 
@@ -47,7 +48,8 @@ internal static class RegionChecks
                 Severity.Critical,
                 Checks.Regions,
                 $"{RegionsHave(different.Regions)} replicas that differ{Examples(different)}",
-                "decide which replica is right, and replace the others (docs/operating/recovery.md#repair-replicas-that-differ)"
+                "decide which replica is right, and replace the others "
+                    + "(docs/operating/recovery.md#repair-replicas-that-differ)"
             );
         }
 
@@ -57,7 +59,8 @@ internal static class RegionChecks
             yield return Found(
                 Severity.Warning,
                 Checks.Regions,
-                $"{RegionsHave(misplaced.Regions)} a replica on a store that a placement rule forbids{Examples(misplaced)}",
+                $"{RegionsHave(misplaced.Regions)} a replica on a store that a placement rule "
+                    + $"forbids{Examples(misplaced)}",
                 $"add a store that satisfies the rule, or change the rule. {AskPd}"
             );
         }
@@ -68,7 +71,8 @@ internal static class RegionChecks
                 Severity.Note,
                 Checks.Regions,
                 $"{RegionsHave(away.Regions)} a leader outside of the preferred stores{Examples(away)}",
-                "PD moves leaders back within a minute of a store's return. Its explanation of a region says what it waits for"
+                "PD moves leaders back within a minute of a store's return. "
+                    + "Its explanation of a region says what it waits for"
             );
         }
 
@@ -154,5 +158,6 @@ internal static class RegionChecks
     private static string Examples(RegionProblemCount count) =>
         count.SampleRegionIds.Count == 0
             ? ""
-            : $" ({(count.Regions > 3 ? "for example " : "")}{List(count.SampleRegionIds.Take(3).Select(id => $"region {id}"))})";
+            : " "
+                + $"({(count.Regions > 3 ? "for example " : "")}{List(count.SampleRegionIds.Take(3).Select(id => $"region {id}"))})";
 }

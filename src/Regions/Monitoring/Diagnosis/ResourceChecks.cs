@@ -37,7 +37,8 @@ internal static class ResourceChecks
             r => r.AvailableBytes < Math.Min(r.DiskBytes / 10, Math.Max(r.UsedBytes, AmpleBytes)),
             r => (double)r.AvailableBytes / r.DiskBytes,
             r => $"{Sizes.Text(r.AvailableBytes)} of {Sizes.Text(r.DiskBytes)} are free",
-            "free some space or add a store, before writes are refused (docs/operating/troubleshooting.md#free-a-full-disk)"
+            "free some space or add a store, before writes are refused "
+                + "(docs/operating/troubleshooting.md#free-a-full-disk)"
         ),
         // A node refuses new clients from a little more than half of the limit: it keeps the rest for its files.
         new(

@@ -120,7 +120,8 @@ internal sealed class SplitChecker(
             string.Create(
                 CultureInfo.InvariantCulture,
                 $"in the last second it got {second.ReadRequests} reads, "
-                    + $"sent {second.ReadBytes / 1048576.0:0.#} MiB and scanned for {second.ScanTime.TotalMilliseconds:0} ms"
+                    + $"sent {second.ReadBytes / 1048576.0:0.#} MiB and scanned for "
+                    + $"{second.ScanTime.TotalMilliseconds:0} ms"
             )
         );
     }

@@ -41,7 +41,8 @@ internal static class BulkKeys
             );
         return isOfKind && HasPrefix(start, end, space.Prefix) && (end.IsEmpty || KeyRanges.Compare(start, end) < 0)
             ? null
-            : $"the range from {KeyText.Brief(start.Span)} to {KeyText.Brief(end.Span)} is empty, or has keys of another kind or prefix";
+            : $"the range from {KeyText.Brief(start.Span)} to {KeyText.Brief(end.Span)} is empty, "
+                + "or has keys of another kind or prefix";
     }
 
     /// <summary>

@@ -60,8 +60,8 @@ internal static class KeyErrors
                 Reason = Reason.PessimisticRetry,
             },
             Retryable =
-                $"write conflict ({Reason.PessimisticRetry}) on key {KeyText.Brief(userKey.Span)}: transaction {holderTs} has released "
-                + $"the lock, so transaction {startTs} must try again to lock the key",
+                $"write conflict ({Reason.PessimisticRetry}) on key {KeyText.Brief(userKey.Span)}: transaction "
+                + $"{holderTs} has released the lock, so transaction {startTs} must try again to lock the key",
         };
     }
 
@@ -75,8 +75,8 @@ internal static class KeyErrors
         {
             TxnLockNotFound = new TxnLockNotFound { Key = userKey },
             Retryable =
-                $"transaction {startTs} has no lock on key {KeyText.Brief(userKey.Span)} that could be committed at {commitTs}: "
-                + "it was rolled back",
+                $"transaction {startTs} has no lock on key {KeyText.Brief(userKey.Span)} that could be committed at "
+                + $"{commitTs}: it was rolled back",
         };
     }
 

@@ -55,11 +55,13 @@ internal readonly struct RequestChecks(Func<ByteString, long, string?> checkEntr
             && request.PessimisticActions.Count is not 0 and var actions
             && actions != request.Mutations.Count
         )
-            return $"{actions} pessimistic actions for {request.Mutations.Count} mutations: send none, or one for each mutation";
+            return $"{actions} pessimistic actions for {request.Mutations.Count} mutations: "
+                + "send none, or one for each mutation";
         foreach (var constraint in request.ForUpdateTsConstraints)
         {
             if (constraint.Index >= request.Mutations.Count)
-                return $"a for_update_ts constraint has index {constraint.Index}, but the number of mutations is {request.Mutations.Count}";
+                return $"a for_update_ts constraint has index {constraint.Index}, "
+                    + $"but the number of mutations is {request.Mutations.Count}";
         }
 
         // A resolver must be able to ask for each secondary, or the lock would stop garbage collection for good.
@@ -83,7 +85,8 @@ internal readonly struct RequestChecks(Func<ByteString, long, string?> checkEntr
             if (mutation.Op is not (Op.Put or Op.Del or Op.Lock or Op.Insert or Op.CheckNotExists))
                 return $"key {KeyText.Brief(mutation.Key.Span)}: {mutation.Op} cannot be prewritten";
             if (mutation.Op == Op.CheckNotExists && request.ForUpdateTs != 0)
-                return $"key {KeyText.Brief(mutation.Key.Span)}: a pessimistic transaction cannot prewrite {mutation.Op}";
+                return $"key {KeyText.Brief(mutation.Key.Span)}: "
+                    + $"a pessimistic transaction cannot prewrite {mutation.Op}";
             bytes += mutation.Key.Length + mutation.Value.Length;
             hasPrimary |= mutation.Key.Equals(request.PrimaryLock);
         }
@@ -109,7 +112,8 @@ internal readonly struct RequestChecks(Func<ByteString, long, string?> checkEntr
         if (request.Mutations.Count == 0)
             return "the request has no keys to lock";
         if (request.Mutations.Count > 1 && request.WakeUpMode == PessimisticLockWakeUpMode.WakeUpModeForceLock)
-            return $"the request has {request.Mutations.Count} keys, but WakeUpModeForceLock can lock only one key at a time";
+            return $"the request has {request.Mutations.Count} keys, "
+                + "but WakeUpModeForceLock can lock only one key at a time";
         if (request.LockOnlyIfExists && !request.ReturnValues)
             return "lock_only_if_exists needs return_values";
         foreach (var mutation in request.Mutations)

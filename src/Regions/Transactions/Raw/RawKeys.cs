@@ -32,7 +32,8 @@ internal static class RawKeys
             {
                 APIVersion.V1 or APIVersion.V1Ttl when cluster == APIVersion.V2 =>
                     "set context.api_version to V2 and begin keys with 'r' and the keyspace's three bytes. "
-                        + "A client without keyspaces needs a cluster that was created with tikv.pd.api-version = v1 or v1ttl (--api v1)",
+                        + "A client without keyspaces needs a cluster that was created with tikv.pd.api-version = v1 "
+                        + "or v1ttl (--api v1)",
                 APIVersion.V1Ttl =>
                     "TTLs need a cluster that was created with tikv.pd.api-version = v1ttl (--api v1ttl)",
                 APIVersion.V2 =>
@@ -76,8 +77,8 @@ internal static class RawKeys
         var keyspace = new RawKeySpace(APIVersion.V2, KeyspaceId.Of(start.Span)!.Value);
         if (keyspace.Contains(end) || end.Equals(keyspace.ToRequestEnd([])) || KeyRanges.Compare(start, end) > 0)
             return null;
-        return $"the range from {KeyText.Brief(start.Span)} to {KeyText.Brief(end.Span)} extends beyond keyspace {keyspace.Keyspace}: "
-            + "in API mode v2 a range must not end after the start of the next keyspace";
+        return $"the range from {KeyText.Brief(start.Span)} to {KeyText.Brief(end.Span)} extends beyond keyspace "
+            + $"{keyspace.Keyspace}: in API mode v2 a range must not end after the start of the next keyspace";
     }
 
     private static string? CheckBound(ByteString key, APIVersion mode)
@@ -121,8 +122,8 @@ internal static class RawKeys
     private static string? CheckPrefix(ByteString key, APIVersion mode) =>
         mode != APIVersion.V2 || (key.Length >= PrefixBytes && key[0] == RawKeySpace.RawPrefix)
             ? null
-            : $"invalid key mode: key {KeyText.Brief(key.Span)} does not begin with 'r' and the keyspace's three bytes, "
-                + "as raw keys of API mode v2 do";
+            : $"invalid key mode: key {KeyText.Brief(key.Span)} does not begin with 'r' and the keyspace's three "
+                + "bytes, as raw keys of API mode v2 do";
 
     private static ReadOnlySpan<byte> UserKey(ByteString key, APIVersion mode) =>
         mode == APIVersion.V2 ? key.Span[PrefixBytes..] : key.Span;

@@ -201,8 +201,8 @@ internal sealed class RawScan(RawScanRequest request, TimeSpan deadline, Request
             Scope.Responder.Respond(
                 Scope.Fail(
                     request,
-                    $"a row of {scan.NextRowBytes} bytes (including the resume key) does not fit into a response of {Scope.MaxResponseBytes} "
-                        + "bytes: raise max_response_bytes"
+                    $"a row of {scan.NextRowBytes} bytes (including the resume key) does not fit into a response of "
+                        + $"{Scope.MaxResponseBytes} bytes: raise max_response_bytes"
                 )
             );
             return;
@@ -267,8 +267,8 @@ internal sealed class RawBatchScan(RawBatchScanRequest request, TimeSpan deadlin
                 Scope.Responder.Respond(
                     Scope.Fail(
                         request,
-                        $"the rows do not fit into a response of {Scope.MaxResponseBytes} bytes: scan fewer ranges or rows, "
-                            + "or raise max_response_bytes"
+                        $"the rows do not fit into a response of {Scope.MaxResponseBytes} bytes: "
+                            + "scan fewer ranges or rows, or raise max_response_bytes"
                     )
                 );
                 return;

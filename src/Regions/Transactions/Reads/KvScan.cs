@@ -68,8 +68,8 @@ internal sealed class KvScan(ScanRequest request, TimeSpan deadline, RequestScop
         {
             // Not even one row fits. Fail: the client could repeat the scan forever without getting any further.
             FailRead(
-                $"a row of {page.RefusedBytes} bytes (including the resume key) does not fit into a response of {Scope.MaxResponseBytes} "
-                    + "bytes: raise max_response_bytes"
+                $"a row of {page.RefusedBytes} bytes (including the resume key) does not fit into a response of "
+                    + $"{Scope.MaxResponseBytes} bytes: raise max_response_bytes"
             );
             return;
         }

@@ -73,8 +73,8 @@ internal sealed class KvScanLock(ScanLockRequest request, TimeSpan deadline, Req
                 if (left < 0)
                 {
                     FailRead(
-                        $"{response.Locks.Count + 1} locks do not fit into a response of {Scope.MaxResponseBytes} bytes: "
-                            + "set a lower limit, or raise max_response_bytes"
+                        $"{response.Locks.Count + 1} locks do not fit into a response of {Scope.MaxResponseBytes} "
+                            + "bytes: set a lower limit, or raise max_response_bytes"
                     );
                     return;
                 }

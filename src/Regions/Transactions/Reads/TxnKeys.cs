@@ -43,10 +43,12 @@ internal readonly struct TxnKeys
     public string? CheckMode()
     {
         if (_cluster == APIVersion.V1Ttl)
-            return "a cluster of API mode v1ttl does not support transactions: use a cluster of API mode v2 (the default) or v1";
+            return "a cluster of API mode v1ttl does not support transactions: "
+                + "use a cluster of API mode v2 (the default) or v1";
         if (_request == APIVersion.V1 || (_request == APIVersion.V2 && _cluster == APIVersion.V2))
             return null;
-        return $"the request has API mode {Name(_request)}, but the cluster runs {Name(_cluster)}: set context.api_version to V1"
+        return $"the request has API mode {Name(_request)}, but the cluster runs {Name(_cluster)}: "
+            + "set context.api_version to V1"
             + (_cluster == APIVersion.V2 ? " or V2" : ", and send keys without the keyspace's prefix");
     }
 
@@ -69,7 +71,8 @@ internal readonly struct TxnKeys
         foreach (var bound in (ReadOnlySpan<ByteString>)[start, end])
         {
             if (bound.Length > longest)
-                return $"max key size exceeded: bound {KeyText.Brief(bound.Span)} has {bound.Length} bytes, the limit is {longest}";
+                return $"max key size exceeded: bound {KeyText.Brief(bound.Span)} has {bound.Length} bytes, "
+                    + $"the limit is {longest}";
         }
 
         return end.IsEmpty || KeyRanges.Compare(start, end) <= 0
@@ -109,13 +112,13 @@ internal readonly struct TxnKeys
         {
             return key.Length >= PrefixBytes && key[0] == TxnPrefix
                 ? null
-                : $"invalid key mode: key {KeyText.Brief(key.Span)} does not begin with 'x' and the keyspace's three bytes, "
-                    + "as transactional keys of API mode v2 do";
+                : $"invalid key mode: key {KeyText.Brief(key.Span)} does not begin with 'x' and the keyspace's three "
+                    + "bytes, as transactional keys of API mode v2 do";
         }
 
         return IsV1InV2Cluster && !key.IsEmpty && key[0] is RawKeySpace.RawPrefix or TxnPrefix
-            ? $"invalid key mode: key {KeyText.Brief(key.Span)} begins with 'r' or 'x', which API mode v2 reserves for keyspaces: "
-                + "use API V2 in the client, choose other keys, or use a cluster of API mode v1"
+            ? $"invalid key mode: key {KeyText.Brief(key.Span)} begins with 'r' or 'x', which API mode v2 reserves "
+                + "for keyspaces: use API V2 in the client, choose other keys, or use a cluster of API mode v1"
             : null;
     }
 

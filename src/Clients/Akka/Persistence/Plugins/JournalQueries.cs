@@ -154,8 +154,8 @@ internal sealed class JournalQueries(PluginStore store, EventAdapters adapters, 
 
     private static InvalidDataException SetBack(Pointer last) =>
         new(
-            $"the journal was set back: it no longer has event {last.SequenceNr} of {last.PersistenceId} as the query has delivered it. "
-                + "Rebuild what was made of the query's events"
+            $"the journal was set back: it no longer has event {last.SequenceNr} of {last.PersistenceId} as the query "
+                + "has delivered it. Rebuild what was made of the query's events"
         );
 
     /// <summary>Returns the offset after which a query begins.</summary>

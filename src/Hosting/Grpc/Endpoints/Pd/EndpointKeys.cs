@@ -48,7 +48,8 @@ internal static class EndpointKeys
         var cluster = await call.AskAsync<GetClusterIdentityResponse>(new GetClusterIdentityRequest());
         if (cluster.ApiVersion == APIVersion.V2 || cluster.KeyKind == KeyKind.Transactional)
             throw Invalid(
-                $"key {Convert.ToHexString(plain.Span)} must be encoded (memcomparable), as the keys of this cluster's regions are"
+                $"key {Convert.ToHexString(plain.Span)} must be encoded (memcomparable), "
+                    + "as the keys of this cluster's regions are"
             );
     }
 }

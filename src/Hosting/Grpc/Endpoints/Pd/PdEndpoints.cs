@@ -60,7 +60,8 @@ internal sealed class PdEndpoints
                     WriteAsync(
                         http,
                         StatusCodes.Status404NotFound,
-                        $"{http.Request.Method} {http.Request.Path} is not supported: docs/coding/clients.md lists the endpoints"
+                        $"{http.Request.Method} {http.Request.Path} is not supported: "
+                            + "docs/coding/clients.md lists the endpoints"
                     )
             )
         );
