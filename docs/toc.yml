@@ -10,7 +10,7 @@
 - name: Coding
   items:
     - href: coding/dotnet.md
-    - href: start/applications.md
+    - href: coding/applications.md
     - href: coding/watch.md
     - href: coding/persistence.md
     - href: coding/locks.md

@@ -10,7 +10,7 @@ using TiKvActors.Hosting;
 
 namespace TiKvActors.Repository.Tests.Examples;
 
-/// <summary>Runs the examples of docs/start/applications.md that start a node.</summary>
+/// <summary>Runs the examples of docs/coding/applications.md that start a node.</summary>
 [Trait("Tier", "Full")]
 public sealed class ApplicationExampleTests : IDisposable
 {

@@ -16,7 +16,7 @@ using TiKvActors.Hosting;
 namespace TiKvActors.Repository.Tests.Examples;
 
 /// <summary>
-/// Reads the settings that docs/coding/dotnet.md and docs/start/applications.md show. No cluster runs.
+/// Reads the settings that docs/coding/dotnet.md and docs/coding/applications.md show. No cluster runs.
 /// </summary>
 public sealed class ConfigurationExampleTests : IDisposable
 {
