@@ -33,7 +33,8 @@ public sealed class AdminApi
     /// <summary>Keeps old versions from garbage collection.</summary>
     public GcApi Gc => new(_cluster);
 
-    // For the command line, the console and backups. These return the protocol's messages.
+    // For the command line, the console and backups. These return the protocol's messages, and throw a
+    // ServerErrorException with the reason if the cluster refuses.
     internal RegionApi Regions => new(_cluster, Boundaries);
     internal RegionBoundaries Boundaries => new(_cluster);
     internal StoreApi Stores => new(_cluster);

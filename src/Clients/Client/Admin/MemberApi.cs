@@ -30,8 +30,6 @@ internal sealed class MemberApi(ClusterConnection cluster)
     /// <param name="address">
     /// The address of the node that is configured as this member: HOST:PORT of its actor protocol.
     /// </param>
-    /// <exception cref="InvalidRequestException">The address is malformed.</exception>
-    /// <exception cref="ServerErrorException">The group refuses the change. The message has the reason.</exception>
     public Task<IReadOnlyList<Member>> AddAsync(
         ulong id,
         string address,
@@ -52,7 +50,6 @@ internal sealed class MemberApi(ClusterConnection cluster)
     /// call returns once the change is recorded.
     /// </summary>
     /// <exception cref="NoSuchMemberException">The group has never had a member with this id.</exception>
-    /// <exception cref="ServerErrorException">The group refuses the change. The message has the reason.</exception>
     public Task<IReadOnlyList<Member>> RemoveAsync(ulong id, CancellationToken cancellationToken = default) =>
         AskMembersAsync(
             $"removal of member {id}",
@@ -68,9 +65,7 @@ internal sealed class MemberApi(ClusterConnection cluster)
     /// <param name="address">
     /// The address of the node that is configured as the new member: HOST:PORT of its actor protocol.
     /// </param>
-    /// <exception cref="InvalidRequestException">The address is malformed.</exception>
     /// <exception cref="NoSuchMemberException">The group has never had a member with this id.</exception>
-    /// <exception cref="ServerErrorException">The group refuses the change. The message has the reason.</exception>
     public Task<IReadOnlyList<Member>> ReplaceAsync(
         ulong oldId,
         ulong newId,

@@ -30,7 +30,6 @@ internal sealed class MonitoringApi(ClusterConnection cluster)
     /// <summary>Changes the log level of a node until its process ends.</summary>
     /// <param name="node">HOST:PORT of the node's actor protocol.</param>
     /// <param name="level">debug, info, warning or error.</param>
-    /// <exception cref="ServerErrorException">There is no such node or level, or the node does not answer.</exception>
     public async Task SetLogLevelAsync(string node, string level, CancellationToken cancellationToken = default)
     {
         var request = new SetLogLevelRequest { Address = AdminCalls.NodeAddress(node), Level = level };

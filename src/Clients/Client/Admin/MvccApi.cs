@@ -16,7 +16,6 @@ internal sealed class MvccApi(ClusterConnection cluster)
     /// Returns everything that is stored for a transactional key, for debugging: its lock, write records and values,
     /// newest first.
     /// </summary>
-    /// <exception cref="InvalidRequestException">The key is empty or too long.</exception>
     public async Task<MvccInfo> GetAsync(TikvBytes key, CancellationToken cancellationToken = default)
     {
         var call = cluster.StartRead("reading the versions of a key", cancellationToken);

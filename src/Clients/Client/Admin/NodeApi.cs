@@ -42,7 +42,6 @@ internal sealed class NodeApi(ClusterConnection cluster)
     /// soon as the node has begun to leave. Works without PD.
     /// </summary>
     /// <param name="node">HOST:PORT of the node's actor protocol, as <see cref="ListAsync"/> shows it.</param>
-    /// <exception cref="ServerErrorException">There is no such node.</exception>
     public Task LeaveAsync(string node, CancellationToken cancellationToken = default) =>
         ChangeNodeAsync(ClusterChangeRequest.Types.Change.Leave, node, cancellationToken);
 

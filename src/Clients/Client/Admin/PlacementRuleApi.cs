@@ -46,9 +46,6 @@ internal sealed class PlacementRuleApi(ClusterConnection cluster, RegionBoundari
     /// <summary>
     /// Adds, replaces and removes rules and groups, all at once or not at all. Removing a missing rule is no error.
     /// </summary>
-    /// <exception cref="ServerErrorException">
-    /// A rule is not valid, contradicts another one, or there are not enough stores for it.
-    /// </exception>
     public Task ChangeAsync(
         IReadOnlyList<PlacementRuleChanged> changes,
         CancellationToken cancellationToken = default
@@ -61,7 +58,6 @@ internal sealed class PlacementRuleApi(ClusterConnection cluster, RegionBoundari
 
     /// <summary>Removes a placement rule.</summary>
     /// <param name="id">The rule's <see cref="PlacementRule.Name"/>.</param>
-    /// <exception cref="ServerErrorException">There is no such rule.</exception>
     public Task RemoveAsync(string id, CancellationToken cancellationToken = default) =>
         cluster.ChangePdAsync<ChangePlacementRuleResponse>(
             $"removal of placement rule {id}",

@@ -63,7 +63,6 @@ internal sealed class RegionApi(ClusterConnection cluster, RegionBoundaries boun
     }
 
     /// <summary>Returns the region that holds a raw key.</summary>
-    /// <exception cref="InvalidRequestException">The key is empty or too long.</exception>
     public async Task<RegionInfo?> GetByKeyAsync(TikvBytes key, CancellationToken cancellationToken = default)
     {
         var call = await boundaries
@@ -88,7 +87,6 @@ internal sealed class RegionApi(ClusterConnection cluster, RegionBoundaries boun
     /// Returns what each checker and scheduler of PD concludes about a region: why it moves, or what keeps it where it
     /// is.
     /// </summary>
-    /// <exception cref="ServerErrorException">There is no such region.</exception>
     public async Task<(RegionInfo Region, IReadOnlyList<RegionFinding> Findings)> ExplainAsync(
         ulong regionId,
         CancellationToken cancellationToken = default
@@ -110,7 +108,6 @@ internal sealed class RegionApi(ClusterConnection cluster, RegionBoundaries boun
     /// <param name="keys">The keys, in any order. Duplicates are ignored.</param>
     /// <param name="kind">Whether the keys are raw or transactional, for clusters that have both kinds.</param>
     /// <returns>The resulting regions, and those that already began at one of the keys, in key order.</returns>
-    /// <exception cref="InvalidRequestException">A key is empty or too long.</exception>
     /// <exception cref="UndeterminedException">Answers were lost: some of the regions may have been split.</exception>
     public async Task<IReadOnlyList<RegionInfo>> SplitAsync(
         IReadOnlyList<TikvBytes> keys,
@@ -176,7 +173,6 @@ internal sealed class RegionApi(ClusterConnection cluster, RegionBoundaries boun
     /// again.
     /// </summary>
     /// <returns>The verdict, and what each replica has found.</returns>
-    /// <exception cref="ServerErrorException">There is no such region.</exception>
     public async Task<RegionVerification> VerifyAsync(ulong regionId, CancellationToken cancellationToken = default)
     {
         var id = 0ul;
@@ -206,9 +202,6 @@ internal sealed class RegionApi(ClusterConnection cluster, RegionBoundaries boun
     /// <param name="storeIds">
     /// The stores whose replicas are deleted. They get new ones if no other stores are free.
     /// </param>
-    /// <exception cref="ServerErrorException">
-    /// There is no such region, it has no replica on a store, or no voter would stay.
-    /// </exception>
     public Task ReplaceReplicasAsync(
         ulong regionId,
         IReadOnlyCollection<ulong> storeIds,
@@ -231,9 +224,6 @@ internal sealed class RegionApi(ClusterConnection cluster, RegionBoundaries boun
     /// <param name="fillsLostRanges">
     /// Whether to create empty regions for the ranges of which no replica is left. Their data is lost for good.
     /// </param>
-    /// <exception cref="ServerErrorException">
-    /// One of the stores is alive or unknown, or another store is silent.
-    /// </exception>
     public async Task<RegionRecovery> RecoverAsync(
         IReadOnlyCollection<ulong> storeIds,
         bool isConfirmed,

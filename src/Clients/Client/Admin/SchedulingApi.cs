@@ -27,12 +27,7 @@ internal sealed class SchedulingApi(ClusterConnection cluster)
         return response.Operators;
     }
 
-    /// <summary>
-    /// Moves the leadership of a region to the peer on another store.
-    /// </summary>
-    /// <exception cref="ServerErrorException">
-    /// The region has no voter on that store, or the store is not up.
-    /// </exception>
+    /// <summary>Moves the leadership of a region to the peer on another store.</summary>
     public Task<Operator> TransferLeaderAsync(
         ulong regionId,
         ulong storeId,
@@ -44,12 +39,7 @@ internal sealed class SchedulingApi(ClusterConnection cluster)
             cancellationToken
         );
 
-    /// <summary>
-    /// Moves a peer of a region from one store to another.
-    /// </summary>
-    /// <exception cref="ServerErrorException">
-    /// The region has no peer on the first store, or already has one on the second; or the second store is not up.
-    /// </exception>
+    /// <summary>Moves a peer of a region from one store to another.</summary>
     public Task<Operator> MovePeerAsync(
         ulong regionId,
         ulong fromStoreId,
@@ -67,12 +57,7 @@ internal sealed class SchedulingApi(ClusterConnection cluster)
             cancellationToken
         );
 
-    /// <summary>
-    /// Moves the peers and the leader of a region to stores that have few of them.
-    /// </summary>
-    /// <exception cref="ServerErrorException">
-    /// There is no such region, or no leader of it has reported since PD started.
-    /// </exception>
+    /// <summary>Moves the peers and the leader of a region to stores that have few of them.</summary>
     public Task<Operator> ScatterRegionAsync(ulong regionId, CancellationToken cancellationToken = default) =>
         AddOperatorAsync(
             $"scattering region {regionId}",
@@ -83,9 +68,6 @@ internal sealed class SchedulingApi(ClusterConnection cluster)
     /// <summary>
     /// Merges a region into an adjacent one. First the region's replicas move to the stores of the other region.
     /// </summary>
-    /// <exception cref="ServerErrorException">
-    /// The regions are not adjacent, or must stay apart because their keys belong to different keyspaces.
-    /// </exception>
     public Task<Operator> MergeRegionAsync(
         ulong regionId,
         ulong intoRegionId,
@@ -100,7 +82,6 @@ internal sealed class SchedulingApi(ClusterConnection cluster)
     /// <summary>
     /// Cancels the operator of a region. Steps that are done stay done, unless PD's checkers undo them.
     /// </summary>
-    /// <exception cref="ServerErrorException">The region has no operator.</exception>
     public async Task<Operator> CancelOperatorAsync(ulong regionId, CancellationToken cancellationToken = default)
     {
         var response = await cluster
@@ -123,9 +104,6 @@ internal sealed class SchedulingApi(ClusterConnection cluster)
 
     /// <summary>Adds, removes, pauses or resumes a scheduler. PD remembers the change.</summary>
     /// <param name="pause">How long to pause the scheduler. Used only with <see cref="SchedulerChange.Pause"/>.</param>
-    /// <exception cref="ServerErrorException">
-    /// The scheduler is unknown, lacks its store or range, or is not in a state for this change.
-    /// </exception>
     public Task ChangeSchedulerAsync(
         Scheduler scheduler,
         SchedulerChange change,
@@ -148,7 +126,6 @@ internal sealed class SchedulingApi(ClusterConnection cluster)
     /// Returns the settings that can be changed while the cluster runs: those of PD, or those of one store.
     /// </summary>
     /// <param name="storeId">0: the settings of PD.</param>
-    /// <exception cref="ServerErrorException">There is no such store.</exception>
     public async Task<IReadOnlyList<PdSetting>> GetSettingsAsync(
         ulong storeId = 0,
         CancellationToken cancellationToken = default
@@ -171,7 +148,6 @@ internal sealed class SchedulingApi(ClusterConnection cluster)
     /// The value as in the configuration file. Empty: the value of the configuration file again.
     /// </param>
     /// <param name="storeId">0: a setting of PD.</param>
-    /// <exception cref="ServerErrorException">There is no such setting, or the value is not valid.</exception>
     public Task ChangeSettingAsync(
         string name,
         string value,

@@ -77,10 +77,6 @@ internal sealed class StoreApi(ClusterConnection cluster)
     /// True if the store will never run again. A new store may then use its address at once. Refused while the store is
     /// alive.
     /// </param>
-    /// <exception cref="ServerErrorException">
-    /// The store is unknown, already removed, or the last one; or it is alive, although
-    /// <paramref name="physicallyDestroyed"/> is true.
-    /// </exception>
     public Task RemoveAsync(
         ulong storeId,
         bool physicallyDestroyed = false,
@@ -95,9 +91,6 @@ internal sealed class StoreApi(ClusterConnection cluster)
     /// <summary>
     /// Cancels the removal of a store. PD then balances the stores again, so the store gets its share of the data.
     /// </summary>
-    /// <exception cref="ServerErrorException">
-    /// The store is unknown, or its removal cannot be cancelled any more.
-    /// </exception>
     public Task CancelRemovalAsync(ulong storeId, CancellationToken cancellationToken = default) =>
         cluster.ChangePdAsync<CancelStoreRemovalResponse>(
             $"cancelling the removal of store {storeId}",
@@ -111,9 +104,7 @@ internal sealed class StoreApi(ClusterConnection cluster)
     /// store answers. If it is cancelled, the store goes on.
     /// </summary>
     /// <param name="progress">Receives the part that is done, from 0 to 1.</param>
-    /// <exception cref="ArgumentOutOfRangeException">The id is 0.</exception>
     /// <exception cref="ConnectionFailedException">The store does not exist, or does not answer.</exception>
-    /// <exception cref="ServerErrorException">The store's disk has failed, or has too little free space.</exception>
     public async Task<StoreCompaction> CompactAsync(
         ulong storeId,
         IProgress<double>? progress = null,
@@ -139,9 +130,6 @@ internal sealed class StoreApi(ClusterConnection cluster)
     /// Sets how many replicas every region has, each on a different store. PD has only begun to add replicas when this
     /// call returns: <see cref="GetReplicationAsync"/> shows the progress. Repeating the call does no harm.
     /// </summary>
-    /// <exception cref="ServerErrorException">
-    /// Regions already have more replicas than that, or too few stores are up.
-    /// </exception>
     public Task SetReplicasAsync(int replicas, CancellationToken cancellationToken = default)
     {
         ArgumentOutOfRangeException.ThrowIfLessThan(replicas, 1);
