@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using System.Collections.Immutable;
 using Akka.Actor;
 using Akka.Cluster;
+using TiKvActors.Actors;
 using TiKvActors.Hosting.Sharding;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Keys;
@@ -9,7 +10,7 @@ using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Metapb;
 using TiKvActors.Protocol.Pdpb;
 
-namespace TiKvActors.Actors.Tests.Sharding;
+namespace TiKvActors.Hosting.Tests.Sharding;
 
 /// <summary>Tests the allocation strategy with a simulated PD and simulated cluster members.</summary>
 public sealed class RegionLeaderAllocationStrategyTests : IAsyncLifetime

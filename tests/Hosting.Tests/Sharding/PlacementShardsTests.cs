@@ -4,7 +4,7 @@ using TiKvActors.Hosting.Sharding;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
 
-namespace TiKvActors.Actors.Tests.Sharding;
+namespace TiKvActors.Hosting.Tests.Sharding;
 
 public sealed class PlacementShardsTests
 {

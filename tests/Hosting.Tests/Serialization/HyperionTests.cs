@@ -8,10 +8,9 @@ using Akka.Actor.Setup;
 using Akka.Configuration;
 using TiKvActors.ActorProtocol;
 using TiKvActors.Actors.Serialization;
-using TiKvActors.Hosting;
 using TiKvActors.Protocol.Kvrpcpb;
 
-namespace TiKvActors.Actors.Tests.Serialization;
+namespace TiKvActors.Hosting.Tests.Serialization;
 
 public sealed class HyperionTests(HyperionTests.Node node) : IClassFixture<HyperionTests.Node>
 {

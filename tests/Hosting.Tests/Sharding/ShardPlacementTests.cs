@@ -1,7 +1,7 @@
 using Akka.Cluster;
 using TiKvActors.Hosting.Sharding;
 
-namespace TiKvActors.Actors.Tests.Sharding;
+namespace TiKvActors.Hosting.Tests.Sharding;
 
 /// <summary>Tests which node a shard is placed on, and when a shard may move.</summary>
 public sealed class ShardPlacementTests
