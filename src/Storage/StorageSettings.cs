@@ -1,7 +1,7 @@
 namespace TiKvActors.Storage;
 
 /// <summary>
-/// The settings under <c>tikv.storage</c>. The reference.conf of Persistence.RocksDb explains their effects. A node
+/// The settings under <c>tikv.storage</c>. The reference.conf in Actors/Journal explains their effects. A node
 /// derives the sizes of caches and buffers from its memory, instead of using the defaults here.
 /// </summary>
 public sealed record StorageSettings

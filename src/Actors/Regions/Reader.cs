@@ -43,7 +43,7 @@ internal sealed class Reader : UntypedActor
             case Read read:
                 foreach (var task in read.Tasks)
                 {
-                    if (RequestReader.Execute(task, read.Snapshot.Data, _clock, _events) is { } failed)
+                    if (ReadExecutor.Execute(task, read.Snapshot.Data, _clock, _events) is { } failed)
                         read.Peer.Tell(failed);
                 }
 
@@ -57,7 +57,7 @@ internal sealed class Reader : UntypedActor
                 _queues.Reading.Leave(read.Tasks.Count);
                 break;
             case Decide decide:
-                decide.Peer.Tell(RequestReader.Execute(decide.Tasks, decide.Snapshot.Data, _clock, _events));
+                decide.Peer.Tell(ReadExecutor.Execute(decide.Tasks, decide.Snapshot.Data, _clock, _events));
                 decide.Snapshot.Release();
                 _queues.Reading.Leave(decide.Tasks.Count);
                 break;

@@ -103,7 +103,7 @@ public sealed class QuickReads(Func<IDataSnapshot> memorySnapshot, MonotonicCloc
     {
         try
         {
-            RequestReader.Answer(task, snapshot, clock);
+            ReadExecutor.Answer(task, snapshot, clock);
             return true;
         }
         catch (Exception)

@@ -173,7 +173,7 @@ public sealed class CoprocessorReadTests : IResponder, IDisposable
         do
         {
             _slices++;
-            RequestReader.Answer(task, snapshot, _clock);
+            ReadExecutor.Answer(task, snapshot, _clock);
         } while (task.Request.HasNextSlice);
         return Assert.IsType<Response>(Assert.Single(_responses));
     }

@@ -598,10 +598,10 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
     {
         var snapshot = Engine.NewSnapshot();
         foreach (var task in reads)
-            (task.Request.IsScan ? _scans : _points).Post(() => RequestReader.Execute(task, snapshot, Clock, Events));
+            (task.Request.IsScan ? _scans : _points).Post(() => ReadExecutor.Execute(task, snapshot, Clock, Events));
         foreach (var tasks in decisions.GroupBy(task => task.Request.IsScan))
             (tasks.Key ? _scans : _points).Post(() =>
-                peer.Post(RequestReader.Execute([.. tasks], snapshot, Clock, Events))
+                peer.Post(ReadExecutor.Execute([.. tasks], snapshot, Clock, Events))
             );
     }
 
