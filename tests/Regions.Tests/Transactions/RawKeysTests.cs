@@ -26,8 +26,8 @@ public sealed class RawKeysTests
     }
 
     [Theory]
-    [InlineData(APIVersion.V1, APIVersion.V2, "tikv.pd.api-version = v1 (or v1ttl)")]
-    [InlineData(APIVersion.V1Ttl, APIVersion.V2, "tikv.pd.api-version = v1 (or v1ttl)")]
+    [InlineData(APIVersion.V1, APIVersion.V2, "tikv.pd.api-version = v1 or v1ttl")]
+    [InlineData(APIVersion.V1Ttl, APIVersion.V2, "tikv.pd.api-version = v1 or v1ttl")]
     [InlineData(APIVersion.V1Ttl, APIVersion.V1, "tikv.pd.api-version = v1ttl")]
     [InlineData(APIVersion.V2, APIVersion.V1, "tikv.pd.api-version = v2")]
     [InlineData(APIVersion.V2, APIVersion.V1Ttl, "tikv.pd.api-version = v2")]
