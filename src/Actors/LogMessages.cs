@@ -286,6 +286,16 @@ internal static class LogMessages
             storeId
         );
 
+    public static void StoreSilent(this ILoggingAdapter log, string store) =>
+        log.Info("TKA309 Heartbeats with {Store} have stopped; leaders there will be replaced", store);
+
+    public static void StoreAnswersAgain(this ILoggingAdapter log, string store) =>
+        log.Info("TKA310 Heartbeats with {Store} have resumed", store);
+
+    /// <remarks>Check whether the machine is overloaded or swaps. Otherwise report it as a bug.</remarks>
+    public static void LeaderHangs(this ILoggingAdapter log, string region) =>
+        log.Warning("TKA311 The leader of {Region} has not finished a message in time, and loses its lease", region);
+
     public static void SnapshotPullFailed(this ILoggingAdapter log, ulong regionId, ulong storeId, string reason) =>
         log.RegionWarning(
             "TKA304 Region {RegionId}: cannot receive a snapshot from store {StoreId} yet: {Reason}",

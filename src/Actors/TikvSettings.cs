@@ -158,7 +158,7 @@ public sealed partial record TikvSettings
             )
             {
                 Labels = ReadLabels(config),
-                HibernateCheckInterval = region.PositiveTime("hibernate-check-interval"),
+
                 SafeTsInterval = store.PositiveTime("safe-ts-interval"),
                 ApplyGatherTime = store.TimeOrZero("apply-gather-time"),
             },
@@ -351,11 +351,9 @@ public sealed partial record TikvSettings
             LogCompactionThresholdBytes = region.Size32("log-compaction-threshold"),
             LogLimitBytes = region.Size32("log-limit"),
             CatchUpLogLimitBytes = region.Size32("catch-up-log-limit"),
-            IdleCompactionTicks = Ticks(region, "idle-compaction-interval", tick),
+            IdleCompactionInterval = region.PositiveTime("idle-compaction-interval"),
             IdleLogEntries = (ulong)region.Count("idle-log-entries"),
             UndeterminedAfterTicks = Ticks(region, "undetermined-after", tick),
-            HibernateAfterTicks =
-                region.TimeOrZero("hibernate-after") > TimeSpan.Zero ? Ticks(region, "hibernate-after", tick) : 0,
             LockWaitLimit = region.PositiveTime("max-lock-wait"),
             // In-memory locks are persisted in one entry, so together they must fit into it.
             MaxLockBytes = Math.Min(region.Size32("max-lock-memory", min: 0), maxEntry),

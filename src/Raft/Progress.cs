@@ -18,13 +18,14 @@ internal sealed class Progress(ulong id, ulong next, Inflights inflights)
     /// <summary>Index of the snapshot that is on its way to the peer; 0 while the snapshot is only requested.</summary>
     public ulong PendingSnapshot { get; private set; }
 
-    /// <summary>
-    /// The number of quorum checks since the peer was last heard from. It begins at 0, so that a new peer counts as
-    /// active.
-    /// </summary>
+    /// <summary>The number of quorum checks for which the peer has owed an answer.</summary>
     public int SilentChecks { get; set; }
 
-    public bool RecentlyActive => SilentChecks == 0;
+    /// <summary>The epoch of the peer's promise to this leader; 0 if it has made none.</summary>
+    public ulong PromisedEpoch { get; set; }
+
+    /// <summary><see cref="Match"/> at the leader's last follow-up.</summary>
+    public ulong MatchAtFollowUp { get; set; }
 
     /// <summary>The highest heartbeat round that the peer has answered.</summary>
     public ulong AckedRound { get; set; }
@@ -48,7 +49,6 @@ internal sealed class Progress(ulong id, ulong next, Inflights inflights)
     private Inflights Inflights { get; } = inflights;
     private bool _probeSent;
     private bool _readFailed;
-    private ulong _matchAtHeartbeat;
 
     /// <summary>True if no append may be sent now.</summary>
     public bool IsPaused =>
@@ -128,8 +128,7 @@ internal sealed class Progress(ulong id, ulong next, Inflights inflights)
     {
         _probeSent = false;
         _readFailed = false;
-        NeedsEmptyAppend = State == ReplicationState.Replicate && Match < lastIndex && Match == _matchAtHeartbeat;
-        _matchAtHeartbeat = Match;
+        NeedsEmptyAppend = State == ReplicationState.Replicate && Match < lastIndex && Match == MatchAtFollowUp;
     }
 
     public void ReadFailed() => _readFailed = true;

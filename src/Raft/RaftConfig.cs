@@ -10,8 +10,8 @@ public sealed record RaftConfig
     public string Name { get; init; } = "";
 
     /// <summary>
-    /// The minimum number of ticks without a message from a leader until a peer campaigns. The actual number is drawn
-    /// anew each time from [this, twice this).
+    /// The minimum number of ticks without a leader until a peer campaigns. The actual number is drawn anew each time
+    /// from [this, twice this).
     /// </summary>
     public int ElectionTimeoutTicks { get; init; } = 10;
 
@@ -21,16 +21,17 @@ public sealed record RaftConfig
     /// </summary>
     public Func<int>? ExtraTicks { get; init; }
 
-    /// <summary>
-    /// Ticks between two heartbeats of a leader. An append to all members takes the place of a heartbeat.
-    /// </summary>
+    /// <summary><see cref="ElectionTimeoutTicks"/> with the current <see cref="ExtraTicks"/>.</summary>
+    public int TimeoutTicks => ElectionTimeoutTicks + (ExtraTicks?.Invoke() ?? 0);
+
+    /// <summary>Ticks between two follow-ups of a leader that waits for an answer.</summary>
     public int HeartbeatTicks { get; init; } = 2;
 
     /// <summary>
-    /// Ticks between two heartbeats if the followers have the whole log: twice <see cref="HeartbeatTicks"/>, but at
-    /// most half an election timeout, so that two heartbeats fit into it.
+    /// Ticks until a follow-up that nothing waits for: twice <see cref="HeartbeatTicks"/>, but at most half an election
+    /// timeout.
     /// </summary>
-    public int QuietHeartbeatTicks => Math.Max(HeartbeatTicks, Math.Min(2 * HeartbeatTicks, ElectionTimeoutTicks / 2));
+    public int LazyFollowUpTicks => Math.Max(HeartbeatTicks, Math.Min(2 * HeartbeatTicks, ElectionTimeoutTicks / 2));
 
     /// <summary>
     /// Real time between two ticks, as the shell schedules them; <see cref="ElectionTimeout"/> follows from it.
@@ -54,7 +55,7 @@ public sealed record RaftConfig
 
     /// <summary>
     /// Bytes of entries that a leader may hold back from the followers that a commit doesn't wait for, to send them
-    /// together. They wait at most until the next heartbeat, and at most one tick if they are not committed. 0: all
+    /// together. They wait at most until the next follow-up, and at most one tick if they are not committed. 0: all
     /// followers get each entry at once.
     /// </summary>
     public long MaxDeferredBytes { get; init; }
@@ -100,16 +101,8 @@ public sealed record RaftConfig
     /// </summary>
     public Action<RaftEvent>? OnEvent { get; init; }
 
-    /// <summary>
-    /// The minimum time without a message from the leader after which a peer may help to elect another one.
-    /// </summary>
+    /// <summary>How long a store supports another one after a heartbeat.</summary>
     public TimeSpan ElectionTimeout => TickInterval * ElectionTimeoutTicks;
-
-    /// <summary>
-    /// How long a leader may rely on being the only one, counted from the time at which it sent a round of heartbeats
-    /// or appends that a majority has answered.
-    /// </summary>
-    public TimeSpan LeaseDuration => ElectionTimeout * (1 - ClockDriftBound);
 
     /// <exception cref="ArgumentException">A setting is out of range; the message names it and its value.</exception>
     public void Validate()

@@ -4,8 +4,7 @@ using TiKvActors.Protocol.Eraftpb;
 
 namespace TiKvActors.Raft;
 
-// Leadership: elections, the leader's heartbeats and transfers, the proof of leadership that reads need, and idle
-// groups.
+// Leadership: elections, the leader's follow-ups and transfers, and the proof of leadership that reads need.
 //
 //                      timeout                majority says "you could"           majority votes
 //   Follower ------------------> PreCandidate ---------------------> Candidate ------------------> Leader
@@ -14,7 +13,10 @@ namespace TiKvActors.Raft;
 public sealed partial class RaftNode
 {
     private const string JustStarted = "it was started a moment ago and may have forgotten a promise";
-    private const string HeardLeader = "it has heard from a leader recently";
+    private const string HasPromised = "it has promised to follow its leader";
+
+    /// <summary>A follower is absent after this many quorum checks without an answer.</summary>
+    private const int AbsentChecks = 3;
 
     /// <summary>Answers to the campaign under way.</summary>
     private readonly Dictionary<ulong, bool> _votes = [];
@@ -28,15 +30,19 @@ public sealed partial class RaftNode
     private int _electionTimeout;
 
     /// <summary>
-    /// Until this time the leader may hold a lease that relies on this peer. So the peer does not campaign, and answers
-    /// only the vote requests of a leader transfer.
+    /// The epoch of the promise to <see cref="LeaderId"/>; 0 if there is none, or if this peer has noticed its end.
     /// </summary>
-    private TimeSpan _promisedUntil = TimeSpan.MinValue;
+    private ulong _promisedEpoch;
+
+    /// <summary>
+    /// The time from which <see cref="HurryElection"/> may campaign; null unless this term's leader is lost.
+    /// </summary>
+    private TimeSpan? _mayHurryAt;
 
     /// <summary>The progress of each member of the group, including this peer; empty unless this peer leads.</summary>
     private readonly SortedList<ulong, Progress> _progress = [];
 
-    private int _heartbeatElapsed;
+    private int _ticksSinceFollowUp;
 
     /// <summary>
     /// Index of the first entry of this leader's term. Only when that entry is committed does the leader know what is
@@ -58,19 +64,19 @@ public sealed partial class RaftNode
 
     private ulong _round;
 
-    /// <summary>The send times of the rounds that no majority has answered yet.</summary>
-    private readonly Queue<(ulong Round, TimeSpan SentAt)> _roundsSent = new();
-
-    /// <summary>The send time of the latest round that a majority has answered.</summary>
-    private TimeSpan? _leaseFrom;
-
     /// <summary>
     /// True once the target of a leader transfer was told to campaign in this term. From then on it may become leader
     /// at any moment, even if the transfer was given up.
     /// </summary>
     private bool _leaseRevoked;
 
-    private int TimeoutTicks => _config.ElectionTimeoutTicks + (_config.ExtraTicks?.Invoke() ?? 0);
+    /// <summary>
+    /// True while a leader's lease may depend on this peer. It then does not campaign, and answers only the vote
+    /// requests of a leader transfer.
+    /// </summary>
+    public bool IsPromised => _liveness.PromisedLeader != 0;
+
+    private bool HasPromiseEnded => _promisedEpoch != 0 && !IsPromised;
 
     // ---- elections
 
@@ -88,7 +94,7 @@ public sealed partial class RaftNode
     {
         if (IsLeader)
             return false;
-        var reason = ReasonNotToCampaign(now) ?? (now < _promisedUntil ? HeardLeader : null);
+        var reason = ReasonNotToCampaign(now) ?? (IsPromised ? HasPromised : null);
         if (reason is null)
             StartCampaign(preVote: _config.PreVote, forTransfer: false);
         else if (reportsRefusal)
@@ -96,11 +102,64 @@ public sealed partial class RaftNode
         return reason is null;
     }
 
+    /// <summary>
+    /// Campaigns without waiting for the timeout if the leader is lost, because a request needs the next one.
+    /// </summary>
+    public void HurryElection(TimeSpan now)
+    {
+        NoteLostLeader(now);
+        if (_mayHurryAt is not { } due || now < due)
+            return;
+        _mayHurryAt = now + _config.TickInterval;
+        var hasBegun = Campaign(now, reportsRefusal: false);
+        if (hasBegun)
+            ResetElectionTimer();
+    }
+
+    /// <summary>
+    /// Notices the end of the promise. The store has waited for an election timeout already, so only the random part is
+    /// left.
+    /// </summary>
+    private void NoteLostLeader(TimeSpan now)
+    {
+        if (!HasPromiseEnded)
+            return;
+
+        // The leader's store may be back by now.
+        AskForHeartbeat(LeaderId);
+        LeaderId = 0;
+        _promisedEpoch = 0;
+        _mayHurryAt = now;
+        ResetElectionTimer();
+        _electionElapsed = _config.TimeoutTicks - FirstCampaignTicks;
+    }
+
+    private void AskForHeartbeat(ulong leader) =>
+        Send(
+            new Message
+            {
+                MsgType = MessageType.MsgHeartbeatResponse,
+                To = leader,
+                Reject = true,
+            }
+        );
+
     private void TickElection(TimeSpan now)
     {
+        NoteLostLeader(now);
+        if (IsIdleFollower)
+            return;
         _electionElapsed++;
         if (_electionElapsed < _electionTimeout)
             return;
+
+        var promisedLeader = _liveness.PromisedLeader;
+        if (promisedLeader != 0)
+        {
+            AskForHeartbeat(promisedLeader);
+            ResetElectionTimer();
+            return;
+        }
         // A peer that may not campaign tries again at each tick, but reports that only once in an election timeout.
         if (!Campaign(now, reportsRefusal: _electionElapsed % _electionTimeout == 0))
             return;
@@ -111,7 +170,7 @@ public sealed partial class RaftNode
     private void ResetElectionTimer()
     {
         _electionElapsed = 0;
-        var ticks = TimeoutTicks;
+        var ticks = _config.TimeoutTicks;
         _electionTimeout = _random.Next(ticks, 2 * ticks);
     }
 
@@ -184,19 +243,30 @@ public sealed partial class RaftNode
             return null;
         if (IsLeader)
             return "it leads the group";
-        return now < _promisedUntil ? HeardLeader : null;
+        return IsPromised ? HasPromised : null;
     }
 
-    private void HandleVoteRequest(Message request)
+    private void HandleVoteRequest(Message request, TimeSpan now)
     {
         var reason = ReasonToRefuse(request);
         if (reason is not null)
             Report(RaftEventKind.VoteRefused, reason, request);
         Send(VoteResponse(request, granted: reason is null));
-        if (reason is not null || IsPreVote(request))
-            return;
-        _vote = request.From;
-        _electionElapsed = 0;
+        if (reason is not null)
+        {
+            // The candidate may have requests that wait, and this peer may be the only one that can win.
+            HurryElection(now);
+        }
+        else if (!IsPreVote(request))
+        {
+            _vote = request.From;
+            _electionElapsed = 0;
+        }
+        else if (Role == RaftRole.PreCandidate && request.From < Id)
+        {
+            // Peers that hurry campaign at the same time, and would split the vote.
+            BecomeFollower(Term, 0, "a peer with a lower id campaigns too", request);
+        }
     }
 
     /// <summary>Returns why this peer does not vote for the candidate; null if it does.</summary>
@@ -285,6 +355,7 @@ public sealed partial class RaftNode
         EnterTerm(term);
         Role = RaftRole.Follower;
         LeaderId = leader;
+        _promisedEpoch = 0;
         ResetElectionTimer();
     }
 
@@ -293,6 +364,7 @@ public sealed partial class RaftNode
         _votes.Clear();
         Role = RaftRole.PreCandidate;
         LeaderId = 0;
+        _promisedEpoch = 0;
     }
 
     private void BecomeCandidate()
@@ -303,6 +375,8 @@ public sealed partial class RaftNode
         _vote = Id;
         Role = RaftRole.Candidate;
         LeaderId = 0;
+        _promisedEpoch = 0;
+        _liveness.EndPromise();
         ResetElectionTimer();
     }
 
@@ -313,12 +387,13 @@ public sealed partial class RaftNode
             return;
         Term = term;
         _vote = 0;
+        _mayHurryAt = null;
         // Drop messages of the old term that wait for a write, because the log may change now. Drop acknowledgements as
         // well, because they might come to wait for a later write.
         _outbox.RemoveAll(m => DependsOnWrite(m) || m is { MsgType: MessageType.MsgAppendResponse, Reject: false });
     }
 
-    // ---- the leader: taking office, heartbeats, quorum checks and transfers
+    // ---- the leader: taking office, follow-ups, quorum checks and transfers
 
     private bool HasCommittedInTerm => CommittedIndex >= _termStartIndex;
 
@@ -340,7 +415,7 @@ public sealed partial class RaftNode
     {
         if (!IsLeader)
             return LeaderId == 0 ? Refusal.NoLeader : Refusal.NotLeader;
-        if (to == Id || !_group.Voters.Contains(to) || IsAbsent(to))
+        if (to == Id || !_group.Voters.Contains(to) || SilenceOf(_progress[to]) >= AbsentChecks)
             return Refusal.InvalidTarget;
         if (_transferee == to)
             return Refusal.None;
@@ -354,13 +429,15 @@ public sealed partial class RaftNode
 
     private void TickLeader(TimeSpan now)
     {
+        if (IsIdleLeader)
+            return;
         _electionElapsed++;
-        if (_electionElapsed >= TimeoutTicks)
+        if (_electionElapsed >= _config.TimeoutTicks)
         {
             _electionElapsed = 0;
             GiveUpTransfer("it took longer than an election timeout");
             // If a fast follower is silent, the leader stops deferring. Otherwise its next write would wait for a tick.
-            if (!AllFollowers(peer => peer.IsSpare || peer.RecentlyActive))
+            if (AnyFollower(static (_, peer) => !peer.IsSpare && peer.SilentChecks > 0))
                 ForgetSpares();
             if (!IsMajorityActive())
             {
@@ -373,27 +450,55 @@ public sealed partial class RaftNode
                 StartCampaign(preVote: false, forTransfer: true);
                 return;
             }
+
+            foreach (var peer in _progress.Values.Where(IsUnresponsive))
+                SendHeartbeat(peer);
         }
         if (MayDeferUncommitted)
             ReleaseDeferred();
-        _heartbeatElapsed++;
-        if (_heartbeatElapsed < HeartbeatInterval)
-            return;
-        _heartbeatElapsed = 0;
-        StartRound(now);
+        _ticksSinceFollowUp++;
+        if (_ticksSinceFollowUp >= FollowUpTicks)
+            FollowUp();
     }
 
     /// <summary>
-    /// The current number of ticks between two heartbeats. If the followers have the whole log, heartbeats only have to
-    /// prevent elections, renew the lease, and tell the followers what is committed.
+    /// Sends the followers what was held back from them, and a heartbeat to those that should have answered.
     /// </summary>
-    private int HeartbeatInterval =>
-        _leaseFrom is not null && _roundReads.Count == 0 && AllFollowers(NeedsNothing)
-            ? _config.QuietHeartbeatTicks
-            : _config.HeartbeatTicks;
+    private void FollowUp()
+    {
+        _ticksSinceFollowUp = 0;
+        ReleaseDeferred();
+        for (var i = 0; i < _progress.Count; i++)
+        {
+            var peer = _progress.GetValueAtIndex(i);
+            if (peer.Id == Id || !IsReachable(peer))
+                continue;
+            var hasSent = SendAppends(peer);
+            var isStuck = !hasSent && peer.Match < LastIndex && peer.Match == peer.MatchAtFollowUp;
+            peer.MatchAtFollowUp = peer.Match;
+            if ((isStuck || IsInDoubt(peer)) && !IsUnresponsive(peer))
+                SendHeartbeat(peer);
+            else if (LacksCommit(peer))
+                SendHeartbeat(peer, wantsAnswer: false);
+        }
+    }
 
-    private bool NeedsNothing(Progress peer) =>
-        HasWholeLog(peer) || IsAbsent(peer) || (HasDeferred(peer) && peer.Match + 1 == peer.Next);
+    /// <summary>Sends the commit index. An answer repeats the number of the current round.</summary>
+    private void SendHeartbeat(Progress peer, bool wantsAnswer = true)
+    {
+        // Tell the follower only of entries that it is known to have. Beyond them its log may differ.
+        var commit = Math.Min(peer.Match, PublicCommit);
+        Send(
+            new Message
+            {
+                MsgType = MessageType.MsgHeartbeat,
+                To = peer.Id,
+                Commit = commit,
+                Context = wantsAnswer ? EncodeRound() : ByteString.Empty,
+            }
+        );
+        peer.SentCommit = Math.Max(peer.SentCommit, commit);
+    }
 
     /// <summary>
     /// Returns whether a majority has responded since the last check. If not, the leader steps down, so that its
@@ -401,9 +506,9 @@ public sealed partial class RaftNode
     /// </summary>
     private bool IsMajorityActive()
     {
-        var outcome = _group.Count(id => id == Id || _progress[id].RecentlyActive);
+        var outcome = _group.Count(id => id == Id || SilenceOf(_progress[id]) == 0);
         foreach (var peer in _progress.Values)
-            peer.SilentChecks++;
+            peer.SilentChecks = peer.Id != Id && IsReachable(peer) && OwesAnswer(peer) ? peer.SilentChecks + 1 : 0;
         return outcome == VoteOutcome.Won;
     }
 
@@ -411,13 +516,14 @@ public sealed partial class RaftNode
     {
         Role = RaftRole.Leader;
         LeaderId = Id;
-        _electionElapsed = _heartbeatElapsed = 0;
+        _electionElapsed = _ticksSinceFollowUp = 0;
         _transferee = 0;
         _peerSnapshotsTo.Clear();
         _snapshotRequests.Clear();
         ResetLease();
         foreach (var member in _group.Members)
             _progress[member] = NewProgress(member);
+        _liveness.Lead(Term, _group.Members.Except([Id]));
         ReleaseDeferred();
         _termStartIndex = LastIndex + 1;
         // Once this empty entry is committed, the leader knows what earlier terms have committed (paper 8).
@@ -432,6 +538,7 @@ public sealed partial class RaftNode
         _pendingProposalBytes = 0;
         DropReads();
         ResetLease();
+        _liveness.StepDown();
         // Drop heartbeats and appends: they would renew the followers' promises to a leader that has stepped down.
         _outbox.RemoveAll(IsFromLeader);
         _logReads.RemoveAll(r => r.For != Id);
@@ -459,9 +566,9 @@ public sealed partial class RaftNode
 
     // ---- read index and lease
 
-    // Linearizable reads without log entries (thesis 6.4): a numbered round of heartbeats or appends that a majority
-    // answers proves that this peer led when the round was sent. The proof serves the reads that waited for it, and for
-    // a while (the lease, thesis 6.4.1) those that come later.
+    // Linearizable reads without log entries (thesis 6.4) need a proof that no other leader was elected. Usually that
+    // is the lease: the promises of a majority (docs/internals/leases.md). Otherwise it is a numbered round of
+    // heartbeats that a majority answers.
 
     /// <summary>
     /// True while the leader may answer reads at <paramref name="now"/> without a round of heartbeats.
@@ -470,8 +577,13 @@ public sealed partial class RaftNode
         IsLeader
         && HasCommittedInTerm
         && !_leaseRevoked
-        && _leaseFrom is { } from
-        && now < from + _config.LeaseDuration;
+        && _group.Count(id => id == Id || now < PromisedUntil(_progress[id])) == VoteOutcome.Won;
+
+    private TimeSpan PromisedUntil(Progress peer)
+    {
+        var support = _liveness.SupportFrom(peer.Id);
+        return support.Epoch != 0 && support.Epoch == peer.PromisedEpoch ? support.Until : TimeSpan.MinValue;
+    }
 
     /// <summary>
     /// Asks for an index at which a read is linearizable. The answer is in <see cref="Ready.ReadStates"/> or
@@ -493,7 +605,7 @@ public sealed partial class RaftNode
 
     /// <summary>
     /// Returns the commit index that a follower may be told now, so that its reads need not wait for the next
-    /// heartbeat. The index covers only entries that the follower is known to have; a later message tells it about the
+    /// follow-up. The index covers only entries that the follower is known to have; a later message tells it about the
     /// others. 0 if this peer does not lead.
     /// </summary>
     public ulong CommitFor(ulong follower)
@@ -509,51 +621,24 @@ public sealed partial class RaftNode
     /// Starts one round for all reads that have come since the last round. Until an entry of this term is committed,
     /// the reads wait, because this leader does not know the commit index yet.
     /// </summary>
-    private void StartReadRound(TimeSpan now)
+    private void StartReadRound()
     {
         if (_newReads.Count == 0 || !HasCommittedInTerm)
             return;
+        _round++;
         foreach (var read in _newReads)
-            _roundReads.Enqueue((_round + 1, new ReadState(read, CommittedIndex)));
+            _roundReads.Enqueue((_round, new ReadState(read, CommittedIndex)));
         _newReads.Clear();
-        StartRound(now);
+        foreach (var peer in _progress.Values.Where(p => p.Id != Id))
+            SendHeartbeat(peer);
+        ConfirmRounds();
     }
 
-    /// <summary>Starts a round whose messages are sent at once.</summary>
-    /// <returns>The context of these messages, which the answers repeat.</returns>
-    private ByteString NewRound(TimeSpan now)
+    private ByteString EncodeRound()
     {
-        _roundsSent.Enqueue((++_round, now));
         var context = new byte[8];
         BinaryPrimitives.WriteUInt64LittleEndian(context, _round);
         return UnsafeByteOperations.UnsafeWrap(context);
-    }
-
-    private void StartRound(TimeSpan now)
-    {
-        var context = NewRound(now);
-        var hadDeferred = _releasedUpTo < LastIndex;
-        ReleaseDeferred();
-        for (var i = 0; i < _progress.Count; i++)
-        {
-            // A spare follower's entries take the place of its heartbeat.
-            var peer = _progress.GetValueAtIndex(i);
-            if (peer.Id == Id || (hadDeferred && peer.IsSpare && SendAppends(peer, context)))
-                continue;
-            // Tell the follower only of entries that it is known to have. Beyond them its log may differ.
-            var commit = Math.Min(peer.Match, PublicCommit);
-            Send(
-                new Message
-                {
-                    MsgType = MessageType.MsgHeartbeat,
-                    To = peer.Id,
-                    Commit = commit,
-                    Context = context,
-                }
-            );
-            peer.SentCommit = Math.Max(peer.SentCommit, commit);
-        }
-        ConfirmRounds();
     }
 
     private static ulong RoundOf(Message message) =>
@@ -571,11 +656,6 @@ public sealed partial class RaftNode
     private void ConfirmRounds()
     {
         var confirmed = _group.Reached(id => id == Id ? _round : _progress[id].AckedRound);
-        while (_roundsSent.TryPeek(out var sent) && sent.Round <= confirmed)
-        {
-            _leaseFrom = sent.SentAt;
-            _roundsSent.Dequeue();
-        }
         while (_roundReads.TryPeek(out var read) && read.Round <= confirmed)
             _readStates.Add(_roundReads.Dequeue().State);
     }
@@ -584,10 +664,8 @@ public sealed partial class RaftNode
 
     private void ResetLease()
     {
-        _leaseFrom = null;
         _leaseRevoked = false;
         _round = 0;
-        _roundsSent.Clear();
     }
 
     private void DropReads()
@@ -598,97 +676,92 @@ public sealed partial class RaftNode
         _roundReads.Clear();
     }
 
-    // ---- idle groups
-
-    // An idle group needs no ticks. Leases and promises run by the clock, so a pause of the ticks makes none of them
-    // longer.
+    // ---- what is outstanding
+    // A group with nothing outstanding needs no ticks.
 
     /// <summary>
-    /// True if everything in the log is durable here, committed and applied, and no write or snapshot is pending.
+    /// The number of coming ticks in which this peer would neither send a message nor change its role, unless something
+    /// else happens; <see cref="int.MaxValue"/> if nothing is outstanding.
     /// </summary>
-    public bool IsSettled =>
-        LastIndex == AppliedIndex
-        && LastIndex == DurableIndex
-        && _writing is null
-        && !NeedsWrite
-        && _log.PendingSnapshot is null;
+    public int IdleTicks
+    {
+        get
+        {
+            if (IsIdleFollower || IsIdleLeader)
+                return int.MaxValue;
+            if (IsLeader ? MayDeferUncommitted : HasPromiseEnded)
+                return 0;
+            var due = IsLeader
+                ? Math.Min(_config.TimeoutTicks - _electionElapsed, FollowUpTicks - _ticksSinceFollowUp)
+                : _electionTimeout - _electionElapsed;
+            return Math.Max(0, due - 1);
+        }
+    }
+
+    private bool IsIdleFollower => _promisedEpoch != 0 && IsPromised && CommittedIndex == LastIndex;
 
     /// <summary>
-    /// True if this peer leads and has nothing to do: all members have the whole log, unless they are absent, no read
-    /// waits, and no configuration change or leader transfer is under way.
+    /// Followers on silent stores are left alone until their store returns, as long as a majority remains.
     /// </summary>
-    public bool IsQuiet =>
-        IsLeader
-        && IsSettled
-        && HasCommittedInTerm
-        && _transferee == 0
-        && !_group.IsJoint
-        && _newReads.Count == 0
-        && _roundReads.Count == 0
-        && _readStates.Count == 0
-        && AllFollowers(peer => (HasWholeLog(peer) && peer.SentCommit == LastIndex) || IsAbsent(peer));
+    private bool IsIdleLeader
+    {
+        get
+        {
+            if (!IsLeader || _transferee != 0 || _leaseRevoked)
+                return false;
+            var reachesAll = true;
+            for (var i = 0; i < _progress.Count; i++)
+            {
+                var peer = _progress.GetValueAtIndex(i);
+                if (peer.Id == Id)
+                    continue;
+                var isReachable = IsReachable(peer);
+                if (isReachable ? OwesAnswer(peer) || LacksCommit(peer) : HasDeferred(peer))
+                    return false;
+                reachesAll &= isReachable;
+            }
 
-    /// <summary>Returns whether <paramref name="predicate"/> holds for all other members.</summary>
-    private bool AllFollowers(Predicate<Progress> predicate)
+            return reachesAll || _group.Count(id => id == Id || IsReachable(_progress[id])) == VoteOutcome.Won;
+        }
+    }
+
+    private int FollowUpTicks =>
+        CommittedIndex < _releasedUpTo
+        || AnyFollower(static (node, peer) => node.IsInDoubt(peer) && node.SilenceOf(peer) < AbsentChecks)
+            ? _config.HeartbeatTicks
+            : _config.LazyFollowUpTicks;
+
+    private bool IsReachable(Progress peer) => _liveness.SupportFrom(peer.Id).Epoch != 0;
+
+    /// <summary>Returns <see cref="FollowerStatus.SilentChecks"/>.</summary>
+    private int SilenceOf(Progress peer) => IsReachable(peer) ? peer.SilentChecks : AbsentChecks;
+
+    /// <summary>
+    /// Returns whether the follower is absent although its store lives. It gets one heartbeat in an election timeout.
+    /// </summary>
+    private static bool IsUnresponsive(Progress peer) => peer.SilentChecks >= AbsentChecks;
+
+    private bool OwesAnswer(Progress peer) => peer.Match < LastIndex || IsInDoubt(peer);
+
+    /// <summary>Returns whether this leader needs more from the follower than the acknowledgement of entries.</summary>
+    private bool IsInDoubt(Progress peer) =>
+        peer.State != ReplicationState.Replicate
+        || peer.PromisedEpoch != _liveness.SupportFrom(peer.Id).Epoch
+        || peer.Id == _transferee
+        || (_roundReads.Count > 0 && peer.AckedRound < _round);
+
+    private bool LacksCommit(Progress peer) => peer.SentCommit < Math.Min(peer.Match, PublicCommit);
+
+    /// <param name="predicate">Gets this node as an argument, so that a call allocates nothing.</param>
+    private bool AnyFollower(Func<RaftNode, Progress, bool> predicate)
     {
         for (var i = 0; i < _progress.Count; i++)
         {
             var peer = _progress.GetValueAtIndex(i);
-            if (peer.Id != Id && !predicate(peer))
-                return false;
+            if (peer.Id != Id && predicate(this, peer))
+                return true;
         }
-        return true;
-    }
 
-    private bool HasWholeLog(Progress peer) =>
-        peer.State == ReplicationState.Replicate && peer.Match == LastIndex && peer.SilentChecks < 2;
-
-    /// <summary>
-    /// Returns whether this peer leads and has not heard from the voter for more than two election timeouts. A learner
-    /// never counts as absent: a new one is created by the leader's messages.
-    /// </summary>
-    public bool IsAbsent(ulong id) => _progress.TryGetValue(id, out var peer) && IsAbsent(peer);
-
-    private bool IsAbsent(Progress peer) => peer.SilentChecks > 2 && _group.IsVoter(peer.Id);
-
-    /// <summary>
-    /// The number of coming ticks in which this peer would neither send a message nor change its role, unless something
-    /// else happens.
-    /// </summary>
-    public int IdleTicks =>
-        IsLeader && MayDeferUncommitted
-            ? 0
-            : Math.Max(
-                0,
-                -1
-                    + (
-                        IsLeader
-                            ? Math.Min(TimeoutTicks - _electionElapsed, HeartbeatInterval - _heartbeatElapsed)
-                            : _electionTimeout - _electionElapsed
-                    )
-            );
-
-    /// <summary>
-    /// Prepares a leader for ticks that begin again after a pause. It sends heartbeats at once, and gets a whole
-    /// election timeout to hear from a majority before it would step down.
-    /// </summary>
-    public void ResumeTicks(TimeSpan now)
-    {
-        if (!IsLeader)
-            return;
-        _electionElapsed = _heartbeatElapsed = 0;
-        StartRound(now);
-    }
-
-    /// <summary>
-    /// Notes that the leader has been silent for an election timeout during which there were no ticks. This peer draws
-    /// a new timeout, of which that time counts as elapsed, and campaigns after the rest.
-    /// </summary>
-    public void NoteLeaderSilence()
-    {
-        if (IsLeader)
-            return;
-        ResetElectionTimer();
-        _electionElapsed = TimeoutTicks;
+        return false;
     }
 }

@@ -21,7 +21,7 @@ public sealed partial class RaftNode
 
     /// <summary>
     /// The followers are told at once when entries up to this index are committed. They hear of later commits with the
-    /// next append or heartbeat, because a message for every commit would be half of all messages.
+    /// next append or follow-up, because a message for every commit would be half of all messages.
     /// </summary>
     private ulong _announceUpTo;
 
@@ -50,7 +50,7 @@ public sealed partial class RaftNode
     /// <param name="context">Travels with the entry.</param>
     /// <param name="announceCommit">
     /// True to tell the followers at once when the entry is committed; false to tell them with the next append or
-    /// heartbeat.
+    /// follow-up.
     /// </param>
     public ProposeResult Propose(
         ByteString data,
@@ -150,64 +150,34 @@ public sealed partial class RaftNode
             SendOldEntries(peer, read.FirstIndex, entries);
     }
 
-    /// <summary>
-    /// Notes that messages to <paramref name="to"/> are being lost. The leader then probes until the follower responds.
-    /// </summary>
-    public void ReportUnreachable(ulong to)
-    {
-        if (_progress.TryGetValue(to, out var peer) && peer.State == ReplicationState.Replicate)
-            peer.BecomeProbe(peer.Match + 1);
-    }
-
     // ---- leader: sending
 
     private void AppendAsLeader(Entry entry, bool announceCommit = true)
     {
+        if (IsIdleLeader)
+            _electionElapsed = _ticksSinceFollowUp = 0;
         entry.Term = Term;
         entry.Index = LastIndex + 1;
         _log.Append(entry);
         if (announceCommit)
             _announceUpTo = entry.Index;
         _deferredBytes += EntryCache.SizeOf(entry);
-        // An append to all followers saves the heartbeat that is soon due.
+
         if (
             _deferredBytes > Math.Min(_config.MaxDeferredBytes, CachedBytesForFollowers)
-            || _heartbeatElapsed >= _config.HeartbeatTicks
+            || AnyFollower(static (node, peer) => !peer.IsSpare && !node.IsReachable(peer))
         )
             ReleaseDeferred();
     }
 
-    /// <summary>
-    /// Sends what is new. The appends are a round, like heartbeats. If all members get one, the next heartbeat can
-    /// wait.
-    /// </summary>
-    private void SendAppends(TimeSpan now)
+    /// <summary>Sends what is new.</summary>
+    private void SendAppends()
     {
-        if (!HasAppendToSend)
-            return;
-        var round = NewRound(now);
-        var reached = 1;
         for (var i = 0; i < _progress.Count; i++)
-        {
-            if (SendAppends(_progress.GetValueAtIndex(i), round))
-                reached++;
-        }
-        if (reached == _progress.Count)
-            _heartbeatElapsed = 0;
+            SendAppends(_progress.GetValueAtIndex(i));
     }
 
-    private bool HasAppendToSend
-    {
-        get
-        {
-            for (var i = 0; i < _progress.Count; i++)
-            {
-                if (NextStep(_progress.GetValueAtIndex(i)) != SendStep.Nothing)
-                    return true;
-            }
-            return false;
-        }
-    }
+    private bool HasAppendToSend => AnyFollower(static (node, peer) => node.NextStep(peer) != SendStep.Nothing);
 
     private enum SendStep
     {
@@ -233,7 +203,7 @@ public sealed partial class RaftNode
         // A peer that does not respond would not receive a snapshot either. When it responds to a heartbeat, this is
         // checked again.
         if (peer.Next <= TruncatedIndex)
-            return peer.RecentlyActive ? SendStep.RequestSnapshot : SendStep.Nothing;
+            return SilenceOf(peer) == 0 ? SendStep.RequestSnapshot : SendStep.Nothing;
         if (idle)
             return SendStep.EmptyAppend;
         if (peer.Next >= _log.FirstCachedIndex)
@@ -243,16 +213,16 @@ public sealed partial class RaftNode
 
     /// <summary>Sends <paramref name="peer"/> everything that its window allows.</summary>
     /// <returns>True if that included an append.</returns>
-    private bool SendAppends(Progress peer, ByteString round)
+    private bool SendAppends(Progress peer)
     {
         var hasSent = false;
         for (var step = NextStep(peer); step != SendStep.Nothing; step = NextStep(peer))
         {
             hasSent |= step is SendStep.Append or SendStep.EmptyAppend;
             if (step == SendStep.Append)
-                SendAppend(peer, _log.Slice(peer.Next, LastIndex, _config.MaxMessageBytes), round);
+                SendAppend(peer, _log.Slice(peer.Next, LastIndex, _config.MaxMessageBytes));
             else if (step == SendStep.EmptyAppend)
-                SendAppend(peer, [], round);
+                SendAppend(peer, []);
             else if (step == SendStep.ReadJournal)
                 RequestOldEntries(peer);
             else
@@ -261,8 +231,7 @@ public sealed partial class RaftNode
         return hasSent;
     }
 
-    /// <param name="round">The round to which the append belongs; empty if there is none.</param>
-    private void SendAppend(Progress peer, List<Entry> entries, ByteString round)
+    private void SendAppend(Progress peer, List<Entry> entries)
     {
         var previous = peer.Next - 1;
         Send(
@@ -274,7 +243,6 @@ public sealed partial class RaftNode
                 LogTerm = _log.TermAt(previous)!.Value,
                 Commit = PublicCommit,
                 Entries = { entries },
-                Context = round,
             }
         );
         peer.SentCommit = PublicCommit;
@@ -311,7 +279,7 @@ public sealed partial class RaftNode
                     return;
                 message.Add(entry);
             }
-            SendAppend(peer, message, ByteString.Empty);
+            SendAppend(peer, message);
         }
     }
 
@@ -322,7 +290,7 @@ public sealed partial class RaftNode
 
     /// <summary>
     /// The first entry that is held back from a follower; 0 if there is none. Invariant: after a tick, entries are held
-    /// back only if the whole log is committed, and none for more than <see cref="RaftConfig.QuietHeartbeatTicks"/>.
+    /// back only if the whole log is committed, and none for more than <see cref="RaftConfig.LazyFollowUpTicks"/>.
     /// </summary>
     public ulong FirstDeferredIndex => _progress.Values.Where(HasDeferred).Select(p => p.Next).DefaultIfEmpty().Min();
 
@@ -354,17 +322,26 @@ public sealed partial class RaftNode
         if (!_progress.TryGetValue(message.From, out var peer) || peer.Id == Id)
             return;
         peer.SilentChecks = 0;
-        NoteRound(peer, message);
+        if (message.PromisedEpoch != 0)
+            peer.PromisedEpoch = message.PromisedEpoch;
         if (message.MsgType == MessageType.MsgHeartbeatResponse)
-            HandleHeartbeatResponse(peer);
+            HandleHeartbeatResponse(peer, message);
         else if (message.Reject)
             HandleRejection(peer, message);
         else
             HandleAcknowledgement(peer, message.Index);
     }
 
-    private void HandleHeartbeatResponse(Progress peer)
+    private void HandleHeartbeatResponse(Progress peer, Message message)
     {
+        // See AskForHeartbeat.
+        if (message.Reject)
+        {
+            SendHeartbeat(peer);
+            return;
+        }
+
+        NoteRound(peer, message);
         peer.HeartbeatAnswered(LastIndex);
         SendTimeoutNowIfCaughtUp(peer);
     }
@@ -412,7 +389,7 @@ public sealed partial class RaftNode
 
     // ---- follower
 
-    private void HandleFromLeader(Message message, TimeSpan now)
+    private void HandleFromLeader(Message message)
     {
         Invariant.Check(
             !IsLeader,
@@ -422,7 +399,8 @@ public sealed partial class RaftNode
         if (Role != RaftRole.Follower || LeaderId != message.From)
             BecomeFollower(Term, message.From, "another peer leads this term", message);
         _electionElapsed = 0;
-        _promisedUntil = now + _config.ElectionTimeout;
+        _mayHurryAt = null;
+        _promisedEpoch = _liveness.Promise(message.From, Term);
         if (message.MsgType == MessageType.MsgAppend)
             HandleAppend(message);
         else if (message.MsgType == MessageType.MsgHeartbeat)
@@ -458,7 +436,7 @@ public sealed partial class RaftNode
                     Index = message.Index,
                     RejectHint = hint,
                     LogTerm = hintTerm,
-                    Context = message.Context,
+                    PromisedEpoch = _promisedEpoch,
                 }
             );
         }
@@ -467,18 +445,21 @@ public sealed partial class RaftNode
     private void HandleHeartbeat(Message message)
     {
         _log.CommitTo(message.Commit);
+        if (message.Context.IsEmpty)
+            return;
         Send(
             new Message
             {
                 MsgType = MessageType.MsgHeartbeatResponse,
                 To = message.From,
                 Context = message.Context,
+                PromisedEpoch = _promisedEpoch,
             }
         );
     }
 
     /// <summary>
-    /// Acknowledges the entries up to <paramref name="index"/>, and the round of the leader's message. If an earlier
+    /// Acknowledges the entries up to <paramref name="index"/>. If an earlier
     /// acknowledgement still waits for a write, it is extended instead: one for everything is enough.
     /// </summary>
     private void Acknowledge(Message message, ulong index)
@@ -503,14 +484,13 @@ public sealed partial class RaftNode
                     MsgType = MessageType.MsgAppendResponse,
                     To = leader,
                     Index = index,
-                    Context = message.Context,
+                    PromisedEpoch = _promisedEpoch,
                 }
             );
             return;
         }
         waiting.Index = Math.Max(waiting.Index, index);
-        if (RoundOf(message) > RoundOf(waiting))
-            waiting.Context = message.Context;
+        waiting.PromisedEpoch = _promisedEpoch;
     }
 
     // ---- snapshots and compaction
@@ -583,8 +563,9 @@ public sealed partial class RaftNode
         && !CanCommit();
 
     private bool CanCommit() =>
-        _group.Count(id => id == Id || _progress[id] is { State: not ReplicationState.Snapshot, SilentChecks: < 2 })
-        == VoteOutcome.Won;
+        _group.Count(id =>
+            id == Id || (_progress[id].State != ReplicationState.Snapshot && SilenceOf(_progress[id]) < 2)
+        ) == VoteOutcome.Won;
 
     private void RequestSnapshot(Progress peer)
     {
@@ -736,6 +717,7 @@ public sealed partial class RaftNode
             _progress.Remove(gone);
         foreach (var added in _group.Members.Where(m => !_progress.ContainsKey(m)))
             _progress[added] = NewProgress(added);
+        _liveness.Lead(Term, _group.Members.Except([Id]));
         ForgetSpares();
         if (!_group.Voters.Contains(_transferee))
             GiveUpTransfer("its target is no longer a voter");
@@ -744,7 +726,7 @@ public sealed partial class RaftNode
             // This leader may be the only peer that knows the change to be committed. It tells the remaining members
             // before it steps down (thesis 4.2.2).
             foreach (var member in _progress.Values)
-                SendAppends(member, ByteString.Empty);
+                SendAppends(member);
             StepDownAfterRemoval();
             return;
         }
@@ -795,6 +777,8 @@ public sealed partial class RaftNode
         if (members.Contains(Id))
             throw new ArgumentException($"{_config.Name} cannot ignore itself", nameof(members));
         _group = _group.Ignoring(members, heir: _group.Members.Except(members).SequenceEqual([Id]) ? Id : 0);
+        if (members.Contains(_liveness.PromisedLeader))
+            _liveness.EndPromise();
         if (!IsLeader)
             return;
         TryCommit();

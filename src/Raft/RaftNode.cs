@@ -28,13 +28,14 @@ public sealed partial class RaftNode
 {
     /// <summary>
     /// Marks the vote requests of a leader transfer, and those of the old leader after a failed one. Voters consider
-    /// them even if they have heard the old leader a moment ago.
+    /// them in spite of their promise to the old leader.
     /// </summary>
     private static readonly ByteString _campaignTransfer = ByteString.CopyFromUtf8("CampaignTransfer");
 
     private const int FirstCampaignTicks = 2;
 
     private readonly RaftConfig _config;
+    private readonly IPeerLiveness _liveness;
     private readonly Random _random;
     private readonly RaftLog _log;
     private GroupConfig _group;
@@ -73,10 +74,11 @@ public sealed partial class RaftNode
     /// <param name="random">Draws the election timeouts. Seeded by the caller; used by this node alone.</param>
     /// <exception cref="ArgumentException">A setting is out of range.</exception>
     /// <exception cref="InvariantViolationException">The initial state contradicts itself.</exception>
-    public RaftNode(RaftConfig config, RaftInitialState initial, Random random, TimeSpan now)
+    public RaftNode(RaftConfig config, RaftInitialState initial, IPeerLiveness liveness, Random random, TimeSpan now)
     {
         config.Validate();
         _config = config;
+        _liveness = liveness;
         _random = random;
         _log = new RaftLog(config.Name, initial);
         _group = GroupConfig.From(initial.ConfState);
@@ -126,6 +128,9 @@ public sealed partial class RaftNode
     /// <summary>The configuration as applied. A fresh copy.</summary>
     public ConfState ConfState => _group.ToConfState();
 
+    /// <summary>True if the applied configuration is joint.</summary>
+    public bool IsJoint => _group.IsJoint;
+
     /// <summary>The leader that this peer knows, and its own role and term.</summary>
     public SoftState SoftState => new(LeaderId, Role, Term);
 
@@ -143,10 +148,32 @@ public sealed partial class RaftNode
                         p.Match,
                         p.Next,
                         p.PendingSnapshot,
-                        p.SilentChecks
+                        SilenceOf(p)
                     )),
             ]
             : [];
+
+    /// <summary>
+    /// The number of entries that the slowest follower lacks, among those that have answered this leader.
+    /// </summary>
+    public ulong LogLag
+    {
+        get
+        {
+            var lag = 0ul;
+            for (var i = 0; i < _progress.Count; i++)
+            {
+                if (_progress.GetValueAtIndex(i) is { Match: > 0 } peer)
+                    lag = Math.Max(lag, LastIndex - peer.Match);
+            }
+
+            return lag;
+        }
+    }
+
+    /// <summary>Returns whether this peer leads, and can't append to the follower yet.</summary>
+    public bool IsPending(ulong id) =>
+        id != Id && _progress.TryGetValue(id, out var peer) && peer.State != ReplicationState.Replicate;
 
     /// <summary>
     /// Term of the entry at <paramref name="index"/>, or null if it is compacted away or beyond the log.
@@ -191,13 +218,13 @@ public sealed partial class RaftNode
         switch (message.MsgType)
         {
             case MessageType.MsgRequestVote or MessageType.MsgRequestPreVote:
-                HandleVoteRequest(message);
+                HandleVoteRequest(message, now);
                 break;
             case MessageType.MsgRequestVoteResponse or MessageType.MsgRequestPreVoteResponse:
                 HandleVoteResponse(message);
                 break;
             case MessageType.MsgAppend or MessageType.MsgHeartbeat or MessageType.MsgSnapshot:
-                HandleFromLeader(message, now);
+                HandleFromLeader(message);
                 break;
             case MessageType.MsgReadIndexResp when message.From == LeaderId && !IsLeader:
                 _log.CommitTo(message.Commit);
@@ -328,12 +355,12 @@ public sealed partial class RaftNode
     /// Returns everything that has accumulated. May be called while a write is in flight; the Ready then asks for no
     /// other write.
     /// </summary>
-    public Ready TakeReady(TimeSpan now)
+    public Ready TakeReady()
     {
         if (IsLeader)
         {
-            StartReadRound(now);
-            SendAppends(now);
+            StartReadRound();
+            SendAppends();
         }
         var committed = HandOut();
         var write = _writing is null && NeedsWrite;
@@ -532,7 +559,7 @@ public sealed partial class RaftNode
     /// <summary>
     /// Returns the last index that all followers of this peer are known to have. Only a leader has followers.
     /// </summary>
-    private ulong LastIndexOfAllFollowers()
+    public ulong LastIndexOfAllFollowers()
     {
         var index = LastIndex;
         for (var i = 0; i < _progress.Count; i++)
@@ -551,7 +578,8 @@ public sealed partial class RaftNode
 /// The index of the snapshot that is on its way to the follower; 0 if there is none.
 /// </param>
 /// <param name="SilentChecks">
-/// The number of quorum checks since the follower was last heard from. There is one check in each election timeout.
+/// The number of quorum checks for which the follower has owed an answer; at least 3 if its store is silent. There is
+/// one check in each election timeout.
 /// </param>
 public readonly record struct FollowerStatus(
     ulong Id,

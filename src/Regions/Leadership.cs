@@ -1,5 +1,7 @@
 using Google.Protobuf;
+using TiKvActors.Protocol;
 using TiKvActors.Protocol.Metapb;
+using TiKvActors.Storage.Data;
 
 namespace TiKvActors.Regions;
 
@@ -7,12 +9,15 @@ namespace TiKvActors.Regions;
 /// What a leader shows to other threads for as long as it leads one range of keys. A split or a merge begins a new
 /// leadership, so the load is counted for the range that it had. Thread-safe.
 /// </summary>
-public sealed class Leadership(Region region, RegionLoad load)
+public sealed class Leadership(Region region, RegionLoad load, TimeSpan beganAt)
 {
     private readonly Lock _gate = new();
     private LoadTotals _taken = load.Totals;
     private LoadTotals? _final;
-    private long _bytes;
+    private LoadTotals _reported = load.Totals;
+    private TimeSpan _reportedAt = beganAt;
+    private RegionHeartbeat? _heartbeat;
+    private RangeSize? _size;
     private long _logLag;
 
     public ulong RegionId { get; } = region.Id;
@@ -26,17 +31,65 @@ public sealed class Leadership(Region region, RegionLoad load)
     /// <summary>The estimated size of the region; 0 until it is measured, and after the end.</summary>
     public long Bytes
     {
-        get => Volatile.Read(ref _bytes);
-        set => Volatile.Write(ref _bytes, value);
+        get
+        {
+            lock (_gate)
+                return _size?.Bytes ?? 0;
+        }
     }
 
     /// <summary>
-    /// The entries that the slowest follower lacked at the leader's last report to PD, or when it fell asleep.
+    /// The entries that the slowest follower lacks.
     /// </summary>
     public long LogLag
     {
         get => Volatile.Read(ref _logLag);
         set => Volatile.Write(ref _logLag, value);
+    }
+
+    /// <param name="size">Null if it is not known.</param>
+    public void SetSize(RangeSize? size)
+    {
+        lock (_gate)
+            _size = size;
+    }
+
+    /// <param name="heartbeat">What PD should know of the region, without statistics.</param>
+    public void SetHeartbeat(RegionHeartbeat heartbeat)
+    {
+        lock (_gate)
+            _heartbeat = heartbeat;
+    }
+
+    /// <summary>
+    /// Returns a heartbeat for PD, with the load since the last one that had statistics; null if none is set yet.
+    /// </summary>
+    public RegionHeartbeat? TakeHeartbeat(TimeSpan now)
+    {
+        lock (_gate)
+        {
+            // PD limits moves by the region's size, so it must not take an unknown size for 0. It keeps the last one
+            // that it knows.
+            if (_heartbeat is null || _size is not { } size)
+                return _heartbeat;
+            var totals = load.Totals;
+            var recent = totals - _reported;
+            var statistics = new RegionStatistics
+            {
+                ApproximateSize = (ulong)size.Bytes,
+                ApproximateKeys = (ulong)size.Rows,
+                WrittenBytes = (ulong)recent.WrittenBytes,
+                WrittenKeys = (ulong)recent.WrittenRows,
+                ReadBytes = (ulong)recent.ReadBytes,
+                ReadKeys = (ulong)recent.ReadRows,
+                WriteRequests = (ulong)recent.WriteRequests,
+                ReadRequests = (ulong)recent.ReadRequests,
+                Millis = (ulong)(now - _reportedAt).TotalMilliseconds,
+            };
+            _reported = totals;
+            _reportedAt = now;
+            return new RegionHeartbeat(_heartbeat) { Statistics = statistics };
+        }
     }
 
     /// <summary>Returns the load since the last call.</summary>
@@ -53,7 +106,7 @@ public sealed class Leadership(Region region, RegionLoad load)
     /// <returns>Whether there is load that has not been taken.</returns>
     public bool End()
     {
-        Bytes = 0;
+        SetSize(null);
         lock (_gate)
         {
             _final = load.Totals;

@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using TiKvActors.Protocol;
 
 namespace TiKvActors.Regions;
 
@@ -19,6 +20,9 @@ public sealed class Leaderships
     public IEnumerable<Leadership> Current => _current.Select(entry => entry.Value);
 
     public bool Contains(ulong regionId) => _current.ContainsKey(regionId);
+
+    public IEnumerable<RegionHeartbeat> TakeHeartbeats(TimeSpan now) =>
+        Current.Select(leadership => leadership.TakeHeartbeat(now)).OfType<RegionHeartbeat>();
 
     /// <summary>Adds a leadership, and ends the region's previous one.</summary>
     public void Begin(Leadership leadership)

@@ -50,10 +50,8 @@ public sealed record PeerConfig
     /// </summary>
     public long CatchUpLogLimitBytes { get; init; } = 128L << 20;
 
-    /// <summary>
-    /// How often the leader compacts a log below <see cref="LogCompactionThresholdBytes"/>, in ticks.
-    /// </summary>
-    public int IdleCompactionTicks { get; init; } = 100;
+    /// <summary>How often the leader looks at a small log that has more than <see cref="IdleLogEntries"/>.</summary>
+    public TimeSpan IdleCompactionInterval { get; init; } = TimeSpan.FromSeconds(10);
 
     /// <summary>The number of entries that a small log keeps when the leader compacts it.</summary>
     public ulong IdleLogEntries { get; init; } = 64;
@@ -63,12 +61,6 @@ public sealed record PeerConfig
     /// After that it reports them as undetermined.
     /// </summary>
     public int UndeterminedAfterTicks { get; init; } = 40;
-
-    /// <summary>
-    /// The number of ticks without activity after which a leader asks its followers to hibernate with it. 0 disables
-    /// hibernation.
-    /// </summary>
-    public int HibernateAfterTicks { get; init; }
 
     /// <summary>
     /// The maximum time that a request waits for another transaction's lock. Requests that set no timeout wait this

@@ -6,6 +6,9 @@ public sealed class RaftCounters
     /// <summary>The peers that know no leader now.</summary>
     public Tally Leaderless { get; } = new();
 
+    /// <summary>The ticks that peers have got as messages.</summary>
+    public Tally Ticks { get; } = new();
+
     public Tally ElectionsWon { get; } = new();
 
     public Tally Splits { get; } = new();

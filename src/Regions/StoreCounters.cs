@@ -10,7 +10,6 @@ public sealed class StoreCounters
     private long _writtenRows;
     private long _readBytes;
     private long _readRows;
-    private int _hibernated;
     private int _damagedReplicas;
     private long _failedReads;
 
@@ -39,13 +38,6 @@ public sealed class StoreCounters
     public int Leaders => Leaderships.Count;
 
     public Leaderships Leaderships { get; } = new();
-
-    /// <summary>The number of regions whose peer here is hibernating now.</summary>
-    public int Hibernated
-    {
-        get => Volatile.Read(ref _hibernated);
-        set => Volatile.Write(ref _hibernated, value);
-    }
 
     public RaftCounters Raft { get; } = new();
 

@@ -18,8 +18,6 @@ public sealed record StoreSettings(
 {
     public IReadOnlyList<StoreLabel> Labels { get; init; } = [];
 
-    public TimeSpan HibernateCheckInterval { get; init; } = TimeSpan.FromMinutes(10);
-
     public TimeSpan SafeTsInterval { get; init; } = TimeSpan.FromSeconds(1);
 
     public TimeSpan ApplyGatherTime { get; init; } = TimeSpan.FromMilliseconds(50);

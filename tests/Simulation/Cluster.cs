@@ -78,16 +78,17 @@ internal sealed class Cluster
     /// <summary>Returns a value that a register may contain, for compare-and-swap.</summary>
     public long RecentValue() => Math.Max(0, _lastOperationId - World.Random.Next(12));
 
-    /// <summary>Delivers a message. The first message to a new peer creates the peer, uninitialised.</summary>
-    public void Deliver(Message message)
+    /// <summary>
+    /// Returns the receiver of a message. The first message to a new peer creates the peer, uninitialised.
+    /// </summary>
+    public SimNode NodeOrNew(ulong id)
     {
-        if (!_nodes.TryGetValue(message.To, out var node))
-        {
-            node = Add(new SimNode(this, message.To, new Disk(null)));
-            node.Start();
-        }
-        node.Deliver(message);
+        if (!_nodes.ContainsKey(id))
+            Add(new SimNode(this, id, new Disk(null))).Start();
+        return _nodes[id];
     }
+
+    public void Deliver(Message message) => NodeOrNew(message.To).Deliver(message);
 
     private SimNode Add(SimNode node)
     {

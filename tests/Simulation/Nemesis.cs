@@ -37,7 +37,6 @@ internal sealed class Nemesis
             (_profile.TransferWeight, Transfer),
             (_profile.TransferWeight / 2, Campaign),
             (_profile.DiskWeight, SlowDisk),
-            (_profile.DiskWeight / 2, ReportUnreachable),
         ];
         _first = new Queue<Action>([CrashOne, Pause, CutOneWay, Split, CrashLeader]);
     }
@@ -347,14 +346,6 @@ internal sealed class Nemesis
     {
         Count("forced campaign");
         AnyLive()?.Do((raft, now) => raft.Campaign(now));
-    }
-
-    private void ReportUnreachable()
-    {
-        if (_cluster.Leader is not { } leader)
-            return;
-        Count("peer reported unreachable");
-        leader.Do((raft, _) => raft.ReportUnreachable(_world.Pick(_cluster.Nodes).Id));
     }
 
     private void ChangeMembers()

@@ -39,7 +39,7 @@ internal sealed partial class SimNode
         for (var rounds = 0; Raft is { HasReady: true } raft; rounds++)
         {
             World.Check(rounds < 100, () => $"peer {Id} always has another Ready: {raft.SoftState}");
-            Process(raft.TakeReady(LocalNow));
+            Process(raft.TakeReady());
             if (Raft is not null)
                 _cluster.Checker.Observe(this, _cluster.Nodes);
         }
@@ -89,6 +89,10 @@ internal sealed partial class SimNode
         if (_world.IsTracing)
             _world.Trace($"{Id} -> {message.To} {Describe(message)}");
         Checker.ObserveSent(this, message);
+
+        // Stores that have had nothing to do with each other get acquainted during an election.
+        if (Raft!.LeaderId == 0)
+            SendHeartbeat(message.To);
         if (message.MsgType == MessageType.MsgSnapshot)
         {
             SendSnapshot(message);
@@ -296,6 +300,7 @@ internal sealed partial class SimNode
 
     private void Accept(Operation operation)
     {
+        Raft!.HurryElection(LocalNow);
         if (operation.Kind == OperationKind.Read)
             AcceptRead(operation);
         else

@@ -1,5 +1,6 @@
 using TiKvActors.Protocol.Eraftpb;
 using TiKvActors.Raft;
+using TiKvActors.Regions.Liveness;
 
 namespace TiKvActors.Simulation;
 
@@ -26,6 +27,7 @@ internal sealed partial class SimNode
     private readonly World _world;
     private readonly List<Action> _held = [];
     private NodeState _state = NodeState.Down;
+    private StoreLiveness _liveness = null!;
     private int _incarnation;
     private TimeSpan _clockOrigin;
     private readonly double _clockRate;
@@ -80,6 +82,7 @@ internal sealed partial class SimNode
         _pumpScheduled = _tickIsDue = false;
         _held.Clear();
         ResetShell();
+        _liveness = new StoreLiveness(_cluster.Settings, (ulong)_world.Random.NextInt64(1, long.MaxValue));
         Raft = new RaftNode(
             _cluster.Settings with
             {
@@ -87,6 +90,7 @@ internal sealed partial class SimNode
                 Name = $"peer {Id}",
             },
             Disk.Recover(),
+            new PeerLiveness(_liveness, regionId: 1, Id, storeOf: peerId => peerId),
             new Random(_world.Random.Next()),
             LocalNow
         );
@@ -194,9 +198,25 @@ internal sealed partial class SimNode
     private void Tick()
     {
         _tickIsDue = false;
+        foreach (var to in _liveness.TakeDueHeartbeats(stall: TimeSpan.Zero))
+            SendHeartbeat(to);
+        _liveness.Tick(LocalNow, int.MaxValue);
         Raft!.Tick(LocalNow);
         CheckDeferredAppends(Raft);
         ScheduleTick();
+    }
+
+    /// <summary>
+    /// Each peer is a store of its own here. Its heartbeats travel apart from its messages, in any order.
+    /// </summary>
+    private void SendHeartbeat(ulong to)
+    {
+        var heartbeat = _liveness.HeartbeatTo(to, LocalNow)!;
+        _cluster.Network.Send(new Message { From = Id, To = to }, DepartsIn, _ =>
+        {
+            var receiver = _cluster.NodeOrNew(to);
+            receiver.Do((_, now) => receiver._liveness.Receive(Id, heartbeat, now));
+        });
     }
 
     private void CheckDeferredAppends(RaftNode raft)
@@ -205,7 +225,7 @@ internal sealed partial class SimNode
         _deferred = (first, first == _deferred.First ? _deferred.Ticks + 1 : 1);
         World.Check(
             first == 0
-                || (raft.CommittedIndex == raft.LastIndex && _deferred.Ticks < _cluster.Settings.QuietHeartbeatTicks),
+                || (raft.CommittedIndex == raft.LastIndex && _deferred.Ticks < _cluster.Settings.LazyFollowUpTicks),
             () =>
                 $"peer {raft.Id} defers entry {first} after {_deferred.Ticks} ticks; "
                 + $"{raft.CommittedIndex} of {raft.LastIndex} entries are committed"

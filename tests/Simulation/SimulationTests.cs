@@ -110,13 +110,7 @@ public class SimulationTests
             Assert.True(result.Failure is null, $"seed {seed}: {result.Failure}");
         }
 
-        string[] probes =
-        [
-            .. ownProbes,
-            "merges: applied by a replica",
-            "snapshots: pulled",
-            "hibernation: of a leader",
-        ];
+        string[] probes = [.. ownProbes, "merges: applied by a replica", "snapshots: pulled"];
         Assert.DoesNotContain(probes, probe => coverage[probe] == 0);
     }
 

@@ -97,9 +97,6 @@ internal sealed partial class MetaGroup : PeerSupervisor
         return mayHaveVoted ? membership.MemberId : id ?? membership.MemberId;
     }
 
-    /// <summary>The group never hibernates: PD keeps it active anyway by renewing its lease.</summary>
-    protected override PeerConfig PeerConfig => base.PeerConfig with { HibernateAfterTicks = 0 };
-
     /// <summary>The group's peer must not wait behind thousands of regions' peers: PD would lose its lease.</summary>
     protected override string PeerDispatcher => "tikv.dispatchers.store";
 

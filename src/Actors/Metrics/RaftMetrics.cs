@@ -15,16 +15,12 @@ internal static class RaftMetrics
             "The store's replicas (region), and the leaders among them (leader)",
             () => [new Sample(Peers(), ("type", "region")), new Sample(counters.Leaders, ("type", "leader"))]
         );
-        metrics.Gauge("tikv.raftstore.hibernated_peer_state", "Replicas by state: hibernated or awaken", () =>
-        {
-            var peers = Peers();
-            var hibernated = Math.Min(peers, counters.Hibernated);
-            return
-            [
-                new Sample(hibernated, ("state", "hibernated")),
-                new Sample(peers - hibernated, ("state", "awaken")),
-            ];
-        });
+        metrics.Counter("tikv.raftstore.ticks", "Ticks that replicas have got; idle ones get none", () =>
+            raft.Ticks.Value
+        );
+        metrics.Gauge("tikv.raftstore.supported_stores", "Other stores with which this one exchanges heartbeats", () =>
+            services()?.Liveness.SupportedStores ?? 0
+        );
         metrics.Gauge("tikv.raftstore.leader_missing", "Replicas that know no leader", () => raft.Leaderless.Value);
         metrics.Counter("tikv.raftstore.elections_won", "Elections that replicas on this store have won", () =>
             raft.ElectionsWon.Value

@@ -12,7 +12,7 @@ internal sealed class PeerRouter
     private readonly ConcurrentDictionary<ulong, IActorRef> _peers = new();
 
     /// <summary>
-    /// The peers that wait for a tick. Hibernating peers are not among them, so a tick costs nothing for those.
+    /// The peers that wait for a tick. Idle peers are not among them, so a tick costs nothing for those.
     /// </summary>
     private readonly ConcurrentDictionary<IActorRef, PeerTicks> _ticking = new();
 
@@ -30,7 +30,7 @@ internal sealed class PeerRouter
     /// <summary>The peers that need the last tick of the store. Each is returned once.</summary>
     public IEnumerable<IActorRef> PeersToTick => _ticking.Where(p => p.Value.IsDue()).Select(p => p.Key);
 
-    /// <summary>The peers at which transactions wait for locks. They never hibernate.</summary>
+    /// <summary>The peers at which transactions wait for locks.</summary>
     public IEnumerable<IActorRef> PeersWithLockWaits => _withLockWaits.Keys;
 
     public IActorRef? Find(ulong regionId) => _peers.GetValueOrDefault(regionId);

@@ -66,10 +66,10 @@ internal sealed class RegionPeer : UntypedPersistentActor, IPeerActor, IPeerJour
             start.RegionId,
             start.Self.Id,
             services.PeerConfig,
-            services.Settings.Store.RegionHeartbeatInterval,
             SplitIdsTimeout: services.Settings.Snapshot.ChunkTimeout,
             services.Clock,
             services.Ticks,
+            services.Liveness,
             services.Engines.Data,
             services.Ranges,
             services.Counters,
@@ -121,6 +121,7 @@ internal sealed class RegionPeer : UntypedPersistentActor, IPeerActor, IPeerJour
 
     protected override void OnCommand(object message)
     {
+        using var turn = _shell.Peer is { IsLeader: true } leader ? _services.HangWatch.Enter(leader) : null;
         Monitor(message);
         switch (message)
         {
@@ -343,6 +344,9 @@ internal sealed class RegionPeer : UntypedPersistentActor, IPeerActor, IPeerJour
     }
 
     void IPeerActor.PumpLater() => _mustPump = true;
+
+    void IPeerActor.TellLater(object message, TimeSpan delay) =>
+        Context.System.Scheduler.ScheduleTellOnce(delay, Self, message, Self);
 
     void IPeerActor.Stop() => Context.Stop(Self);
 }

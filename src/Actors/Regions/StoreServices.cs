@@ -7,6 +7,7 @@ using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Regions;
 using TiKvActors.Regions.Feeds;
+using TiKvActors.Regions.Liveness;
 using TiKvActors.Regions.Monitoring.Requests;
 using TiKvActors.Regions.Peers;
 using TiKvActors.Regions.Peers.Shell;
@@ -75,6 +76,10 @@ internal sealed record StoreServices
     public required StoreCounters Counters { get; init; }
 
     public required StoreTicks Ticks { get; init; }
+
+    public required StoreLiveness Liveness { get; init; }
+
+    public required HangWatch<Peer> HangWatch { get; init; }
 
     public required StoreQueues Queues { get; init; }
 

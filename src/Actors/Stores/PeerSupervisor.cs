@@ -9,6 +9,7 @@ using TiKvActors.Protocol.Tikvpb;
 using TiKvActors.Raft;
 using TiKvActors.Regions;
 using TiKvActors.Regions.Feeds;
+using TiKvActors.Regions.Liveness;
 using TiKvActors.Regions.Peers;
 using TiKvActors.Regions.Peers.Shell;
 using TiKvActors.Regions.Snapshots;
@@ -41,6 +42,11 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
     /// </summary>
     private static readonly TimeSpan _probeInterval = TimeSpan.FromSeconds(3);
 
+    /// <summary>
+    /// How many peers learn of a lost store in one tick. Their elections take about half of a tick's CPU time.
+    /// </summary>
+    private static readonly int _maxPeersToTell = 32 * Environment.ProcessorCount;
+
     private readonly SnapshotPulls<IActorRef, IActorRef> _pulls;
     private readonly HashSet<string> _refusedSenders = [];
     private readonly CachedLogShare _cachedLog;
@@ -56,11 +62,9 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
     // Set by OpenServices.
     protected StoreServices _services = null!;
     protected StorePeers<IActorRef> _peers = null!;
-    protected HibernatedPeers<IActorRef> _hibernated = null!;
 
     /// <summary>
-    /// A random id of this start of the store. When it changes, other stores know that promises kept only in the memory
-    /// of the peers here are lost.
+    /// A random id of this start of the store.
     /// </summary>
     private readonly ulong _incarnation = (ulong)Random.Shared.NextInt64(1, long.MaxValue);
 
@@ -82,7 +86,7 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
         _node = node;
         _actorName = actorName;
         _cachedLog = new CachedLogShare(settings.Budget.CachedLogBytes);
-        // Peers of a region, and members of the meta group, send several messages within an election timeout.
+        // A store sends several heartbeats within an election timeout.
         _senders = new KnownSenders(2 * settings.Peer.Raft.ElectionTimeout);
         _pulls = new SnapshotPulls<IActorRef, IActorRef>(
             settings.Snapshot.MaxReceiving,
@@ -110,8 +114,6 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
 
     protected virtual string PeerDispatcher => "tikv.dispatchers.region";
 
-    protected virtual PeerConfig PeerConfig => _settings.Peer;
-
     /// <summary>
     /// The id of the meta group that this node is a member of; 0 if it isn't a member, or the group is not known.
     /// </summary>
@@ -125,7 +127,7 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
     /// <summary>Requests the addresses of other stores. Called repeatedly while an address is missing.</summary>
     protected abstract void AskForAddresses();
 
-    /// <summary>Called when the leader of a region here has nothing new to report to PD.</summary>
+    /// <summary>Called when the leader of a region here has a heartbeat for PD.</summary>
     protected virtual void OnRegionHeartbeat(RegionHeartbeat heartbeat) { }
 
     /// <summary>Called when one more replica here is known to be damaged.</summary>
@@ -167,19 +169,17 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
             ));
         counters.DamagedReplicas = 0;
         var reader = Reader.Props(clock, queues);
+        var raft = _settings.Peer.Raft with { CachedLogShare = _cachedLog };
+        var peerConfig = (_settings.Peer with { StoreId = storeId, Raft = raft }).In(topology);
         _services = new StoreServices
         {
             StoreId = storeId,
             ClusterId = clusterId,
             ApiVersion = mode,
             Settings = _settings,
-            PeerConfig = (
-                PeerConfig with
-                {
-                    StoreId = storeId,
-                    Raft = PeerConfig.Raft with { CachedLogShare = _cachedLog },
-                }
-            ).In(topology),
+            PeerConfig = peerConfig,
+            Liveness = new StoreLiveness(peerConfig.Raft, _incarnation, LogSupport),
+            HangWatch = new HangWatch<Peer>(8 + Environment.ProcessorCount, peerConfig.Raft.ElectionTimeoutTicks),
             Engines = engines,
             Snapshots = _node.Snapshots,
             Storage = StorageExtension.Get(Context.System),
@@ -216,13 +216,6 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
             ActorName = _actorName,
         };
         _peers = new StorePeers<IActorRef>(this, engines.Data, _services.Ranges, _settings.Store, storeId);
-        _hibernated = new HibernatedPeers<IActorRef>(
-            _settings.Peer.Raft.ElectionTimeout,
-            _settings.Store.HibernateCheckInterval,
-            new Random(HashCode.Combine(storeId, _incarnation)),
-            (peer, _, lostStoreId) => peer.Tell(new PeerMessage.WakeUp(lostStoreId)),
-            to => _services.Links.GetValueOrDefault(to)?.Tell(StoreLink.Keepalive.Instance)
-        );
     }
 
     private static List<IActorRef> Pool(string name, int count, Props props) =>
@@ -264,16 +257,6 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
                 return true;
             case TickBarrier.Passed:
                 _isTickUnderWay = false;
-                return true;
-            case StoreMessage.PeerSlept slept:
-                // A message that a peer sent before it stopped may arrive after its successor has started.
-                if (Sender.Equals(_peers.Find(slept.Hibernation.RegionId)))
-                    _hibernated.Slept(Sender, slept.Hibernation, _services.Clock.Now);
-                CountHibernated();
-                return true;
-            case StoreMessage.PeerWoke:
-                _hibernated.Woke(Sender);
-                CountHibernated();
                 return true;
             case SnapshotChunkRequest { Key.ToPeer: not null } request when Accept(request.Header):
                 _services.SnapshotSource.Forward(request);
@@ -358,14 +341,44 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
     private void Tick()
     {
         var now = _services.Clock.Now;
-        _hibernated.Tick(now);
+        SendDueHeartbeats();
         _cachedLog.DivideAmong(_services.Counters.Leaders);
         if (_isTickUnderWay || !_services.Ticks.Advance(now))
             return;
         foreach (var peer in _services.Router.PeersToTick)
             peer.Tell(PeerMessage.Tick.Instance);
+        foreach (var regionId in _services.Liveness.Tick(now, _maxPeersToTell))
+            _peers.Find(regionId)?.Tell(PeerMessage.Tick.Instance);
+        foreach (var peer in _services.HangWatch.Tick())
+            Depose(peer);
         _isTickUnderWay = true;
         _tickBarrier.Tell(TickBarrier.Passed.Instance);
+    }
+
+    private void SendDueHeartbeats()
+    {
+        foreach (var storeId in _services.Liveness.TakeDueHeartbeats(_services.Engines.Journal.Stall))
+        {
+            if (_services.Links.TryGetValue(storeId, out var link))
+                link.Tell(StoreLink.HeartbeatDue.Instance);
+            else
+                LinkTo(storeId);
+        }
+    }
+
+    private void Depose(Peer hung)
+    {
+        var wasLeader = hung.Liveness.Depose();
+        if (wasLeader)
+            _log.LeaderHangs(MetaRegion.Describe(hung.Region.Id));
+    }
+
+    private void LogSupport(ulong storeId, bool isSupported)
+    {
+        if (isSupported)
+            _log.StoreAnswersAgain(NameOf(storeId));
+        else
+            _log.StoreSilent(NameOf(storeId));
     }
 
     private void OnProbeAnswered(TimeSpan sentAt, Address? from)
@@ -385,8 +398,6 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
         _services.Counters.DamagedReplicas = _damaged.Count;
         OnDamage();
     }
-
-    private void CountHibernated() => _services.Counters.Hibernated = _hibernated.Count;
 
     private void OnRaftBatch(StoreRaftBatch batch)
     {
@@ -421,7 +432,8 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
             );
         }
 
-        _hibernated.Heard(from, batch.Header.Incarnation, now);
+        if (batch.Heartbeat is { } heartbeat)
+            _services.Liveness.Receive(from, heartbeat, now);
         foreach (var message in MessagesIn(batch)?.Msgs ?? [])
             _peers.Deliver(message);
         OnSafeTs(batch);
@@ -482,14 +494,7 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
             var witness = _node.Engines.Witness;
             var name = NameOf(storeId);
             var props = StoreLink
-                .Props(
-                    HeaderTo(storeId),
-                    () => witness.ReportFor(name),
-                    _actorName,
-                    _settings.Link,
-                    _services.Queues,
-                    _services.Topology
-                )
+                .Props(HeaderTo(storeId), () => witness.ReportFor(name), _services)
                 .WithDispatcher("tikv.dispatchers.store");
             link = Context.ActorOf(props, $"link-{storeId}");
             _services.Links[storeId] = link;
@@ -504,7 +509,6 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
     protected StoreHeader HeaderTo(ulong storeId)
     {
         var header = StoreProtocol.Header(_services.ClusterId, _services.StoreId, storeId);
-        header.Incarnation = _incarnation;
         header.GroupId = GroupId;
         return header;
     }
@@ -514,8 +518,6 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
         if (_pulls.ReceiverStopped(actor, _services.Clock.Now))
             return;
         _pulls.PeerStopped(actor);
-        _hibernated.Woke(actor);
-        CountHibernated();
         _peers.Stopped(actor);
     }
 

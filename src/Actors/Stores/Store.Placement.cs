@@ -1,5 +1,4 @@
 using Akka.Actor;
-using Akka.Cluster;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Metapb;
@@ -8,7 +7,6 @@ using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Regions;
 using TiKvActors.Regions.Peers;
 using TiKvActors.Regions.Stores;
-using Cluster = Akka.Cluster.Cluster;
 using Region = TiKvActors.Protocol.Metapb.Region;
 
 namespace TiKvActors.Actors.Stores;
@@ -30,9 +28,9 @@ internal sealed partial class Store
         public static readonly SendHeartbeats Instance = new();
     }
 
-    private sealed class HeartbeatForHibernated
+    private sealed class ReportRegionsDue
     {
-        public static readonly HeartbeatForHibernated Instance = new();
+        public static readonly ReportRegionsDue Instance = new();
     }
 
     private sealed record IdentWritten(StoreIdent Ident);
@@ -134,25 +132,9 @@ internal sealed partial class Store
     {
         _startedAt = _loadReportedAt = _services.Clock.UnixSeconds;
         LearnAddresses(_node.StoresFile.Read());
-        if (Context.System.Settings.HasCluster)
-        {
-            Cluster
-                .Get(Context.System)
-                .Subscribe(
-                    Self,
-                    ClusterEvent.InitialStateAsEvents,
-                    typeof(ClusterEvent.IMemberEvent),
-                    typeof(ClusterEvent.UnreachableMember)
-                );
-        }
-
         Timers.StartPeriodicTimer("ask", Ask.Instance, TimeSpan.Zero, _settings.Store.PdRetryInterval);
         Timers.StartPeriodicTimer("heartbeat", Heartbeat.Instance, _settings.Store.PdHeartbeatInterval);
-        Timers.StartPeriodicTimer(
-            "hibernated",
-            HeartbeatForHibernated.Instance,
-            _settings.Store.RegionHeartbeatInterval
-        );
+        Timers.StartPeriodicTimer("regions", ReportRegionsDue.Instance, _settings.Store.RegionHeartbeatInterval);
     }
 
     private sealed class Heartbeat
@@ -253,20 +235,9 @@ internal sealed partial class Store
             case SendHeartbeats:
                 SendAllHeartbeats();
                 return true;
-            case HeartbeatForHibernated:
-                foreach (var heartbeat in _hibernated.Heartbeats)
+            case ReportRegionsDue:
+                foreach (var heartbeat in _services.Counters.Leaderships.TakeHeartbeats(_services.Clock.Now))
                     OnRegionHeartbeat(heartbeat);
-                return true;
-            case ClusterEvent.IMemberEvent
-            {
-                Member: { Status: MemberStatus.Down or MemberStatus.Exiting or MemberStatus.Removed } gone
-            }:
-                OnNodeLost(gone.Address);
-                return true;
-            case ClusterEvent.UnreachableMember { Member: var unreachable }:
-                OnNodeLost(unreachable.Address);
-                return true;
-            case ClusterEvent.IClusterDomainEvent:
                 return true;
             case IPdResponse when !IsFromPd:
                 return true;
@@ -534,19 +505,6 @@ internal sealed partial class Store
             _services.Router.Find(wanted.RegionId)?.Tell(wanted);
         foreach (var regionId in response.Wanted)
             _services.Router.Find(regionId)?.Tell(PeerMessage.ReportToPd.Instance);
-    }
-
-    /// <summary>
-    /// Wakes hibernated peers that depend on a node which the Akka cluster reports as lost. The cluster may notice the
-    /// loss earlier than this store, whose own connection can hang without an error.
-    /// </summary>
-    private void OnNodeLost(Address node)
-    {
-        foreach (var (storeId, address) in _services.Addresses)
-        {
-            if (address == node.HostAndPort())
-                _hibernated.Lost(storeId, WakeReason.Membership);
-        }
     }
 
     private void AskForStores()

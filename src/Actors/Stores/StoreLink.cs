@@ -1,10 +1,10 @@
 using Akka.Actor;
 using Akka.Event;
+using TiKvActors.Actors.Regions;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Protocol.Tikvpb;
-using TiKvActors.Regions;
 using TiKvActors.Regions.Stores;
 
 namespace TiKvActors.Actors.Stores;
@@ -19,10 +19,10 @@ internal sealed class StoreLink : UntypedActor
     /// <param name="Address">The host:port of the store's Akka endpoint.</param>
     public sealed record AddressKnown(string Address);
 
-    /// <summary>Sends a keepalive to the other store, even if no peer has a message for it.</summary>
-    public sealed class Keepalive
+    /// <summary>Sends a batch for its heartbeat, even if no peer has a message for the other store.</summary>
+    public sealed class HeartbeatDue
     {
-        public static readonly Keepalive Instance = new();
+        public static readonly HeartbeatDue Instance = new();
     }
 
     /// <summary>Tells the other store that this one needs safe timestamps, for regions that are led there.</summary>
@@ -45,10 +45,8 @@ internal sealed class StoreLink : UntypedActor
     private readonly Queue<RaftMessage> _waiting = new();
     private readonly StoreHeader _header;
     private readonly Func<JournalReport> _report;
-    private readonly string _actorName;
+    private readonly StoreServices _services;
     private readonly LinkSettings _settings;
-    private readonly StoreQueues _queues;
-    private readonly StoreTopology _topology;
     private readonly ClusterVersionGate _version = ClusterVersionGate.Get(Context.System);
     private readonly ILoggingAdapter _log = LiveLog.Of(Context);
     private string? _address;
@@ -56,35 +54,20 @@ internal sealed class StoreLink : UntypedActor
     private bool _flushing;
     private long _dropped;
 
-    public StoreLink(
-        StoreHeader header,
-        Func<JournalReport> report,
-        string actorName,
-        LinkSettings settings,
-        StoreQueues queues,
-        StoreTopology topology
-    )
+    public StoreLink(StoreHeader header, Func<JournalReport> report, StoreServices services)
     {
-        _queues = queues;
-        _topology = topology;
         _header = header;
         _report = report;
-        _actorName = actorName;
-        _settings = settings;
+        _services = services;
+        _settings = services.Settings.Link;
     }
 
     /// <param name="report">Returns the report that goes with every batch. Called on the link's thread.</param>
-    /// <param name="queues">
+    /// <param name="services">
     /// Senders must add all messages to <see cref="StoreQueues.Linking"/> before they send them here.
     /// </param>
-    public static Props Props(
-        StoreHeader header,
-        Func<JournalReport> report,
-        string actorName,
-        LinkSettings settings,
-        StoreQueues queues,
-        StoreTopology topology
-    ) => Akka.Actor.Props.Create(() => new StoreLink(header, report, actorName, settings, queues, topology));
+    public static Props Props(StoreHeader header, Func<JournalReport> report, StoreServices services) =>
+        Akka.Actor.Props.Create(() => new StoreLink(header, report, services));
 
     protected override void OnReceive(object message)
     {
@@ -93,8 +76,8 @@ internal sealed class StoreLink : UntypedActor
             case RaftMessage raft:
                 Enqueue(raft);
                 break;
-            case Keepalive:
-                // Waiting messages are a keepalive as well.
+            case HeartbeatDue:
+                // The batch of the waiting messages has a heartbeat as well.
                 if (_waiting.Count == 0)
                     Send(new StoreRaftBatch());
                 break;
@@ -116,7 +99,9 @@ internal sealed class StoreLink : UntypedActor
                 break;
             case AddressKnown known when known.Address != _address:
                 _address = known.Address;
-                _store = Context.ActorSelection(NodePaths.UserActor(Context.System, known.Address, _actorName));
+                _store = Context.ActorSelection(
+                    NodePaths.UserActor(Context.System, known.Address, _services.ActorName)
+                );
                 // If one of the two stores has lost writes, it should learn that before it votes for a third one.
                 if (_report().Seen is not null)
                     Send(new StoreRaftBatch());
@@ -151,7 +136,7 @@ internal sealed class StoreLink : UntypedActor
         if (_waiting.Count <= _settings.MaxWaiting)
             return;
         _waiting.Dequeue();
-        _queues.Linking.Leave(1);
+        _services.Queues.Linking.Leave(1);
         _dropped++;
         if (_dropped == 1)
             _log.MessagesDropped(_header.ToStoreId, _dropped);
@@ -161,6 +146,7 @@ internal sealed class StoreLink : UntypedActor
     {
         batch.Header = _header;
         batch.Journal = _report();
+        batch.Heartbeat = _services.Liveness.HeartbeatTo(_header.ToStoreId, _services.Clock.Now);
         batch.ClusterVersion = _version.Current;
         _store?.Tell(batch);
     }
@@ -184,10 +170,10 @@ internal sealed class StoreLink : UntypedActor
                 batch.Msgs.Add(_waiting.Dequeue());
             }
 
-            _queues.Linking.Leave(batch.Msgs.Count);
+            _services.Queues.Linking.Leave(batch.Msgs.Count);
             Send(
                 _settings.Compresses
-                && _topology.IsRemote(_header.ToStoreId)
+                && _services.Topology.IsRemote(_header.ToStoreId)
                 && LinkCompression.TryCompress(batch) is { } compressed
                     ? new StoreRaftBatch { CompressedBatch = compressed }
                     : new StoreRaftBatch { Batch = batch }

@@ -5,7 +5,7 @@ namespace TiKvActors.Actors.Stores;
 /// <summary>
 /// Tells a store that its last tick no longer waits in the peers' dispatcher. The store sends <see cref="Passed"/>
 /// after each tick. This actor runs on the same dispatcher, so it sends the message back only after the peers have
-/// started to run. See "Idle regions hibernate" in docs/internals/architecture.md.
+/// started to run. See "Ticks" in docs/internals/architecture.md.
 /// </summary>
 internal sealed class TickBarrier : UntypedActor
 {

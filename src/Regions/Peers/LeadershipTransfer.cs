@@ -7,12 +7,7 @@ namespace TiKvActors.Regions.Peers;
 /// <summary>
 /// Gives the leadership to another voter: on request, before a shutdown, or after an error of the disk.
 /// </summary>
-internal sealed class LeadershipTransfer(
-    Replica replica,
-    RaftNode raft,
-    PeerRequests requests,
-    PeerHibernation hibernation
-)
+internal sealed class LeadershipTransfer(Replica replica, RaftNode raft, PeerRequests requests)
 {
     /// <summary>A voter that lacks more committed entries is the last choice in a hand-over, wherever it is.</summary>
     private const ulong MaxHandOverLag = 256;
@@ -31,7 +26,7 @@ internal sealed class LeadershipTransfer(
         !IsHandingOver
         || replica.State == PeerState.Tombstone
         || !HasSuccessor
-        || (!raft.IsLeader && (hibernation.IsAsleep || replica.Leader is not null) && requests.Proposals.IsEmpty);
+        || (!raft.IsLeader && replica.Leader is not null && requests.Proposals.IsEmpty);
 
     private bool HasSuccessor => replica.Region.Peers.Any(p => p.Id != replica.Self.Id && p.Role != PeerRole.Learner);
 
@@ -47,10 +42,8 @@ internal sealed class LeadershipTransfer(
     /// up-to-date voter of those that have responded lately and need no snapshot. A transfer that fails is tried again
     /// with each tick, until <see cref="HasHandedOver"/> or until the store stops waiting.
     /// </summary>
-    public void HandOver(TimeSpan now)
+    public void HandOver()
     {
-        if (raft.IsLeader)
-            hibernation.NoteActivity(now);
         IsHandingOver = true;
         _handOverTerm = raft.Term;
         ContinueHandOver();
@@ -92,7 +85,7 @@ internal sealed class LeadershipTransfer(
     /// responds it goes on leading, and serves what it can. The voters take turns in the order of their ids, so two
     /// damaged replicas can't keep a good one out.
     /// </summary>
-    public void StepAside(TimeSpan now)
+    public void StepAside()
     {
         if (!raft.IsLeader || raft.IsTransferring)
             return;
@@ -102,7 +95,7 @@ internal sealed class LeadershipTransfer(
             .ToList();
         if (successors.Count == 0)
             return;
-        hibernation.NoteActivity(now);
+
         requests.Proposer.ProposeOpenBatch();
         requests.Scheduler.ProposeMemoryLocks();
         raft.TransferLeader(successors[0].Id);

@@ -14,8 +14,8 @@ internal sealed class LogCompaction(Replica replica, RaftNode raft, LogSegments 
     private ulong _compactedIndex = replica.AppliedIndex;
 
     private ulong _proposedCompactIndex;
-    private int _ticksSinceIdleCompaction;
-    private ulong _lastIndexAtIdleCompaction;
+    private (ulong Applied, ulong Replicated) _atLastTick;
+    private ulong _lastIndexAtCheck;
 
     /// <summary>
     /// No compaction that this peer has applied or proposed removes entries above this index from any replica's log.
@@ -26,23 +26,33 @@ internal sealed class LogCompaction(Replica replica, RaftNode raft, LogSegments 
 
     public void OnSnapshotInstalled() => _compactedIndex = replica.AppliedIndex;
 
-    /// <summary>
-    /// Looks at a large log in every tick, and at a small one now and then. A compaction costs each replica several
-    /// syncs, so a region that is being written waits for many more entries than an idle one.
-    /// </summary>
+    /// <summary>True if the log is large, and has changed since the last tick.</summary>
+    public bool NeedsTick =>
+        raft.IsLeader
+        && segments.TotalBytes >= replica.Config.LogCompactionThresholdBytes
+        && _atLastTick != (replica.AppliedIndex, raft.LastIndexOfAllFollowers());
+
+    /// <summary>True if <see cref="CheckSmallLog"/> is worth a call now and then.</summary>
+    public bool NeedsCheck =>
+        raft.IsLeader
+        && raft.LastIndexOfAllFollowers()
+            > Math.Max(raft.TruncatedIndex, _proposedCompactIndex) + replica.Config.IdleLogEntries;
+
     public void Tick()
     {
-        const ulong busyFactor = 16;
-        _ticksSinceIdleCompaction++;
-        if (_ticksSinceIdleCompaction < replica.Config.IdleCompactionTicks)
-        {
-            Propose(null);
-            return;
-        }
+        _atLastTick = (replica.AppliedIndex, raft.LastIndexOfAllFollowers());
+        Propose(null);
+    }
 
-        Propose(replica.Config.IdleLogEntries * (raft.LastIndex == _lastIndexAtIdleCompaction ? 1 : busyFactor));
-        _ticksSinceIdleCompaction = 0;
-        _lastIndexAtIdleCompaction = raft.LastIndex;
+    /// <summary>
+    /// Compacts a log although it is small. That costs each replica several syncs, so a region that was written since
+    /// the last call waits for many more entries than an idle one.
+    /// </summary>
+    public void CheckSmallLog()
+    {
+        const ulong busyFactor = 16;
+        Propose(replica.Config.IdleLogEntries * (raft.LastIndex == _lastIndexAtCheck ? 1 : busyFactor));
+        _lastIndexAtCheck = raft.LastIndex;
     }
 
     /// <summary>
@@ -53,7 +63,7 @@ internal sealed class LogCompaction(Replica replica, RaftNode raft, LogSegments 
     /// <param name="minEntries">
     /// If not null, a small log is compacted as well, if that removes more than this many entries.
     /// </param>
-    public void Propose(ulong? minEntries)
+    private void Propose(ulong? minEntries)
     {
         // A replica that needs a snapshot could not get one.
         if (replica.IsMerging)

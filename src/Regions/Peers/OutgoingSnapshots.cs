@@ -33,6 +33,8 @@ public sealed class OutgoingSnapshots(Replica replica, RaftNode raft, PeerConfig
 
     private ulong _lastNumber;
 
+    public bool NeedsTicks => _requests.Count > 0;
+
     public void OnRequested(SnapshotRequest request)
     {
         if (!TryDelegate(request.To))

@@ -5,6 +5,7 @@ using TiKvActors.Protocol.RaftCmdpb;
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Raft;
 using TiKvActors.Regions.Apply;
+using TiKvActors.Regions.Liveness;
 using TiKvActors.Regions.Monitoring.Requests;
 using TiKvActors.Storage;
 
@@ -22,10 +23,10 @@ namespace TiKvActors.Regions.Peers;
 /// </code>
 /// This class passes each event to the parts that it concerns, in the right order. The parts own the state.
 /// </summary>
-public sealed class Peer : IPeerForHibernation
+public sealed class Peer
 {
     private readonly RaftSender _sender;
-    private readonly LogCompaction _compaction;
+
     private SoftState _soft;
 
     /// <param name="onRaftEvent">
@@ -34,11 +35,15 @@ public sealed class Peer : IPeerForHibernation
     public Peer(
         PeerConfig config,
         PeerInitialState initial,
+        StoreLiveness liveness,
         Random random,
         TimeSpan now,
         Action<RaftEvent>? onRaftEvent = null
     )
     {
+        Liveness = new PeerLiveness(liveness, initial.Region.Id, initial.Self.Id, id =>
+            _sender!.Find(id)?.StoreId ?? 0
+        );
         Raft = new RaftNode(
             config.Raft with
             {
@@ -56,24 +61,24 @@ public sealed class Peer : IPeerForHibernation
                 Entries = initial.Entries,
                 NeverRan = initial.NeverRan,
             },
+            Liveness,
             random,
             now
         );
         _soft = new SoftState(Raft.LeaderId, Raft.Role, Raft.Term);
         Replica = new Replica(config, Raft, initial);
-        Hibernation = new PeerHibernation(this, Replica, Raft, config);
         OutgoingSnapshots = new OutgoingSnapshots(Replica, Raft, config);
-        _sender = new RaftSender(Replica, Raft, Hibernation, OutgoingSnapshots);
+        _sender = new RaftSender(Replica, Raft, OutgoingSnapshots);
         Storage = new PeerStorage(Replica, Raft, _sender, initial);
         Validator = new RequestValidator(Replica, Raft);
         Requests = new PeerRequests(Replica, Raft, Validator, _sender, random);
         IncomingSnapshot = new IncomingSnapshot(Replica, Raft, Requests);
-        Transfer = new LeadershipTransfer(Replica, Raft, Requests, Hibernation);
-        Removal = new PeerRemoval(Replica, Raft, Hibernation, Requests);
+        Transfer = new LeadershipTransfer(Replica, Raft, Requests);
+        Removal = new PeerRemoval(Replica, Raft, Requests);
         Split = new PeerSplit(Replica, Validator, Requests.Proposer);
-        Merge = new PeerMerge(Replica, Raft, Validator, Requests.Proposer, Hibernation, Removal, initial.Merge);
-        Membership = new PeerMembership(Replica, Raft, Requests.Proposer, Merge, Hibernation);
-        _compaction = new LogCompaction(Replica, Raft, Storage.Segments, Merge);
+        Merge = new PeerMerge(Replica, Raft, Validator, Requests.Proposer, Removal, initial.Merge);
+        Membership = new PeerMembership(Replica, Raft, Requests.Proposer, Merge);
+        Compaction = new LogCompaction(Replica, Raft, Storage.Segments, Merge);
     }
 
     public RaftNode Raft { get; }
@@ -100,7 +105,9 @@ public sealed class Peer : IPeerForHibernation
 
     internal PeerRemoval Removal { get; }
 
-    public PeerHibernation Hibernation { get; }
+    internal LogCompaction Compaction { get; }
+
+    public PeerLiveness Liveness { get; }
 
     public Region Region => Replica.Region;
 
@@ -108,7 +115,7 @@ public sealed class Peer : IPeerForHibernation
 
     public bool IsLeader => Raft.IsLeader;
 
-    public bool HasOutput => Replica.HasOutput || Raft.HasReady || Requests.HasOutput || Hibernation.HasOutput;
+    public bool HasOutput => Replica.HasOutput || Raft.HasReady || Requests.HasOutput;
 
     // ---- requests and messages
 
@@ -120,7 +127,7 @@ public sealed class Peer : IPeerForHibernation
             return;
         }
 
-        Hibernation.NoteActivity(now);
+        Raft.HurryElection(now);
         if (request.Deadline <= now)
         {
             Replica.Reply(request, RegionErrors.DeadlineExceeded());
@@ -190,7 +197,7 @@ public sealed class Peer : IPeerForHibernation
         // Some of these come from a peer of another region.
         if (message.Merge is not null)
         {
-            Merge.Step(message, _compaction.CompactedIndex, now);
+            Merge.Step(message, Compaction.CompactedIndex);
             return;
         }
 
@@ -204,15 +211,10 @@ public sealed class Peer : IPeerForHibernation
             OutgoingSnapshots.Step(message.FromPeer, delegated);
         // A message without content asks whether its sender is still a member. This one is, so it needs no answer: it
         // will hear from the next leader.
-        if (message.ExtraMsg is { } extra)
-            Hibernation.Step(message.FromPeer, extra, now);
-        if (message.Message is null || !Hibernation.WakeByMessage(message.Message, now))
+        if (message.Message is null)
             return;
         if (message.Message.MsgType is MessageType.MsgAppend or MessageType.MsgHeartbeat or MessageType.MsgSnapshot)
-        {
             Removal.ResetLeaderSilence();
-            Hibernation.OnLeaderHeard();
-        }
 
         _sender.Remember(message.FromPeer);
         if (message.Message.MsgType == MessageType.MsgSnapshot)
@@ -221,12 +223,6 @@ public sealed class Peer : IPeerForHibernation
             Raft.Step(message.Message, now);
         if (message.SnapshotIsUrgent && IncomingSnapshot.IsPulling)
             Replica.Out.ExpeditePull = true;
-    }
-
-    public bool Campaign(TimeSpan now)
-    {
-        Hibernation.Wake(now, wakeLeader: false);
-        return Raft.Campaign(now);
     }
 
     /// <summary>
@@ -261,7 +257,7 @@ public sealed class Peer : IPeerForHibernation
     /// </summary>
     public void Tick(TimeSpan now)
     {
-        if (Replica.State == PeerState.Tombstone || Hibernation.IsAsleep)
+        if (Replica.State == PeerState.Tombstone)
             return;
         Requests.Held.Tick();
         Raft.Tick(now);
@@ -273,53 +269,39 @@ public sealed class Peer : IPeerForHibernation
             Membership.LeaveJointConfiguration();
             Membership.Recover();
             Requests.Scheduler.ProposeLongLivedLocks();
-            _compaction.Tick();
+            Compaction.Tick();
         }
 
         OutgoingSnapshots.Tick();
         Merge.Tick();
-        Hibernation.Tick();
     }
 
     /// <summary>
     /// The number of coming ticks that would only make counters larger, unless something else happens;
-    /// <see cref="int.MaxValue"/> while the peer hibernates.
+    /// <see cref="int.MaxValue"/> if nothing is outstanding.
     /// </summary>
     public int IdleTicks
     {
         get
         {
-            if (Hibernation.IsAsleep)
-                return int.MaxValue;
             // Each of these does something in every tick.
             if (
-                !Replica.IsInitialized
-                || Replica.State != PeerState.Normal
-                || Self.Role == PeerRole.Learner
-                || Transfer.IsHandingOver
+                Replica.State != PeerState.Normal
+                || Removal.NeedsTicks
+                || !Transfer.HasHandedOver
                 || Requests.NeedsTicks
                 || !Merge.IsIdle
                 || !Split.IsIdle
-                || Raft.IgnoredMembers.Count > 0
+                || Membership.NeedsTicks
+                || OutgoingSnapshots.NeedsTicks
+                || Compaction.NeedsTick
             )
                 return 0;
-            return Math.Max(0, Math.Min(Raft.IdleTicks, Hibernation.IdleTicks));
+            return Requests.Proposals.IsEmpty
+                ? Raft.IdleTicks
+                : Math.Min(Raft.IdleTicks, Replica.Config.Raft.LazyFollowUpTicks);
         }
     }
-
-    bool IPeerForHibernation.IsIdle =>
-        Replica.IsInitialized
-        && Replica.State == PeerState.Normal
-        && !Transfer.IsHandingOver
-        && Replica.AppliedIndex == Raft.LastIndex
-        && !IncomingSnapshot.IsPulling
-        && Requests.IsIdle
-        && Split.IsIdle
-        && Merge.IsIdle;
-
-    void IPeerForHibernation.CompactIdleLog() => _compaction.Propose(Replica.Config.IdleLogEntries);
-
-    void IPeerForHibernation.OnWoken() => Removal.ResetLeaderSilence();
 
     // ---- output
 
@@ -337,9 +319,9 @@ public sealed class Peer : IPeerForHibernation
         Requests.Reads.RequestReadIndex(now);
         var couldPersist = Storage.InFlight is null;
         if (Raft.HasReady)
-            HandleReady(Raft.TakeReady(now), now);
+            HandleReady(Raft.TakeReady(), now);
         IncomingSnapshot.ForgetIfUnused(couldPersist);
-        Hibernation.SendRequestsIfDue();
+
         var output = Replica.TakeOutput();
         output.Transactions = Requests.Scheduler.TakeOutput();
         return output;
@@ -421,7 +403,7 @@ public sealed class Peer : IPeerForHibernation
         Replica.AppliedIndex = snapshot.Metadata.Index;
         Merge.OnSnapshotInstalled();
         OutgoingSnapshots.OnSnapshotInstalled();
-        _compaction.OnSnapshotInstalled();
+        Compaction.OnSnapshotInstalled();
         Requests.Proposals.OnSnapshotInstalled();
         IncomingSnapshot.OnInstalled();
         Storage.Installed(sequenceNr);
@@ -454,8 +436,8 @@ public sealed class Peer : IPeerForHibernation
         switch (effect)
         {
             case ApplyEffect.PeersChanged changed:
-                Raft.ApplyConfChange(changed.Index, changed.Change);
                 Replica.Region = changed.Region;
+                Raft.ApplyConfChange(changed.Index, changed.Change);
                 Replica.Self = RegionState.FindPeer(Region, Self.Id) ?? Self;
                 Replica.Out.ReportToPd |= IsLeader;
                 if (changed.RemovedSelf)
@@ -497,7 +479,7 @@ public sealed class Peer : IPeerForHibernation
                 Replica.Out.ReportToPd |= IsLeader;
                 break;
             case ApplyEffect.LogCompacted compacted:
-                _compaction.OnCompacted(compacted.CompactIndex);
+                Compaction.OnCompacted(compacted.CompactIndex);
                 Storage.WantTruncation(compacted.CompactIndex, compacted.CompactTerm);
                 break;
         }

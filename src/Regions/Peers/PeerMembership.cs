@@ -15,18 +15,14 @@ namespace TiKvActors.Regions.Peers;
 /// Nothing of this is stored: after a restart PD has to tell the peer again.
 /// </para>
 /// </summary>
-internal sealed class PeerMembership(
-    Replica replica,
-    RaftNode raft,
-    Proposer proposer,
-    PeerMerge merge,
-    PeerHibernation hibernation
-)
+internal sealed class PeerMembership(Replica replica, RaftNode raft, Proposer proposer, PeerMerge merge)
 {
     /// <summary>The version that the region must have before the lost peers are removed.</summary>
     private ulong _minVersion;
 
     private IReadOnlyCollection<ulong> _lostStores = [];
+
+    public bool NeedsTicks => raft.IgnoredMembers.Count > 0 || (raft.IsLeader && raft.IsJoint);
 
     public void Propose(ChangePeersRequest? request, ChangePeerV2Request changes)
     {
@@ -50,7 +46,7 @@ internal sealed class PeerMembership(
     /// </summary>
     public void LeaveJointConfiguration()
     {
-        if (!replica.Region.Peers.Any(p => p.Role is PeerRole.IncomingVoter or PeerRole.DemotingVoter))
+        if (!raft.IsJoint)
             return;
         var incoming = replica.Region.Peers.Where(p => p.Role is PeerRole.Voter or PeerRole.IncomingVoter);
         Propose(null, new ChangePeerV2Request { KeepsOutgoing = incoming.All(p => _lostStores.Contains(p.StoreId)) });
@@ -68,7 +64,6 @@ internal sealed class PeerMembership(
         RegionEpoch epoch,
         IReadOnlyCollection<ulong> storeIds,
         ulong minVersion,
-        TimeSpan now,
         bool isHeir = false
     )
     {
@@ -81,7 +76,7 @@ internal sealed class PeerMembership(
             || replica.Region.IsMajority(p => !storeIds.Contains(p.StoreId))
         )
             return;
-        hibernation.Wake(now, wakeLeader: false);
+
         _lostStores = storeIds;
         _minVersion = minVersion;
         // A remaining learner may have entries that were committed by the lost voters alone, and so contradict the next

@@ -23,7 +23,6 @@ internal sealed class PeerMerge(
     RaftNode raft,
     RequestValidator validator,
     Proposer proposer,
-    PeerHibernation hibernation,
     PeerRemoval removal,
     MergeState? initial
 )
@@ -257,7 +256,7 @@ internal sealed class PeerMerge(
 
     /// <summary>Handles a message about a merge, from a peer of this region or of the other one.</summary>
     /// <param name="compacted">See <see cref="LogCompaction.CompactedIndex"/>.</param>
-    public void Step(RaftMessage message, ulong compacted, TimeSpan now)
+    public void Step(RaftMessage message, ulong compacted)
     {
         var merge = message.Merge;
         switch (merge.Step)
@@ -273,7 +272,6 @@ internal sealed class PeerMerge(
                 _isCommitted = true;
                 break;
             case MergeStep.MergeCommit or MergeStep.MergeCancel when LeadsUnchangedTarget(message):
-                hibernation.NoteActivity(now);
                 if (merge.Step == MergeStep.MergeCancel)
                     ProposeNextVersion();
                 else

@@ -34,17 +34,20 @@ public static class PeerMessage
     /// </param>
     public sealed record SubmitInternal(Func<Context, RegionRequest> Build);
 
-    /// <summary>Tells the peer that its store has reached the tick that the peer has asked for.</summary>
+    /// <summary>
+    /// Tells the peer that its store has reached the tick that the peer has asked for, or that support or a promise has
+    /// changed.
+    /// </summary>
     public sealed class Tick
     {
         public static readonly Tick Instance = new();
     }
 
-    /// <summary>Wakes a peer that hibernates.</summary>
-    /// <param name="LostStoreId">
-    /// The store with another peer of the region that this store has lost contact with; 0 if there is none.
-    /// </param>
-    public sealed record WakeUp(ulong LostStoreId);
+    /// <summary>Asks a leader to compact its log although it is small. The peer sends this to itself.</summary>
+    public sealed class CheckLog
+    {
+        public static readonly CheckLog Instance = new();
+    }
 
     /// <summary>
     /// Asks a leader, for its store, for a step towards the next safe timestamp: see <see cref="PeerReads.Resolve"/>.
@@ -95,7 +98,7 @@ public static class PeerMessage
         public static readonly ReportToPd Instance = new();
     }
 
-    /// <summary>Tells a leader that its store has counted the region's rows. Doesn't wake the peer.</summary>
+    /// <summary>Tells a leader that its store has counted the region's rows.</summary>
     /// <param name="Version">The version of the region's epoch for which the size is true.</param>
     /// <param name="Size">An upper bound: rows that were overwritten since the count are included.</param>
     public sealed record Counted(ulong Version, RangeSize Size);
@@ -181,7 +184,8 @@ public sealed record PeerStatus(
     /// <summary>Requests that wait for locks of other transactions.</summary>
     public IReadOnlyList<WaitForEntry> WaitsForLocks { get; init; } = [];
 
-    public bool IsAsleep { get; init; }
+    /// <summary>True if nothing is outstanding, so that the peer gets no ticks.</summary>
+    public bool IsIdle { get; init; }
 
     /// <summary>The followers that this leader replicates to; empty if this peer does not lead.</summary>
     public IReadOnlyList<FollowerStatus> Followers { get; init; } = [];

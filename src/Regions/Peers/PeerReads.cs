@@ -27,8 +27,8 @@ namespace TiKvActors.Regions.Peers;
 /// </para>
 /// <para>
 /// <b>Stale reads</b> are at or below the peer's safe timestamp. No transaction commits there any more, except by
-/// entries that this peer has already applied. So the peer answers by itself, whether it leads or not, even while it
-/// hibernates. It ignores locks, because their transactions commit at later timestamps. For how the safe timestamp
+/// entries that this peer has already applied. So the peer answers by itself, whether it leads or not.
+/// It ignores locks, because their transactions commit at later timestamps. For how the safe timestamp
 /// advances see <see cref="Stores.SafeTimestamps"/>.
 /// </para>
 /// </summary>
@@ -441,8 +441,7 @@ public sealed class PeerReads(
 
     /// <summary>
     /// Makes this leader choose only commit timestamps above <paramref name="timestamp"/> from now on. Commit
-    /// timestamps from PD are above it anyway, for transactions whose locks are not applied yet. Does not wake the
-    /// peer.
+    /// timestamps from PD are above it anyway, for transactions whose locks are not applied yet.
     /// </summary>
     /// <param name="timestamp">A timestamp that PD has already issued.</param>
     /// <returns>

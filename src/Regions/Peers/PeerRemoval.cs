@@ -9,9 +9,14 @@ namespace TiKvActors.Regions.Peers;
 /// Finds out that this peer is no longer a member of its region, even if it has missed its removal, and tells other
 /// stale peers of theirs.
 /// </summary>
-internal sealed class PeerRemoval(Replica replica, RaftNode raft, PeerHibernation hibernation, PeerRequests requests)
+internal sealed class PeerRemoval(Replica replica, RaftNode raft, PeerRequests requests)
 {
     private int _ticksWithoutLeader;
+
+    /// <summary>
+    /// True while <see cref="CheckLeaderSilence"/> counts. A learner with a promise is released if it is removed.
+    /// </summary>
+    public bool NeedsTicks => !replica.IsInitialized || (replica.Self.Role == PeerRole.Learner && !raft.IsPromised);
 
     /// <summary>Fails all requests and has the peer destroyed.</summary>
     public void BecomeTombstone()
@@ -19,7 +24,6 @@ internal sealed class PeerRemoval(Replica replica, RaftNode raft, PeerHibernatio
         if (replica.State == PeerState.Tombstone)
             return;
         replica.State = PeerState.Tombstone;
-        hibernation.OnTombstone();
         replica.Out.Destroy = true;
         requests.FailAll(
             $"peer {replica.Self.Id} of {replica.RegionName} was removed before it could confirm the write"
@@ -56,12 +60,12 @@ internal sealed class PeerRemoval(Replica replica, RaftNode raft, PeerHibernatio
     /// Reacts when no leader was heard for a long time. A removed voter learns of its removal when it campaigns. A
     /// learner never campaigns: if it missed its removal, it would keep its range blocked for regions that come to this
     /// store later. So a learner asks the other members. An uninitialised peer knows no members, and stops. That is
-    /// safe: it has never voted, its promises to a leader have expired, and its journal keeps its term in case a
+    /// safe: it has never voted, its store keeps its promise, and its journal keeps its term in case a
     /// message creates it again.
     /// </summary>
     public void CheckLeaderSilence(bool isPullingSnapshot)
     {
-        if (replica.IsInitialized && replica.Self.Role != PeerRole.Learner)
+        if (!NeedsTicks)
             return;
         _ticksWithoutLeader++;
         if (_ticksWithoutLeader < 4 * replica.Config.Raft.ElectionTimeoutTicks)

@@ -47,8 +47,6 @@ public sealed class PeerRequests : IReplicatedRegion
     public bool NeedsTicks =>
         Reads.NeedsTicks || !Scheduler.IsIdle || (!_raft.IsLeader && !Proposals.IsEmpty) || !Held.IsEmpty;
 
-    public bool IsIdle => Proposals.IsEmpty && Proposals.PendingWrites == 0 && Reads.Pending == 0 && Scheduler.IsIdle;
-
     /// <summary>Accepts a valid request that may write, unless too many writes wait.</summary>
     public void SubmitWrite(RegionRequest request)
     {

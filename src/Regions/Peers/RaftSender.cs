@@ -5,17 +5,18 @@ using TiKvActors.Raft;
 namespace TiKvActors.Regions.Peers;
 
 /// <summary>Addresses the messages of a peer's Raft node to other stores, and adds them to the output.</summary>
-public sealed class RaftSender(Replica replica, RaftNode raft, PeerHibernation hibernation, OutgoingSnapshots snapshots)
+public sealed class RaftSender(Replica replica, RaftNode raft, OutgoingSnapshots snapshots)
 {
     /// <summary>The senders of earlier messages, by peer id. An uninitialised peer knows no other peers.</summary>
     private readonly Dictionary<ulong, MetaPeer> _peersSeen = [];
 
     public void Remember(MetaPeer sender) => _peersSeen[sender.Id] = sender;
 
+    public MetaPeer? Find(ulong id) => RegionState.FindPeer(replica.Region, id) ?? _peersSeen.GetValueOrDefault(id);
+
     public void Send(Message message)
     {
-        hibernation.OnSend(message);
-        var to = RegionState.FindPeer(replica.Region, message.To) ?? _peersSeen.GetValueOrDefault(message.To);
+        var to = Find(message.To);
         // The receiver was removed after the message was made. If it got the message, it would only be told that it is
         // removed.
         if (to is null)

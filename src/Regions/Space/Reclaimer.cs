@@ -18,8 +18,8 @@ public sealed record ReclaimStep(int PauseRatio, Action Run, bool CanWait = fals
 
 /// <summary>
 /// Returns the disk space of data that is gone. RocksDB does that only as a side effect of further writes, which a full
-/// disk refuses. The reclaimer works in rounds, on the store's own files: it writes nothing to Raft and wakes no
-/// region. See "Returning disk space" in docs/internals/architecture.md. Has no clock. Enumerating the steps blocks on
+/// disk refuses. The reclaimer works in rounds, on the store's own files: it writes nothing to Raft.
+/// See "Returning disk space" in docs/internals/architecture.md. Has no clock. Enumerating the steps blocks on
 /// the disk, too. Not thread-safe.
 /// </summary>
 /// <param name="cancellationToken">

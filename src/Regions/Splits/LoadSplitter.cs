@@ -48,7 +48,7 @@ internal sealed class LoadSplitter(SplitSettings settings)
         }
     }
 
-    /// <summary>Called several times a second.</summary>
+    /// <summary>Called whenever requests have come.</summary>
     /// <param name="totals">The requests and data since the peer started.</param>
     /// <returns>The region key at which to split the region; null if it should stay whole.</returns>
     public ByteString? Tick(LoadTotals totals, TimeSpan now)

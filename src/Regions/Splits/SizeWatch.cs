@@ -53,6 +53,8 @@ internal sealed class SizeWatch(SplitSettings settings)
 
     public bool IsKnown => _isKnown;
 
+    public bool IsEstimateDue => !_isKnown && _running == Measurement.None;
+
     /// <summary>
     /// Whether the region is too large, and no search has shown since that it needs no split or cannot be split.
     /// </summary>

@@ -216,11 +216,6 @@ public sealed class StorePeers<TPeer>(
             AnswerForMerged(message, preparedAt);
         else if (message.Message is { } content && RaftSender.MayCreatePeer(content) && IsForFuturePeer(message))
             CreatePeer(message);
-        else if (
-            message is { ExtraMsg.Type: ExtraMessageType.MsgHibernateRequest, FromPeer: not null }
-            && IsForFuturePeer(message)
-        )
-            KeepLeaderAwake(message);
     }
 
     /// <summary>
@@ -271,22 +266,6 @@ public sealed class StorePeers<TPeer>(
             engine.FailPoints.Hit(StoreFailPoints.RemovedPeerCalled);
         return !wasRemoved;
     }
-
-    /// <summary>
-    /// Keeps the leader from hibernating without the peer. Only the leader's heartbeats create it, and they may have to
-    /// wait for its range.
-    /// </summary>
-    private void KeepLeaderAwake(RaftMessage request) =>
-        host.Send(
-            new RaftMessage
-            {
-                RegionId = request.RegionId,
-                FromPeer = request.ToPeer,
-                ToPeer = request.FromPeer,
-                RegionEpoch = request.RegionEpoch,
-                ExtraMsg = new ExtraMessage { Type = ExtraMessageType.MsgRegionWakeUp },
-            }
-        );
 
     /// <summary>
     /// Creates the peer, unless another region has its range. In that case, this store has yet to apply its own split.

@@ -71,6 +71,16 @@ internal sealed class GroupCommit : IDisposable
         }
     }
 
+    /// <summary>How long the current write has taken so far; zero if there is none.</summary>
+    public TimeSpan Stall
+    {
+        get
+        {
+            lock (_gate)
+                return _committing is null ? TimeSpan.Zero : _time.GetElapsedTime(_committing.StartedAt);
+        }
+    }
+
     /// <summary>Adds changes to the current batch. The task completes when they are durable.</summary>
     /// <param name="add">Runs immediately, under the lock that orders all writers. Must not block or throw.</param>
     public Task Submit<TState>(TState state, Action<WriteBatch, TState> add, int events, long bytes)
@@ -195,13 +205,7 @@ internal sealed class GroupCommit : IDisposable
 
     private void FailIfStuck()
     {
-        TimeSpan elapsed;
-        lock (_gate)
-        {
-            if (_committing is null || _failure is not null)
-                return;
-            elapsed = _time.GetElapsedTime(_committing.StartedAt);
-        }
+        var elapsed = Stall;
         if (elapsed >= _writeTimeout)
             Fail(
                 new JournalFailedException(

@@ -116,6 +116,9 @@ public sealed partial class JournalEngine
     /// <summary>See <see cref="Journal.SlowScore"/>.</summary>
     public int SlowScore => _commits.SlowScore;
 
+    /// <inheritdoc cref="GroupCommit.Stall"/>
+    public TimeSpan Stall => _commits.Stall;
+
     public EngineFiles Files { get; }
 
     public EngineCounters Counters { get; }

@@ -16,6 +16,8 @@ internal sealed class Mailbox(SimStore store, TimeSpan slowest)
     /// <summary>The factor by which jobs are slower than usual.</summary>
     public Func<double> Slowness { get; init; } = () => 1;
 
+    public bool IsHung { get; set; }
+
     public void Close()
     {
         IsClosed = true;
@@ -44,7 +46,7 @@ internal sealed class Mailbox(SimStore store, TimeSpan slowest)
     private void Run()
     {
         _isScheduled = false;
-        if (IsClosed || store.Incarnation != _incarnation || store.IsPaused)
+        if (IsClosed || store.Incarnation != _incarnation || store.IsPaused || IsHung)
             return;
         // Like an actor, handle several messages in one turn.
         for (var n = store.World.Random.Next(1, 5); n > 0 && !store.IsPaused && _waiting.TryDequeue(out var work); n--)

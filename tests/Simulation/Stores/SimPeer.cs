@@ -42,10 +42,10 @@ internal sealed class SimPeer : IPeerActor, IPeerJournal, IPeerApplier, IPeerTra
             start.RegionId,
             start.Self.Id,
             store.Cluster.PeerConfigs[store.Id],
-            store.Cluster.Settings.RegionHeartbeatInterval,
             SplitIdsTimeout: store.Cluster.Snapshots.ChunkTimeout,
             store.Clock,
             store.Ticks,
+            store.Liveness,
             store.Engine,
             store.Ranges,
             store.Counters,
@@ -80,22 +80,25 @@ internal sealed class SimPeer : IPeerActor, IPeerJournal, IPeerApplier, IPeerTra
         {
             if (World.IsTracing && message is RaftMessage raft)
                 World.Trace($"{Name} <- {Describe(raft)}");
-            var wasAsleep = Shell.Peer is { Hibernation.IsAsleep: true };
             Shell.Receive(message);
-            if (wasAsleep && Shell.Peer is { Hibernation.IsAsleep: false })
-                World.Coverage.Count($"hibernation: woken by {NameOf(message)}");
         });
 
-    private static string NameOf(object message) =>
-        message switch
+    /// <summary>Stops the peer's actor for a while, as if one message took that long. Its store goes on.</summary>
+    public void Hang(TimeSpan length)
+    {
+        if (_store.HangWatch.Enter(Shell.Peer!) is not { } turn)
+            return;
+        _mailbox.IsHung = true;
+        _store.Outside(length, () =>
         {
-            PeerMessage.Submit => "a request",
-            RaftMessage { ExtraMsg: { } extra } => extra.Type.ToString(),
-            RaftMessage { Message: { } raft } => raft.MsgType.ToString(),
-            PeerMessage.WakeUp { LostStoreId: 0 } => "a check",
-            PeerMessage.WakeUp => "the loss of a store",
-            _ => message.GetType().Name,
-        };
+            turn.Dispose();
+            _mailbox.IsHung = false;
+            _mailbox.Wake();
+        });
+    }
+
+    /// <summary>Makes the peer's actor fail. Its store starts another incarnation.</summary>
+    public void Fail() => Post(() => throw new SimulatedFaultException("a message"));
 
     private void Post(Action work)
     {
@@ -153,8 +156,6 @@ internal sealed class SimPeer : IPeerActor, IPeerJournal, IPeerApplier, IPeerTra
     {
         if (m.Merge is { } merge)
             return $"region {m.RegionId}: {m.FromPeer.Id} -> {m.ToPeer.Id} {merge}";
-        if (m.ExtraMsg is { } extra)
-            return $"region {m.RegionId}: {m.FromPeer.Id} -> {m.ToPeer.Id} {extra}";
         if (m.Message is null)
             return $"region {m.RegionId}: {m.FromPeer?.Id} -> {m.ToPeer?.Id} "
                 + $"{(m.IsTombstone ? "is gone" : "asks whether it is a member")} epoch "
@@ -317,12 +318,6 @@ internal sealed class SimPeer : IPeerActor, IPeerJournal, IPeerApplier, IPeerTra
             case StoreMessage.ReplicaDamaged damaged:
                 _store.Cluster.Checker.Check(false, () => $"{Name} takes itself for damaged: {damaged.Damage}");
                 return;
-            case StoreMessage.PeerSlept slept:
-                ObserveSlept(slept.Hibernation);
-                break;
-            case StoreMessage.PeerWoke when World.IsTracing:
-                World.Trace($"{Name} is awake");
-                break;
             case StoreMessage.PeerDestroyed destroyed:
                 _store.Cluster.Checker.ObserveDestroyed(this, destroyed.Region);
                 break;
@@ -336,18 +331,11 @@ internal sealed class SimPeer : IPeerActor, IPeerJournal, IPeerApplier, IPeerTra
         _store.Post(this, message);
     }
 
-    private void ObserveSlept(Hibernation hibernation)
-    {
-        if (World.IsTracing)
-            World.Trace($"{Name} hibernates");
-        World.Coverage.Count(hibernation.Heartbeat is null ? "hibernation: of a follower" : "hibernation: of a leader");
-        if (hibernation.Heartbeat is not null)
-            _store.Cluster.Checker.ObserveSlept(this);
-    }
-
     public void MakeSnapshot(SnapshotRequest request) => _store.MakeSnapshot(this, request);
 
     public void Serve(ReadProgress progress, PeerTicks ticks) => _store.OnServing(this, progress, ticks);
+
+    public void TellLater(object message, TimeSpan delay) => _store.Outside(delay, () => Post(message));
 
     public void PumpLater() => Post(Shell.Pump);
 }

@@ -4,6 +4,7 @@ using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Regions;
 using TiKvActors.Regions.Apply;
+using TiKvActors.Regions.Liveness;
 using TiKvActors.Regions.Peers;
 using TiKvActors.Regions.Peers.Shell;
 using TiKvActors.Regions.Scheduler;
@@ -28,7 +29,6 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
     private readonly double _clockRate;
     private StorePeers<SimPeer>? _peers;
     private List<(EntryApplier<SimPeer> Applier, Mailbox Mailbox)> _appliers = [];
-    private HibernatedPeers<SimPeer> _hibernated = null!;
     private SafeTimestamps _safeTimestamps = null!;
     private SnapshotOffers<SimPeer> _offers = null!;
     private SnapshotPulls<SimPeer, SimReceiver> _pulls = null!;
@@ -96,6 +96,10 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
 
     public StoreTicks Ticks { get; private set; } = null!;
 
+    public StoreLiveness Liveness { get; private set; } = null!;
+
+    public HangWatch<Peer> HangWatch { get; private set; } = null!;
+
     public MonotonicClock Clock { get; private set; } = null!;
 
     public TimeSpan Now => Clock.Now;
@@ -112,7 +116,13 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
 
     public double ApplierSlowness { get; set; } = 1;
 
-    public TimeSpan DiskLatency => World.Between(TimeSpan.Zero, Cluster.Timeout / 40) * DiskSlowness;
+    /// <summary>The disk finishes no write that begins during this time, until it has passed.</summary>
+    public (TimeSpan From, TimeSpan Until) DiskStall { get; set; }
+
+    public TimeSpan DiskLatency =>
+        World.Now < DiskStall.Until
+            ? DiskStall.Until - World.Now
+            : World.Between(TimeSpan.Zero, Cluster.Timeout / 40) * DiskSlowness;
 
     /// <summary>
     /// The delay before messages that are sent now leave the process: the rest of a pause in the middle of a step, or
@@ -171,13 +181,12 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
             (peer, failed) => peer.Post(failed)
         );
         _peers = new StorePeers<SimPeer>(this, Engine, Ranges, Cluster.Settings, Id);
-        _hibernated = new HibernatedPeers<SimPeer>(
-            Cluster.Timeout,
-            Cluster.Settings.HibernateCheckInterval,
-            new Random(World.Random.Next()),
-            Wake,
-            to => Cluster.Network.SendRaft(this, to, [])
+        Liveness = new StoreLiveness(
+            Cluster.PeerConfigs[Id].Raft,
+            (ulong)World.Random.NextInt64(1, long.MaxValue),
+            OnSupportChanged
         );
+        HangWatch = new HangWatch<Peer>(threads: 1, Cluster.Raft.ElectionTimeoutTicks);
         _safeTimestamps = new SafeTimestamps(
             Id,
             Progress,
@@ -217,6 +226,7 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
         _peers!.Load((StoreStates)states);
         _isServing = true;
         ScheduleTick();
+        ScheduleReport();
         ScheduleDropIdle();
         // Without transactions, no client uses safe timestamps.
         if (Cluster.Profile.TransactionPairs > 0)
@@ -367,17 +377,42 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
         var interval = Cluster.Settings.TickInterval / _clockRate;
         Outside(World.Between(interval, interval * 1.1), () =>
         {
-            _mailbox.Post(() =>
-            {
-                if (!Ticks.Advance(Now))
-                    return;
-                foreach (var peer in _router.Values.Where(p => p.Ticks!.IsDue()))
-                    peer.Post(PeerMessage.Tick.Instance);
-                _hibernated.Tick(Now);
-            });
+            _mailbox.Post(Tick);
             ScheduleTick();
         });
     }
+
+    private void Tick()
+    {
+        var stall = World.Now < DiskStall.Until ? World.Now - DiskStall.From : TimeSpan.Zero;
+        foreach (var to in Liveness.TakeDueHeartbeats(stall))
+            Cluster.Network.SendRaft(this, to, []);
+        if (!Ticks.Advance(Now))
+            return;
+        foreach (var peer in _router.Values.Where(p => p.Ticks!.IsDue()))
+            peer.Post(PeerMessage.Tick.Instance);
+        foreach (var regionId in Liveness.Tick(Now, maxRegions: 2))
+            PeerOf(regionId)?.Post(PeerMessage.Tick.Instance);
+        foreach (var hung in HangWatch.Tick())
+            World.Coverage.Count("leases: hung leaders deposed", hung.Liveness.Depose() ? 1 : 0);
+    }
+
+    private void OnSupportChanged(ulong other, bool isSupported)
+    {
+        World.Coverage.Count(isSupported ? "leases: support returned" : "leases: support withdrawn");
+        if (World.IsTracing)
+            World.Trace($"store {Id} {(isSupported ? "supports" : "no longer supports")} store {other}");
+    }
+
+    private void ScheduleReport() => Outside(Cluster.Settings.RegionHeartbeatInterval, () =>
+        {
+            _mailbox.Post(() =>
+            {
+                foreach (var heartbeat in Counters.Leaderships.TakeHeartbeats(Now).OrderBy(h => h.RegionId))
+                    Cluster.Pd.Tell(_router[heartbeat.RegionId], heartbeat);
+            });
+            ScheduleReport();
+        });
 
     private void ScheduleDropIdle() => Outside(Cluster.Snapshots.ChunkTimeout / 2, () =>
         {
@@ -469,7 +504,6 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
         _mailbox.Post(() =>
         {
             _pulls.PeerStopped(peer);
-            _hibernated.Woke(peer);
             _peers!.Stopped(peer);
         });
     }
@@ -480,14 +514,6 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
     {
         switch (message)
         {
-            case StoreMessage.PeerSlept slept:
-                // As in Akka, this may arrive after the store has learned that the peer stopped.
-                if (_peers!.Find(peer.RegionId) == peer)
-                    _hibernated.Slept(peer, slept.Hibernation, Now);
-                break;
-            case StoreMessage.PeerWoke:
-                _hibernated.Woke(peer);
-                break;
             case StoreMessage.RegionsCreated created:
                 _peers!.StartCreated(created.Regions, created.Campaign);
                 break;
@@ -511,20 +537,6 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
                 throw new NotSupportedException($"the simulated store does not handle {message}");
         }
     }
-
-    // ---- hibernation
-
-    private void Wake(SimPeer peer, WakeReason reason, ulong lostStoreId)
-    {
-        World.Coverage.Count($"hibernation: waking for {reason}");
-        peer.Post(new PeerMessage.WakeUp(lostStoreId));
-    }
-
-    /// <summary>
-    /// Tells this store that another store has left the cluster. This wakes the hibernating peers whose regions have a
-    /// peer there.
-    /// </summary>
-    public void Miss(ulong storeId) => _mailbox.Post(() => _hibernated.Lost(storeId, WakeReason.Membership));
 
     /// <summary>
     /// Stops the store gracefully: the process ends when all peers have handed over their leadership, or after
@@ -624,14 +636,16 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
             _peers!.Deliver(message);
     }
 
-    /// <param name="incarnation">The incarnation of the sender.</param>
-    public void OnRaftBatch(ulong from, ulong incarnation, List<RaftMessage> batch)
+    public void OnRaftBatch(ulong from, StoreHeartbeat? heartbeat, List<RaftMessage> batch)
     {
         _mailbox.Post(() =>
         {
             if (!_isServing)
                 return;
-            _hibernated.Heard(from, incarnation, Now);
+            if (heartbeat is not null)
+                Liveness.Receive(from, heartbeat, Now);
+            if (heartbeat is { Released.Followers.Count: > 0 })
+                World.Coverage.Count("leases: followers released");
             foreach (var message in batch)
                 _peers!.Deliver(message);
         });

@@ -5,7 +5,6 @@ using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Regions;
 using TiKvActors.Regions.Peers;
-using TiKvActors.Regions.Peers.Shell;
 using TiKvActors.Storage.Raw;
 using Region = TiKvActors.Protocol.Metapb.Region;
 
@@ -53,40 +52,7 @@ internal sealed class StoreChecker(StoreCluster cluster)
             );
         }
 
-        Check(
-            !state.Hibernation.IsAsleep
-                || (
-                    state.Replica.AppliedIndex == state.Raft.LastIndex
-                    && state is { Requests.Reads.Pending: 0, Requests.Proposals.PendingWrites: 0 }
-                ),
-            () =>
-                $"hibernation: {peer.Name} sleeps with {state.Replica.AppliedIndex} of {state.Raft.LastIndex} applied, "
-                + $"{state.Requests.Reads.Pending} reads and {state.Requests.Proposals.PendingWrites} writes waiting"
-        );
         Check(!peer.Shell.IsDamaged, () => $"{peer.Name} takes itself for damaged");
-    }
-
-    /// <summary>
-    /// Checks that a leader hibernates only when a majority has all entries, so that the next leader lacks none.
-    /// </summary>
-    public void ObserveSlept(SimPeer leader)
-    {
-        var peer = leader.Shell.Peer!;
-        Check(
-            peer.Raft.LastIndex == RegionState.InitialLogIndex
-                || peer.Region.IsMajority(member => LastIndexOf(member) >= peer.Raft.LastIndex),
-            () =>
-                $"hibernation: {leader.Name} sleeps at {peer.Raft.LastIndex}, and the journals of the members end at "
-                + string.Join(", ", peer.Region.Peers.Select(LastIndexOf))
-        );
-
-        ulong LastIndexOf(Protocol.Metapb.Peer member)
-        {
-            var log = cluster
-                .Store(member.StoreId)
-                .JournalDisk.Find(PeerShell.PersistenceIdOf(leader.RegionId, member.Id));
-            return Math.Max(log?.LastIndex ?? 0, log?.Snapshot?.Index ?? 0);
-        }
     }
 
     /// <summary>Checks that no peer is elected under a lease of an earlier term.</summary>

@@ -52,7 +52,6 @@ internal sealed class StoreCluster
             Timeout
         )
         {
-            HibernateCheckInterval = Timeout * world.Pick([3, 30]),
             SafeTsInterval = Timeout / 2,
             ApplyGatherTime = Timeout * world.Pick([0, 0.02, 0.3]),
         };
@@ -86,10 +85,10 @@ internal sealed class StoreCluster
             LogCompactionThresholdBytes = world.Pick([300L, 1500]),
             LogLimitBytes = world.Pick([900L, 3000]),
             CatchUpLogLimitBytes = world.Pick([0L, 6000]),
-            IdleCompactionTicks = world.Pick([3, 20]),
+            IdleCompactionInterval = tick * world.Pick([3, 20]),
             IdleLogEntries = world.Pick<ulong>([1, 8]),
             UndeterminedAfterTicks = world.Pick([3, 30]),
-            HibernateAfterTicks = world.Pick([0, 1, 1, 2, 6]),
+
             MaxReadAhead = Timeout / 10,
             Split = profile.SplitBytes == 0 ? new SplitSettings() : new SplitSettings { Bytes = profile.SplitBytes },
             MergeTimeoutTicks = profile.MergeWeight > 0 ? world.Pick([3, 30, 30]) : 30,

@@ -53,7 +53,9 @@ internal sealed class StoreNemesis
             (profile.DiskWeight, SlowDisk),
             (profile.DiskWeight / 2, StopPd),
             (profile.QuietWeight, BeQuiet),
-            (profile.QuietWeight / 2, MissStore),
+            (profile.LeaseWeight / 2, HangLeader),
+            (profile.LeaseWeight / 2, FailLeader),
+            (profile.DiskWeight / 4, StallDisk),
             (profile.MergeWeight, Merge),
             (profile.MergeWeight / 2, DisturbMerge),
         ];
@@ -205,10 +207,16 @@ internal sealed class StoreNemesis
         Later(1, 6, () => _cluster.Pd.IsDown = false);
     }
 
-    // ---- hibernation
+    private void StallDisk()
+    {
+        if (AnyLive() is not { } store)
+            return;
+        Count("stalled disk");
+        store.DiskStall = (_world.Now, _world.Now + _world.Between(_timeout * 2, _timeout * 7));
+    }
 
     /// <summary>
-    /// Stops the raw clients for a while, so that regions hibernate. Other faults often follow during this time.
+    /// Stops the raw clients for a while, so that regions become idle. Other faults often follow during this time.
     /// </summary>
     private void BeQuiet()
     {
@@ -216,13 +224,16 @@ internal sealed class StoreNemesis
         _cluster.QuietUntil = _world.Now + _world.Between(_timeout, _timeout * 10);
     }
 
-    private void MissStore()
+    private void HangLeader()
     {
-        if (AnyLive() is not { } store)
-            return;
-        Count("a store leaves the cluster");
-        foreach (var other in _cluster.Live.Where(s => s != store))
-            other.Miss(store.Id);
+        Count("a leader's actor hangs");
+        AnyLeader()?.Hang(_world.Between(_timeout / 2, _timeout * 6));
+    }
+
+    private void FailLeader()
+    {
+        Count("a leader's actor fails");
+        AnyLeader()?.Fail();
     }
 
     // ---- network
@@ -307,8 +318,10 @@ internal sealed class StoreNemesis
             _cluster.Network.CutBoth(leader.Store.Id, unheard.Id);
         Later(0.5, 2, () =>
         {
-            IsolateStore(leader.Store);
-            var way = _world.Random.Next(3);
+            // If only actors fail, the support goes on, and with it the lease.
+            var way = _world.Random.Next(4);
+            if (way != 3)
+                IsolateStore(leader.Store);
             if (way == 0)
                 leader.Store.Pause(_world.Between(_timeout, _timeout * 3), midStep: _world.Chance(0.5));
             foreach (var store in faithful)
@@ -317,6 +330,10 @@ internal sealed class StoreNemesis
                 {
                     store.Crash(powerFails: true);
                     Later(0, 0.05, store.Start);
+                }
+                else if (way == 3)
+                {
+                    store.PeerOf(leader.RegionId)?.Fail();
                 }
                 else
                 {
@@ -337,7 +354,7 @@ internal sealed class StoreNemesis
     {
         if (store.PeerOf(regionId) is not { IsStopped: false, Shell.Peer: { } peer } found)
             return;
-        peer.Campaign(store.Now);
+        peer.Raft.Campaign(store.Now);
         found.PumpLater();
     }
 

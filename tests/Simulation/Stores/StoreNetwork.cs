@@ -14,6 +14,9 @@ internal sealed class StoreNetwork(StoreCluster cluster)
 
     public bool IsReliable { get; set; }
 
+    /// <summary>The number of messages so far that concern a region.</summary>
+    public long RegionMessages { get; private set; }
+
     public void Cut(ulong from, ulong to) => _cut.Add((from, to));
 
     public void CutBoth(ulong a, ulong b)
@@ -31,7 +34,8 @@ internal sealed class StoreNetwork(StoreCluster cluster)
     public void SendRaft(SimStore from, ulong to, List<RaftMessage> batch)
     {
         var id = from.Id;
-        var incarnation = (ulong)from.Incarnation;
+        var heartbeat = from.Liveness.HeartbeatTo(to, from.Now);
+        RegionMessages += batch.Count + (heartbeat?.Promised?.Followers.Count ?? 0);
         if (
             LateSnapshot is { } late
             && batch.Exists(m => m.RegionId == late.RegionId && m.Message?.MsgType == MessageType.MsgSnapshot)
@@ -39,11 +43,11 @@ internal sealed class StoreNetwork(StoreCluster cluster)
         {
             LateSnapshot = null;
             _world.Coverage.Count("network: late announcement of a snapshot");
-            _world.After(late.Delay, () => Deliver(to, store => store.OnRaftBatch(id, incarnation, batch)));
+            _world.After(late.Delay, () => Deliver(to, store => store.OnRaftBatch(id, heartbeat, batch)));
             return;
         }
 
-        Send(from, to, store => store.OnRaftBatch(id, incarnation, batch));
+        Send(from, to, store => store.OnRaftBatch(id, heartbeat, batch));
     }
 
     public TimeSpan Latency() => _world.Between(cluster.Timeout / 1000, cluster.Timeout / 30);

@@ -66,7 +66,7 @@ internal sealed record StoreProfile
         },
         new()
         {
-            Name = "stores-hibernation",
+            Name = "stores-idle",
             QuietWeight = 6,
             FaultInterval = 2,
             MembershipWeight = 1,

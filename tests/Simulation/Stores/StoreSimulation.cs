@@ -102,16 +102,16 @@ internal sealed class StoreSimulation
 
         RunUntil("all replicas agree", AllAgree);
         RunUntil("no peer is left that is no member", OnlyMembersAreLeft);
-        LoseStoreInSleep();
+        LoseStoreWhileIdle();
     }
 
     /// <summary>
-    /// Loses a store while all regions hibernate. The regions that it led get other leaders, although no client sends a
+    /// Loses a store while all regions are idle. The regions that it led get other leaders, although no client sends a
     /// request.
     /// </summary>
-    private void LoseStoreInSleep()
+    private void LoseStoreWhileIdle()
     {
-        RunUntil("every region hibernates", AllAsleep);
+        RunUntilIdle("every region is idle");
         var lost = _world.Pick(_cluster.Stores);
         var orphans = _cluster
             .Leaders()
@@ -119,7 +119,6 @@ internal sealed class StoreSimulation
             .ToList();
         lost.IsGone = true;
         lost.Crash(powerFails: true);
-        // With the longer check interval (30 timeouts), hibernating peers hardly ever wake by themselves in this time.
         RunUntil(
             "what a dead store led is led elsewhere",
             () => orphans.All(o => _cluster.LeaderOf(o.RegionId) is { } now && now.Store != lost),
@@ -127,15 +126,31 @@ internal sealed class StoreSimulation
         );
         lost.IsGone = false;
         lost.Start();
-        RunUntil("every region hibernates again", AllAsleep);
+        RunUntilIdle("every region is idle again");
         RunUntil("all replicas agree again", AllAgree);
     }
 
     private static bool IsVoter(Protocol.Metapb.Peer peer) => peer.Role != Protocol.Metapb.PeerRole.Learner;
 
-    private bool AllAsleep() =>
-        _cluster.PeerConfigs[1].HibernateAfterTicks == 0
-        || _cluster.Stores.All(s => s.Peers.All(p => p.Shell.Peer is { Hibernation.IsAsleep: true }));
+    /// <summary>Runs until no region has got a tick or sent a message for three election timeouts.</summary>
+    private void RunUntilIdle(string goal)
+    {
+        var count = -1L;
+        var since = _world.Now;
+        RunUntil(goal, () =>
+        {
+            var activity = _cluster.Network.RegionMessages + _cluster.Stores.Sum(s => s.Counters.Raft.Ticks.Value);
+            if (activity != count)
+                since = _world.Now;
+            count = activity;
+            return _world.Now - since > _cluster.Timeout * 3;
+        });
+        RunUntil(
+            "every idle leader has a lease",
+            () => _cluster.Leaders().All(l => l.Shell.Peer!.Raft.HasLease(l.Store.Now)),
+            timeouts: 25
+        );
+    }
 
     private void Conclude()
     {
@@ -227,6 +242,6 @@ internal sealed class StoreSimulation
         peer.Shell.Peer is { } p
             ? $"region {peer.RegionId} peer {p.Self.Id} {p.Replica.State} {p.Raft.Role} term {p.Raft.Term} committed "
                 + $"{p.Raft.CommittedIndex} applied {p.Replica.AppliedIndex} last {p.Raft.LastIndex} epoch "
-                + $"{p.Region.RegionEpoch}"
+                + $"{p.Region.RegionEpoch} promised to {p.Liveness.PromisedLeader} idle {peer.Shell.Status?.IsIdle}"
             : $"region {peer.RegionId} recovering";
 }

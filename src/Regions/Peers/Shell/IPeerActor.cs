@@ -12,5 +12,8 @@ public interface IPeerActor
     /// <summary>Schedules <see cref="PeerShell.Pump"/>, after all messages that wait already.</summary>
     void PumpLater();
 
+    /// <summary>Sends a message to this peer after a delay, unless the peer has stopped by then.</summary>
+    void TellLater(object message, TimeSpan delay);
+
     void Stop();
 }

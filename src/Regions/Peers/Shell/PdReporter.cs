@@ -6,53 +6,28 @@ using TiKvActors.Regions.Splits;
 namespace TiKvActors.Regions.Peers.Shell;
 
 /// <summary>
-/// Reports a leader's region to PD: in full after a change, and otherwise by heartbeats. While the peer hibernates, its
-/// store sends them.
+/// Reports a leader's region to PD after a change. The store sends the regular heartbeats, from the
+/// <see cref="Leadership"/>.
 /// </summary>
 internal sealed class PdReporter(
     PeerContext context,
     Replica replica,
     RaftNode raft,
     SizeWatch size,
-    RegionLoad load,
     PeerGauges gauges,
     IPeerTransport transport
 )
 {
-    private TimeSpan _lastReport;
-    private IReadOnlyList<MetaPeer> _reportedPending = [];
-    private LoadTotals _reportedLoad;
-    private TimeSpan _loadReportedAt;
-
-    /// <summary>Whether the peer hibernates, as last reported to the store.</summary>
-    public bool IsAsleep { get; private set; }
-
-    /// <summary>True if PD takes a replica for pending. Each tick may be the one in which it has caught up.</summary>
-    public bool NeedsTicks => _reportedPending.Count > 0 && raft.IsLeader;
-
     /// <summary>
     /// The peers to which this leader cannot append yet, because they lack data or have not responded.
     /// </summary>
-    private IReadOnlyList<MetaPeer> PendingPeers =>
-        [
-            .. raft
-                .Followers.Where(f => f.State != ReplicationState.Replicate)
-                .Select(f => RegionState.FindPeer(replica.Region, f.Id))
-                .OfType<MetaPeer>(),
-        ];
-
-    public void OnElected()
-    {
-        _reportedLoad = load.Totals;
-        _loadReportedAt = context.Now;
-    }
+    private MetaPeer[] _pending = [];
 
     public void ReportRegion()
     {
         if (!raft.IsLeader)
             return;
-        _lastReport = context.Now;
-        _reportedPending = PendingPeers;
+        UpdateHeartbeat();
         transport.TellPd(
             new RegionHeartbeatRequest
             {
@@ -60,7 +35,7 @@ internal sealed class PdReporter(
                 Region = replica.Region,
                 Leader = replica.Self,
                 Term = raft.Term,
-                PendingPeers = { _reportedPending },
+                PendingPeers = { _pending },
                 ApproximateSize = (ulong)size.Size.Bytes,
                 ApproximateKeys = (ulong)size.Size.Rows,
             }
@@ -68,45 +43,25 @@ internal sealed class PdReporter(
     }
 
     /// <summary>
-    /// Sends a heartbeat to PD if it is due. All leaders of a store are due at about the same time, so that few
-    /// messages carry their heartbeats.
+    /// Notes which replicas are pending. PD learns at once that one has caught up, because it may be waiting for that.
     /// </summary>
-    public void SendHeartbeatIfDue(TimeSpan now)
+    public void FollowReplicas()
     {
-        var interval = context.HeartbeatInterval;
-        if (now.Ticks / interval.Ticks == _lastReport.Ticks / interval.Ticks && !HasCaughtUp())
+        if (!raft.IsLeader || gauges.Leadership is not { } leadership)
             return;
-        SendHeartbeat(now);
+        leadership.LogLag = (long)raft.LogLag;
+        var hasCaughtUp = _pending.Length > 0 && !_pending.All(p => raft.IsPending(p.Id));
+        if (hasCaughtUp || CountPending() != _pending.Length)
+            UpdateHeartbeat();
+        if (hasCaughtUp)
+            SendHeartbeat();
     }
 
     /// <summary>Tells PD the size. The heartbeats of a new leader don't contain it until it is measured.</summary>
     public void ReportSize()
     {
-        if (IsAsleep)
-            ReportHibernation();
-        else
-            SendHeartbeat(context.Now);
-    }
-
-    /// <summary>
-    /// Tells the store when the peer falls asleep or wakes up. The store wakes it if another store is lost, and sends
-    /// its heartbeats to PD.
-    /// </summary>
-    public void ReportSleep(bool isAsleep)
-    {
-        if (isAsleep == IsAsleep)
-            return;
-        IsAsleep = isAsleep;
-        if (!IsAsleep)
-        {
-            transport.TellStore(StoreMessage.PeerWoke.Instance);
-            return;
-        }
-
-        if (raft.IsLeader && HasCaughtUp())
-            SendHeartbeat(context.Now);
-        gauges.UpdateLogLag();
-        ReportHibernation();
+        gauges.UpdateLeadership(size);
+        SendHeartbeat();
     }
 
     public void ReportHash(PeerMessage.Hashed hashed)
@@ -123,77 +78,32 @@ internal sealed class PdReporter(
         );
     }
 
-    private void ReportHibernation()
+    private void SendHeartbeat()
     {
-        var others = replica.Region.Peers.Where(p => p.Id != replica.Self.Id).Select(p => p.StoreId);
-        transport.TellStore(
-            new StoreMessage.PeerSlept(
-                new Hibernation(
-                    context.RegionId,
-                    [.. others],
-                    replica.Leader?.StoreId ?? 0,
-                    raft.IsLeader ? MakeHeartbeat() : null
-                )
-                {
-                    IsIncomplete = replica.Region.Peers.Any(p => raft.IsAbsent(p.Id)),
-                }
-            )
+        if (gauges.Leadership?.TakeHeartbeat(context.Now) is { } heartbeat)
+            transport.TellStore(new StoreMessage.LeaderHeartbeat(heartbeat));
+    }
+
+    private void UpdateHeartbeat()
+    {
+        _pending = [.. replica.Region.Peers.Where(p => raft.IsPending(p.Id))];
+        gauges.Leadership?.SetHeartbeat(
+            new RegionHeartbeat
+            {
+                RegionId = context.RegionId,
+                Epoch = replica.Region.RegionEpoch,
+                LeaderId = replica.Self.Id,
+                Term = raft.Term,
+                PendingPeerIds = { _pending.Select(p => p.Id) },
+            }
         );
     }
 
-    private void SendHeartbeat(TimeSpan now)
+    private int CountPending()
     {
-        _lastReport = now;
-        _reportedPending = PendingPeers;
-        var heartbeat = MakeHeartbeat();
-        if (size.IsKnown)
-            heartbeat.Statistics = TakeStatistics(now);
-        transport.TellStore(new StoreMessage.LeaderHeartbeat(heartbeat));
-        gauges.UpdateLogLag();
+        var count = 0;
+        for (var i = 0; i < replica.Region.Peers.Count; i++)
+            count += raft.IsPending(replica.Region.Peers[i].Id) ? 1 : 0;
+        return count;
     }
-
-    private RegionHeartbeat MakeHeartbeat() =>
-        new()
-        {
-            RegionId = context.RegionId,
-            Epoch = replica.Region.RegionEpoch,
-            LeaderId = replica.Self.Id,
-            Term = raft.Term,
-            PendingPeerIds = { PendingPeers.Select(p => p.Id) },
-            // PD limits moves by the region's size, so it must not take an unknown size for 0. It keeps the last one
-            // that it knows.
-            Statistics = size.IsKnown ? SizeStatistics() : null,
-        };
-
-    /// <summary>
-    /// Returns whether a peer that was last reported as pending has caught up. PD may be waiting for that.
-    /// </summary>
-    private bool HasCaughtUp()
-    {
-        if (_reportedPending.Count == 0)
-            return false;
-        var pending = PendingPeers;
-        return _reportedPending.Any(p => pending.All(q => q.Id != p.Id));
-    }
-
-    /// <summary>Returns the region's size, and its load since the last heartbeat that contained it.</summary>
-    private RegionStatistics TakeStatistics(TimeSpan now)
-    {
-        var totals = load.Totals;
-        var recent = totals - _reportedLoad;
-        var statistics = SizeStatistics();
-        statistics.WrittenBytes = (ulong)recent.WrittenBytes;
-        statistics.WrittenKeys = (ulong)recent.WrittenRows;
-        statistics.ReadBytes = (ulong)recent.ReadBytes;
-        statistics.ReadKeys = (ulong)recent.ReadRows;
-        statistics.WriteRequests = (ulong)recent.WriteRequests;
-        statistics.ReadRequests = (ulong)recent.ReadRequests;
-        statistics.Millis = (ulong)(now - _loadReportedAt).TotalMilliseconds;
-        _reportedLoad = totals;
-        _loadReportedAt = now;
-        return statistics;
-    }
-
-    private RegionStatistics SizeStatistics() =>
-        new() { ApproximateSize = (ulong)size.Size.Bytes, ApproximateKeys = (ulong)size.Size.Rows };
 }

@@ -1,4 +1,5 @@
 using TiKvActors.Protocol.Pdpb;
+using TiKvActors.Regions.Liveness;
 using TiKvActors.Storage;
 using TiKvActors.Storage.Data;
 using TiKvActors.Storage.Stores;
@@ -6,17 +7,16 @@ using TiKvActors.Storage.Stores;
 namespace TiKvActors.Regions.Peers.Shell;
 
 /// <summary>The ids of a peer, and the settings and objects that it shares with the other peers of its store.</summary>
-/// <param name="HeartbeatInterval">How often a leader reports to PD.</param>
 /// <param name="SplitIdsTimeout">How long a split waits for its ids from PD.</param>
 public sealed record PeerContext(
     ulong ClusterId,
     ulong RegionId,
     ulong PeerId,
     PeerConfig Config,
-    TimeSpan HeartbeatInterval,
     TimeSpan SplitIdsTimeout,
     MonotonicClock Clock,
     StoreTicks Ticks,
+    StoreLiveness Liveness,
     IDataEngine Engine,
     RegionRanges Ranges,
     StoreCounters Counters,

@@ -50,8 +50,8 @@ internal sealed class PeerDriver
         _transport = transport;
         _load = new RegionLoad(context.Counters);
         _size = new SizeWatch(context.Config.Split);
-        _gauges = new PeerGauges(context.Counters, peer.Replica, peer.Raft, _load);
-        Reporter = new PdReporter(context, peer.Replica, peer.Raft, _size, _load, _gauges, transport);
+        _gauges = new PeerGauges(context.Counters, context.Clock, peer.Replica, peer.Raft, _load);
+        Reporter = new PdReporter(context, peer.Replica, peer.Raft, _size, _gauges, transport);
         _splitIds = new SplitIdRequests(context, peer.Replica, peer.Split, transport);
         _splitChecker = new SplitChecker(context, peer, _size, _load, _splitIds, Reporter, workers);
         _transactions = new TxnPdRequests(context, peer.Raft, peer.Requests.Scheduler, transport);
@@ -80,6 +80,9 @@ internal sealed class PeerDriver
 
     public LogTruncator Truncator { get; }
 
+    /// <inheritdoc cref="Peer.IdleTicks"/>
+    public int IdleTicks => _splitChecker.NeedsTicks ? 0 : Peer.IdleTicks;
+
     public PeerStatus Status =>
         new(
             Peer.Region,
@@ -98,7 +101,7 @@ internal sealed class PeerDriver
             PendingWriteBytes = Peer.Requests.Proposals.PendingWriteBytes,
             PendingReads = Peer.Requests.Reads.Pending,
             WaitsForLocks = [.. Peer.Requests.Scheduler.WaitsForLocks.Select(_transactions.ToEntry)],
-            IsAsleep = Peer.Hibernation.IsAsleep,
+            IsIdle = IdleTicks == int.MaxValue,
             Followers = Peer.Raft.Followers,
         };
 
@@ -220,7 +223,6 @@ internal sealed class PeerDriver
             Peer.Raft.Term,
             isFirst: Peer.Raft.Term <= RegionState.InitialLogTerm + 1
         );
-        Reporter.OnElected();
         _size.Reset();
         _splitChecker.MeasureIfDue();
     }
@@ -228,6 +230,7 @@ internal sealed class PeerDriver
     /// <summary>Fails all requests that still wait.</summary>
     public void Stopped()
     {
+        Peer.Liveness.StepDown();
         Peer.Requests.FailAll($"store {_context.Config.StoreId} stopped the peer before it could confirm the write");
         var left = Peer.TakeOutput(_context.Now);
         Deliver(left.Replies);
@@ -256,12 +259,14 @@ internal sealed class PeerDriver
                 _splitChecker.CountRequests(submit.Requests);
                 foreach (var request in submit.Requests)
                     Peer.Submit(request, now);
+                _splitChecker.SplitByLoad(now);
                 break;
             case PeerMessage.SubmitInternal own:
                 Peer.Submit(own.Build(Peer.Replica.CurrentContext()), _context.Now);
                 break;
             case RaftMessage raft:
                 Peer.Step(raft, _context.Now);
+                Reporter.FollowReplicas();
                 break;
             case PeerMessage.Applied applied:
                 OnApplied(applied);
@@ -269,11 +274,11 @@ internal sealed class PeerDriver
             case PeerMessage.Tick:
                 OnTick();
                 break;
-            case PeerMessage.WakeUp wake:
-                Peer.Hibernation.WakeByStore(wake.LostStoreId, _context.Now);
+            case PeerMessage.CheckLog:
+                Peer.Compaction.CheckSmallLog();
                 break;
             case PeerMessage.IgnoreStores lost:
-                Peer.Membership.IgnoreStores(lost.Epoch, lost.StoreIds, lost.MinVersion, _context.Now, lost.IsHeir);
+                Peer.Membership.IgnoreStores(lost.Epoch, lost.StoreIds, lost.MinVersion, lost.IsHeir);
                 break;
             case PeerMessage.GiveUp last:
                 Peer.Removal.GiveUp(last.Epoch);
@@ -287,11 +292,11 @@ internal sealed class PeerDriver
                 break;
             case RegionMeasured measured:
                 _splitChecker.OnMeasured(measured);
-                _gauges.UpdateLeadership(_size.Size);
+                _gauges.UpdateLeadership(_size);
                 break;
             case PeerMessage.Counted counted:
                 _splitChecker.OnCounted(counted);
-                _gauges.UpdateLeadership(_size.Size);
+                _gauges.UpdateLeadership(_size);
                 break;
             case LogTruncator.DataSynced synced:
                 Truncator.OnDataSynced(synced);
@@ -322,7 +327,6 @@ internal sealed class PeerDriver
                 break;
         }
 
-        Peer.Hibernation.KeepAwake(Peer.IsLeader && _size.IsSplitDue, _context.Now);
         Peer.Requests.Reads.PublishProgress();
         return true;
     }
@@ -379,18 +383,10 @@ internal sealed class PeerDriver
     /// <summary>Does what is due after a tick, which the shell has passed to the peer.</summary>
     private void OnTick()
     {
-        // The store sent this tick before the peer fell asleep.
-        if (Peer.Hibernation.IsAsleep)
-            return;
-        var now = _context.Now;
-        if (Peer.IsLeader)
-        {
-            Reporter.SendHeartbeatIfDue(now);
-            _splitChecker.SplitByLoad(now);
-            _splitChecker.MeasureIfDue();
-        }
-
-        _splitIds.Expire(now);
+        _context.Counters.Raft.Ticks.Add(1);
+        Reporter.FollowReplicas();
+        _splitChecker.MeasureIfDue();
+        _splitIds.Expire(_context.Now);
     }
 
     private void OnApplied(PeerMessage.Applied applied)
@@ -401,7 +397,7 @@ internal sealed class PeerDriver
         if (Peer.Region.RegionEpoch.Version != version)
             _size.Reset();
         _splitChecker.CountWritten(applied.Written);
-        _gauges.UpdateLeadership(_size.Size);
+        _gauges.UpdateLeadership(_size);
         _splitChecker.MeasureIfDue();
         foreach (var effect in applied.Effects)
             OnEffect(effect);
@@ -460,6 +456,6 @@ internal sealed class PeerDriver
         _context.Counters.AddFailedRead();
         if (_context.DamageOf(cause) is { } damage)
             _transport.TellStore(damage);
-        Peer.Transfer.StepAside(_context.Now);
+        Peer.Transfer.StepAside();
     }
 }

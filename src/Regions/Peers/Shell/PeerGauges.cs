@@ -1,20 +1,26 @@
 using TiKvActors.Raft;
 using TiKvActors.Regions.Scheduler;
-using TiKvActors.Storage.Data;
+using TiKvActors.Regions.Splits;
 
 namespace TiKvActors.Regions.Peers.Shell;
 
 /// <summary>Keeps one peer's part of its store's counters up to date. Single-threaded.</summary>
-internal sealed class PeerGauges(StoreCounters store, Replica replica, RaftNode raft, RegionLoad load)
+internal sealed class PeerGauges(
+    StoreCounters store,
+    MonotonicClock clock,
+    Replica replica,
+    RaftNode raft,
+    RegionLoad load
+)
 {
     private readonly TallyShare _leaderless = new(store.Raft.Leaderless);
     private readonly TallyShare _waiting = new(store.Locks.Waiting);
     private readonly TallyShare _waits = new(store.Locks.Waits);
 
     /// <summary>Null unless the peer leads.</summary>
-    private Leadership? _leadership;
+    public Leadership? Leadership { get; private set; }
 
-    public bool CountsAsLeader => _leadership is not null;
+    public bool CountsAsLeader => Leadership is not null;
 
     public void Update(TxnScheduler scheduler)
     {
@@ -25,36 +31,25 @@ internal sealed class PeerGauges(StoreCounters store, Replica replica, RaftNode 
 
     public void BeginLeadership()
     {
-        _leadership = new Leadership(replica.Region, load);
-        store.Leaderships.Begin(_leadership);
+        Leadership = new Leadership(replica.Region, load, clock.Now);
+        store.Leaderships.Begin(Leadership);
     }
 
     public void EndLeadership()
     {
         store.Leaderships.End(replica.Region.Id);
-        _leadership = null;
+        Leadership = null;
     }
 
     /// <summary>Shows a leader's present range and size to other threads.</summary>
-    public void UpdateLeadership(RangeSize size)
+    public void UpdateLeadership(SizeWatch size)
     {
-        if (_leadership is null)
+        if (Leadership is null)
             return;
-        if (_leadership.Version != replica.Region.RegionEpoch.Version)
+        if (Leadership.Version != replica.Region.RegionEpoch.Version)
             BeginLeadership();
-        _leadership.Bytes = size.Bytes;
+        Leadership.SetSize(size.IsKnown ? size.Size : null);
     }
-
-    /// <summary>
-    /// Counts the entries that the slowest follower lacks, among those that have answered this leader.
-    /// </summary>
-    public void UpdateLogLag() =>
-        _leadership?.LogLag = (long)
-            raft
-                .Followers.Where(f => f.MatchIndex > 0)
-                .Select(f => raft.LastIndex - f.MatchIndex)
-                .DefaultIfEmpty()
-                .Max();
 
     /// <summary>Removes what only a running peer counts for.</summary>
     public void Stop()

@@ -48,6 +48,7 @@ public sealed class PeerShell(
     private PeerDestroyer? _destroyer;
     private bool _pumping;
     private bool _handsOver;
+    private bool _isLogCheckScheduled;
 
     /// <summary>The peer; null before it has started, and if it is damaged.</summary>
     public Peer? Peer => _driver?.Peer;
@@ -104,7 +105,7 @@ public sealed class PeerShell(
         }
 
         var initial = log.ToInitialState(stored, journal.LastSequenceNr);
-        var peer = new Peer(context.Config, initial, actor.NewRandom(), context.Now, e =>
+        var peer = new Peer(context.Config, initial, context.Liveness, actor.NewRandom(), context.Now, e =>
             context.Events.RaftDecided(context.RegionId, context.PeerId, e)
         );
         _driver = new PeerDriver(context, peer, journal, applier, workers, transport);
@@ -122,9 +123,9 @@ public sealed class PeerShell(
             peer.Raft.LastIndex
         );
         if (start.Campaign)
-            peer.Campaign(context.Now);
+            peer.Raft.Campaign(context.Now);
         if (_handsOver)
-            peer.Transfer.HandOver(context.Now);
+            peer.Transfer.HandOver();
         PumpLater();
         // The ticks during the recovery don't count.
         _ticks.TakePassed();
@@ -143,8 +144,7 @@ public sealed class PeerShell(
         _handsOver = true;
         if (_phase == Phase.Running)
         {
-            Driver.Peer.Transfer.HandOver(context.Now);
-            ReportSleep();
+            Driver.Peer.Transfer.HandOver();
             PumpLater();
         }
 
@@ -194,9 +194,17 @@ public sealed class PeerShell(
 
     private void AskForTick()
     {
-        var needsEveryTick =
-            _phase != Phase.Running || (Driver.Reporter.NeedsTicks && !Driver.Peer.Hibernation.IsAsleep);
-        _ticks.Skip(needsEveryTick ? 0 : Driver.Peer.IdleTicks);
+        if (_phase != Phase.Running)
+        {
+            _ticks.Skip(int.MaxValue);
+            return;
+        }
+
+        _ticks.Skip(Driver.IdleTicks);
+        if (_isLogCheckScheduled || !Driver.Peer.Compaction.NeedsCheck)
+            return;
+        _isLogCheckScheduled = true;
+        actor.TellLater(PeerMessage.CheckLog.Instance, context.Config.IdleCompactionInterval);
     }
 
     private bool Handle(object message)
@@ -209,6 +217,9 @@ public sealed class PeerShell(
             case PeerMessage.HandOver:
                 BeginHandOver();
                 return true;
+            case PeerMessage.CheckLog:
+                _isLogCheckScheduled = false;
+                return _phase != Phase.Running || Running(message);
             case JobFailed failed when _phase != Phase.Refusing:
                 ReportIfDamage(failed.Cause);
                 throw new PeerFailedException($"{context.Name}: {failed.What} failed", failed.Cause);
@@ -242,17 +253,13 @@ public sealed class PeerShell(
 
     private bool Running(object message)
     {
-        if (message is PeerMessage.Tick && !Driver.Peer.Hibernation.IsAsleep)
-            ReportHandOver();
         var isKnown = Driver.Receive(message);
         if (!isKnown)
             return false;
-        ReportSleep();
         PumpLater();
+        ReportHandOver();
         return true;
     }
-
-    private void ReportSleep() => Driver.Reporter.ReportSleep(Driver.Peer.Hibernation.IsAsleep);
 
     private void PumpLater()
     {
@@ -284,7 +291,6 @@ public sealed class PeerShell(
             PumpLater();
         }
 
-        ReportSleep();
         ReportHandOver();
         AskForTick();
     }
@@ -303,6 +309,7 @@ public sealed class PeerShell(
             PumpLater();
         else
             PurgeJournal();
+        AskForTick();
     }
 
     /// <summary>Continues a truncation or a reset when <see cref="IPeerJournal.SaveSnapshot"/> is done.</summary>

@@ -25,6 +25,11 @@ internal sealed class SplitChecker(
     /// <summary>What the region's present applier has written so far.</summary>
     private WrittenTotals _applierTotals;
 
+    /// <summary>True if a measurement or a split is due, and has to be tried again.</summary>
+    public bool NeedsTicks => MaySplit && (size.IsSplitDue || size.IsEstimateDue);
+
+    private bool MaySplit => peer.IsLeader && context.RegionId != MetaRegion.Id;
+
     public void OnNewApplier() => _applierTotals = default;
 
     public void CountRequests(IReadOnlyList<RegionRequest> requests)
@@ -68,7 +73,7 @@ internal sealed class SplitChecker(
     public void MeasureIfDue()
     {
         // A split that PD has not answered yet may make the region small enough.
-        if (!peer.IsLeader || context.RegionId == MetaRegion.Id || splitIds.Waiting.Count > 0)
+        if (!MaySplit || splitIds.Waiting.Count > 0)
             return;
         var next = size.Next(context.Now);
         if (next != Measurement.None)
@@ -103,15 +108,12 @@ internal sealed class SplitChecker(
     {
         if (!peer.IsLeader || counted.Version != peer.Region.RegionEpoch.Version)
             return;
-        var isLowered = size.LowerTo(counted.Size);
-        // A peer that is awake reports the size with its next heartbeat.
-        if (isLowered && reporter.IsAsleep)
-            reporter.ReportSize();
+        size.LowerTo(counted.Size);
     }
 
     public void SplitByLoad(TimeSpan now)
     {
-        if (context.RegionId == MetaRegion.Id || _loadSplitter.Tick(load.Totals, now) is not { } key)
+        if (!MaySplit || _loadSplitter.Tick(load.Totals, now) is not { } key)
             return;
         var second = _loadSplitter.LastSecond;
         Split(

@@ -13,20 +13,8 @@ public abstract record StoreMessage
     /// <summary>Sent when a split was applied here, to start the peers of the new regions.</summary>
     public sealed record RegionsCreated(IReadOnlyList<Region> Regions, bool Campaign) : StoreMessage;
 
-    /// <summary>Sent by a leader that has nothing new to report to PD.</summary>
+    /// <summary>Sent by a leader whose heartbeat should not wait for the store's next report to PD.</summary>
     public sealed record LeaderHeartbeat(RegionHeartbeat Region) : StoreMessage;
-
-    /// <summary>
-    /// Sent by a peer that starts to hibernate. Then <see cref="PeerMessage.WakeUp"/>, when it may have missed
-    /// something.
-    /// </summary>
-    public sealed record PeerSlept(Hibernation Hibernation) : StoreMessage;
-
-    /// <summary>Sent by a peer that has stopped hibernating.</summary>
-    public sealed record PeerWoke : StoreMessage
-    {
-        public static readonly PeerWoke Instance = new();
-    }
 
     public sealed record PeerDestroyed(ulong RegionId, ulong PeerId, Region Region) : StoreMessage;
 

@@ -1,0 +1,41 @@
+namespace TiKvActors.Raft;
+
+/// <summary>
+/// What a <see cref="RaftNode"/> needs from its store in place of periodic heartbeats: whether other stores support
+/// this one, and a place for promises that outlives the node. See docs/internals/leases.md.
+/// <para>The answers may change at any time. The shell then reads <see cref="RaftNode.IdleTicks"/> again.</para>
+/// </summary>
+public interface IPeerLiveness
+{
+    /// <summary>The leader to which this peer has promised not to campaign or vote; 0 if there is none.</summary>
+    ulong PromisedLeader { get; }
+
+    /// <summary>Makes a promise to the leader of a term. It replaces any earlier promise.</summary>
+    /// <returns>
+    /// The epoch in which this store supports the leader's. If it doesn't: 0, and there is no promise.
+    /// </returns>
+    ulong Promise(ulong leaderId, ulong term);
+
+    /// <summary>Ends the promise. The caller knows that no lease depends on it.</summary>
+    void EndPromise();
+
+    /// <summary>Names the followers on whose promises this leader counts, and releases all others.</summary>
+    void Lead(ulong term, IEnumerable<ulong> followerIds);
+
+    /// <summary>Releases all followers. The lease must have ended.</summary>
+    void StepDown();
+
+    /// <summary>
+    /// Returns the support that the store of one of the followers gives to this store. There is none for the rest of
+    /// the term once this store has released the follower.
+    /// </summary>
+    StoreSupport SupportFrom(ulong followerId);
+}
+
+/// <summary>The support that another store gives to this one.</summary>
+/// <param name="Epoch">0 if that store is silent, or gives no support.</param>
+/// <param name="Until">The epoch is not withdrawn before this time, by this store's clock.</param>
+public sealed record StoreSupport(ulong Epoch, TimeSpan Until)
+{
+    public static readonly StoreSupport None = new(0, TimeSpan.MinValue);
+}

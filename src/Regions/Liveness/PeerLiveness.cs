@@ -1,0 +1,95 @@
+using TiKvActors.Raft;
+
+namespace TiKvActors.Regions.Liveness;
+
+/// <summary>
+/// One peer's view of its <see cref="StoreLiveness"/>. It takes no lock unless the leader or the members change. Only
+/// <see cref="Depose"/> may be called from another thread than the peer's.
+/// </summary>
+/// <param name="storeOf">Returns the store of a member, or of the sender of a message.</param>
+public sealed class PeerLiveness(StoreLiveness store, ulong regionId, ulong peerId, Func<ulong, ulong> storeOf)
+    : IPeerLiveness
+{
+    private readonly Lock _gate = new();
+
+    /// <summary>It may have been made by an earlier incarnation of the peer.</summary>
+    private Promise? _promise = store.FindPromise(regionId, peerId);
+    private Member[] _followers = [];
+    private volatile bool _isDeposed;
+
+    public ulong PromisedLeader => _promise is { Holds: true } ? _promise.LeaderId : 0;
+
+    public ulong Promise(ulong leaderId, ulong term)
+    {
+        if (_promise is not { Holds: true } || _promise.Follower.Term != term)
+            _promise = store.MakePromise(new Follower(regionId, peerId, term), leaderId, storeOf(leaderId));
+        return _promise?.Epoch ?? 0;
+    }
+
+    public void EndPromise() => store.EndPromise(regionId, peerId);
+
+    public void Lead(ulong term, IEnumerable<ulong> followerIds)
+    {
+        lock (_gate)
+        {
+            if (_isDeposed)
+                return;
+            var before = _followers;
+            _followers = [.. followerIds.Select(id => Add(new Follower(regionId, id, term)))];
+            Release(before.Except(_followers));
+        }
+    }
+
+    public void StepDown()
+    {
+        lock (_gate)
+        {
+            Release(_followers);
+            _followers = [];
+            _isDeposed = false;
+        }
+    }
+
+    /// <summary>Ends the lease of a leader that hangs, and then releases its followers.</summary>
+    /// <returns>False if the peer has no followers.</returns>
+    public bool Depose()
+    {
+        lock (_gate)
+        {
+            if (_followers.Length == 0)
+                return false;
+            _isDeposed = true;
+            Release(_followers);
+            return true;
+        }
+    }
+
+    public StoreSupport SupportFrom(ulong followerId)
+    {
+        foreach (var member in _followers)
+        {
+            if (member.Follower.PeerId != followerId)
+                continue;
+
+            // Read the support first: if the leader is not deposed afterwards, the follower wasn't released before.
+            var support = member.Pair.Received;
+            return _isDeposed ? StoreSupport.None : support;
+        }
+
+        return StoreSupport.None;
+    }
+
+    private Member Add(Follower follower)
+    {
+        var storeId = storeOf(follower.PeerId);
+        return new Member(follower, storeId, store.AddFollower(storeId, follower));
+    }
+
+    private void Release(IEnumerable<Member> members)
+    {
+        foreach (var member in members)
+            store.RemoveFollower(member.StoreId, member.Follower);
+    }
+
+    private readonly record struct Member(Follower Follower, ulong StoreId, StorePair Pair);
+}

@@ -1,0 +1,69 @@
+using TiKvActors.Protocol;
+using TiKvActors.Raft;
+
+namespace TiKvActors.Regions.Liveness;
+
+/// <summary>
+/// Finds the promises between this store and one other on which no leader counts any more. Questions and answers travel
+/// with heartbeats, and only after a change. Not thread-safe.
+/// </summary>
+internal sealed class PromiseAudit(RaftConfig config)
+{
+    /// <summary>After an election the two sides differ for a moment. That is no reason to ask.</summary>
+    private const int TicksBeforeAsking = 2;
+
+    private ulong _otherDigest;
+
+    /// <summary>Digests that differ only because some followers here have made no promise.</summary>
+    private (ulong Promised, ulong Other) _harmless;
+    private int _ticksInDoubt;
+    private bool _mustAsk;
+    private FollowerList? _question;
+
+    /// <summary>The followers here that have made a promise to a leader on the other store.</summary>
+    public FollowerSet Promised { get; } = new();
+
+    /// <summary>The followers on the other store on which leaders here count.</summary>
+    public FollowerSet Led { get; } = new();
+
+    public bool HasOutput => _mustAsk || _question is not null;
+
+    public void Tick()
+    {
+        var isSettled =
+            Promised.All.Count == 0 || Promised.Digest == _otherDigest || (Promised.Digest, _otherDigest) == _harmless;
+        _ticksInDoubt = isSettled ? 0 : _ticksInDoubt + 1;
+        _mustAsk |= _ticksInDoubt % (TicksBeforeAsking + config.TimeoutTicks) == TicksBeforeAsking;
+    }
+
+    public void AddTo(StoreHeartbeat heartbeat)
+    {
+        heartbeat.FollowersDigest = Led.Digest;
+        if (_mustAsk)
+            heartbeat.Promised = new FollowerList
+            {
+                Digest = Promised.Digest,
+                Followers = { Promised.All.Select(f => f.ToMessage()) },
+            };
+        if (_question is not null)
+        {
+            var released = _question.Followers.Where(id => !Led.All.Contains(Follower.From(id)));
+            heartbeat.Released = new FollowerList { Digest = _question.Digest, Followers = { released } };
+        }
+
+        _mustAsk = false;
+        _question = null;
+    }
+
+    /// <returns>The followers here that the other store releases.</returns>
+    public Follower[] Receive(StoreHeartbeat heartbeat)
+    {
+        _otherDigest = heartbeat.FollowersDigest;
+        _question = heartbeat.Promised ?? _question;
+        if (heartbeat.Released is not { } answer)
+            return [];
+        if (answer.Followers.Count == 0)
+            _harmless = (answer.Digest, _otherDigest);
+        return [.. answer.Followers.Select(Follower.From).Where(Promised.All.Contains)];
+    }
+}

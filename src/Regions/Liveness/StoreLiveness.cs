@@ -1,0 +1,242 @@
+using TiKvActors.Protocol;
+using TiKvActors.Raft;
+
+namespace TiKvActors.Regions.Liveness;
+
+/// <summary>
+/// A store's heartbeats with other stores, and the promises that depend on them: see docs/internals/leases.md. Peers
+/// use it through <see cref="PeerLiveness"/>. Deterministic and thread-safe. All callers pass the same monotonic clock.
+/// </summary>
+/// <param name="incarnation">
+/// A random number from 1 to <see cref="long.MaxValue"/>, new for each start of the store.
+/// </param>
+/// <param name="onSupportChanged">
+/// Called under a lock when the support for a store is withdrawn (false), and when it returns (true).
+/// </param>
+public sealed class StoreLiveness(RaftConfig config, ulong incarnation, Action<ulong, bool>? onSupportChanged = null)
+{
+    /// <summary>
+    /// A store sends no heartbeats while a write to its journal takes longer than this many election timeouts.
+    /// </summary>
+    private const int MaxStallTimeouts = 3;
+
+    private readonly Lock _gate = new();
+    private readonly SortedList<ulong, OtherStore> _stores = [];
+    private readonly Dictionary<(ulong RegionId, ulong PeerId), Promise> _promises = [];
+
+    // The regions whose peers have yet to learn of a change.
+    private readonly SortedSet<ulong> _followersToTell = [];
+    private readonly SortedSet<ulong> _leadersToTell = [];
+    private bool _isStalled;
+
+    /// <summary>The number of other stores that this store supports.</summary>
+    public int SupportedStores
+    {
+        get
+        {
+            lock (_gate)
+                return _stores.Values.Count(store => store.Pair.GivenEpoch != 0);
+        }
+    }
+
+    /// <summary>An echo can take two of these intervals, and must come well within an election timeout.</summary>
+    private int HeartbeatTicks => Math.Max(1, config.ElectionTimeoutTicks / 5);
+
+    /// <summary>Returns the heartbeat for a batch that is about to be sent; null while the disk stalls.</summary>
+    public StoreHeartbeat? HeartbeatTo(ulong storeId, TimeSpan now)
+    {
+        lock (_gate)
+        {
+            if (_isStalled)
+                return null;
+            var store = StoreOf(storeId);
+            store.TicksSinceSent = 0;
+            store.AwaitsAnswer = false;
+            var heartbeat = store.Pair.MakeHeartbeat(now);
+            store.Audit.AddTo(heartbeat);
+            return heartbeat;
+        }
+    }
+
+    /// <summary>Handles the heartbeat of a batch. Call it before the batch's messages are delivered.</summary>
+    public void Receive(ulong storeId, StoreHeartbeat heartbeat, TimeSpan now)
+    {
+        lock (_gate)
+        {
+            var store = StoreOf(storeId);
+            var wasSilent = store.Pair.IsSilent;
+            var isAccepted = store.Pair.Receive(heartbeat, now);
+            if (!isAccepted)
+                return;
+            store.AwaitsAnswer |= wasSilent;
+            Release(store.Audit.Receive(heartbeat));
+            FollowEpochs(storeId, store);
+        }
+    }
+
+    /// <summary>Called once in each tick interval, however busy the store is.</summary>
+    /// <param name="stall">How long the journal's current write has taken so far.</param>
+    /// <returns>The stores that need a batch now, even an empty one.</returns>
+    public List<ulong> TakeDueHeartbeats(TimeSpan stall)
+    {
+        lock (_gate)
+        {
+            _isStalled = stall >= MaxStallTimeouts * config.ElectionTimeout;
+            var due = new List<ulong>();
+            foreach (var (storeId, store) in _stores)
+            {
+                store.TicksSinceSent++;
+                if (IsHeartbeatDue(store))
+                    due.Add(storeId);
+            }
+
+            return due;
+        }
+    }
+
+    private bool IsHeartbeatDue(OtherStore store)
+    {
+        if (store.AwaitsAnswer || store.Audit.HasOutput)
+            return true;
+
+        // A silent store is called only while leaders here need it, so one that was removed is left alone.
+        var isWanted = !store.Pair.IsSilent || store.Audit.Led.All.Count > 0;
+        return isWanted && store.TicksSinceSent >= HeartbeatTicks;
+    }
+
+    /// <summary>
+    /// Counts a tick of the store, and withdraws the support for stores that have been silent for too long.
+    /// </summary>
+    /// <param name="maxRegions">
+    /// Spreads the elections after the loss of a store, so that requests can overtake them.
+    /// </param>
+    /// <returns>
+    /// The regions whose peers need a tick, because their promise has ended or their followers' support has changed.
+    /// </returns>
+    public List<ulong> Tick(TimeSpan now, int maxRegions)
+    {
+        lock (_gate)
+        {
+            foreach (var (storeId, store) in _stores)
+            {
+                store.Pair.Tick(now);
+                FollowEpochs(storeId, store);
+                store.Audit.Tick();
+            }
+
+            var regions = _followersToTell.Concat(_leadersToTell).Take(maxRegions).ToList();
+            _followersToTell.ExceptWith(regions);
+            _leadersToTell.ExceptWith(regions);
+            return regions;
+        }
+    }
+
+    private void FollowEpochs(ulong storeId, OtherStore store)
+    {
+        if (store.ReceivedEpoch != store.Pair.Received.Epoch)
+        {
+            store.ReceivedEpoch = store.Pair.Received.Epoch;
+            _leadersToTell.UnionWith(store.Audit.Led.All.Select(follower => follower.RegionId));
+        }
+
+        if (store.GivenEpoch == store.Pair.GivenEpoch)
+            return;
+        store.GivenEpoch = store.Pair.GivenEpoch;
+        Release([.. store.Audit.Promised.All]);
+        store.WasLost |= store.GivenEpoch == 0;
+        if (store.WasLost)
+            onSupportChanged?.Invoke(storeId, store.GivenEpoch != 0);
+    }
+
+    private void Release(Follower[] followers)
+    {
+        foreach (var follower in followers)
+        {
+            EndPromise(follower.RegionId, follower.PeerId);
+            _followersToTell.Add(follower.RegionId);
+        }
+    }
+
+    private OtherStore StoreOf(ulong storeId)
+    {
+        if (_stores.TryGetValue(storeId, out var known))
+            return known;
+        var store = new OtherStore(new StorePair(config, incarnation), new PromiseAudit(config));
+        _stores.Add(storeId, store);
+        return store;
+    }
+
+    // ---- for peers
+
+    internal Promise? FindPromise(ulong regionId, ulong peerId)
+    {
+        lock (_gate)
+            return _promises.GetValueOrDefault((regionId, peerId));
+    }
+
+    /// <returns>Null if this store doesn't support the leader's.</returns>
+    internal Promise? MakePromise(Follower follower, ulong leaderId, ulong leaderStoreId)
+    {
+        lock (_gate)
+        {
+            EndPromise(follower.RegionId, follower.PeerId);
+            if (!_stores.TryGetValue(leaderStoreId, out var store) || store.GivenEpoch == 0)
+                return null;
+            var promise = new Promise(follower, leaderId, leaderStoreId, store.GivenEpoch);
+            _promises.Add((follower.RegionId, follower.PeerId), promise);
+            store.Audit.Promised.Add(follower);
+            return promise;
+        }
+    }
+
+    internal void EndPromise(ulong regionId, ulong peerId)
+    {
+        lock (_gate)
+        {
+            if (!_promises.Remove((regionId, peerId), out var promise))
+                return;
+            promise.End();
+            _stores[promise.LeaderStoreId].Audit.Promised.Remove(promise.Follower);
+        }
+    }
+
+    internal StorePair AddFollower(ulong storeId, Follower follower)
+    {
+        lock (_gate)
+        {
+            var store = StoreOf(storeId);
+            store.Audit.Led.Add(follower);
+            return store.Pair;
+        }
+    }
+
+    internal void RemoveFollower(ulong storeId, Follower follower)
+    {
+        lock (_gate)
+            _stores[storeId].Audit.Led.Remove(follower);
+    }
+
+    private sealed record OtherStore(StorePair Pair, PromiseAudit Audit)
+    {
+        // The epochs on which the peers here have been told to rely.
+        public ulong GivenEpoch { get; set; }
+        public ulong ReceivedEpoch { get; set; }
+
+        public bool WasLost { get; set; }
+
+        public long TicksSinceSent { get; set; }
+
+        /// <summary>True if the store has called after a silence.</summary>
+        public bool AwaitsAnswer { get; set; }
+    }
+}
+
+/// <summary>A follower's promise not to campaign or vote. Thread-safe.</summary>
+internal sealed record Promise(Follower Follower, ulong LeaderId, ulong LeaderStoreId, ulong Epoch)
+{
+    private volatile bool _holds = true;
+
+    public bool Holds => _holds;
+
+    public void End() => _holds = false;
+}
