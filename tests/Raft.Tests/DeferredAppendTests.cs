@@ -24,13 +24,13 @@ public class DeferredAppendTests
     }
 
     [Fact]
-    public void Spare_follower_gets_its_entries_in_one_message_in_place_of_the_next_heartbeat()
+    public void Spare_follower_gets_its_entries_in_one_message_at_the_next_follow_up()
     {
         var group = Elected(3);
         for (var i = 0; i < 5; i++)
             Write(group);
 
-        group.Tick(1, group[1].Config.QuietHeartbeatTicks);
+        group.Tick(1, group[1].Config.LazyFollowUpTicks);
         var sent = new List<Message>();
         group.Stabilize((_, ready) => sent.AddRange(ready.Messages.Where(m => m.To == 3)));
         Assert.Equal(5, Assert.Single(sent).Entries.Count);
@@ -55,10 +55,7 @@ public class DeferredAppendTests
     {
         var group = Elected(3);
         group.CutOff(2);
-        // Ends with a heartbeat, after which entries are deferred for the longest time.
         group.TickAll(3 * group[1].Config.ElectionTimeoutTicks);
-        group[1].Node.ResumeTicks(group.Now);
-        group.Stabilize();
         Assert.Equal(Write(group), group[1].Node.CommittedIndex);
     }
 

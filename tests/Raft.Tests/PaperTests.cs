@@ -110,7 +110,13 @@ public class PaperTests
                     NeverRan = true,
                 };
                 return TicksUntilCampaign(
-                    new RaftNode(new RaftConfig { Id = 2 }, initial, new Random(seed), TimeSpan.Zero)
+                    new RaftNode(
+                        new RaftConfig { Id = 2 },
+                        initial,
+                        new TestGroup(2)[2].Liveness,
+                        new Random(seed),
+                        TimeSpan.Zero
+                    )
                 );
             })
             .ToHashSet();
@@ -122,7 +128,8 @@ public class PaperTests
     public void First_election_of_a_new_group_does_not_wait_for_a_leader()
     {
         var initial = new RaftInitialState { ConfState = new ConfState { Voters = { 1, 2 } } };
-        RaftNode Peer(RaftInitialState state) => new(new RaftConfig { Id = 1 }, state, new Random(1), TimeSpan.Zero);
+        RaftNode Peer(RaftInitialState state) =>
+            new(new RaftConfig { Id = 1 }, state, new TestGroup(2)[1].Liveness, new Random(1), TimeSpan.Zero);
         Assert.Equal(2, TicksUntilCampaign(Peer(initial with { NeverRan = true })));
         Assert.InRange(TicksUntilCampaign(Peer(initial)), 10, 19);
     }
@@ -375,7 +382,7 @@ public class PaperTests
         }
 
         var written = Write();
-        group.Tick(1, config.QuietHeartbeatTicks);
+        group.Tick(1, config.LazyFollowUpTicks);
         group.Stabilize();
         Assert.Equal(written, Follower());
 
@@ -539,46 +546,6 @@ public class PaperTests
 
         Assert.Equal([7UL], group[1].DroppedReads);
         Assert.Empty(group[1].Reads);
-    }
-
-    // Thesis 6.4.1: the lease begins when the heartbeats that a majority has answered were sent. It is shorter than the
-    // election timeout.
-    [Fact]
-    public void Lease_is_counted_from_the_time_at_which_heartbeats_were_sent()
-    {
-        var group = new TestGroup(3);
-        group.Elect(1);
-        var ticks = group[1].Config.QuietHeartbeatTicks;
-        var sentAt = group.Now + group[1].Config.TickInterval * ticks;
-        group.Tick(1, ticks);
-        group[1].Process();
-        group.Now += TimeSpan.FromMilliseconds(300);
-        group.Stabilize();
-
-        Assert.True(group[1].Node.HasLease(group.Now));
-        Assert.True(group[1].Node.HasLease(sentAt + group[1].Config.LeaseDuration - TimeSpan.FromTicks(1)));
-        Assert.False(group[1].Node.HasLease(sentAt + group[1].Config.LeaseDuration));
-        Assert.True(group[1].Config.LeaseDuration < group[1].Config.ElectionTimeout);
-    }
-
-    // 5.2: heartbeats are appends without entries. So an append renews the lease as well, and no heartbeat follows for
-    // a while.
-    [Fact]
-    public void Appends_take_the_place_of_heartbeats()
-    {
-        var group = new TestGroup(3);
-        group.Elect(1);
-        var ticks = group[1].Config.HeartbeatTicks;
-        for (var i = 0; i < 20; i++)
-        {
-            group.Tick(1, ticks - 1);
-            Assert.DoesNotContain(group[1].Node.TakeReady(group.Now).Messages, m =>
-                m.MsgType == MessageType.MsgHeartbeat
-            );
-            group.Propose(1, "x");
-            group.Stabilize();
-            Assert.True(group[1].Node.HasLease(group.Now + group[1].Config.LeaseDuration - TimeSpan.FromTicks(1)));
-        }
     }
 
     // Thesis 3.10: leadership is transferred by bringing the target's log up to date and telling it to campaign at

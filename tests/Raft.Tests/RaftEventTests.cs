@@ -25,7 +25,7 @@ public class RaftEventTests
             group.Elect(1);
             Step(group, VoteRequest(from: 2, to: 1, term: 7));
         },
-        [(RaftEventKind.VoteRefused, "it has heard from a leader recently")] = group =>
+        [(RaftEventKind.VoteRefused, "it has promised to follow its leader")] = group =>
         {
             group.Elect(1);
             Step(group, VoteRequest(from: 3, to: 2, term: 7));
@@ -86,7 +86,7 @@ public class RaftEventTests
             group[2].Restart();
             Assert.False(group[2].Node.Campaign(group.Now));
         },
-        [(RaftEventKind.CampaignRefused, "it has heard from a leader recently")] = group =>
+        [(RaftEventKind.CampaignRefused, "it has promised to follow its leader")] = group =>
         {
             group.Elect(1);
             Assert.False(group[2].Node.Campaign(group.Now));
@@ -141,6 +141,7 @@ public class RaftEventTests
         [(RaftEventKind.SteppedDown, "it has not heard from a majority for an election timeout")] = group =>
         {
             group.Elect(1);
+            group.CutOff(1);
             group.Tick(1, 2 * group[1].Config.ElectionTimeoutTicks);
         },
         [(RaftEventKind.SteppedDown, "it is no longer a voter")] = group =>

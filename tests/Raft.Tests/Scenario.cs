@@ -9,10 +9,10 @@ namespace TiKvActors.Raft.Tests;
 /// <code>
 /// group VOTERS [learners=(4)] [max-message=B] [inflight=N] [cached=B] [pending=B] [entry=B] [priority=(1:5)] [pre-vote=no]
 /// add PEER                        an uninitialised peer
-/// tick PEER [TIMES]               pass        an election timeout passes, without ticks
+/// tick PEER [TIMES]               pass        all leases and promises end, without ticks
 /// campaign PEER                   propose PEER TEXT [times=N] [term=T]
 /// change PEER v4 l5 r1 [transition=Explicit] [leave]
-/// read PEER ID [Quorum|Lease]     transfer PEER TO            unreachable PEER TO
+/// read PEER ID [Quorum|Lease]     transfer PEER TO
 /// stabilize [quiet]               until nothing happens any more
 /// process PEER                    deliver     everything in transit        drop        everything in transit
 /// ignore PEER OTHER...            members that were lost for good
@@ -78,9 +78,6 @@ internal sealed class Scenario
                 break;
             case "ignore":
                 Group[id].Node.Ignore([.. arguments.Skip(1).Select(ulong.Parse)]);
-                break;
-            case "unreachable":
-                Group[id].Node.ReportUnreachable(ulong.Parse(arguments[1]));
                 break;
             case "stabilize":
                 Group.Stabilize(arguments.Contains("quiet") ? null : Print);
@@ -310,7 +307,8 @@ internal sealed class Scenario
                 $"{head} {(m.Reject ? "refused" : "granted")}, committed {m.LogTerm}/{m.Commit}",
             MessageType.MsgSnapshot => $"{head} {m.Snapshot.Metadata.Term}/{m.Snapshot.Metadata.Index} "
                 + $"{Describe(m.Snapshot.Metadata.ConfState)}",
-            MessageType.MsgHeartbeat => $"{head} commit {m.Commit}",
+            MessageType.MsgHeartbeat => $"{head} commit {m.Commit}{(m.Context.IsEmpty ? ", needs no answer" : "")}",
+            MessageType.MsgHeartbeatResponse when m.Reject => $"{head} asks for a heartbeat",
             _ => head,
         };
     }

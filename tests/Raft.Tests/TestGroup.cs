@@ -12,7 +12,7 @@ internal sealed class TestGroup
     public const ulong InitialIndex = 5,
         InitialTerm = 5;
 
-    private readonly HashSet<(ulong From, ulong To)> _cut = [];
+    private readonly Dictionary<(ulong, ulong), Link> _links = [];
 
     /// <param name="withoutData">The members that have no data yet.</param>
     public TestGroup(
@@ -36,6 +36,8 @@ internal sealed class TestGroup
 
     private Func<RaftConfig, RaftConfig> Configure { get; }
 
+    private RaftConfig Config => Peers.Values.First().Config;
+
     public SortedDictionary<ulong, TestPeer> Peers { get; } = [];
 
     public TestPeer this[ulong id] => Peers[id];
@@ -51,7 +53,9 @@ internal sealed class TestGroup
     /// <summary>Adds a peer without data or a configuration.</summary>
     public void AddUninitialised(ulong id) => Add(id, new ConfState(), 0, 0);
 
-    public void Cut(ulong a, ulong b) => _cut.UnionWith([(a, b), (b, a)]);
+    public void Cut(ulong a, ulong b) => LinkOf(a, b).CutAt ??= Now;
+
+    public bool IsCut(ulong a, ulong b) => LinkOf(a, b).CutAt is not null;
 
     public void CutOff(ulong id)
     {
@@ -59,10 +63,29 @@ internal sealed class TestGroup
             Cut(id, other);
     }
 
-    public void Heal() => _cut.Clear();
+    public void Heal()
+    {
+        foreach (var link in _links.Values)
+        {
+            if (SupportOver(link).Epoch == 0)
+                link.Epoch++;
+            link.CutAt = null;
+        }
+    }
 
-    public void Send(IEnumerable<Message> messages) =>
-        InTransit.AddRange(messages.Where(m => !_cut.Contains((m.From, m.To))));
+    /// <summary>
+    /// Returns the support that the stores of two peers give each other. It outlasts a cut by an election timeout.
+    /// </summary>
+    public StoreSupport SupportBetween(ulong a, ulong b) => SupportOver(LinkOf(a, b));
+
+    /// <summary>Ends the promises that a peer has made or got.</summary>
+    public void BeginEpochs(ulong id)
+    {
+        foreach (var other in Peers.Keys)
+            LinkOf(id, other).Epoch++;
+    }
+
+    public void Send(IEnumerable<Message> messages) => InTransit.AddRange(messages.Where(m => !IsCut(m.From, m.To)));
 
     public void Tick(ulong id, int times = 1)
     {
@@ -78,15 +101,22 @@ internal sealed class TestGroup
     {
         for (var i = 0; i < times; i++)
         {
-            Now += Peers.Values.First().Config.TickInterval;
+            Now += Config.TickInterval;
             foreach (var peer in Peers.Values)
                 peer.Node.Tick(Now);
             Stabilize();
         }
     }
 
-    /// <summary>Advances the time until all leases and election timeouts have expired, without ticks.</summary>
-    public void PassElectionTimeout() => Now += Peers.Values.First().Config.ElectionTimeout * 2;
+    /// <summary>
+    /// Advances the time without ticks or heartbeats of stores, until all leases and promises have ended.
+    /// </summary>
+    public void PassElectionTimeout()
+    {
+        Now += Config.ElectionTimeout * 2;
+        foreach (var link in _links.Values)
+            link.Epoch++;
+    }
 
     public void Elect(ulong id)
     {
@@ -140,5 +170,27 @@ internal sealed class TestGroup
     {
         var config = Configure(new RaftConfig { Id = id, Name = $"peer {id}" });
         Peers[id] = new TestPeer(this, config, confState, index, term);
+    }
+
+    private StoreSupport SupportOver(Link link)
+    {
+        var heardAt = link.CutAt ?? Now;
+        if (Now >= heardAt + Config.ElectionTimeout)
+            return StoreSupport.None;
+        return new StoreSupport(link.Epoch, heardAt + Config.ElectionTimeout * (1 - Config.ClockDriftBound));
+    }
+
+    private Link LinkOf(ulong a, ulong b)
+    {
+        var ends = (Math.Min(a, b), Math.Max(a, b));
+        _links.TryAdd(ends, new Link());
+        return _links[ends];
+    }
+
+    private sealed class Link
+    {
+        public ulong Epoch { get; set; } = 1;
+
+        public TimeSpan? CutAt { get; set; }
     }
 }

@@ -22,6 +22,7 @@ internal sealed class TestPeer
     {
         _group = group;
         Config = config;
+        Liveness = new TestLiveness(group, config.Id);
         _confState = confState;
         _appliedIndex = index;
         _truncatedIndex = index;
@@ -31,6 +32,8 @@ internal sealed class TestPeer
     }
 
     public RaftConfig Config { get; }
+
+    public TestLiveness Liveness { get; }
 
     public RaftNode Node { get; private set; }
 
@@ -50,17 +53,18 @@ internal sealed class TestPeer
 
     public List<ulong> DroppedReads { get; } = [];
 
-    /// <summary>Restarts the peer with only what is durable.</summary>
+    /// <summary>Restarts the peer and its store with only what is durable.</summary>
     public void Restart()
     {
         WriteInFlight = null;
         _applied.Clear();
+        _group.BeginEpochs(Config.Id);
         Node = Create();
     }
 
     public Ready Process()
     {
-        var ready = Node.TakeReady(_group.Now);
+        var ready = Node.TakeReady();
         _group.Send(ready.Messages);
         if (ready.MustPersist)
         {
@@ -153,6 +157,7 @@ internal sealed class TestPeer
                 Entries = [.. _journal],
                 NeverRan = !_hasWritten,
             },
+            Liveness,
             new Random((int)Config.Id),
             _group.Now
         );

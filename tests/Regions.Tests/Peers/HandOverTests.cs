@@ -121,7 +121,7 @@ public sealed class HandOverTests
         var stops = cluster.Replicas.First(r => r != leader);
         HandOver(cluster, stops);
         Assert.Equal(anotherLeads, stops.Peer.Transfer.HasHandedOver);
-        stops.Peer.Campaign(cluster.Now);
+        stops.Peer.Raft.Campaign(cluster.Now);
         cluster.Run();
         cluster.Tick(3);
         Assert.NotEqual(stops, cluster.LeaderOf(1));
@@ -130,7 +130,7 @@ public sealed class HandOverTests
 
     private static void HandOver(PeerCluster cluster, PeerCluster.Replica replica)
     {
-        replica.Peer.Transfer.HandOver(cluster.Now);
+        replica.Peer.Transfer.HandOver();
         cluster.Run();
     }
 }

@@ -13,6 +13,7 @@ using TiKvActors.Regions.Meta;
 using TiKvActors.Regions.Peers;
 using TiKvActors.Regions.Peers.Shell;
 using TiKvActors.Regions.Scheduler;
+using TiKvActors.Regions.Tests.Liveness;
 using TiKvActors.Regions.Tests.Meta;
 using TiKvActors.Storage.Mvcc;
 using PeerMachine = TiKvActors.Regions.Peers.Peer;
@@ -36,6 +37,10 @@ internal sealed class PeerCluster
     public PeerCluster(int stores, Func<PeerConfig, PeerConfig>? configure = null, ulong regionId = 1)
     {
         _configure = configure ?? (c => c);
+        Liveness = new TestStores(new RaftConfig { Id = 1 })
+        {
+            IsCut = (from, to) => _cutOff.Contains(from) || _cutOff.Contains(to),
+        };
         var region = new Region
         {
             Id = regionId,
@@ -51,7 +56,18 @@ internal sealed class PeerCluster
             Create(peer.StoreId, peer, region);
     }
 
-    public TimeSpan Now { get; private set; } = TimeSpan.FromSeconds(10);
+    public TimeSpan Now => Liveness.Now;
+
+    public TestStores Liveness { get; }
+
+    /// <summary>The messages that peers have sent.</summary>
+    public List<RaftMessage> Sent { get; } = [];
+
+    /// <summary>Returns whether a message is lost, although the heartbeats of stores arrive.</summary>
+    public Predicate<RaftMessage> IsLost { get; set; } = _ => false;
+
+    /// <summary>The number of ticks that stores would have sent to their peers as messages.</summary>
+    public int TicksSent { get; private set; }
 
     public Dictionary<ulong, MemoryStore> Stores { get; } = [];
 
@@ -94,13 +110,24 @@ internal sealed class PeerCluster
         throw new InvalidOperationException($"no leader of region {region} after 200 ticks");
     }
 
+    /// <summary>Advances the time. An idle peer gets a tick only if its store tells it of a change.</summary>
     public void Tick(int times = 1)
     {
         for (var i = 0; i < times; i++)
         {
-            Now += TimeSpan.FromMilliseconds(100);
-            foreach (var replica in _replicas.Values.ToList())
-                replica.Peer.Tick(Now);
+            var wishes = _replicas.Select(r => (r.Key, r.Value.Peer, r.Value.Peer.IdleTicks)).ToList();
+            var told = Liveness.Tick();
+            foreach (var (key, peer, idleTicks) in wishes)
+            {
+                var isSent = idleTicks == 0 || told.Contains(key);
+                if (isSent)
+                    TicksSent++;
+                if (isSent || idleTicks != int.MaxValue)
+                    peer.Tick(Now);
+                else
+                    Assert.True(peer.IdleTicks == int.MaxValue, $"{key} needs ticks, but nothing has told it");
+            }
+
             Run();
         }
     }
@@ -112,10 +139,11 @@ internal sealed class PeerCluster
         Run();
     }
 
-    /// <summary>Restarts a peer as after a crash: only its journal and the data of its store are left.</summary>
+    /// <summary>Restarts a peer as after a failure: only its journal and what its store keeps are left.</summary>
     public Replica Restart(ulong store, ulong region)
     {
         var old = _replicas[(store, region)];
+        old.Peer.Liveness.StepDown();
         return _replicas[(store, region)] = new Replica(
             this,
             store,
@@ -152,7 +180,9 @@ internal sealed class PeerCluster
     {
         var from = message.FromPeer.StoreId;
         var to = message.ToPeer.StoreId;
-        if (_cutOff.Contains(from) || _cutOff.Contains(to))
+        Sent.Add(message);
+        Liveness.Send(from, to);
+        if (Liveness.IsCut(from, to) || IsLost(message))
             return;
         // The receiver gets a copy, as it does over a network.
         message = RaftMessage.Parser.ParseFrom(message.ToByteArray());
@@ -224,7 +254,13 @@ internal sealed class PeerCluster
                     ProposedWrites = new ProposedWrites(100),
                 }
             );
-            Peer = new PeerMachine(config, log.ToInitialState(start, journal.LastSequenceNr), random, cluster.Now);
+            Peer = new PeerMachine(
+                config,
+                log.ToInitialState(start, journal.LastSequenceNr),
+                cluster.Liveness[store],
+                random,
+                cluster.Now
+            );
             if (initialized)
                 _applier = new RegionApplier(
                     region,
@@ -373,6 +409,7 @@ internal sealed class PeerCluster
             if (output.Destroy)
             {
                 IsDestroyed = true;
+                Peer.Liveness.StepDown();
                 if (!RegionState.IsMerged(Memory.States[Peer.Region.Id]))
                     Memory.States[Peer.Region.Id] = new RegionLocalState
                     {
@@ -503,7 +540,7 @@ internal sealed class PeerCluster
                     _cluster.NextRandom()
                 );
                 if (split.Campaign)
-                    replica.Peer.Campaign(_cluster.Now);
+                    replica.Peer.Raft.Campaign(_cluster.Now);
             }
         }
     }

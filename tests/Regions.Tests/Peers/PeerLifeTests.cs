@@ -5,6 +5,7 @@ using TiKvActors.Protocol.Metapb;
 using TiKvActors.Protocol.RaftCmdpb;
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Raft;
+using TiKvActors.Regions.Liveness;
 using TiKvActors.Regions.Peers;
 using TiKvActors.Regions.Peers.Shell;
 using static TiKvActors.Support.Requests;
@@ -118,10 +119,10 @@ public sealed class PeerLifeTests
             Raft = raft,
             ProposedWrites = new(100),
         };
-        var peer = new PeerMachine(config, initial, new Random(1), TimeSpan.Zero);
+        var peer = new PeerMachine(config, initial, new StoreLiveness(raft, 1), new Random(1), TimeSpan.Zero);
         // A restarted peer may not campaign at once.
         var now = raft.ElectionTimeout;
-        peer.Campaign(now);
+        peer.Raft.Campaign(now);
         var reads = 0;
         while (peer.HasOutput)
         {

@@ -6,6 +6,7 @@ using TiKvActors.Protocol.Pdpb;
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Raft;
 using TiKvActors.Regions.Apply;
+using TiKvActors.Regions.Liveness;
 using TiKvActors.Regions.Peers;
 using TiKvActors.Regions.Peers.Shell;
 using TiKvActors.Regions.Scheduler;
@@ -182,42 +183,41 @@ public sealed class PeerShellTests : IDisposable
         Assert.Equal((2u, SplitReason.Size), (asked.SplitCount, asked.Reason));
     }
 
-    /// <summary>The pauses between the attempts soon exceed the time after which an idle region hibernates.</summary>
     [Theory]
     [InlineData(true)]
     [InlineData(false)]
-    public void Region_that_is_too_large_stays_awake_and_repeats_its_split(bool findsKeys)
+    public void Region_that_is_too_large_repeats_its_split(bool findsKeys)
     {
         var size = new RangeSize(100 << 20, 100);
         var refusal = new AskBatchSplitResponse
         {
             Header = new ResponseHeader { Error = new Protocol.Pdpb.Error { Message = "PD is starting" } },
         };
-        var host = HibernatingHost();
-        host.Shell.Receive(new RegionMeasured(1, size, IsExact: false, []));
+        _host.Shell.Receive(new RegionMeasured(1, size, IsExact: false, []));
         for (var searches = 1; searches <= 5; searches++)
         {
-            Assert.Equal(searches, host.Measurements.Count(isSearch => isSearch));
-            host.Shell.Receive(new RegionMeasured(1, size, IsExact: findsKeys, findsKeys ? [Requests.Bytes("h")] : []));
-            host.Pump();
-            host.Shell.Receive(refusal);
-            host.TickFor(TimeSpan.FromSeconds(20));
-            Assert.False(host.IsAsleep);
+            Assert.Equal(searches, _host.Measurements.Count(isSearch => isSearch));
+            _host.Shell.Receive(
+                new RegionMeasured(1, size, IsExact: findsKeys, findsKeys ? [Requests.Bytes("h")] : [])
+            );
+            _host.Pump();
+            _host.Shell.Receive(refusal);
+            _host.TickFor(TimeSpan.FromSeconds(20));
+            Assert.False(_host.IsIdle);
         }
     }
 
     [Fact]
-    public void Region_wakes_for_a_late_measurement_and_hibernates_again_if_it_cannot_be_split()
+    public void Region_gets_ticks_after_a_late_measurement_until_it_finds_that_it_cannot_be_split()
     {
         var size = new RangeSize(100 << 20, 1);
-        var host = HibernatingHost();
-        host.TickFor(TimeSpan.FromSeconds(5));
-        Assert.True(host.IsAsleep);
-        host.Shell.Receive(new RegionMeasured(1, size, IsExact: false, []));
-        Assert.False(host.IsAsleep);
-        host.Shell.Receive(new RegionMeasured(1, size, IsExact: true, []));
-        host.TickFor(TimeSpan.FromSeconds(5));
-        Assert.True(host.IsAsleep);
+        _host.TickFor(TimeSpan.FromSeconds(5));
+        Assert.True(_host.IsIdle);
+        _host.Shell.Receive(new RegionMeasured(1, size, IsExact: false, []));
+        Assert.False(_host.IsIdle);
+        _host.Shell.Receive(new RegionMeasured(1, size, IsExact: true, []));
+        _host.TickFor(TimeSpan.FromSeconds(5));
+        Assert.True(_host.IsIdle);
     }
 
     /// <summary>
@@ -242,12 +242,9 @@ public sealed class PeerShellTests : IDisposable
     {
         _host.Shell.Receive(new RegionMeasured(1, new RangeSize(1_000, 10), IsExact: false, []));
         Assert.Equal(1_000ul, Assert.Single(_host.Heartbeats).Statistics.ApproximateSize);
-        _host.Heartbeats.Clear();
         _host.Written = new WrittenTotals(300, 4, new RangeSize(200, 2));
         _host.Submit(new TestWrite(Host.Context, TimeSpan.MaxValue, Requests.Put("a", "1")));
         _host.Pump();
-        _host.TickAfter(Host.HeartbeatInterval);
-        _host.TickAfter(Host.HeartbeatInterval);
         Assert.Equal(
             [
                 new RegionStatistics
@@ -266,32 +263,32 @@ public sealed class PeerShellTests : IDisposable
                     Millis = 10_000,
                 },
             ],
-            _host.Heartbeats.Select(h => h.Statistics)
+            new[] { _host.NextReport()!, _host.NextReport()! }
         );
     }
 
     [Fact]
-    public void Heartbeat_has_no_size_until_the_region_is_measured()
-    {
-        _host.TickAfter(Host.HeartbeatInterval);
-        Assert.Null(Assert.Single(_host.Heartbeats).Statistics);
-    }
+    public void Heartbeat_has_no_size_until_the_region_is_measured() => Assert.Null(_host.NextReport());
 
     [Fact]
-    public void Hibernating_leader_reports_the_size_that_its_store_has_counted_and_stays_asleep()
+    public void Idle_leader_reports_the_size_that_its_store_has_counted_and_stays_idle()
     {
-        var host = HibernatingHost();
-        host.Shell.Receive(new RegionMeasured(1, new RangeSize(1_000, 10), IsExact: false, []));
-        host.TickFor(TimeSpan.FromSeconds(5));
-        host.Shell.Receive(new PeerMessage.Counted(Version: 2, default));
-        host.Shell.Receive(new PeerMessage.Counted(1, new RangeSize(2_000, 20)));
-        Assert.Equal(1_000ul, host.LastHibernation!.Heartbeat!.Statistics.ApproximateSize);
-        host.Shell.Receive(new PeerMessage.Counted(1, new RangeSize(300, 3)));
+        _host.Shell.Receive(new RegionMeasured(1, new RangeSize(1_000, 10), IsExact: false, []));
+        _host.TickFor(TimeSpan.FromSeconds(5));
+        _host.Shell.Receive(new PeerMessage.Counted(Version: 2, default));
+        _host.Shell.Receive(new PeerMessage.Counted(1, new RangeSize(2_000, 20)));
+        Assert.Equal(1_000ul, _host.NextReport()!.ApproximateSize);
+        _host.Shell.Receive(new PeerMessage.Counted(1, new RangeSize(300, 3)));
         Assert.Equal(
-            new RegionStatistics { ApproximateSize = 300, ApproximateKeys = 3 },
-            host.LastHibernation.Heartbeat.Statistics
+            new RegionStatistics
+            {
+                ApproximateSize = 300,
+                ApproximateKeys = 3,
+                Millis = 10_000,
+            },
+            _host.NextReport()
         );
-        Assert.True(host.IsAsleep);
+        Assert.True(_host.IsIdle);
     }
 
     [Theory]
@@ -351,8 +348,6 @@ public sealed class PeerShellTests : IDisposable
             };
     }
 
-    private Host HibernatingHost() => new(_engines.Data, _start, hibernateAfterTicks: 20);
-
     private sealed class Decisions : List<RaftEvent>, IRegionEvents
     {
         public void RaftDecided(ulong regionId, ulong peerId, RaftEvent decision) => Add(decision);
@@ -377,26 +372,29 @@ public sealed class PeerShellTests : IDisposable
         public static readonly TimeSpan HeartbeatInterval = TimeSpan.FromSeconds(10);
 
         private readonly List<Action> _later = [];
+        private readonly List<(TimeSpan At, object Message)> _scheduled = [];
+        private readonly MonotonicClock _clock;
         private ulong _handedOut;
+        private PeerTicks? _peerTicks;
 
-        public Host(IDataEngine engine, PeerStart start, int hibernateAfterTicks = 0)
+        public Host(IDataEngine engine, PeerStart start)
         {
             var config = new PeerConfig
             {
                 StoreId = 1,
                 Raft = new RaftConfig { Id = 1 },
                 ProposedWrites = new(100),
-                HibernateAfterTicks = hibernateAfterTicks,
             };
+            _clock = new MonotonicClock(this);
             var context = new PeerContext(
                 ClusterId: 1,
                 start.RegionId,
                 start.Self.Id,
                 config,
-                HeartbeatInterval,
                 SplitIdsTimeout: TimeSpan.MaxValue,
-                new MonotonicClock(this),
+                _clock,
                 Ticks,
+                new StoreLiveness(config.Raft, 1),
                 engine,
                 Ranges,
                 Counters,
@@ -422,7 +420,7 @@ public sealed class PeerShellTests : IDisposable
 
         public bool IsPurging { get; private set; }
 
-        public bool IsAsleep { get; private set; }
+        public bool IsIdle => !_peerTicks!.AreNeeded;
 
         public bool IsStopped { get; private set; }
 
@@ -457,8 +455,22 @@ public sealed class PeerShellTests : IDisposable
         {
             Now += time;
             Ticks.Advance(Now);
-            Shell.Receive(PeerMessage.Tick.Instance);
+            if (_peerTicks!.IsDue())
+                Shell.Receive(PeerMessage.Tick.Instance);
+            foreach (var due in _scheduled.FindAll(s => s.At <= Now))
+            {
+                _scheduled.Remove(due);
+                Shell.Receive(due.Message);
+            }
+
             Pump();
+        }
+
+        /// <summary>Returns the statistics in the store's next report to PD.</summary>
+        public RegionStatistics? NextReport()
+        {
+            TickAfter(HeartbeatInterval);
+            return Assert.Single(Counters.Leaderships.TakeHeartbeats(_clock.Now)).Statistics;
         }
 
         public void TickFor(TimeSpan time)
@@ -502,7 +514,9 @@ public sealed class PeerShellTests : IDisposable
 
         public void PumpLater() => _later.Add(Shell.Pump);
 
-        public void Serve(ReadProgress progress, PeerTicks ticks) { }
+        public void Serve(ReadProgress progress, PeerTicks ticks) => _peerTicks = ticks;
+
+        public void TellLater(object message, TimeSpan delay) => _scheduled.Add((Now + delay, message));
 
         public void Register(RegionApplier applier) { }
 
@@ -540,13 +554,6 @@ public sealed class PeerShellTests : IDisposable
                 case StoreMessage.LeaderHeartbeat heartbeat:
                     Heartbeats.Add(heartbeat.Region);
                     break;
-                case StoreMessage.PeerSlept slept:
-                    IsAsleep = true;
-                    LastHibernation = slept.Hibernation;
-                    break;
-                case StoreMessage.PeerWoke:
-                    IsAsleep = false;
-                    break;
                 case StoreMessage.ReplicaDamaged damaged:
                     Damage.Add(damaged.Damage);
                     break;
@@ -554,8 +561,6 @@ public sealed class PeerShellTests : IDisposable
                     throw new NotSupportedException();
             }
         }
-
-        public Hibernation? LastHibernation { get; private set; }
 
         public void MakeSnapshot(SnapshotRequest request) => throw new NotSupportedException();
 

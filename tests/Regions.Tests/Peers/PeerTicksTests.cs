@@ -55,7 +55,7 @@ public sealed class PeerTicksTests
     }
 
     [Fact]
-    public void Hibernating_peer_gets_no_ticks_and_counts_none()
+    public void Idle_peer_gets_no_ticks_and_counts_none()
     {
         _peer.Skip(int.MaxValue);
         Assert.DoesNotContain(true, Advance(1000));

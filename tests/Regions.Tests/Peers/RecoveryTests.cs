@@ -48,7 +48,7 @@ public sealed class RecoveryTests
         var survivor = cluster.Replicas.First(r => !r.Peer.IsLeader);
         ulong[] lost = [.. cluster.Stores.Keys.Where(s => s != survivor.StoreId)];
         cluster.CutOff(survivor.StoreId);
-        survivor.Peer.Membership.IgnoreStores(survivor.Peer.Region.RegionEpoch, lost, minVersion: 0, cluster.Now);
+        survivor.Peer.Membership.IgnoreStores(survivor.Peer.Region.RegionEpoch, lost, minVersion: 0);
         cluster.Tick(100);
         Assert.True(survivor.Peer.IsLeader && oldLeader.Peer.IsLeader);
 
@@ -117,7 +117,7 @@ public sealed class RecoveryTests
         ulong[] lost = [.. cluster.Stores.Keys.Where(s => s != last.StoreId)];
         foreach (var store in lost)
             cluster.CutOff(store);
-        last.Peer.Membership.IgnoreStores(last.Peer.Region.RegionEpoch, lost, minVersion: 0, cluster.Now);
+        last.Peer.Membership.IgnoreStores(last.Peer.Region.RegionEpoch, lost, minVersion: 0);
         cluster.Tick(100);
         Assert.Equal((last.StoreId, PeerRole.Voter), OnlyPeer(cluster));
         var get = TestRead.Get(last, "a");
@@ -147,7 +147,7 @@ public sealed class RecoveryTests
             cluster.CutOff(store);
         cluster.Reconnect(voter.StoreId);
         foreach (var left in new[] { voter, learner })
-            left.Peer.Membership.IgnoreStores(voter.Peer.Region.RegionEpoch, lost, minVersion: 0, cluster.Now);
+            left.Peer.Membership.IgnoreStores(voter.Peer.Region.RegionEpoch, lost, minVersion: 0);
         cluster.Tick(200);
         Assert.Equal((voter.StoreId, PeerRole.Voter), OnlyPeer(cluster));
         Assert.False(cluster.Has(learner.StoreId, 1));
@@ -167,23 +167,12 @@ public sealed class RecoveryTests
 
         cluster.CutOff(leader.StoreId);
         foreach (var learner in learners)
-            learner.Peer.Membership.IgnoreStores(
-                learner.Peer.Region.RegionEpoch,
-                [leader.StoreId],
-                minVersion: 0,
-                cluster.Now
-            );
+            learner.Peer.Membership.IgnoreStores(learner.Peer.Region.RegionEpoch, [leader.StoreId], minVersion: 0);
         cluster.Tick(100);
         Assert.DoesNotContain(learners, learner => learner.Peer.IsLeader);
 
         var heir = learners[1];
-        heir.Peer.Membership.IgnoreStores(
-            heir.Peer.Region.RegionEpoch,
-            [leader.StoreId],
-            minVersion: 0,
-            cluster.Now,
-            isHeir: true
-        );
+        heir.Peer.Membership.IgnoreStores(heir.Peer.Region.RegionEpoch, [leader.StoreId], minVersion: 0, isHeir: true);
         cluster.Tick(200);
         Assert.True(heir.Peer.IsLeader);
         Assert.Equal([(heir.StoreId, PeerRole.Voter)], heir.Peer.Region.Peers.Select(p => (p.StoreId, p.Role)));
@@ -220,11 +209,6 @@ public sealed class RecoveryTests
     {
         foreach (var store in stores)
             _cluster[store, 1]
-                .Peer.Membership.IgnoreStores(
-                    new RegionEpoch { ConfVer = confVer, Version = 1 },
-                    lost,
-                    minVersion,
-                    _cluster.Now
-                );
+                .Peer.Membership.IgnoreStores(new RegionEpoch { ConfVer = confVer, Version = 1 }, lost, minVersion);
     }
 }

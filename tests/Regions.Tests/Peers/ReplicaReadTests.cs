@@ -6,7 +6,7 @@ namespace TiKvActors.Regions.Tests.Peers;
 /// <summary>Tests reads on followers, which ask the leader for its read index.</summary>
 public sealed class ReplicaReadTests
 {
-    private readonly PeerCluster _cluster = new(3, c => c with { HibernateAfterTicks = 5 });
+    private readonly PeerCluster _cluster = new(3);
 
     [Fact]
     public void Follower_returns_the_latest_acknowledged_value()
@@ -85,12 +85,12 @@ public sealed class ReplicaReadTests
     }
 
     [Fact]
-    public void Replica_read_wakes_a_hibernated_region()
+    public void Follower_of_an_idle_region_answers_without_a_tick()
     {
         var leader = _cluster.Elect();
         _cluster.Submit(leader, TestWrite.Put(leader, "k", "v"));
         _cluster.Tick(60);
-        Assert.All(_cluster.Replicas, r => Assert.True(r.Peer.Hibernation.IsAsleep));
+        Assert.All(_cluster.Replicas, r => Assert.Equal(int.MaxValue, r.Peer.IdleTicks));
         var follower = Followers(leader)[0];
         var get = GetFrom(follower);
         _cluster.Submit(follower, get);

@@ -16,7 +16,7 @@ public sealed class StepAsideTests
         {
             var leader = cluster.LeaderOf(1);
             leaders.Add(leader.StoreId);
-            leader.Peer.Transfer.StepAside(cluster.Now);
+            leader.Peer.Transfer.StepAside();
             cluster.Run();
         }
 
@@ -34,7 +34,7 @@ public sealed class StepAsideTests
             var away = isFirst ? others[0] : others[1];
             cluster.CutOff(away.StoreId);
             cluster.Tick(25);
-            leader.Peer.Transfer.StepAside(cluster.Now);
+            leader.Peer.Transfer.StepAside();
             cluster.Run();
             Assert.Equal(others.Single(r => r != away), cluster.LeaderOf(1));
         }
@@ -45,7 +45,7 @@ public sealed class StepAsideTests
     {
         var cluster = new PeerCluster(3);
         var damaged = cluster.Elect();
-        damaged.Peer.Transfer.StepAside(cluster.Now);
+        damaged.Peer.Transfer.StepAside();
         cluster.Run();
         var leader = cluster.LeaderOf(1);
         cluster.CutOff(cluster.Replicas.Single(r => r != damaged && r != leader).StoreId);

@@ -68,7 +68,7 @@ public sealed class ReplicaSurveyTests
         Assert.Empty(Survey(_other, _leader, _one, _other).WhyUnsafeToStop());
     }
 
-    /// <summary>The leader has not noticed anything yet, or hibernates.</summary>
+    /// <summary>The leader has not noticed anything yet.</summary>
     [Fact]
     public void Replica_does_not_count_if_its_store_is_silent_or_stopping_or_it_is_out_of_service()
     {

@@ -16,7 +16,6 @@ public sealed class StorePeersTests : IDisposable, IStoreHost<StorePeersTests.Ha
     private readonly StoreEngines _engines;
     private readonly RegionRanges _ranges = new();
     private readonly StorePeers<Handle> _peers;
-    private readonly List<RaftMessage> _sent = [];
 
     public StorePeersTests()
     {
@@ -94,35 +93,12 @@ public sealed class StorePeersTests : IDisposable, IStoreHost<StorePeersTests.Ha
     }
 
     [Fact]
-    public void Leader_may_not_hibernate_without_a_peer_that_waits_for_its_range()
+    public void Message_creates_no_peer_while_another_region_has_its_range()
     {
         _peers.Start(StartOf(1, "", ""));
         _peers.Deliver(Call(2, "m"));
         Assert.Null(_peers.Find(2));
-        var request = HibernateRequest(2);
-        _peers.Deliver(request);
-        var answer = Assert.Single(_sent);
-        Assert.Equal(
-            (2UL, request.FromPeer, ExtraMessageType.MsgRegionWakeUp),
-            (answer.RegionId, answer.ToPeer, answer.ExtraMsg.Type)
-        );
     }
-
-    [Fact]
-    public void Leader_is_not_kept_awake_for_a_removed_peer()
-    {
-        _peers.Destroyed(2, 102, StartOf(2, "", "m").State!.Region);
-        _peers.Deliver(HibernateRequest(2));
-        Assert.Empty(_sent);
-    }
-
-    private static RaftMessage HibernateRequest(ulong id) =>
-        new(Call(id, ""))
-        {
-            FromPeer = new Protocol.Metapb.Peer { Id = id + 200, StoreId = 2 },
-            Message = null,
-            ExtraMsg = new ExtraMessage { Type = ExtraMessageType.MsgHibernateRequest },
-        };
 
     private static RaftMessage Call(ulong id, string end) =>
         new()
@@ -187,7 +163,7 @@ public sealed class StorePeersTests : IDisposable, IStoreHost<StorePeersTests.Ha
 
     void IStoreHost<Handle>.EndMerged(Handle peer) { }
 
-    void IStoreHost<Handle>.Send(RaftMessage message) => _sent.Add(message);
+    void IStoreHost<Handle>.Send(RaftMessage message) { }
 
     void IStoreHost<Handle>.UnregisterApplier(ulong regionId) { }
 
