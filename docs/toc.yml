@@ -52,6 +52,7 @@
     - href: internals/architecture.md
     - href: internals/performance.md
     - href: internals/wire.md
+    - href: internals/leases.md
     - href: internals/backup.md
     - href: internals/feeds.md
     - href: internals/timeline.md

@@ -17,45 +17,47 @@ internal static class Replicas
     /// <exception cref="LostWriteException">Replicas differ.</exception>
     public static async Task CheckAsync(string root, Func<Task<PlaygroundProcess>> start)
     {
-        // PD may still move a leader between the regions' hibernation and the stop. The new leader's first entry then
+        // PD may still move a leader just before the stop. The new leader's first entry then
         // needs another run.
         const int maxRuns = 3;
         for (var runs = 0; !AreEqual(root); runs++)
         {
             if (runs == maxRuns)
                 throw new LostWriteException(
-                    $"replicas have different applied indexes although all regions hibernated, in {maxRuns} runs"
+                    $"replicas have different applied indexes although all regions were idle, in {maxRuns} runs"
                 );
             await using var playground = await start();
-            await AllHibernateAsync(playground);
+            await AllIdleAsync(playground);
             if (await playground.TerminateAsync() is not 0 and var status)
                 throw new InvalidOperationException($"exit status {status}:\n{playground.Output}");
         }
     }
 
     /// <summary>
-    /// Waits until all peers of all stores hibernate. A peer does so only when it has applied its leader's whole log.
+    /// Waits until all peers of all stores are idle, and so have applied their leader's whole log.
     /// </summary>
-    private static async Task AllHibernateAsync(PlaygroundProcess playground)
+    private static async Task AllIdleAsync(PlaygroundProcess playground)
     {
         await using var tikv = await TikvClient.ConnectAsync(playground.Endpoints);
         var peers = (await tikv.Admin.Regions.ListAsync()).Sum(region => region.Region.Peers.Count);
         using var http = new HttpClient();
-        var hibernating = 0;
         await Eventually.TrueAsync(
             async () =>
-                (hibernating = CountHibernating(await http.GetStringAsync($"{playground.Management}/metrics")))
-                >= peers,
-            () => $"all {peers} peers to hibernate, but only {hibernating} do:\n{playground.Output}"
+            {
+                var metrics = await http.GetStringAsync($"{playground.Management}/metrics");
+                return Sum(metrics, "region_count", "type=\"region\"") >= peers
+                    && Sum(metrics, "active_peers") + Sum(metrics, "unapplied_entries") == 0;
+            },
+            () => $"all {peers} peers to be idle:\n{playground.Output}"
         );
     }
 
-    private static int CountHibernating(string metrics) =>
+    private static int Sum(string metrics, string name, string label = "") =>
         metrics
             .Split('\n')
             .Where(line =>
-                line.StartsWith("tikv_raftstore_hibernated_peer_state{", StringComparison.Ordinal)
-                && line.Contains("state=\"hibernated\"", StringComparison.Ordinal)
+                line.StartsWith($"tikv_raftstore_{name}{{", StringComparison.Ordinal)
+                && line.Contains(label, StringComparison.Ordinal)
             )
             .Sum(line => int.Parse(line.Split(' ')[^1], CultureInfo.InvariantCulture));
 

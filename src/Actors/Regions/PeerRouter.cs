@@ -27,6 +27,9 @@ internal sealed class PeerRouter
 
     public IReadOnlyCollection<KeyValuePair<ulong, IActorRef>> Peers => _peers.ToArray();
 
+    /// <summary>The number of peers that have something outstanding.</summary>
+    public int Active => _ticking.Count;
+
     /// <summary>The peers that need the last tick of the store. Each is returned once.</summary>
     public IEnumerable<IActorRef> PeersToTick => _ticking.Where(p => p.Value.IsDue()).Select(p => p.Key);
 

@@ -5,6 +5,7 @@ using Akka.Dispatch;
 using Akka.Dispatch.MessageQueues;
 using TiKvActors.Actors.Regions;
 using TiKvActors.Protocol;
+using TiKvActors.Regions.Peers;
 
 namespace TiKvActors.Actors.Tests.Cluster;
 
@@ -32,6 +33,7 @@ internal sealed class CountingMailbox(Settings settings, Config config)
     internal sealed class Counts
     {
         public long Messages,
+            Requests,
             RaftMessages,
             RaftBytes,
             JournalEvents,
@@ -54,6 +56,9 @@ internal sealed class CountingMailbox(Settings settings, Config config)
                 case StoreRaftBatch { Batch.Msgs: var messages } batch:
                     Interlocked.Add(ref counts.RaftMessages, messages.Count);
                     Interlocked.Add(ref counts.RaftBytes, batch.CalculateSize());
+                    break;
+                case PeerMessage.Submit or PeerMessage.SubmitInternal:
+                    Interlocked.Increment(ref counts.Requests);
                     break;
                 case JournalWriter.Write write:
                     Interlocked.Increment(ref counts.JournalEvents);

@@ -197,37 +197,31 @@ public sealed class GarbageCollectionTests
 
     [Fact]
     [Trait("Tier", "Full")]
-    public async Task Regions_without_garbage_stay_hibernated_during_a_collection()
+    public async Task Regions_without_garbage_get_no_request_during_a_collection()
     {
-        await using var cluster = await TestCluster.StartAsync(config: ByHand);
+        await using var cluster = await TestCluster.StartAsync(config: $"{ByHand}\n{CountingMailbox.Hocon}");
         await using var tikv = await ActorClient.ConnectAsync(EndpointsOf(cluster));
         var client = tikv.Transactions;
         var admin = tikv.Admin;
         await WriteAsync(client, "1");
         // The first runs search every region, and its log is compacted once more. Repeat until a run leaves all regions
-        // hibernated.
+        // alone.
         for (var runs = 1; ; runs++)
         {
-            await Eventually.TrueAsync(async () => await AwakeAsync(cluster) == 0, "all regions hibernate");
+            var before = RequestsOf(cluster);
             var begun = (await admin.Gc.AdvanceTxnSafePointAsync(await admin.GetTimestampAsync())).NewTxnSafePoint;
             await Eventually.TrueAsync(
                 () => cluster.Running.All(n => n.Tikv.Node!.SafePoints.Gc == begun),
                 "all stores know of the safe point"
             );
-            // A region that was woken for the collection would stay awake for some seconds.
-            if (await AwakeAsync(cluster) == 0)
+            if (RequestsOf(cluster) == before)
                 break;
             Assert.InRange(runs, 1, 5);
         }
     }
 
-    private static async Task<int> AwakeAsync(TestCluster cluster)
-    {
-        var awake = 0;
-        foreach (var node in cluster.Running)
-            awake += (await node.PeersAsync()).Count(p => !p.IsAsleep);
-        return awake;
-    }
+    private static long RequestsOf(TestCluster cluster) =>
+        cluster.Running.Sum(n => CountingMailbox.Of(n.System).Requests);
 
     private static string EndpointsOf(TestCluster cluster) =>
         string.Join(',', cluster.Nodes.Select(n => $"127.0.0.1:{n.Port}"));

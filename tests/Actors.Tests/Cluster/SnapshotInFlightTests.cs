@@ -41,13 +41,13 @@ public sealed class SnapshotInFlightTests
     }
 
     /// <summary>
-    /// The store can't create the new region's peer while the parent has the range. The leader must not hibernate
+    /// The store can't create the new region's peer while the parent has the range. The leader must not become idle
     /// without that peer.
     /// </summary>
     [Fact]
     public async Task Idle_region_gets_its_replica_as_soon_as_its_parent_has_freed_the_range()
     {
-        await using var cluster = await StartAsync("tikv.region.hibernate-after = 300ms");
+        await using var cluster = await StartAsync();
         await using var load = new WriteLoad(cluster.Client, valueBytes: 1000);
         var (away, held) = await ReturnAsync(cluster, load, FailPoints.ChunkStaged);
         using (held)
@@ -56,8 +56,8 @@ public sealed class SnapshotInFlightTests
             await load.ProgressAsync(100);
             await load.StopAsync();
             await Eventually.TrueAsync(
-                () => cluster.Nodes.Any(n => n.Tikv.Counters.Hibernated > 0),
-                "a peer of the new region hibernates"
+                async () => (await cluster.LeaderOfAsync("a")).Status.Followers.Any(f => f.SilentChecks >= 3),
+                "the new region's leader takes the peer for absent"
             );
         }
 
@@ -192,25 +192,5 @@ public sealed class SnapshotInFlightTests
         var held = new Hold(away.Tikv.FailPoints, place);
         await held.Reached;
         return (away, held);
-    }
-
-    /// <summary>Blocks the first thread that reaches a fail point until this object is disposed.</summary>
-    private sealed class Hold : IDisposable
-    {
-        private readonly TaskCompletionSource _reached = new(TaskCreationOptions.RunContinuationsAsynchronously);
-        private readonly ManualResetEventSlim _released = new(false);
-        private int _comers;
-
-        public Hold(FailPoints failPoints, string place) => failPoints.Set(place, () =>
-            {
-                if (Interlocked.Increment(ref _comers) > 1)
-                    return;
-                _reached.SetResult();
-                _released.Wait();
-            });
-
-        public Task Reached => _reached.Task.WaitAsync(TimeSpan.FromSeconds(60));
-
-        public void Dispose() => _released.Set();
     }
 }

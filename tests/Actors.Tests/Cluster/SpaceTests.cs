@@ -3,7 +3,7 @@ using TiKvActors.Client;
 
 namespace TiKvActors.Actors.Tests.Cluster;
 
-/// <summary>Lets data go away from clusters whose regions hibernate. Nobody helps them to return the space.</summary>
+/// <summary>Lets data go away from clusters whose regions are idle. Nobody helps them to return the space.</summary>
 [Trait("Tier", "Full")]
 public sealed class SpaceTests
 {
@@ -15,7 +15,7 @@ public sealed class SpaceTests
 
     private const string Config = """
         tikv.disk.reclaim-interval = 500ms
-        tikv.region { split-size = 8 MiB, max-entry-size = 1 MiB, hibernate-after = 300ms }
+        tikv.region { split-size = 8 MiB, max-entry-size = 1 MiB }
         tikv.pd { max-merge-region-size = 1 MiB, split-merge-interval = 1s }
         tikv.gc { life-time = 1h, run-interval = 1s }
         """;
@@ -43,8 +43,8 @@ public sealed class SpaceTests
         await Eventually.TrueAsync(
             async () =>
                 (await cluster.Client.RegionsAsync()).Count >= 4
-                && cluster.Nodes.All(n => n.Tikv.Counters.Hibernated >= 4),
-            "the regions have split, and hibernate"
+                && cluster.Nodes.All(n => n.Tikv.Node!.Services!.Router is { Serving: >= 4, Active: 0 }),
+            "the regions have split, and are idle"
         );
         Assert.All(cluster.Nodes, node => Assert.InRange(BytesOf(node), Keys * ValueBytes, long.MaxValue));
 

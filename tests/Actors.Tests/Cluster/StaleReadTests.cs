@@ -62,7 +62,7 @@ public sealed class StaleReadTests(StaleReadTests.OneRegion shared)
             await Eventually.TrueAsync(async () => await SafeTsAsync(node) > written, "the safe timestamp advances");
         }
 
-        await Eventually.TrueAsync(async () => await AllAsync(p => p.IsAsleep), "the region sleeps");
+        await Eventually.TrueAsync(async () => await AllAsync(p => p.IsIdle), "the region is idle");
         var before = await SafeTsAsync(_cluster.Node(2));
         await Eventually.TrueAsync(
             async () => await SafeTsAsync(_cluster.Node(2)) > before,
@@ -73,7 +73,7 @@ public sealed class StaleReadTests(StaleReadTests.OneRegion shared)
                 "19",
                 (await ReadAsync(node, await SafeTsAsync(node), c => c.StaleRead = true)).Value.ToStringUtf8()
             );
-        Assert.True(await AllAsync(p => p.IsAsleep));
+        Assert.True(await AllAsync(p => p.IsIdle));
 
         var now = (await Transactions.SnapshotAsync()).Timestamp + (ulong)TimestampLayout.Compose(60_000, 0);
         foreach (var node in _cluster.Nodes)

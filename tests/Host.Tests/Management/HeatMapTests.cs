@@ -24,7 +24,7 @@ public class HeatMapTests
             "a leader"
         );
 
-        // A short burst, half of which is served by a leader that then steps down. After it the region hibernates.
+        // A short burst, half of which is served by a leader that then steps down. After it the region is idle.
         await WriteAsync();
         // A verification waits for all replicas. Otherwise the next leader might still apply these writes, and count
         // them again.

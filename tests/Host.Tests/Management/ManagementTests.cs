@@ -28,7 +28,7 @@ public class ManagementTests
         "tikv_pd_inconsistent_regions gauge",
         "tikv_pd_verifications_total counter",
         "tikv_process_refused_connections_total counter",
-        "tikv_raftstore_hibernated_peer_state gauge",
+        "tikv_raftstore_active_peers gauge",
         "tikv_raftstore_region_count gauge",
         "tikv_store_acknowledged_writes_total counter",
         "tikv_store_collected_records_total counter",

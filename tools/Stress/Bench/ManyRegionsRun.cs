@@ -20,6 +20,9 @@ internal sealed class ManyRegionsRun(int regions, TimeSpan idleTime, Action<Regi
 {
     private const int Stores = 3;
 
+    /// <summary>After the loss of a store, this many keys of different regions are read first.</summary>
+    private const int SampleKeys = 20;
+
     private static readonly TikvClientOptions _options = new()
     {
         ConnectTimeout = TimeSpan.FromMinutes(5),
@@ -79,7 +82,18 @@ internal sealed class ManyRegionsRun(int regions, TimeSpan idleTime, Action<Regi
             });
         }
 
-        await StepAsync($"loss of store {Stores}", cluster.Nodes[Stores - 1].KillAsync);
+        // The last store has just handed its leaders over, so the first one is killed.
+        var sample = _keys.Chunk((_keys.Count / SampleKeys) + 1).Select(keys => keys[^1]).ToList();
+        await StepAsync(
+            $"loss of store 1: {sample.Count} keys",
+            async () =>
+            {
+                await cluster.Nodes[0].KillAsync();
+                await client.Raw.BatchGetAsync(sample, cancellation);
+            },
+            reads: false
+        );
+        await StepAsync("loss of store 1: the other keys", () => Task.CompletedTask);
 
         async Task StepAsync(string name, Func<Task> run, bool reads = true)
         {

@@ -1,23 +1,24 @@
 using TiKvActors.Protocol;
+using TiKvActors.Protocol.Kvrpcpb;
+using TiKvActors.Regions;
 using TiKvActors.Regions.Peers;
 
 namespace TiKvActors.Actors.Tests.Cluster;
 
-public sealed class HibernationTests
+public sealed class IdleRegionTests
 {
     /// <summary>
     /// The nodes don't form an Akka cluster here, so the stores themselves have to notice that a node has stopped.
     /// </summary>
     [Fact]
-    public async Task Hibernated_region_elects_a_new_leader_when_its_leaders_node_stops()
+    public async Task Idle_region_elects_a_new_leader_when_its_leaders_node_stops()
     {
-        await using var cluster = await TestCluster.StartAsync(3, "tikv.region.hibernate-after = 300ms");
+        await using var cluster = await TestCluster.StartAsync();
         await cluster.Client.SplitAsync("m");
         // The test stops the leader's node. That must not be node 1, which runs PD.
         await cluster.MoveLeadershipAsync("a", cluster.Node(2));
         await cluster.Client.PutAsync("a", "1");
-        await AllAsleepAsync(cluster, regions: 2);
-        Assert.All(cluster.Nodes, n => Assert.Equal(2, n.Tikv.Counters.Hibernated));
+        await AllIdleAsync(cluster, regions: 2);
         var before = await cluster.LeaderOfAsync("a");
         Assert.Equal(cluster.Node(2), before.Node);
 
@@ -29,21 +30,18 @@ public sealed class HibernationTests
         await cluster.Client.PutAsync("b", "2");
 
         before.Node.Start();
-        await AllAsleepAsync(cluster, regions: 2);
+        await AllIdleAsync(cluster, regions: 2);
         await cluster.AllReplicasAreEqualAsync();
         Assert.Equal("1", await cluster.Client.GetAsync("a"));
         Assert.Equal("2", await cluster.Client.GetAsync("b"));
     }
 
     [Fact]
-    public async Task Hibernated_region_carries_out_a_step_of_PD_at_once()
+    public async Task Idle_region_carries_out_a_step_of_PD_at_once()
     {
-        await using var cluster = await TestCluster.StartAsync(
-            3,
-            "tikv { region.hibernate-after = 300ms, store.region-heartbeat-interval = 1h }"
-        );
+        await using var cluster = await TestCluster.StartAsync(3, "tikv.store.region-heartbeat-interval = 1h");
         await cluster.Client.PutAsync("a", "1");
-        await AllAsleepAsync(cluster, regions: 1);
+        await AllIdleAsync(cluster, regions: 1);
         var before = await cluster.LeaderOfAsync("a");
         var target = cluster.Nodes.First(n => n != before.Node);
         var answer = await cluster.Client.AskPdAsync<AddOperatorResponse>(
@@ -56,15 +54,36 @@ public sealed class HibernationTests
         );
     }
 
-    private static Task AllAsleepAsync(TestCluster cluster, int regions) =>
+    [Fact]
+    public async Task Leader_whose_actor_hangs_is_replaced_while_its_store_lives()
+    {
+        await using var cluster = await TestCluster.StartAsync();
+        await cluster.Client.PutAsync("a", "1");
+        await AllIdleAsync(cluster, regions: 1);
+        var hung = await cluster.LeaderOfAsync("a");
+        var others = cluster.Nodes.Where(n => n != hung.Node).ToList();
+        Task late;
+
+        using (new Hold(hung.Node.Tikv.FailPoints, RegionFailPoints.BeforeRead))
+        {
+            late = cluster.Client.AskLeaderAsync(hung, new RawGetRequest { Key = TestClient.Key("a") });
+            await Eventually.TrueAsync(() => others.Any(n => n.Tikv.Counters.Leaders == 1), "another store leads");
+        }
+
+        await late;
+        await cluster.Client.PutAsync("a", "2");
+        await cluster.AllReplicasAreEqualAsync();
+    }
+
+    private static Task AllIdleAsync(TestCluster cluster, int regions) =>
         Eventually.TrueAsync(
             async () =>
             {
                 var peers = new List<PeerStatus>();
                 foreach (var node in cluster.Nodes)
                     peers.AddRange(await node.PeersAsync());
-                return peers.Count == regions * cluster.Nodes.Count && peers.All(p => p.IsAsleep);
+                return peers.Count == regions * cluster.Nodes.Count && peers.All(p => p.IsIdle);
             },
-            "all peers hibernate"
+            "all peers are idle"
         );
 }
