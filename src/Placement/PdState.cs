@@ -160,7 +160,7 @@ public sealed class PdState
         On<ReportVersionRequest, ClusterVersionResponse>(Needs.Serving, _versions.Report);
         On<HoldClusterVersionRequest, ClusterVersionResponse>(Needs.ClusterId, _versions.Hold);
 
-        _tracker = new RegionTracker(Regions, _ids, _controller, merges);
+        _tracker = new RegionTracker(_incarnations, Regions, views, _ids, _controller, merges);
         var queries = new RegionQueries(Regions);
         var inspector = new RegionInspector(_stores, Regions, _operators, rules, _health);
         var explainer = new RegionExplainer(views, inspector, rules, _controller, merges, _schedulers);
@@ -539,6 +539,7 @@ public sealed class PdState
                 break;
             case KeyspaceChanged changed:
                 _keyspaces.Put(changed.Keyspace);
+                _patrol.Hurry();
                 break;
             case AccessPolicy policy:
                 _access.Saved = policy;

@@ -9,16 +9,20 @@ namespace TiKvActors.Regions;
 /// What a leader shows to other threads for as long as it leads one range of keys. A split or a merge begins a new
 /// leadership, so the load is counted for the range that it had. Thread-safe.
 /// </summary>
-public sealed class Leadership(Region region, RegionLoad load, TimeSpan beganAt)
+public sealed class Leadership(Leaderships store, Region region, RegionLoad load, TimeSpan beganAt)
 {
     private readonly Lock _gate = new();
     private LoadTotals _taken = load.Totals;
     private LoadTotals? _final;
     private LoadTotals _reported = load.Totals;
     private TimeSpan _reportedAt = beganAt;
+    private bool _hasReported;
     private RegionHeartbeat? _heartbeat;
     private RangeSize? _size;
     private long _logLag;
+
+    /// <summary>Whether the store knows that there was a change since the last heartbeat.</summary>
+    private volatile bool _hasChanged;
 
     public ulong RegionId { get; } = region.Id;
 
@@ -51,7 +55,13 @@ public sealed class Leadership(Region region, RegionLoad load, TimeSpan beganAt)
     public void SetSize(RangeSize? size)
     {
         lock (_gate)
+        {
+            if (_size == size)
+                return;
             _size = size;
+        }
+
+        NoteChange();
     }
 
     /// <param name="heartbeat">What PD should know of the region, without statistics.</param>
@@ -59,13 +69,29 @@ public sealed class Leadership(Region region, RegionLoad load, TimeSpan beganAt)
     {
         lock (_gate)
             _heartbeat = heartbeat;
+        NoteChange();
+    }
+
+    /// <summary>
+    /// Has the region included in its store's next report. Only the first call after a heartbeat takes a lock.
+    /// </summary>
+    internal void NoteChange()
+    {
+        if (_hasChanged)
+            return;
+        _hasChanged = true;
+        store.NoteChange(RegionId);
     }
 
     /// <summary>
     /// Returns a heartbeat for PD, with the load since the last one that had statistics; null if none is set yet.
     /// </summary>
-    public RegionHeartbeat? TakeHeartbeat(TimeSpan now)
+    /// <param name="lastReportAt">
+    /// When the store last reported. A region that was left out had no load until then.
+    /// </param>
+    public RegionHeartbeat? TakeHeartbeat(TimeSpan lastReportAt, TimeSpan now)
     {
+        _hasChanged = false;
         lock (_gate)
         {
             // PD limits moves by the region's size, so it must not take an unknown size for 0. It keeps the last one
@@ -74,6 +100,7 @@ public sealed class Leadership(Region region, RegionLoad load, TimeSpan beganAt)
                 return _heartbeat;
             var totals = load.Totals;
             var recent = totals - _reported;
+            var since = _hasReported && lastReportAt > _reportedAt ? lastReportAt : _reportedAt;
             var statistics = new RegionStatistics
             {
                 ApproximateSize = (ulong)size.Bytes,
@@ -84,10 +111,11 @@ public sealed class Leadership(Region region, RegionLoad load, TimeSpan beganAt)
                 ReadKeys = (ulong)recent.ReadRows,
                 WriteRequests = (ulong)recent.WriteRequests,
                 ReadRequests = (ulong)recent.ReadRequests,
-                Millis = (ulong)(now - _reportedAt).TotalMilliseconds,
+                Millis = (ulong)(now - since).TotalMilliseconds,
             };
             _reported = totals;
             _reportedAt = now;
+            _hasReported = true;
             return new RegionHeartbeat(_heartbeat) { Statistics = statistics };
         }
     }
@@ -106,9 +134,10 @@ public sealed class Leadership(Region region, RegionLoad load, TimeSpan beganAt)
     /// <returns>Whether there is load that has not been taken.</returns>
     public bool End()
     {
-        SetSize(null);
+        load.Leadership = null;
         lock (_gate)
         {
+            _size = null;
             _final = load.Totals;
             return _final != _taken;
         }

@@ -1,5 +1,5 @@
 using System.Collections.Concurrent;
-using TiKvActors.Protocol;
+using TiKvActors.Protocol.Metapb;
 
 namespace TiKvActors.Regions;
 
@@ -11,30 +11,61 @@ public sealed class Leaderships
 
     private readonly ConcurrentDictionary<ulong, Leadership> _current = new();
     private readonly ConcurrentQueue<Leadership> _ended = new();
+    private readonly Lock _gate = new();
+    private HashSet<ulong> _changed = [];
 
-    public int Count => _current.Count;
+    // Counted here, because the dictionary takes all of its locks to count.
+    private int _count;
 
-    public IEnumerable<ulong> RegionIds => _current.Keys;
+    public int Count => Volatile.Read(ref _count);
+
+    public IEnumerable<ulong> RegionIds => _current.Select(entry => entry.Key);
 
     /// <summary>Enumerates without a lock and without a copy.</summary>
     public IEnumerable<Leadership> Current => _current.Select(entry => entry.Value);
 
     public bool Contains(ulong regionId) => _current.ContainsKey(regionId);
 
-    public IEnumerable<RegionHeartbeat> TakeHeartbeats(TimeSpan now) =>
-        Current.Select(leadership => leadership.TakeHeartbeat(now)).OfType<RegionHeartbeat>();
+    public Leadership? Find(ulong regionId) => _current.GetValueOrDefault(regionId);
+
+    /// <summary>
+    /// Returns the regions that have changed since the last call. The caller must take their heartbeats, or it doesn't
+    /// learn of further changes.
+    /// </summary>
+    internal HashSet<ulong> TakeChanged()
+    {
+        lock (_gate)
+        {
+            var changed = _changed;
+            _changed = [];
+            return changed;
+        }
+    }
+
+    internal void NoteChange(ulong regionId)
+    {
+        lock (_gate)
+            _changed.Add(regionId);
+    }
 
     /// <summary>Adds a leadership, and ends the region's previous one.</summary>
-    public void Begin(Leadership leadership)
+    public Leadership Begin(Region region, RegionLoad load, TimeSpan now)
     {
-        _current.TryGetValue(leadership.RegionId, out var previous);
-        _current[leadership.RegionId] = leadership;
-        Retire(previous);
+        if (Find(region.Id) is { } previous)
+            Retire(previous);
+        else
+            Interlocked.Increment(ref _count);
+        var leadership = new Leadership(this, region, load, now);
+        _current[region.Id] = leadership;
+        load.Leadership = leadership;
+        return leadership;
     }
 
     public void End(ulong regionId)
     {
-        _current.TryRemove(regionId, out var previous);
+        if (!_current.TryRemove(regionId, out var previous))
+            return;
+        Interlocked.Decrement(ref _count);
         Retire(previous);
     }
 
@@ -49,9 +80,9 @@ public sealed class Leaderships
         return all;
     }
 
-    private void Retire(Leadership? leadership)
+    private void Retire(Leadership leadership)
     {
-        if (leadership is not null && leadership.End() && _ended.Count < MaxEnded)
+        if (leadership.End() && _ended.Count < MaxEnded)
             _ended.Enqueue(leadership);
     }
 }

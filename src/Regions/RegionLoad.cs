@@ -14,6 +14,9 @@ public sealed class RegionLoad(StoreCounters store)
     private long _writeRequests;
     private long _readRequests;
 
+    /// <summary>The leadership that is told of new load; null unless the peer leads.</summary>
+    internal Leadership? Leadership { get; set; }
+
     public LoadTotals Totals =>
         new(
             Volatile.Read(ref _writtenBytes),
@@ -29,6 +32,7 @@ public sealed class RegionLoad(StoreCounters store)
     {
         _writeRequests += writes;
         _readRequests += reads;
+        Leadership?.NoteChange();
     }
 
     public void AddWritten(long bytes, long rows)
@@ -36,6 +40,7 @@ public sealed class RegionLoad(StoreCounters store)
         _writtenBytes += bytes;
         _writtenRows += rows;
         store.AddWritten(bytes, rows);
+        Leadership?.NoteChange();
     }
 
     /// <summary>Adds the response to a read. Thread-safe.</summary>
@@ -44,6 +49,7 @@ public sealed class RegionLoad(StoreCounters store)
         Interlocked.Add(ref _readBytes, bytes);
         Interlocked.Add(ref _readRows, rows);
         store.AddRead(bytes, rows);
+        Leadership?.NoteChange();
     }
 
     /// <summary>Adds the time that a reader has spent on a scan. Thread-safe.</summary>

@@ -164,6 +164,19 @@ public sealed class KeyspacesTests
     }
 
     [Fact]
+    public void Idle_region_is_split_for_a_new_keyspace_without_a_heartbeat()
+    {
+        Report(3, "r000001", "x000000");
+        Persist(_pd.Schedule(default, Wall, new Random(1)));
+        Assert.Empty(_pd.TakePushes());
+
+        Ask<CreateKeyspaceResponse>(new CreateKeyspaceRequest { Name = "orders" });
+        Persist(_pd.Schedule(default, Wall, new Random(1)));
+        var step = Assert.Single(Assert.Single(_pd.TakePushes()).Steps.Steps);
+        Assert.Equal([Bound("r000002")], step.SplitRegion.Keys);
+    }
+
+    [Fact]
     public void Regions_of_raw_and_transactional_keys_do_not_merge()
     {
         ReportRegionsBetweenKeyKinds(size: 1);

@@ -128,7 +128,7 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
     protected abstract void AskForAddresses();
 
     /// <summary>Called when the leader of a region here has a heartbeat for PD.</summary>
-    protected virtual void OnRegionHeartbeat(RegionHeartbeat heartbeat) { }
+    protected virtual void OnHeartbeatDue(ulong regionId) { }
 
     /// <summary>Called when one more replica here is known to be damaged.</summary>
     protected virtual void OnDamage() { }
@@ -237,8 +237,8 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
             case StoreRaftBatch batch:
                 OnRaftBatch(batch);
                 return true;
-            case StoreMessage.LeaderHeartbeat heartbeat:
-                OnRegionHeartbeat(heartbeat.Region);
+            case StoreMessage.HeartbeatDue due:
+                OnHeartbeatDue(due.RegionId);
                 return true;
             case TickTimer:
                 Tick();

@@ -41,7 +41,7 @@ internal sealed partial class Store
     private APIVersion _apiVersion;
     private bool _isRegistered;
     private bool _isBootstrapped;
-    private readonly List<RegionHeartbeat> _heartbeats = [];
+    private RegionReports _reports = null!;
 
     /// <summary>The address from which each store last sent, if it is the store's registered one.</summary>
     private readonly Dictionary<ulong, Address> _senderAddresses = [];
@@ -55,11 +55,6 @@ internal sealed partial class Store
 
     /// <summary>How often the store asks PD whether the cluster's other initial stores have registered.</summary>
     private static readonly TimeSpan _bootstrapCheckInterval = TimeSpan.FromMilliseconds(100);
-
-    /// <summary>
-    /// The maximum number of heartbeats in one message. Keeps the message well below the maximum frame size.
-    /// </summary>
-    private const int MaxHeartbeats = 4096;
 
     private RequestHeader PdHeader() =>
         new() { ClusterId = _services?.ClusterId ?? _clusterId, SenderId = _services?.StoreId ?? 0 };
@@ -131,6 +126,7 @@ internal sealed partial class Store
     private void BeginRegistration()
     {
         _startedAt = _loadReportedAt = _services.Clock.UnixSeconds;
+        _reports = new RegionReports(_services.Counters.Leaderships, SendReport);
         LearnAddresses(_node.StoresFile.Read());
         Timers.StartPeriodicTimer("ask", Ask.Instance, TimeSpan.Zero, _settings.Store.PdRetryInterval);
         Timers.StartPeriodicTimer("heartbeat", Heartbeat.Instance, _settings.Store.PdHeartbeatInterval);
@@ -233,11 +229,10 @@ internal sealed partial class Store
                 AskForSafePoints();
                 return true;
             case SendHeartbeats:
-                SendAllHeartbeats();
+                _reports.SendUrgent(_services.Clock.Now);
                 return true;
             case ReportRegionsDue:
-                foreach (var heartbeat in _services.Counters.Leaderships.TakeHeartbeats(_services.Clock.Now))
-                    OnRegionHeartbeat(heartbeat);
+                _reports.Poll();
                 return true;
             case IPdResponse when !IsFromPd:
                 return true;
@@ -476,29 +471,23 @@ internal sealed partial class Store
             AskForStores();
     }
 
-    /// <summary>
-    /// Collects the heartbeats of this store's regions for one tick interval. Then the store sends them to PD in one
-    /// message.
-    /// </summary>
-    protected override void OnRegionHeartbeat(RegionHeartbeat heartbeat)
+    /// <summary>Collects urgent heartbeats for one tick interval, so that they share a message.</summary>
+    protected override void OnHeartbeatDue(ulong regionId)
     {
-        _heartbeats.Add(heartbeat);
-        if (_heartbeats.Count == MaxHeartbeats)
-            Self.Tell(SendHeartbeats.Instance);
-        else if (_heartbeats.Count == 1)
+        if (!_reports.HasUrgent)
             Timers.StartSingleTimer("heartbeats", SendHeartbeats.Instance, _settings.Store.TickInterval);
+        _reports.AddUrgent(regionId);
     }
 
-    private void SendAllHeartbeats()
+    private void SendReport(RegionHeartbeatsRequest request)
     {
-        if (_heartbeats.Count == 0)
-            return;
-        _pd.Tell(new RegionHeartbeatsRequest { Header = PdHeader(), Heartbeats = { _heartbeats } }, Self);
-        _heartbeats.Clear();
+        request.Header = PdHeader();
+        _pd.Tell(request, Self);
     }
 
     private void OnHeartbeatsAnswered(RegionHeartbeatsResponse response)
     {
+        _reports.Answered(response, _services.Clock.Now);
         foreach (var step in response.Steps)
             _services.Router.Find(step.RegionId)?.Tell(step);
         foreach (var wanted in response.Verifications)

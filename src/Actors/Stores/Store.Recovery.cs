@@ -66,15 +66,15 @@ internal sealed partial class Store
     {
         if (read.Number == _currentRecoveryRequest)
             _currentRecoveryRequest = 0;
-        for (var sent = 0; sent == 0 || sent < read.Regions.Count; sent += MaxHeartbeats)
+        for (var sent = 0; sent == 0 || sent < read.Regions.Count; sent += RegionReports.MaxRegions)
         {
             _pd.Tell(
                 new StorePeersRequest
                 {
                     Header = PdHeader(),
                     Number = read.Number,
-                    Regions = { read.Regions.Skip(sent).Take(MaxHeartbeats) },
-                    LearnerIndices = { read.LearnerIndices.Skip(sent).Take(MaxHeartbeats).ToDictionary() },
+                    Regions = { read.Regions.Skip(sent).Take(RegionReports.MaxRegions) },
+                    LearnerIndices = { read.LearnerIndices.Skip(sent).Take(RegionReports.MaxRegions).ToDictionary() },
                     HeardAt = { _node.StoresFile.HeardAt },
                     Total = (uint)read.Regions.Count,
                 },

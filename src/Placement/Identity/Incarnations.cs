@@ -11,6 +11,8 @@ namespace TiKvActors.Placement.Identity;
 /// <param name="address">The host:port of its node.</param>
 public sealed class Incarnations(ByteString self, string address)
 {
+    public ByteString Self => self;
+
     /// <summary>The newest incarnation whose start is durable.</summary>
     public IncarnationStarted? Newest { get; set; }
 

@@ -12,7 +12,9 @@ namespace TiKvActors.Placement.Regions;
 /// Follows the heartbeats and splits that leaders report, and answers each heartbeat with the region's next step.
 /// </summary>
 internal sealed class RegionTracker(
+    Incarnations incarnations,
     RegionTable regions,
+    ClusterViews views,
     IdAllocator ids,
     OperatorController controller,
     MergeChecker merges
@@ -91,10 +93,20 @@ internal sealed class RegionTracker(
     }
 
     /// <summary>
-    /// Handles the heartbeats of unchanged regions. Asks for a full one if a region differs from what PD knows.
+    /// Answers a store's poll, or handles its short heartbeats. Asks for a full one if a region's epoch or leader
+    /// differs from what PD knows.
     /// </summary>
     public void ShortHeartbeats(RegionHeartbeatsRequest request, PdCall<RegionHeartbeatsResponse> call)
     {
+        if (request.Heartbeats.Count == 0)
+        {
+            call.Response.Incarnation = incarnations.Self;
+            call.Response.Unsettled.AddRange(regions.UnsettledOn(request.Header.SenderId));
+            return;
+        }
+
+        call.Response.Number = request.Number;
+        var view = views.Cached(call.Now);
         foreach (var heartbeat in request.Heartbeats)
         {
             if (
@@ -115,6 +127,8 @@ internal sealed class RegionTracker(
             regions.Report(known.Region.Id, leader, known.Term, heartbeat.Statistics, pending);
             if (controller.NextStep(known, call.Events, call.Now) is { } step)
                 call.Response.Steps.Add(step);
+            else if (!known.HasLoad && !controller.NeedsStep(known, view))
+                regions.Settle(known);
         }
     }
 

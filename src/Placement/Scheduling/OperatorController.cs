@@ -46,6 +46,13 @@ public sealed class OperatorController(
         return begun;
     }
 
+    /// <summary>Returns whether the region is not as it should be, even if its next step has to wait.</summary>
+    internal bool NeedsStep(RegionInfo info, ClusterView view) =>
+        operators.Find(info.Region.Id) is not null
+        || new ReplicaChecker(view).Check(info) is not null
+        || LeaderChecker.FindBetter(info, view).Count > 0
+        || borders.In(info.Region).Count > 0;
+
     /// <summary>Decides a region's next step, and writes it into the answer to its leader's heartbeat.</summary>
     internal void WriteNextStep(RegionInfo info, RegionHeartbeatResponse answer, List<IMessage> events, TimeSpan now)
     {
@@ -79,6 +86,8 @@ public sealed class OperatorController(
     {
         var running = operators.Find(info.Region.Id);
         var seenAt = running?.SeenAt;
+        // The step may get lost, or have to wait.
+        regions.Unsettle(info);
         var step = NextStep(info, events, now);
         // Only heartbeats show that the region's leader is alive.
         if (seenAt is { } seen)

@@ -2,12 +2,13 @@ using Google.Protobuf;
 using TiKvActors.Placement.Checkers;
 using TiKvActors.Placement.Operators;
 using TiKvActors.Placement.Rules;
+using TiKvActors.Protocol;
 
 namespace TiKvActors.Placement.Scheduling;
 
 /// <summary>
-/// Walks through all regions, a slice at a time. Finds those that need a repair without waiting for their heartbeats,
-/// and small ones that can merge. Not durable.
+/// Walks through all regions, a slice at a time. Finds those that need a step though they have not changed, and
+/// small ones that can merge. Not durable.
 /// </summary>
 internal sealed class Patrol(
     ClusterViews views,
@@ -19,7 +20,7 @@ internal sealed class Patrol(
     /// <summary>The number of regions that are checked in one run.</summary>
     private const int SliceSize = 1024;
 
-    /// <summary>A new round begins at most this often. Regions with a heartbeat are checked then, too.</summary>
+    /// <summary>The time between two rounds while no store, setting, rule or keyspace changes.</summary>
     private static readonly TimeSpan _interval = TimeSpan.FromSeconds(10);
 
     /// <summary>The key at which the next slice begins; empty between two rounds.</summary>
@@ -27,6 +28,7 @@ internal sealed class Patrol(
 
     private TimeSpan? _roundBegan;
     private int _incompleteInRound;
+    private List<(StoreCondition Condition, bool HasJustReturned)> _conditions = [];
 
     /// <summary>The id of the last region that was found without enough voters; 0 if there was none.</summary>
     public ulong LastIncompleteRegion { get; private set; }
@@ -42,9 +44,13 @@ internal sealed class Patrol(
         views.ForgetWellPlaced();
     }
 
+    /// <summary>Makes the next round begin without a pause.</summary>
+    public void Hurry() => _roundBegan = null;
+
     public void Run(List<IMessage> events, bool mergesRegions, TimeSpan now)
     {
         var view = views.Cached(now);
+        WatchStores(view);
         if (_nextKey.IsEmpty)
         {
             if (now - _roundBegan < _interval)
@@ -57,7 +63,6 @@ internal sealed class Patrol(
 
         var slice = view.Regions.Scan(_nextKey, ByteString.Empty, SliceSize);
         _nextKey = slice.Count < SliceSize ? ByteString.Empty : slice[^1].Region.EndKey;
-        var repairs = new ReplicaChecker(view);
         foreach (var info in slice)
         {
             if (rules.LacksVoters(info))
@@ -73,7 +78,7 @@ internal sealed class Patrol(
             )
                 continue;
             var mayMerge = mergesRegions && view.Operators.Count(OperatorLimit.Merge) < view.Config.MergeScheduleLimit;
-            if (repairs.Check(info) is not null || LeaderChecker.FindBetter(info, view).Count > 0)
+            if (controller.NeedsStep(info, view))
                 controller.PushNextStep(info, events, now);
             else if (mayMerge && merges.Check(info, view).Goal is { } goal)
                 controller.Begin(goal, events, now);
@@ -81,5 +86,17 @@ internal sealed class Patrol(
 
         if (_nextKey.IsEmpty)
             IncompleteRegions = _incompleteInRound;
+    }
+
+    /// <summary>Notices stores that have gone down or come back. No event tells of that.</summary>
+    private void WatchStores(ClusterView view)
+    {
+        var conditions = view.Stores.All.Select(store =>
+            (view.Stores.ConditionOf(store, view.Now), view.Stores.HasJustReturned(store.Id, view.Now))
+        );
+        if (conditions.SequenceEqual(_conditions))
+            return;
+        _conditions = [.. conditions];
+        Hurry();
     }
 }

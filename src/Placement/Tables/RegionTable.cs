@@ -61,6 +61,8 @@ internal sealed record RegionInfo(Region Region, Peer? Leader, ulong Term)
     /// </summary>
     public double WriteLoad { get; set; }
 
+    public bool HasLoad => ReadLoad > 0 || WriteLoad > 0;
+
     /// <summary>Whether the load is high enough for a move of the region to make a difference.</summary>
     public bool IsBusy => ReadLoad >= RegionTable.SmallestLoad || WriteLoad >= RegionTable.SmallestLoad;
 }
@@ -71,6 +73,12 @@ internal sealed class StoreLoad
     public RandomIdSet Peers { get; } = new();
 
     public RandomIdSet Leaders { get; } = new();
+
+    /// <summary>
+    /// Those of <see cref="Leaders"/> whose heartbeats PD needs even if they don't change: it has steps to decide or to
+    /// repeat for them, or their load has yet to decay.
+    /// </summary>
+    public RandomIdSet Unsettled { get; } = new();
 
     /// <summary>The sum of <see cref="RegionInfo.BalancedSize"/>.</summary>
     public long Size { get; set; }
@@ -110,6 +118,9 @@ public sealed class RegionTable
     /// <summary>Regions below this load are never worth a move on their own.</summary>
     public const double SmallestLoad = 64 << 10;
 
+    /// <summary>The cost of a request, in addition to its bytes.</summary>
+    private const double RequestCost = 1024;
+
     public int Count => _byStart.Count;
 
     internal IEnumerable<RegionInfo> All => _byStart.From(ByteString.Empty);
@@ -120,6 +131,9 @@ public sealed class RegionTable
             _stores[storeId] = load = new StoreLoad();
         return load;
     }
+
+    /// <inheritdoc cref="StoreLoad.Unsettled"/>
+    public IEnumerable<ulong> UnsettledOn(ulong storeId) => _stores.GetValueOrDefault(storeId)?.Unsettled.All ?? [];
 
     /// <summary>How many regions have a peer on a store.</summary>
     public int PeersOn(ulong storeId) => On(storeId).Peers.Count;
@@ -257,10 +271,14 @@ public sealed class RegionTable
             var seconds = Math.Max(1, statistics.Millis / 1000.0);
             known.Statistics = statistics;
             known.MeasuredVersion = known.Region.RegionEpoch.Version;
-            known.ReadLoad = Smooth(known.ReadLoad, statistics.ReadBytes + 1024.0 * statistics.ReadRequests, seconds);
+            known.ReadLoad = Smooth(
+                known.ReadLoad,
+                statistics.ReadBytes + RequestCost * statistics.ReadRequests,
+                seconds
+            );
             known.WriteLoad = Smooth(
                 known.WriteLoad,
-                statistics.WrittenBytes + 1024.0 * statistics.WriteRequests,
+                statistics.WrittenBytes + RequestCost * statistics.WriteRequests,
                 seconds
             );
         }
@@ -269,10 +287,31 @@ public sealed class RegionTable
             Add(known);
         else
             AddLoad(known, 1);
+        Unsettle(known);
     }
 
-    /// <summary>Averages the load with that of the intervals before, so that a short peak moves nothing.</summary>
-    private static double Smooth(double before, double load, double seconds) => (before + load / seconds) / 2;
+    /// <summary>Adds a region to <see cref="StoreLoad.Unsettled"/>. Every report does that, too.</summary>
+    internal void Unsettle(RegionInfo info)
+    {
+        if (info.Leader is { } leader)
+            On(leader.StoreId).Unsettled.Add(info.Region.Id);
+    }
+
+    internal void Settle(RegionInfo info)
+    {
+        if (info.Leader is { } leader)
+            On(leader.StoreId).Unsettled.Remove(info.Region.Id);
+    }
+
+    /// <summary>
+    /// Averages the load with that of the intervals before, so that a short peak moves nothing. The load of an idle
+    /// region ends once it is below one request a second.
+    /// </summary>
+    private static double Smooth(double before, double load, double seconds)
+    {
+        var average = (before + load / seconds) / 2;
+        return load == 0 && average < RequestCost ? 0 : average;
+    }
 
     public void Remove(ulong regionId)
     {
@@ -308,6 +347,7 @@ public sealed class RegionTable
             On(peer.StoreId).Peers.Add(info.Region.Id);
         if (info.Leader is { } leader)
             On(leader.StoreId).Leaders.Add(info.Region.Id);
+        Unsettle(info);
         AddLoad(info, 1);
     }
 
@@ -318,6 +358,7 @@ public sealed class RegionTable
             On(peer.StoreId).Peers.Remove(info.Region.Id);
         if (info.Leader is { } leader)
             On(leader.StoreId).Leaders.Remove(info.Region.Id);
+        Settle(info);
         AddLoad(info, -1);
     }
 

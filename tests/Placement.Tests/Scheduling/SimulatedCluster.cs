@@ -29,6 +29,9 @@ internal sealed class SimulatedCluster
 
         public ulong Term { get; set; } = 6;
 
+        /// <summary>The last short heartbeat; null if PD has not accepted it.</summary>
+        public RegionHeartbeat? Reported { get; set; }
+
         public RegionStatistics Statistics { get; init; } = new();
 
         /// <summary>
@@ -50,6 +53,7 @@ internal sealed class SimulatedCluster
     private readonly Dictionary<ulong, string> _unreadable = [];
     private readonly Dictionary<ulong, StoreStats> _stats = [];
     private readonly Queue<(SimulatedRegion Region, RegionHeartbeatResponse Step)> _waitingSteps = [];
+    private readonly Dictionary<ulong, ByteString> _knownIncarnations = [];
     private int _depth;
 
     public SimulatedCluster(string description, SchedulingConfig? scheduling = null, params string[] schedulers)
@@ -104,6 +108,9 @@ internal sealed class SimulatedCluster
 
     /// <summary>The number of steps that the regions have carried out.</summary>
     public int Steps { get; private set; }
+
+    /// <summary>The number of short heartbeats that the regions have sent.</summary>
+    public int Heartbeats { get; private set; }
 
     /// <summary>The ids of the regions whose replicas have hashed their rows, in this order.</summary>
     public List<ulong> Verified { get; } = [];
@@ -183,6 +190,9 @@ internal sealed class SimulatedCluster
         _stats[storeId] = stats;
         Ask<StoreHeartbeatResponse>(new StoreHeartbeatRequest { Header = Header, Stats = stats });
     }
+
+    public void SetReads(ulong regionId, ulong bytesPerSecond) =>
+        _regions[regionId].Statistics.ReadBytes = bytesPerSecond;
 
     /// <summary>Gives the region's replica on a store other rows.</summary>
     public void Diverge(ulong regionId, ulong storeId, ulong content) =>
@@ -336,25 +346,47 @@ internal sealed class SimulatedCluster
     {
         foreach (var (id, stats) in _stats.Where(s => !_silent.Contains(s.Key)))
             Ask<StoreHeartbeatResponse>(new StoreHeartbeatRequest { Header = Header, Stats = stats });
+        var asked = _stats.Keys.Except(_silent).SelectMany(Poll).ToHashSet();
         foreach (var region in _regions.Values.Where(r => !_silent.Contains(r.Leader)).ToList())
-            Report(region);
+        {
+            if (asked.Contains(region.Config.Id) || !HeartbeatOf(region).Equals(region.Reported))
+                Report(region);
+        }
     }
 
-    private void Report(SimulatedRegion region)
+    /// <summary>Returns the regions that a store has to report even if they have not changed.</summary>
+    private IEnumerable<ulong> Poll(ulong storeId)
     {
-        var pending = region.Config.Peers.Where(p => Lagging.Contains(p.StoreId)).ToList();
-        var heartbeat = new RegionHeartbeat
+        var header = new RequestHeader(Header) { SenderId = storeId };
+        var answer = Ask<RegionHeartbeatsResponse>(new RegionHeartbeatsRequest { Header = header });
+        if (answer.Incarnation == _knownIncarnations.GetValueOrDefault(storeId))
+            return answer.Unsettled;
+        _knownIncarnations[storeId] = answer.Incarnation;
+        return _regions.Values.Where(r => r.Leader == storeId).Select(r => r.Config.Id);
+    }
+
+    private IEnumerable<Peer> PendingOf(SimulatedRegion region) =>
+        region.Config.Peers.Where(p => Lagging.Contains(p.StoreId));
+
+    private RegionHeartbeat HeartbeatOf(SimulatedRegion region) =>
+        new()
         {
             RegionId = region.Config.Id,
             Epoch = region.Config.RegionEpoch,
-            LeaderId = region.Config.Peers.Single(p => p.StoreId == region.Leader).Id,
+            LeaderId = region.PeerOn(region.Leader).Id,
             Term = region.Term,
-            Statistics = region.Statistics,
-            PendingPeerIds = { pending.Select(p => p.Id) },
+            Statistics = region.Statistics.Clone(),
+            PendingPeerIds = { PendingOf(region).Select(p => p.Id) },
         };
+
+    private void Report(SimulatedRegion region)
+    {
+        Heartbeats++;
+        var heartbeat = HeartbeatOf(region);
         var answer = Ask<RegionHeartbeatsResponse>(
             new RegionHeartbeatsRequest { Header = Header, Heartbeats = { heartbeat } }
         );
+        region.Reported = answer.Wanted.Count == 0 ? heartbeat : null;
         foreach (var step in answer.Steps)
             CarryOut(region, step);
         if (answer.Wanted.Count == 0)
@@ -368,7 +400,7 @@ internal sealed class SimulatedCluster
                     Region = region.Config,
                     Leader = region.Config.Peers.Single(p => p.StoreId == region.Leader),
                     Term = region.Term,
-                    PendingPeers = { pending },
+                    PendingPeers = { PendingOf(region) },
                     ApproximateSize = region.Statistics.ApproximateSize,
                     BytesRead = region.Statistics.ReadBytes,
                     BytesWritten = region.Statistics.WrittenBytes,

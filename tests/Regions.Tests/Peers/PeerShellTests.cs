@@ -470,8 +470,11 @@ public sealed class PeerShellTests : IDisposable
         public RegionStatistics? NextReport()
         {
             TickAfter(HeartbeatInterval);
-            return Assert.Single(Counters.Leaderships.TakeHeartbeats(_clock.Now)).Statistics;
+            return TakeHeartbeat().Statistics;
         }
+
+        private RegionHeartbeat TakeHeartbeat() =>
+            Assert.Single(Counters.Leaderships.Current).TakeHeartbeat(TimeSpan.MinValue, _clock.Now)!;
 
         public void TickFor(TimeSpan time)
         {
@@ -551,8 +554,8 @@ public sealed class PeerShellTests : IDisposable
         {
             switch (message)
             {
-                case StoreMessage.LeaderHeartbeat heartbeat:
-                    Heartbeats.Add(heartbeat.Region);
+                case StoreMessage.HeartbeatDue:
+                    Heartbeats.Add(TakeHeartbeat());
                     break;
                 case StoreMessage.ReplicaDamaged damaged:
                     Damage.Add(damaged.Damage);

@@ -3,7 +3,6 @@ using TiKvActors.Placement;
 using TiKvActors.Placement.Tables;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Pdpb;
-using TiKvActors.Regions.Peers;
 using Region = TiKvActors.Protocol.Metapb.Region;
 
 namespace TiKvActors.Simulation.Stores;
@@ -34,7 +33,7 @@ internal sealed class SimPd(StoreCluster cluster)
     public void Tell(SimPeer from, IMessage message)
     {
         var world = cluster.World;
-        if (IsDown || (!cluster.Network.IsReliable && world.Chance(cluster.Profile.Drop)))
+        if (LosesMessage())
             return;
         world.After(from.Store.DepartsIn + cluster.Network.Latency(), () =>
         {
@@ -47,7 +46,7 @@ internal sealed class SimPd(StoreCluster cluster)
     public void Issue(SimStore to, Action<ulong> issued)
     {
         var world = cluster.World;
-        if (IsDown || (!cluster.Network.IsReliable && world.Chance(cluster.Profile.Drop)))
+        if (LosesMessage())
             return;
         world.After(to.DepartsIn + cluster.Network.Latency(), () =>
         {
@@ -55,6 +54,33 @@ internal sealed class SimPd(StoreCluster cluster)
             world.After(cluster.Network.Latency(), () => issued(timestamp));
         });
     }
+
+    /// <summary>Answers a store's poll or its short heartbeats, unless the request or the answer gets lost.</summary>
+    public void Report(SimStore from, RegionHeartbeatsRequest request, Action<RegionHeartbeatsResponse> answered)
+    {
+        if (LosesMessage())
+            return;
+        cluster.World.After(from.DepartsIn + cluster.Network.Latency(), () =>
+        {
+            var response = new RegionHeartbeatsResponse
+            {
+                Number = request.Number,
+                Incarnation = request.Heartbeats.Count == 0 ? ByteString.CopyFrom(1) : ByteString.Empty,
+                Wanted = { request.Heartbeats.Where(h => !Knows(h)).Select(h => h.RegionId) },
+            };
+            if (!LosesMessage())
+                cluster.World.After(cluster.Network.Latency(), () => answered(response));
+        });
+    }
+
+    private bool LosesMessage() =>
+        IsDown || (!cluster.Network.IsReliable && cluster.World.Chance(cluster.Profile.Drop));
+
+    private bool Knows(RegionHeartbeat heartbeat) =>
+        Regions.Find(heartbeat.RegionId) is { Leader: { } leader } known
+        && leader.Id == heartbeat.LeaderId
+        && known.Term == heartbeat.Term
+        && known.Region.RegionEpoch.Equals(heartbeat.Epoch);
 
     private object? Answer(IMessage message)
     {
@@ -68,14 +94,6 @@ internal sealed class SimPd(StoreCluster cluster)
                 )
                     Regions.Report(heartbeat.Region.Id, heartbeat.Leader, heartbeat.Term);
                 return null;
-            case RegionHeartbeat heartbeat:
-                return
-                    Regions.Find(heartbeat.RegionId) is { Leader: { } leader } told
-                    && leader.Id == heartbeat.LeaderId
-                    && told.Term == heartbeat.Term
-                    && told.Region.RegionEpoch.Equals(heartbeat.Epoch)
-                    ? null
-                    : PeerMessage.ReportToPd.Instance;
             case ReportBatchSplitRequest report:
                 foreach (var region in report.Regions)
                     Learn(region);

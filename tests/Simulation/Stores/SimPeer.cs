@@ -309,8 +309,8 @@ internal sealed class SimPeer : IPeerActor, IPeerJournal, IPeerApplier, IPeerTra
     {
         switch (message)
         {
-            case StoreMessage.LeaderHeartbeat heartbeat:
-                _store.Cluster.Pd.Tell(this, heartbeat.Region);
+            case StoreMessage.HeartbeatDue:
+                _store.OnHeartbeatDue(RegionId);
                 return;
             case StoreMessage.PeerHandedOver:
                 _store.OnHandedOver(RegionId);

@@ -30,6 +30,7 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
     private StorePeers<SimPeer>? _peers;
     private List<(EntryApplier<SimPeer> Applier, Mailbox Mailbox)> _appliers = [];
     private SafeTimestamps _safeTimestamps = null!;
+    private RegionReports _reports = null!;
     private SnapshotOffers<SimPeer> _offers = null!;
     private SnapshotPulls<SimPeer, SimReceiver> _pulls = null!;
     private Mailbox _mailbox = null!;
@@ -187,6 +188,7 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
             OnSupportChanged
         );
         HangWatch = new HangWatch<Peer>(threads: 1, Cluster.Raft.ElectionTimeoutTicks);
+        _reports = new RegionReports(Counters.Leaderships, SendReport);
         _safeTimestamps = new SafeTimestamps(
             Id,
             Progress,
@@ -406,13 +408,29 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
 
     private void ScheduleReport() => Outside(Cluster.Settings.RegionHeartbeatInterval, () =>
         {
-            _mailbox.Post(() =>
-            {
-                foreach (var heartbeat in Counters.Leaderships.TakeHeartbeats(Now).OrderBy(h => h.RegionId))
-                    Cluster.Pd.Tell(_router[heartbeat.RegionId], heartbeat);
-            });
+            _mailbox.Post(_reports.Poll);
             ScheduleReport();
         });
+
+    public void OnHeartbeatDue(ulong regionId) =>
+        _mailbox.Post(() =>
+        {
+            _reports.AddUrgent(regionId);
+            _reports.SendUrgent(Now);
+        });
+
+    private void SendReport(RegionHeartbeatsRequest request)
+    {
+        var mailbox = _mailbox;
+        Cluster.Pd.Report(this, request, response => mailbox.Post(() => OnReportAnswered(response)));
+    }
+
+    private void OnReportAnswered(RegionHeartbeatsResponse response)
+    {
+        _reports.Answered(response, Now);
+        foreach (var regionId in response.Wanted)
+            _router.GetValueOrDefault(regionId)?.Post(PeerMessage.ReportToPd.Instance);
+    }
 
     private void ScheduleDropIdle() => Outside(Cluster.Snapshots.ChunkTimeout / 2, () =>
         {

@@ -6,7 +6,7 @@ using TiKvActors.Regions.Splits;
 namespace TiKvActors.Regions.Peers.Shell;
 
 /// <summary>
-/// Reports a leader's region to PD after a change. The store sends the regular heartbeats, from the
+/// Reports a leader's region to PD after a change. The store sends the short heartbeats, from the
 /// <see cref="Leadership"/>.
 /// </summary>
 internal sealed class PdReporter(
@@ -78,11 +78,7 @@ internal sealed class PdReporter(
         );
     }
 
-    private void SendHeartbeat()
-    {
-        if (gauges.Leadership?.TakeHeartbeat(context.Now) is { } heartbeat)
-            transport.TellStore(new StoreMessage.LeaderHeartbeat(heartbeat));
-    }
+    private void SendHeartbeat() => transport.TellStore(new StoreMessage.HeartbeatDue(context.RegionId));
 
     private void UpdateHeartbeat()
     {

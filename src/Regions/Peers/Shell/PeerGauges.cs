@@ -29,11 +29,7 @@ internal sealed class PeerGauges(
         _waits.Set(scheduler.LockWaitsBegun);
     }
 
-    public void BeginLeadership()
-    {
-        Leadership = new Leadership(replica.Region, load, clock.Now);
-        store.Leaderships.Begin(Leadership);
-    }
+    public void BeginLeadership() => Leadership = store.Leaderships.Begin(replica.Region, load, clock.Now);
 
     public void EndLeadership()
     {

@@ -1,4 +1,3 @@
-using TiKvActors.Protocol;
 using TiKvActors.Protocol.RaftServerpb;
 using Region = TiKvActors.Protocol.Metapb.Region;
 
@@ -14,7 +13,7 @@ public abstract record StoreMessage
     public sealed record RegionsCreated(IReadOnlyList<Region> Regions, bool Campaign) : StoreMessage;
 
     /// <summary>Sent by a leader whose heartbeat should not wait for the store's next report to PD.</summary>
-    public sealed record LeaderHeartbeat(RegionHeartbeat Region) : StoreMessage;
+    public sealed record HeartbeatDue(ulong RegionId) : StoreMessage;
 
     public sealed record PeerDestroyed(ulong RegionId, ulong PeerId, Region Region) : StoreMessage;
 
