@@ -26,6 +26,12 @@ public sealed class ReadProgress(MetaPeer self)
     private ReadState? _next;
     private ReadState? _newest;
 
+    private bool _isIdle;
+    private ReadState? _limit;
+
+    /// <summary>The highest timestamp that the store has resolved without the peer.</summary>
+    private ulong _resolvedTs;
+
     public MetaPeer Self => self;
 
     /// <summary>The table of the peer's store. Set once, before other threads know this object.</summary>
@@ -44,6 +50,8 @@ public sealed class ReadProgress(MetaPeer self)
         }
     }
 
+    public ulong AppliedIndex => Volatile.Read(ref _appliedIndex);
+
     public bool IsLeader => Volatile.Read(ref _leaderId) == self.Id;
 
     /// <summary>Notes that a client wants to read at the safe timestamp, so that the store advances it.</summary>
@@ -52,7 +60,11 @@ public sealed class ReadProgress(MetaPeer self)
     /// <summary>
     /// Stores the peer's current view of the region. The peer calls this before any message leaves that depends on it.
     /// </summary>
-    public void Publish(Region region, ulong term, ulong leaderId, ulong appliedIndex)
+    /// <param name="isIdle">
+    /// True if the peer leads, has applied its whole log, and has no commit under way. It calls <see cref="EndIdle"/>
+    /// before it accepts the next one.
+    /// </param>
+    public void Publish(Region region, ulong term, ulong leaderId, ulong appliedIndex, bool isIdle = false)
     {
         lock (_gate)
         {
@@ -63,16 +75,55 @@ public sealed class ReadProgress(MetaPeer self)
                 _next = null;
                 _newest = null;
             }
+
+            var hasChanged = leaderId != _leaderId || !ReferenceEquals(region, _region);
+            _isIdle = isIdle;
             _region = region;
             _term = term;
             _leaderId = leaderId;
             _appliedIndex = appliedIndex;
+            if (hasChanged)
+                Table?.NoteLeaderChange();
             while (_next is not null && _next.AppliedIndex <= appliedIndex)
             {
                 _reached = _next;
                 _next = _newest;
                 _newest = null;
             }
+        }
+    }
+
+    /// <summary>Notes the highest safe timestamp that the region's locks allow at an applied index.</summary>
+    public void SetLimit(ReadState limit)
+    {
+        lock (_gate)
+            _limit = limit;
+    }
+
+    /// <summary>
+    /// Makes an idle leader commit only above <paramref name="timestamp"/> from now on, without a message to it.
+    /// </summary>
+    /// <returns>What the leader and its applier would answer; null if they have to be asked.</returns>
+    public ReadState? ResolveIdle(ulong timestamp)
+    {
+        lock (_gate)
+        {
+            if (!_isIdle || _limit is null || _limit.AppliedIndex != _appliedIndex)
+                return null;
+            _resolvedTs = Math.Max(_resolvedTs, timestamp);
+            return new ReadState { AppliedIndex = _appliedIndex, SafeTs = Math.Min(timestamp, _limit.SafeTs) };
+        }
+    }
+
+    /// <summary>
+    /// Stops <see cref="ResolveIdle"/>, and returns the timestamp above which the leader must commit.
+    /// </summary>
+    public ulong EndIdle()
+    {
+        lock (_gate)
+        {
+            _isIdle = false;
+            return _resolvedTs;
         }
     }
 
@@ -145,15 +196,33 @@ public sealed class ReadProgress(MetaPeer self)
 public sealed class ReadProgressTable
 {
     private readonly ConcurrentDictionary<ulong, ReadProgress> _byRegion = new();
+    private readonly Lock _gate = new();
+    private (ulong[] Regions, ulong[] Stores) _leaders = ([], []);
+    private bool _haveLeadersChanged;
     private bool _hasDemand;
 
-    /// <summary>The progress by region id, in ascending order.</summary>
-    public IEnumerable<KeyValuePair<ulong, ReadProgress>> All => _byRegion.ToArray().OrderBy(p => p.Key);
+    /// <summary>The ids of the regions that are led here, in ascending order.</summary>
+    public IEnumerable<ulong> LedRegions => FindLeaders().Regions;
 
     /// <summary>
     /// The ids of the stores that lead the regions, in ascending order. 0 stands for unknown leaders.
     /// </summary>
-    public IEnumerable<ulong> LeaderStores => _byRegion.Select(p => p.Value.LeaderStoreId).Distinct().Order();
+    public IEnumerable<ulong> LeaderStores => FindLeaders().Stores;
+
+    internal void NoteLeaderChange() => Volatile.Write(ref _haveLeadersChanged, true);
+
+    private (ulong[] Regions, ulong[] Stores) FindLeaders()
+    {
+        lock (_gate)
+        {
+            var haveChanged = Interlocked.Exchange(ref _haveLeadersChanged, false);
+            if (!haveChanged)
+                return _leaders;
+            _leaders.Stores = [.. _byRegion.Select(p => p.Value.LeaderStoreId).Distinct().Order()];
+            _leaders.Regions = [.. _byRegion.Where(p => p.Value.IsLeader).Select(p => p.Key).Order()];
+            return _leaders;
+        }
+    }
 
     /// <summary>Notes that a client wants to read at a safe timestamp.</summary>
     public void NoteDemand() => Volatile.Write(ref _hasDemand, true);
@@ -165,10 +234,14 @@ public sealed class ReadProgressTable
     {
         progress.Table = this;
         _byRegion[regionId] = progress;
+        NoteLeaderChange();
     }
 
-    public void Remove(ulong regionId, ReadProgress progress) =>
-        _byRegion.TryRemove(new KeyValuePair<ulong, ReadProgress>(regionId, progress));
+    public void Remove(ulong regionId, ReadProgress progress)
+    {
+        _byRegion.TryRemove(KeyValuePair.Create(regionId, progress));
+        NoteLeaderChange();
+    }
 
     public ReadProgress? Find(ulong regionId) => _byRegion.GetValueOrDefault(regionId);
 
@@ -189,7 +262,7 @@ public sealed class ReadProgressTable
     public ulong SafeTsOf(ByteString startKey, ByteString endKey)
     {
         var lowest = ulong.MaxValue;
-        foreach (var progress in _byRegion.Values)
+        foreach (var (_, progress) in _byRegion)
         {
             if (!progress.Overlaps(startKey, endKey))
                 continue;

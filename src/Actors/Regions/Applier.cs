@@ -128,7 +128,7 @@ internal sealed class Applier : UntypedActor, IWithTimers
                 _applier.Apply(apply.RegionId, apply.Entries, apply.IsAwaited);
                 break;
             case SafeTsQuestion question:
-                if (_applier.Resolve(question.RegionId, question.Bound) is { } state)
+                if (_applier.Resolve(question.RegionId) is { } state)
                     sender.Tell(new SafeTsAnswer(question, state));
                 break;
             case Register register:

@@ -57,12 +57,7 @@ internal sealed partial class Store
             case TsoResponse:
                 return true;
             case SafeTsAnswer resolved:
-                _safeTimestamps.Resolved(
-                    resolved.Question.RegionId,
-                    resolved.Question.Timestamp,
-                    resolved.Question.Term,
-                    resolved.State
-                );
+                _safeTimestamps.Resolved(resolved.Question, resolved.Limit);
                 return true;
             default:
                 return false;

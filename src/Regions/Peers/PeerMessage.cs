@@ -200,7 +200,7 @@ public sealed record PeerStatus(
 public sealed record SafeTsQuestion(ulong RegionId, ulong Timestamp, ulong Term, ulong Bound);
 
 /// <summary>See <see cref="EntryApplier{TPeer}.Resolve"/>.</summary>
-public sealed record SafeTsAnswer(SafeTsQuestion Question, Protocol.Kvrpcpb.ReadState State);
+public sealed record SafeTsAnswer(SafeTsQuestion Question, Protocol.Kvrpcpb.ReadState Limit);
 
 /// <summary>A job that waits for the disk has failed.</summary>
 /// <param name="What">The name of the job in error messages.</param>

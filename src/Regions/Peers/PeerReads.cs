@@ -437,7 +437,11 @@ public sealed class PeerReads(
     /// Updates <see cref="Progress"/>. The shell calls this after every change, before it sends anything that depends
     /// on the change.
     /// </summary>
-    public void PublishProgress() => Progress.Publish(replica.Region, raft.Term, raft.LeaderId, replica.AppliedIndex);
+    public void PublishProgress()
+    {
+        var isIdle = CanResolve && raft.LastIndex == replica.AppliedIndex && scheduler.IsIdle && !scheduler.IsErasing;
+        Progress.Publish(replica.Region, raft.Term, raft.LeaderId, replica.AppliedIndex, isIdle);
+    }
 
     /// <summary>
     /// Makes this leader choose only commit timestamps above <paramref name="timestamp"/> from now on. Commit
@@ -448,11 +452,10 @@ public sealed class PeerReads(
     /// The timestamp at or below which nothing is committed any more while this peer leads, except by transactions
     /// whose locks stand when the applier receives this timestamp; null if there is no such guarantee.
     /// </returns>
-    public ulong? Resolve(ulong timestamp) =>
-        // Transactions that earlier leaders accepted may still commit at any timestamp.
-        raft.HasAppliedInTerm && !replica.IsMerging
-            ? scheduler.Resolve(timestamp)
-            : null;
+    public ulong? Resolve(ulong timestamp) => CanResolve ? scheduler.Resolve(timestamp) : null;
+
+    /// <summary>False while transactions that earlier leaders accepted may still commit, at any timestamp.</summary>
+    private bool CanResolve => raft.HasAppliedInTerm && !replica.IsMerging;
 
     /// <summary>Another replica's request for a read index. It is answered with a message.</summary>
     private sealed class FollowerRead(Message message, ulong readTs) : IndexRequest(new Context(), TimeSpan.MaxValue)

@@ -56,6 +56,7 @@ public sealed class PeerRequests : IReplicatedRegion
             return;
         }
 
+        Scheduler.CommitAbove(Reads.Progress.EndIdle());
         switch (request)
         {
             case WriteRequest write:

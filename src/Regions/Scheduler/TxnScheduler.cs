@@ -534,6 +534,9 @@ public sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig co
         }
     }
 
+    /// <summary>Makes this leader choose only commit timestamps above <paramref name="timestamp"/>.</summary>
+    public void CommitAbove(ulong timestamp) => _timestamps.NoteRead(timestamp);
+
     /// <inheritdoc cref="CommitTimestamps.Resolve"/>
     public ulong? Resolve(ulong timestamp) => _erasures.IsEmpty ? _timestamps.Resolve(timestamp) : null;
 

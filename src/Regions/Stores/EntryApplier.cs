@@ -172,12 +172,10 @@ public sealed class EntryApplier<TPeer>(
     }
 
     /// <summary>
-    /// Returns the region's safe timestamp and applied index: nothing more is committed at or below that timestamp,
-    /// except by entries up to that index. The caller guarantees the same for <paramref name="bound"/>, apart from
-    /// transactions that already hold locks.
+    /// Returns the region's applied index, and the highest safe timestamp that its locks allow at that index.
     /// </summary>
     /// <returns>Null if the region's locks are not known, or the region applies nothing any more.</returns>
-    public ReadState? Resolve(ulong regionId, ulong bound)
+    public ReadState? Resolve(ulong regionId)
     {
         if (!_regions.TryGetValue(regionId, out var region) || region.HasFailed || region.Applier.IsRemoved)
             return null;
@@ -192,7 +190,7 @@ public sealed class EntryApplier<TPeer>(
             { IsImporting: true, ImportId: var start } => Math.Min(locks.Oldest, start),
             _ => locks.Oldest,
         };
-        return new ReadState { AppliedIndex = region.Applier.AppliedIndex, SafeTs = Math.Min(bound, oldest - 1) };
+        return new ReadState { AppliedIndex = region.Applier.AppliedIndex, SafeTs = oldest - 1 };
     }
 
     private bool TryFindLocks(Region region)

@@ -8,8 +8,8 @@ namespace TiKvActors.Regions.Stores;
 /// <summary>
 /// Finds the regions in which garbage collection doesn't have to look for old locks. If a region's safe timestamp has
 /// passed the safe point, no transaction commits below the safe point any more, whichever peer leads. The safe
-/// timestamp advances without waking the region. It ignores locks that write nothing, so those are searched for in this
-/// store's rows.
+/// timestamp advances without a request to the region. It ignores locks that write nothing, so those are searched for
+/// in this store's rows.
 /// </summary>
 public static class LocklessRanges
 {
@@ -24,9 +24,9 @@ public static class LocklessRanges
     )
     {
         var ranges = new List<(ByteString Start, ByteString End)>();
-        foreach (var (_, progress) in peers.All)
+        foreach (var regionId in peers.LedRegions)
         {
-            if (progress.AsLeader() is not var (region, _))
+            if (peers.Find(regionId) is not { } progress || progress.AsLeader() is not var (region, _))
                 continue;
             if (progress.SafeTs >= safePoint - 1)
                 ranges.Add((region.StartKey, region.EndKey));

@@ -1,5 +1,6 @@
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Kvrpcpb;
+using TiKvActors.Regions.Peers;
 using Region = TiKvActors.Protocol.Metapb.Region;
 
 namespace TiKvActors.Regions.Stores;
@@ -17,7 +18,9 @@ namespace TiKvActors.Regions.Stores;
 /// <param name="want">
 /// Tells another store that safe timestamps are needed here. The other store then calls <see cref="NoteDemand"/>.
 /// </param>
-/// <param name="resolve">Asks the region's leader on this store, whose answer goes to <see cref="Resolved"/>.</param>
+/// <param name="resolve">
+/// Asks the region's leader on this store, whose answer goes to <see cref="Resolved"/>. Idle leaders are not asked.
+/// </param>
 /// <param name="check">Asks another store, whose answer goes to <see cref="Checked"/>.</param>
 public sealed class SafeTimestamps(
     ulong storeId,
@@ -93,7 +96,7 @@ public sealed class SafeTimestamps(
         if (only is null)
             _candidates.Clear();
         var requests = new SortedDictionary<ulong, CheckLeaderRequest>();
-        foreach (var regionId in only ?? peers.All.Select(peer => peer.Key))
+        foreach (var regionId in only ?? peers.LedRegions)
         {
             if (peers.Find(regionId) is not { } progress || progress.AsLeader() is not var (region, leader))
                 continue;
@@ -103,8 +106,13 @@ public sealed class SafeTimestamps(
                 && TimestampLayout.Physical((long)(timestamp - open.Round)) < MaxRoundMillis
             )
                 continue;
-            _candidates[regionId] = new Candidate(progress, region, leader.Term, timestamp);
-            resolve(regionId, timestamp);
+            var candidate = new Candidate(progress, region, leader.Term, timestamp);
+            _candidates[regionId] = candidate;
+            var state = progress.ResolveIdle(timestamp);
+            if (state is null)
+                resolve(regionId, timestamp);
+            else
+                Accept(regionId, candidate, state);
             foreach (var peer in region.Peers)
             {
                 if (peer.StoreId != storeId)
@@ -127,15 +135,21 @@ public sealed class SafeTimestamps(
         check(store, request);
     }
 
-    /// <param name="term">The term in which the peer is the leader.</param>
-    public void Resolved(ulong regionId, ulong timestamp, ulong term, ReadState state)
+    /// <param name="limit">The applier's answer.</param>
+    public void Resolved(SafeTsQuestion question, ReadState limit)
     {
         if (
-            !_candidates.TryGetValue(regionId, out var candidate)
-            || candidate.Round != timestamp
-            || candidate.Term != term
+            !_candidates.TryGetValue(question.RegionId, out var candidate)
+            || candidate.Round != question.Timestamp
+            || candidate.Term != question.Term
         )
             return;
+        candidate.Progress.SetLimit(limit);
+        Accept(question.RegionId, candidate, new ReadState(limit) { SafeTs = Math.Min(question.Bound, limit.SafeTs) });
+    }
+
+    private void Accept(ulong regionId, Candidate candidate, ReadState state)
+    {
         candidate.State = state;
         candidate.Followers.Add(storeId);
         Conclude(regionId, candidate);

@@ -1,5 +1,6 @@
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Metapb;
+using TiKvActors.Regions.Peers;
 using TiKvActors.Regions.Stores;
 using MetaPeer = TiKvActors.Protocol.Metapb.Peer;
 
@@ -81,19 +82,54 @@ public sealed class SafeTimestampsTests
     }
 
     [Fact]
+    public void Idle_leader_is_asked_only_after_it_has_applied_entries()
+    {
+        _peers[1].Publish(_region, term: 6, leaderId: 11, appliedIndex: 20, isIdle: true);
+        // A transaction that began after the first round holds a lock.
+        Round(100, applied: 20, safeTs: 250);
+        Assert.Equal(100ul, _peers[1].SafeTs);
+        Assert.Equal(200ul, RoundWithoutAnswer(200));
+        Assert.Equal(250ul, RoundWithoutAnswer(300));
+        Assert.Single(_asked);
+
+        _peers[1].Publish(_region, term: 6, leaderId: 11, appliedIndex: 21, isIdle: true);
+        RoundWithoutAnswer(400);
+        Assert.Equal((1ul, 400ul), _asked[^1]);
+    }
+
+    [Fact]
+    public void Idle_leader_needs_a_majority_too()
+    {
+        _peers[1].Publish(_region, term: 6, leaderId: 11, appliedIndex: 20, isIdle: true);
+        Round(100, applied: 20, safeTs: ulong.MaxValue);
+        _peers[2].Publish(_region, term: 7, leaderId: 12, appliedIndex: 20);
+        _peers[3].Publish(_region, term: 7, leaderId: 12, appliedIndex: 20);
+        Assert.Equal(100ul, RoundWithoutAnswer(200));
+    }
+
+    [Fact]
+    public void New_leader_takes_part_in_the_next_round()
+    {
+        _stores[2].Begin(100);
+        _peers[2].Publish(_region, term: 7, leaderId: 12, appliedIndex: 20);
+        _stores[2].Begin(200);
+        Assert.Equal([(1ul, 200ul)], _asked);
+    }
+
+    [Fact]
     public void Late_answers_are_ignored()
     {
         _stores[1].Begin(100);
         var late = _stores[2].Answer(_sent.Dequeue().Request);
         _sent.Clear();
         _stores[1].Begin(200);
-        _stores[1].Resolved(1, 200, 6, new ReadState { AppliedIndex = 20, SafeTs = 200 });
+        _stores[1].Resolved(new SafeTsQuestion(1, 200, 6, 200), new ReadState { AppliedIndex = 20, SafeTs = 200 });
         _stores[1].Checked(2, late);
-        _stores[1].Resolved(1, 100, 6, new ReadState { AppliedIndex = 20, SafeTs = 100 });
+        _stores[1].Resolved(new SafeTsQuestion(1, 100, 6, 100), new ReadState { AppliedIndex = 20, SafeTs = 100 });
         Assert.Equal(0ul, _peers[1].SafeTs);
         // A result from another term.
         _stores[1].Begin(300);
-        _stores[1].Resolved(1, 300, 5, new ReadState { AppliedIndex = 20, SafeTs = 300 });
+        _stores[1].Resolved(new SafeTsQuestion(1, 300, 5, 300), new ReadState { AppliedIndex = 20, SafeTs = 300 });
         Deliver();
         Assert.Equal(0ul, _peers[1].SafeTs);
     }
@@ -145,8 +181,20 @@ public sealed class SafeTimestampsTests
     private void Round(ulong timestamp, ulong applied, ulong safeTs)
     {
         _stores[1].Begin(timestamp);
-        _stores[1].Resolved(1, timestamp, 6, new ReadState { AppliedIndex = applied, SafeTs = safeTs });
+        _stores[1]
+            .Resolved(
+                new SafeTsQuestion(1, timestamp, 6, timestamp),
+                new ReadState { AppliedIndex = applied, SafeTs = safeTs }
+            );
         Deliver();
+    }
+
+    /// <summary>Runs one round on store 1, and returns the safe timestamp of its peer, which answers nothing.</summary>
+    private ulong RoundWithoutAnswer(ulong timestamp)
+    {
+        _stores[1].Begin(timestamp);
+        Deliver();
+        return _peers[1].SafeTs;
     }
 
     private void Deliver()

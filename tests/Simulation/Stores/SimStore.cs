@@ -475,10 +475,8 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
         var (at, mailbox) = ApplierOf(question.RegionId);
         mailbox.Post(() =>
         {
-            if (at.Resolve(question.RegionId, question.Bound) is { } state)
-                _mailbox.Post(() =>
-                    _safeTimestamps.Resolved(question.RegionId, question.Timestamp, question.Term, state)
-                );
+            if (at.Resolve(question.RegionId) is { } state)
+                _mailbox.Post(() => _safeTimestamps.Resolved(question, state));
         });
     }
 
