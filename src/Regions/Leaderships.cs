@@ -16,8 +16,12 @@ public sealed class Leaderships
 
     // Counted here, because the dictionary takes all of its locks to count.
     private int _count;
+    private long _begun;
 
     public int Count => Volatile.Read(ref _count);
+
+    /// <summary>How many leaderships have begun. A new one is among the current ones before it counts here.</summary>
+    public long Begun => Volatile.Read(ref _begun);
 
     public IEnumerable<ulong> RegionIds => _current.Select(entry => entry.Key);
 
@@ -57,6 +61,7 @@ public sealed class Leaderships
             Interlocked.Increment(ref _count);
         var leadership = new Leadership(this, region, load, now);
         _current[region.Id] = leadership;
+        Interlocked.Increment(ref _begun);
         load.Leadership = leadership;
         return leadership;
     }

@@ -20,14 +20,15 @@ public sealed class RegionRanges
     /// </summary>
     private readonly HashSet<ulong> _merged = [];
     private readonly Lock _gate = new();
+    private Region[]? _ownedCopy;
 
-    /// <summary>A copy of the list of regions whose rows are here.</summary>
+    /// <summary>The regions whose rows are here. The same list is returned until they change.</summary>
     public IReadOnlyList<Region> Owned
     {
         get
         {
             lock (_gate)
-                return [.. _owned.Values];
+                return _ownedCopy ??= [.. _owned.Values];
         }
     }
 
@@ -130,6 +131,7 @@ public sealed class RegionRanges
     private void ReleaseOne(ulong regionId)
     {
         _owned.Remove(regionId);
+        _ownedCopy = null;
         _incoming.Remove(regionId);
     }
 
@@ -138,6 +140,7 @@ public sealed class RegionRanges
         if (_merged.Contains(region.Id))
             return;
         _owned[region.Id] = region;
+        _ownedCopy = null;
         _incoming.Remove(region.Id);
     }
 

@@ -130,7 +130,7 @@ internal sealed class GcWorker : UntypedActor, IWithTimers
 
     /// <summary>
     /// Returns the key ranges without locks older than the safe point, by start key. Most regions have no such locks,
-    /// and their stores can tell without waking the regions. A store may first have to advance its safe timestamps, so
+    /// and their stores can tell without asking the regions. A store may first have to advance its safe timestamps, so
     /// stores are asked up to <see cref="MaxAttempts"/> times.
     /// </summary>
     private async Task<Dictionary<ByteString, ByteString>> FindLockFreeRangesAsync(

@@ -7,14 +7,13 @@ using TiKvActors.Regions;
 using TiKvActors.Regions.Peers;
 using TiKvActors.Regions.Stores;
 using TiKvActors.Regions.Transactions.Commands;
-using TiKvActors.Storage.Stores;
 
 namespace TiKvActors.Actors.Stores;
 
 /// <summary>
 /// Removes old versions from the regions that its store leads, one page of one region at a time, through ordinary
 /// replicated commands. After each page it pauses for twice the time that the page took, or longer to stay below its
-/// rate limit. So a busy store slows it down. Reads the disk.
+/// rate limit. So a busy store slows it down.
 /// </summary>
 internal sealed class GarbageCollector : UntypedActor, IWithTimers
 {
@@ -88,7 +87,8 @@ internal sealed class GarbageCollector : UntypedActor, IWithTimers
         switch (message)
         {
             case SafePointReported when _walk is null && _safePoints.Gc > 0 && _services.HasTransactions:
-                _regions.Begin([.. _services.Counters.Leaderships.RegionIds], _safePoints.Gc);
+                var leaderships = _services.Counters.Leaderships;
+                _regions.Begin(leaderships.RegionIds, leaderships.Begun, _safePoints.Gc);
                 BeginWalk(TimeSpan.Zero);
                 break;
             case SafePointReported:
@@ -115,27 +115,10 @@ internal sealed class GarbageCollector : UntypedActor, IWithTimers
     private void BeginWalk(TimeSpan pause)
     {
         SetReceiveTimeout(null);
-        var next = _regions.Next(AppliedIndexOf);
+        var next = _regions.Next(id => _services.Progress.Find(id)?.AppliedIndex);
         _walk = next is { } due ? new Walk(due.RegionId, due.SafePoint, due.AppliedIndex) : null;
         if (_walk is not null)
             Timers.StartSingleTimer("page", NextPage.Instance, pause);
-    }
-
-    /// <summary>
-    /// Returns the applied index of a region; null if the region is not here or the disk fails. In the latter case the
-    /// region is tried again in a later run.
-    /// </summary>
-    private ulong? AppliedIndexOf(ulong regionId)
-    {
-        try
-        {
-            return _services.Engines.Data.ReadApplyState(regionId)?.AppliedIndex;
-        }
-        catch (Exception e) when (DiskErrors.Is(e))
-        {
-            _log.OldVersionsNotRemoved(regionId, e.Message);
-            return null;
-        }
     }
 
     private void AskForPage(Walk walk)

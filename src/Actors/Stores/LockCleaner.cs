@@ -15,8 +15,8 @@ namespace TiKvActors.Actors.Stores;
 
 /// <summary>
 /// Resolves locks that crashed clients have left in regions led by this store, before other transactions have to wait
-/// for them. It searches this store's own rows, which wakes no region. The primary lock of each transaction decides
-/// whether the transaction is abandoned.
+/// for them. It searches this store's own rows, without a message to a peer. The primary lock of each transaction
+/// decides whether the transaction is abandoned.
 /// </summary>
 internal sealed class LockCleaner : UntypedActor, IWithTimers
 {
@@ -177,14 +177,17 @@ internal sealed class LockCleaner : UntypedActor, IWithTimers
     {
         if (_services.PdTime.Milliseconds is not { } time)
             return [];
-        var led = _services.Ranges.Owned.Where(r => _services.Counters.Leaderships.Contains(r.Id)).ToList();
+        // Most runs find no expired lock.
+        var led = new Lazy<List<Protocol.Metapb.Region>>(() =>
+            [.. _services.Ranges.Owned.Where(r => _services.Counters.Leaderships.Contains(r.Id))]
+        );
         var now = time - (long)_interval.TotalMilliseconds;
         using var snapshot = _services.Engines.Data.NewSnapshot();
         using var reader = new MvccReader(snapshot);
         var found = reader
             .ReadLocks(_next, ByteString.Empty)
             .Where(l => ExpiryOf(l.Lock) < now)
-            .Where(l => led.Exists(r => KeyRanges.Contains(r, l.Key)))
+            .Where(l => led.Value.Exists(r => KeyRanges.Contains(r, l.Key)))
             .Take(MaxLocks)
             .ToList();
         _next = found.Count == MaxLocks ? found[^1].Key : ByteString.Empty;

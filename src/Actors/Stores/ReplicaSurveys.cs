@@ -7,7 +7,6 @@ namespace TiKvActors.Actors.Stores;
 
 /// <summary>
 /// Gathers the reports for a <see cref="ReplicaSurvey"/>: a store asks all stores, and each of them asks its peers.
-/// That wakes no region.
 /// </summary>
 internal static class ReplicaSurveys
 {

@@ -7,24 +7,28 @@ namespace TiKvActors.Placement.Access;
 
 /// <summary>
 /// Adds up the sizes of the regions of keyspaces that have a limit. Every node asks for them, so they are kept a
-/// moment.
+/// moment, and for as long as no size changes.
 /// </summary>
 internal sealed class KeyspaceSizes(RegionTable regions)
 {
     private static readonly TimeSpan _maxAge = TimeSpan.FromSeconds(2);
 
-    private (ulong Version, TimeSpan At, Dictionary<uint, ulong> Sizes)? _last;
+    private (ulong Version, long SizesVersion, TimeSpan At, Dictionary<uint, ulong> Sizes)? _last;
 
     /// <returns>Bytes by the id of the keyspace.</returns>
     public Dictionary<uint, ulong> Of(AccessPolicy policy, TimeSpan now)
     {
-        if (_last is { } last && last.Version == policy.Version && now - last.At < _maxAge)
+        if (
+            _last is { } last
+            && last.Version == policy.Version
+            && (now - last.At < _maxAge || last.SizesVersion == regions.SizesVersion)
+        )
             return last.Sizes;
         var sizes = policy
             .Limits.Select(limit => limit.KeyspaceId)
             .Distinct()
             .ToDictionary(id => id, id => SizeOf(id, policy.ApiVersion));
-        _last = (policy.Version, now, sizes);
+        _last = (policy.Version, regions.SizesVersion, now, sizes);
         return sizes;
     }
 

@@ -23,7 +23,7 @@ public sealed record GcPolicy(TimeSpan LifeTime, TimeSpan Interval)
         var target = wall - (long)LifeTime.TotalMilliseconds;
         var reached = TimestampLayout.Physical((long)points.Txn);
         // Advance only if a transaction has started since the last advance. Otherwise there is nothing to collect, and
-        // no reason to wake regions.
+        // no reason to search for locks.
         if (target - reached >= Interval.TotalMilliseconds && lastTxnStart > reached && uptime >= Grace)
             return (ulong)TimestampLayout.Compose(target, 0);
         // The last run advanced the transaction safe point but didn't finish, because it failed or PD moved to another

@@ -123,6 +123,9 @@ public sealed class RegionTable
 
     public int Count => _byStart.Count;
 
+    /// <summary>Grows whenever the size or the range of a region changes.</summary>
+    public long SizesVersion { get; private set; }
+
     internal IEnumerable<RegionInfo> All => _byStart.From(ByteString.Empty);
 
     internal StoreLoad On(ulong storeId)
@@ -269,6 +272,8 @@ public sealed class RegionTable
         if (statistics is not null)
         {
             var seconds = Math.Max(1, statistics.Millis / 1000.0);
+            if (statistics.ApproximateSize != known.Statistics.ApproximateSize)
+                SizesVersion++;
             known.Statistics = statistics;
             known.MeasuredVersion = known.Region.RegionEpoch.Version;
             known.ReadLoad = Smooth(
@@ -317,6 +322,7 @@ public sealed class RegionTable
     {
         if (!_byId.Remove(regionId, out var known))
             return;
+        SizesVersion++;
         var (left, right) = _byStart.Remove(known);
         _adjacentPairs += Adjacency(left, right) - Adjacency(left, known) - Adjacency(known, right);
         Subtract(known);

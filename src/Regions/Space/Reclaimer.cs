@@ -36,7 +36,8 @@ public sealed class Reclaimer(StoreEngines engines, IReclaimerHost host, Cancell
     private const int RoundsBeforeRetry = 8;
 
     /// <summary>
-    /// Deletions in the journal don't change its files, so its garbage is also estimated at this interval.
+    /// Deletions in the journal don't change its files, so its garbage is also estimated at this interval, unless it
+    /// has had no request.
     /// </summary>
     private const int RoundsBetweenJournalEstimates = 4;
 
@@ -44,7 +45,7 @@ public sealed class Reclaimer(StoreEngines engines, IReclaimerHost host, Cancell
     private readonly Dictionary<EngineFiles, long> _logBytes = [];
     private long _round;
     private long _journalWritten;
-    private (long TableBytes, long GarbageBytes) _journal;
+    private (long TableBytes, long Requests, long GarbageBytes) _journal;
 
     /// <summary>The size of the table files and write-ahead logs of both engines, in bytes.</summary>
     public long UsedBytes => SizeOf(engines.Data.Files) + SizeOf(engines.Journal.Files);
@@ -62,7 +63,10 @@ public sealed class Reclaimer(StoreEngines engines, IReclaimerHost host, Cancell
         yield return new(UrgentPause, () => CompactJournalIfDue(isFull));
         yield return new(UrgentPause, () => FlushIfDue(engines.Data.Files, isFull));
 
-        var due = _plan.Sections.ToLookup(section => section.UrgencyAt(Space.Expiry.Before, isFull));
+        var due = _plan
+            .Sections.Select(section => (Section: section, Urgency: section.UrgencyAt(Space.Expiry.Before, isFull)))
+            .Where(s => s.Urgency != Urgency.None)
+            .ToLookup(s => s.Urgency, s => s.Section);
         foreach (var section in due[Urgency.Removed])
             yield return new(UrgentPause, () => Survey(section));
         foreach (
@@ -139,14 +143,17 @@ public sealed class Reclaimer(StoreEngines engines, IReclaimerHost host, Cancell
         _journalWritten = written;
         if (!SpacePlan.IsWorthCompacting(tableBytes, tableBytes, tableBytes, isDiskFull))
             return;
-        if (tableBytes != _journal.TableBytes || _round % RoundsBetweenJournalEstimates == 0)
-            _journal = (tableBytes, journal.EstimateGarbage());
+        var requests = journal.Statistics.Requests;
+        var mayHaveDeleted = requests != _journal.Requests && _round % RoundsBetweenJournalEstimates == 0;
+        if (tableBytes != _journal.TableBytes || mayHaveDeleted)
+            _journal = (tableBytes, requests, journal.EstimateGarbage());
         if (
             !SpacePlan.IsWorthCompacting(_journal.GarbageBytes, tableBytes, tableBytes, isDiskFull)
             || !(isDiskFull || Section.HasCalmed(recent, _journal.GarbageBytes))
         )
             return;
-        _journal.GarbageBytes = 0;
+        // If the compaction fails, the next regular estimate finds the garbage again.
+        _journal = (tableBytes, Requests: -1, GarbageBytes: 0);
         var before = SizeOf(journal.Files);
         Rewrite(journal.Files, journal.Compact);
         host.Compacted("the journal", before, SizeOf(journal.Files));

@@ -19,6 +19,7 @@ internal sealed class SpacePlan
     private const long MinGarbageBytes = 1 << 20;
 
     private List<Section> _sections = [];
+    private IEnumerable<Region>? _regions;
 
     /// <summary>All sections, in the order of their keys. They cover all keys.</summary>
     public IReadOnlyList<Section> Sections => _sections;
@@ -36,22 +37,17 @@ internal sealed class SpacePlan
         garbageBytes * (isDiskFull ? 20 : 5) >= fileBytes;
 
     /// <summary>Begins a round with what has happened since the last one.</summary>
-    /// <param name="regions">The regions whose rows are on the store, in any order.</param>
+    /// <param name="regions">
+    /// The regions whose rows are on the store, in any order. A new list if they have changed.
+    /// </param>
     public void Update(
         IEnumerable<Region> regions,
         IReadOnlyDictionary<ulong, RowChanges> changes,
         IEnumerable<DeletedRange> deleted
     )
     {
-        var known = _sections.ToDictionary(s => (s.RegionId, s.Version, s.Start, s.End));
-        _sections =
-        [
-            .. Divide(regions)
-                .Select(s =>
-                    known.GetValueOrDefault(s)
-                    ?? new Section(s.RegionId, s.Version, s.Start, s.End, isNew: known.Count > 0)
-                ),
-        ];
+        if (!ReferenceEquals(regions, _regions))
+            SetRegions(regions);
         foreach (var section in _sections)
             section.Written(changes.GetValueOrDefault(section.RegionId));
         foreach (var range in deleted)
@@ -99,6 +95,20 @@ internal sealed class SpacePlan
         }
 
         return pieces;
+    }
+
+    private void SetRegions(IEnumerable<Region> regions)
+    {
+        _regions = regions;
+        var known = _sections.ToDictionary(s => (s.RegionId, s.Version, s.Start, s.End));
+        _sections =
+        [
+            .. Divide(regions)
+                .Select(s =>
+                    known.GetValueOrDefault(s)
+                    ?? new Section(s.RegionId, s.Version, s.Start, s.End, isNew: known.Count > 0)
+                ),
+        ];
     }
 
     private static IEnumerable<(ulong RegionId, ulong Version, ByteString Start, ByteString End)> Divide(

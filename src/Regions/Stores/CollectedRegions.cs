@@ -13,24 +13,31 @@ public sealed class CollectedRegions
     private readonly Dictionary<ulong, Visit> _visits = [];
     private readonly Queue<ulong> _due = new();
     private ulong _safePoint;
+    private long _leaderships;
+
+    /// <summary>The number of regions of the last run that were neither looked through nor found unchanged.</summary>
+    private int _unfinished;
 
     /// <summary>The number of regions that <see cref="Next"/> has not returned yet.</summary>
     public int Due => _due.Count;
 
     /// <summary>
     /// Starts a new run over the regions that the store leads now. Does nothing while regions of the last run are still
-    /// due.
+    /// due, or if that run was complete and nothing has changed since.
     /// </summary>
-    public void Begin(IReadOnlyCollection<ulong> led, ulong safePoint)
+    /// <param name="leaderships">The value of <see cref="Leaderships.Begun"/>.</param>
+    public void Begin(IEnumerable<ulong> led, long leaderships, ulong safePoint)
     {
-        if (_due.Count > 0)
+        if (_due.Count > 0 || (_unfinished == 0 && leaderships == _leaderships && safePoint == _safePoint))
             return;
+        _leaderships = leaderships;
         _safePoint = safePoint;
         var known = led.ToHashSet();
         foreach (var id in _visits.Keys.Where(id => !known.Contains(id)).ToList())
             _visits.Remove(id);
         foreach (var id in known.Where(id => !_visits.TryGetValue(id, out var last) || last.SafePoint < safePoint))
             _due.Enqueue(id);
+        _unfinished = _due.Count;
     }
 
     /// <param name="appliedIndexOf">
@@ -46,7 +53,7 @@ public sealed class CollectedRegions
             // Nothing has been written since the last visit, and what was kept then doesn't become garbage later. Skip
             // the region.
             if (_visits.TryGetValue(id, out var last) && !last.MoreLater && last.AppliedIndex == applied)
-                _visits[id] = last with { SafePoint = _safePoint };
+                Done(id, _safePoint, applied, moreLater: false);
             else
                 return (id, _safePoint, applied);
         }
@@ -55,6 +62,9 @@ public sealed class CollectedRegions
     }
 
     /// <param name="moreLater">Whether some of the kept records become garbage when the safe point advances.</param>
-    public void Done(ulong regionId, ulong safePoint, ulong appliedIndex, bool moreLater) =>
+    public void Done(ulong regionId, ulong safePoint, ulong appliedIndex, bool moreLater)
+    {
         _visits[regionId] = new Visit(safePoint, appliedIndex, moreLater);
+        _unfinished--;
+    }
 }

@@ -80,6 +80,7 @@ public sealed class StorePeers<TPeer>(
     }
 
     private readonly Dictionary<ulong, Entry> _peers = [];
+    private readonly Dictionary<TPeer, ulong> _regionIds = [];
 
     /// <summary>The regions whose peer was removed from this store, as they were at that time.</summary>
     private readonly Dictionary<ulong, Region> _tombstones = [];
@@ -148,6 +149,7 @@ public sealed class StorePeers<TPeer>(
         var peer = host.Start(start);
         _expected.Remove(start.RegionId);
         _peers[start.RegionId] = new Entry(peer, start.Self);
+        _regionIds[peer] = start.RegionId;
     }
 
     /// <summary>Starts the next incarnation of a failed peer, once the back-off has passed.</summary>
@@ -299,8 +301,8 @@ public sealed class StorePeers<TPeer>(
     /// <returns>False if the actor is not a peer of this store.</returns>
     public bool Stopped(TPeer peer)
     {
-        var (regionId, entry) = _peers.FirstOrDefault(p => p.Value.Peer.Equals(peer));
-        if (entry is null)
+        var isKnown = _regionIds.Remove(peer, out var regionId);
+        if (!isKnown || !_peers.TryGetValue(regionId, out var entry) || !entry.Peer.Equals(peer))
             return false;
         _peers.Remove(regionId);
         if (entry.Successor is { } successor)

@@ -6,6 +6,7 @@ namespace TiKvActors.Regions.Tests.Stores;
 public sealed class CollectedRegionsTests
 {
     private readonly CollectedRegions _regions = new();
+    private long _leaderships = 3;
     private readonly Dictionary<ulong, ulong> _applied = new()
     {
         [1] = 10,
@@ -45,6 +46,7 @@ public sealed class CollectedRegionsTests
     {
         Look(safePoint: 100);
         Assert.Empty(Look(safePoint: 200, led: [1]));
+        _leaderships += 2;
         Assert.Equal([2, 3], Look(safePoint: 200));
     }
 
@@ -55,11 +57,29 @@ public sealed class CollectedRegionsTests
         Assert.Equal([1, 3], Look(safePoint: 100));
     }
 
+    [Fact]
+    public void Region_whose_scan_has_failed_is_scanned_again()
+    {
+        _regions.Begin([1], _leaderships, safePoint: 100);
+        Assert.NotNull(_regions.Next(id => _applied[id]));
+        Assert.Equal([1], Look(safePoint: 100, led: [1]));
+    }
+
+    [Fact]
+    public void Regions_are_not_listed_while_nothing_changes()
+    {
+        Look(safePoint: 100);
+        Look(safePoint: 200);
+        Assert.Empty(
+            Look(safePoint: 200, led: _applied.Keys.Where(_ => throw new InvalidOperationException("listed")))
+        );
+    }
+
     /// <returns>The regions that were scanned.</returns>
-    private List<ulong> Look(ulong safePoint, ulong moreLaterIn = 0, ulong[]? led = null)
+    private List<ulong> Look(ulong safePoint, ulong moreLaterIn = 0, IEnumerable<ulong>? led = null)
     {
         var looked = new List<ulong>();
-        _regions.Begin(led ?? [1, 2, 3], safePoint);
+        _regions.Begin(led ?? [1, 2, 3], _leaderships, safePoint);
         while (_regions.Next(id => _applied.TryGetValue(id, out var applied) ? applied : null) is { } next)
         {
             var (id, at, applied) = next;
