@@ -70,7 +70,7 @@ public sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig co
     public long PendingBytes { get; private set; }
 
     /// <summary>True if no request waits here and no lock is only in memory.</summary>
-    public bool IsIdle => _latched.Count == 0 && _memoryLocks.IsEmpty;
+    public bool IsIdle => _latched.Count == 0 && _memoryLocks.IsEmpty && !_erasures.HasUnstamped;
 
     /// <summary>True if <see cref="TakeOutput"/> would return something.</summary>
     public bool HasOutput => _output is not null;
