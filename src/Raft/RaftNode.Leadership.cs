@@ -483,6 +483,17 @@ public sealed partial class RaftNode
         }
     }
 
+    /// <summary>Ends an idle time. The next follow-up looks at the progress from now on.</summary>
+    private void RestartTimers()
+    {
+        _electionElapsed = _ticksSinceFollowUp = 0;
+        for (var i = 0; i < _progress.Count; i++)
+        {
+            var peer = _progress.GetValueAtIndex(i);
+            peer.MatchAtFollowUp = peer.Match;
+        }
+    }
+
     /// <summary>Sends the commit index. An answer repeats the number of the current round.</summary>
     private void SendHeartbeat(Progress peer, bool wantsAnswer = true)
     {

@@ -155,7 +155,7 @@ public sealed partial class RaftNode
     private void AppendAsLeader(Entry entry, bool announceCommit = true)
     {
         if (IsIdleLeader)
-            _electionElapsed = _ticksSinceFollowUp = 0;
+            RestartTimers();
         entry.Term = Term;
         entry.Index = LastIndex + 1;
         _log.Append(entry);

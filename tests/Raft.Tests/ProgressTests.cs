@@ -78,12 +78,13 @@ public class ProgressTests
     }
 
     [Fact]
-    public void Follower_without_progress_between_two_heartbeats_is_sent_entries_again()
+    public void Follower_without_progress_since_the_last_follow_up_is_sent_entries_again()
     {
         var peer = Replicating();
         peer.Sent(11, 1);
         peer.HeartbeatAnswered(lastIndex: 11);
         Assert.False(peer.NeedsEmptyAppend);
+        peer.MatchAtFollowUp = peer.Match;
         peer.HeartbeatAnswered(lastIndex: 11);
         Assert.True(peer.NeedsEmptyAppend);
         peer.Acknowledge(11);
