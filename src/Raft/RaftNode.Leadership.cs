@@ -759,6 +759,7 @@ public sealed partial class RaftNode
         peer.State != ReplicationState.Replicate
         || peer.PromisedEpoch != _liveness.SupportFrom(peer.Id).Epoch
         || peer.Id == _transferee
+        || (peer.SilentChecks > 0 && peer.Match == LastIndex)
         || (_roundReads.Count > 0 && peer.AckedRound < _round);
 
     private bool LacksCommit(Progress peer) => peer.SentCommit < Math.Min(peer.Match, PublicCommit);
