@@ -10,6 +10,9 @@ public interface IPeerLiveness
     /// <summary>The leader to which this peer has promised not to campaign or vote; 0 if there is none.</summary>
     ulong PromisedLeader { get; }
 
+    /// <summary>True if the store has released this leader's followers, until <see cref="StepDown"/>.</summary>
+    bool IsDeposed { get; }
+
     /// <summary>Makes a promise to the leader of a term. It replaces any earlier promise.</summary>
     /// <returns>
     /// The epoch in which this store supports the leader's. If it doesn't: 0, and there is no promise.

@@ -429,6 +429,11 @@ public sealed partial class RaftNode
 
     private void TickLeader(TimeSpan now)
     {
+        if (_liveness.IsDeposed)
+        {
+            BecomeFollower(Term, 0, "its store has released its followers, because it hung");
+            return;
+        }
         if (IsIdleLeader)
             return;
         _electionElapsed++;
@@ -698,6 +703,8 @@ public sealed partial class RaftNode
     {
         get
         {
+            if (_liveness.IsDeposed)
+                return 0;
             if (IsIdleFollower || IsIdleLeader)
                 return int.MaxValue;
             if (IsLeader ? MayDeferUncommitted : HasPromiseEnded)

@@ -144,6 +144,17 @@ public class RaftEventTests
             group.CutOff(1);
             group.Tick(1, 2 * group[1].Config.ElectionTimeoutTicks);
         },
+        [(RaftEventKind.SteppedDown, "its store has released its followers, because it hung")] = group =>
+        {
+            group.Elect(1);
+            group[1].Liveness.IsDeposed = true;
+            group.Tick(1);
+        },
+        [(RaftEventKind.SteppedDown, "a peer with a lower id campaigns too")] = group =>
+        {
+            Assert.True(group[3].Node.Campaign(group.Now));
+            Step(group, new Message(VoteRequest(from: 2, to: 3, term: 6)) { MsgType = MessageType.MsgRequestPreVote });
+        },
         [(RaftEventKind.SteppedDown, "it is no longer a voter")] = group =>
         {
             group.Elect(1);

@@ -21,6 +21,8 @@ internal sealed class TestLiveness(TestGroup group, ulong id) : IPeerLiveness
         }
     }
 
+    public bool IsDeposed { get; set; }
+
     public ulong Promise(ulong leaderId, ulong term)
     {
         _promise = (leaderId, term, group.SupportBetween(id, leaderId).Epoch);

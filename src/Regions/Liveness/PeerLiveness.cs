@@ -19,6 +19,8 @@ public sealed class PeerLiveness(StoreLiveness store, ulong regionId, ulong peer
 
     public ulong PromisedLeader => _promise is { Holds: true } ? _promise.LeaderId : 0;
 
+    public bool IsDeposed => _isDeposed;
+
     public ulong Promise(ulong leaderId, ulong term)
     {
         if (_promise is not { Holds: true } || _promise.Follower.Term != term)
