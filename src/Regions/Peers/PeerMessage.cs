@@ -49,6 +49,12 @@ public static class PeerMessage
         public static readonly CheckLog Instance = new();
     }
 
+    /// <summary>Asks a leader to estimate its size again if that is due. The peer sends this to itself.</summary>
+    public sealed class CheckSize
+    {
+        public static readonly CheckSize Instance = new();
+    }
+
     /// <summary>
     /// Asks a leader, for its store, for a step towards the next safe timestamp: see <see cref="PeerReads.Resolve"/>.
     /// The applier sends the answer to the store.

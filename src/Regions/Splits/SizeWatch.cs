@@ -31,7 +31,7 @@ internal sealed class SizeWatch(SplitSettings settings)
     /// <summary>
     /// A new estimate shows the deletions that were too few for the store to count the region's rows.
     /// </summary>
-    private static readonly TimeSpan _estimateInterval = TimeSpan.FromMinutes(10);
+    public static readonly TimeSpan EstimateInterval = TimeSpan.FromMinutes(10);
 
     private static readonly TimeSpan _minRetryPause = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan _maxRetryPause = TimeSpan.FromMinutes(10);
@@ -52,6 +52,9 @@ internal sealed class SizeWatch(SplitSettings settings)
     public RangeSize Size => _size;
 
     public bool IsKnown => _isKnown;
+
+    /// <summary>Whether entries were applied since the last measurement began.</summary>
+    public bool HasChanged => _hasChanged;
 
     public bool IsEstimateDue => !_isKnown && _running == Measurement.None;
 
@@ -113,7 +116,7 @@ internal sealed class SizeWatch(SplitSettings settings)
             _running = Measurement.Estimate;
         else if (IsSplitDue && now >= _searchAgainAt)
             _running = Measurement.Search;
-        else if (_hasChanged && now - _measuredAt >= _estimateInterval)
+        else if (_hasChanged && now - _measuredAt >= EstimateInterval)
             _running = Measurement.Estimate;
         else
             _running = Measurement.None;

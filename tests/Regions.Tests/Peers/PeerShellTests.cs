@@ -267,6 +267,36 @@ public sealed class PeerShellTests : IDisposable
         );
     }
 
+    /// <summary>Overwritten rows count twice until then, which may keep PD from merging the region.</summary>
+    [Fact]
+    public void Idle_region_is_measured_once_more_after_its_last_write()
+    {
+        var measured = new RegionMeasured(1, new RangeSize(1_000, 10), IsExact: false, []);
+        _host.Submit(new TestWrite(Host.Context, TimeSpan.MaxValue, Requests.Put("a", "1")));
+        _host.Pump();
+        for (var i = 0; i < 2; i++)
+        {
+            _host.Shell.Receive(measured);
+            _host.TickFor(TimeSpan.FromMinutes(11));
+            Assert.Equal([false, false], _host.Measurements);
+        }
+    }
+
+    [Fact]
+    public void Idle_leader_compacts_a_small_log_without_a_tick()
+    {
+        for (var i = 0; i < 100; i++)
+        {
+            _host.Submit(new TestWrite(Host.Context, TimeSpan.MaxValue, Requests.Put("a", "1")));
+            _host.Pump();
+        }
+
+        var last = _host.Shell.Peer!.Raft.LastIndex;
+        _host.TickFor(TimeSpan.FromMinutes(1));
+        Assert.Equal(last, _host.Shell.Peer.Compaction.CompactedIndex);
+        Assert.Equal(0, _host.Counters.Raft.Ticks.Value);
+    }
+
     [Fact]
     public void Heartbeat_has_no_size_until_the_region_is_measured() => Assert.Null(_host.NextReport());
 

@@ -83,6 +83,9 @@ internal sealed class PeerDriver
     /// <inheritdoc cref="Peer.IdleTicks"/>
     public int IdleTicks => _splitChecker.NeedsTicks ? 0 : Peer.IdleTicks;
 
+    /// <inheritdoc cref="SplitChecker.NeedsCheck"/>
+    public bool NeedsSizeCheck => _splitChecker.NeedsCheck;
+
     public PeerStatus Status =>
         new(
             Peer.Region,
@@ -276,6 +279,9 @@ internal sealed class PeerDriver
                 break;
             case PeerMessage.CheckLog:
                 Peer.Compaction.CheckSmallLog();
+                break;
+            case PeerMessage.CheckSize:
+                _splitChecker.MeasureIfDue();
                 break;
             case PeerMessage.IgnoreStores lost:
                 Peer.Membership.IgnoreStores(lost.Epoch, lost.StoreIds, lost.MinVersion, lost.IsHeir);

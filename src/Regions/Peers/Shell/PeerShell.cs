@@ -49,6 +49,7 @@ public sealed class PeerShell(
     private bool _pumping;
     private bool _handsOver;
     private bool _isLogCheckScheduled;
+    private bool _isSizeCheckScheduled;
 
     /// <summary>The peer; null before it has started, and if it is damaged.</summary>
     public Peer? Peer => _driver?.Peer;
@@ -201,10 +202,23 @@ public sealed class PeerShell(
         }
 
         _ticks.Skip(Driver.IdleTicks);
-        if (_isLogCheckScheduled || !Driver.Peer.Compaction.NeedsCheck)
-            return;
-        _isLogCheckScheduled = true;
-        actor.TellLater(PeerMessage.CheckLog.Instance, context.Config.IdleCompactionInterval);
+        ScheduleChecks();
+    }
+
+    /// <summary>Schedules the work that follows a write much later, when the peer may get no ticks any more.</summary>
+    private void ScheduleChecks()
+    {
+        if (!_isLogCheckScheduled && Driver.Peer.Compaction.NeedsCheck)
+        {
+            _isLogCheckScheduled = true;
+            actor.TellLater(PeerMessage.CheckLog.Instance, context.Config.IdleCompactionInterval);
+        }
+
+        if (!_isSizeCheckScheduled && Driver.NeedsSizeCheck)
+        {
+            _isSizeCheckScheduled = true;
+            actor.TellLater(PeerMessage.CheckSize.Instance, SizeWatch.EstimateInterval);
+        }
     }
 
     private bool Handle(object message)
@@ -219,6 +233,9 @@ public sealed class PeerShell(
                 return true;
             case PeerMessage.CheckLog:
                 _isLogCheckScheduled = false;
+                return _phase != Phase.Running || Running(message);
+            case PeerMessage.CheckSize:
+                _isSizeCheckScheduled = false;
                 return _phase != Phase.Running || Running(message);
             case JobFailed failed when _phase != Phase.Refusing:
                 ReportIfDamage(failed.Cause);

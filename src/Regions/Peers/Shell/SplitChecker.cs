@@ -28,6 +28,9 @@ internal sealed class SplitChecker(
     /// <summary>True if a measurement or a split is due, and has to be tried again.</summary>
     public bool NeedsTicks => MaySplit && (size.IsSplitDue || size.IsEstimateDue);
 
+    /// <summary>True if a new estimate becomes due even if nothing else happens.</summary>
+    public bool NeedsCheck => MaySplit && size.HasChanged;
+
     private bool MaySplit => peer.IsLeader && context.RegionId != MetaRegion.Id;
 
     public void OnNewApplier() => _applierTotals = default;
