@@ -60,8 +60,8 @@ internal sealed class PeerCluster
 
     public TestStores Liveness { get; }
 
-    /// <summary>The messages that peers have sent.</summary>
-    public List<RaftMessage> Sent { get; } = [];
+    /// <summary>The number of messages that peers have sent.</summary>
+    public int MessagesSent { get; private set; }
 
     /// <summary>Returns whether a message is lost, although the heartbeats of stores arrive.</summary>
     public Predicate<RaftMessage> IsLost { get; set; } = _ => false;
@@ -180,7 +180,7 @@ internal sealed class PeerCluster
     {
         var from = message.FromPeer.StoreId;
         var to = message.ToPeer.StoreId;
-        Sent.Add(message);
+        MessagesSent++;
         Liveness.Send(from, to);
         if (Liveness.IsCut(from, to) || IsLost(message))
             return;
