@@ -10,19 +10,65 @@ namespace TiKvActors.Actors.Journal;
 /// <summary>
 /// The journal plugin <c>akka.persistence.journal.rocksdb</c>. Writes events to the <see cref="JournalEngine"/> of the
 /// system's <see cref="StorageExtension"/>. Serializes on the journal actor's thread and reads on the replay
-/// dispatcher. Rejects an event that cannot be serialized; any other error fails the whole write.
+/// dispatcher. Rejects an event that cannot be serialized; any other error fails the whole write. Besides the messages
+/// of Akka.Persistence it takes <see cref="Append"/>.
 /// </summary>
 internal sealed class RocksDbJournal : AsyncWriteJournal
 {
+    // The journal sends this to itself, so that it comes after the messages that are already in the mailbox.
+    private sealed class Flush
+    {
+        public static readonly Flush Instance = new();
+    }
+
     private readonly StorageExtension _storage;
     private readonly PayloadCodec _codec;
     private readonly ReplayReads _reads;
+    private AppendBatch? _batch;
 
     public RocksDbJournal(Config config)
     {
         _storage = StorageExtension.Get(Context.System);
         _codec = new PayloadCodec((ExtendedActorSystem)Context.System);
         _reads = new ReplayReads(Context.System, config.GetString("replay-dispatcher"));
+    }
+
+    protected override bool AroundReceive(Receive receive, object message)
+    {
+        if (message is Append append)
+        {
+            Gather(append);
+            return true;
+        }
+
+        // No message overtakes an event. A peer's next incarnation would otherwise recover without it.
+        _batch?.WriteTo(_storage);
+        _batch = null;
+        return message is Flush || base.AroundReceive(receive, message);
+    }
+
+    private void Gather(Append append)
+    {
+        byte[] record;
+        try
+        {
+            record = Encode(
+                new Persistent(append.Event, append.SequenceNr, append.PersistenceId, writerGuid: append.WriterId)
+            );
+        }
+        catch (Exception e)
+        {
+            Sender.Tell(new Appended(append.SequenceNr, e));
+            return;
+        }
+
+        if (_batch is null)
+        {
+            _batch = new AppendBatch();
+            Self.Tell(Flush.Instance);
+        }
+
+        _batch.Add(append, record, Sender);
     }
 
     public override async Task<long> ReadHighestSequenceNrAsync(
@@ -101,32 +147,27 @@ internal sealed class RocksDbJournal : AsyncWriteJournal
         await deleted;
     }
 
-    private List<(string, long, byte[])> Encode(AtomicWrite write)
+    private List<(string, long, byte[])> Encode(AtomicWrite write) =>
+        [
+            .. ((IImmutableList<IPersistentRepresentation>)write.Payload).Select(e =>
+                (e.PersistenceId, e.SequenceNr, Encode(e))
+            ),
+        ];
+
+    private byte[] Encode(IPersistentRepresentation e)
     {
-        var events = (IImmutableList<IPersistentRepresentation>)write.Payload;
-        var records = new List<(string, long, byte[])>(events.Count);
-        foreach (var e in events)
-        {
-            var (serializerId, manifest, payload) = _codec.Encode(e.Payload);
-            records.Add(
-                (
-                    e.PersistenceId,
-                    e.SequenceNr,
-                    JournalRecords.Encode(
-                        new StoredEvent(
-                            e.SequenceNr,
-                            serializerId,
-                            manifest,
-                            e.Manifest ?? "",
-                            e.WriterGuid ?? "",
-                            e.Timestamp,
-                            payload
-                        )
-                    )
-                )
-            );
-        }
-        return records;
+        var (serializerId, manifest, payload) = _codec.Encode(e.Payload);
+        return JournalRecords.Encode(
+            new StoredEvent(
+                e.SequenceNr,
+                serializerId,
+                manifest,
+                e.Manifest ?? "",
+                e.WriterGuid ?? "",
+                e.Timestamp,
+                payload
+            )
+        );
     }
 
     private (int Count, long Last) Replay(

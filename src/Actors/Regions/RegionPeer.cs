@@ -16,8 +16,8 @@ namespace TiKvActors.Actors.Regions;
 
 /// <summary>
 /// One replica as an actor. It does the work that <see cref="PeerShell"/> asks for, with the journal, the store's
-/// actors and the network, and decides nothing itself. It recovers as every persistent actor does; its events are
-/// written by the store's <see cref="JournalWriter"/>. Its supervisor stops it on any failure; the store then decides
+/// actors and the network, and decides nothing itself. It recovers as every persistent actor does; it writes its
+/// events with <see cref="Append"/>. Its supervisor stops it on any failure; the store then decides
 /// whether to start a new incarnation.
 /// </summary>
 internal sealed class RegionPeer : UntypedPersistentActor, IPeerActor, IPeerJournal, IPeerApplier, IPeerTransport
@@ -128,17 +128,12 @@ internal sealed class RegionPeer : UntypedPersistentActor, IPeerActor, IPeerJour
             case Pump:
                 _shell.Pump();
                 break;
-            case JournalWriter.Written written:
+            case Appended { Failure: null } written:
                 _shell.Persisted(written.SequenceNr);
                 break;
-            case JournalWriter.NotWritten failed:
+            case Appended { Failure: { } cause } failed:
                 // A Raft peer must not continue without a vote or entries that it may have announced.
-                _log.PeerFailed(
-                    _start.RegionId,
-                    _start.Self.Id,
-                    $"event {failed.SequenceNr} was not persisted",
-                    failed.Cause
-                );
+                _log.PeerFailed(_start.RegionId, _start.Self.Id, $"event {failed.SequenceNr} was not persisted", cause);
                 Context.Stop(Self);
                 return;
             case PeerMessage.GetStatus:
@@ -201,7 +196,7 @@ internal sealed class RegionPeer : UntypedPersistentActor, IPeerActor, IPeerJour
             case RaftMessage { Traces: { } traces } when _shell.Peer is { } peer:
                 _monitor.OnReceived(traces, peer.Raft.LastIndex);
                 break;
-            case JournalWriter.Written:
+            case Appended { Failure: null }:
                 _monitor.OnPersisted();
                 break;
             case PeerMessage.Applied applied:
@@ -243,10 +238,7 @@ internal sealed class RegionPeer : UntypedPersistentActor, IPeerActor, IPeerJour
     void IPeerJournal.Persist(RaftAdvanced advanced)
     {
         _monitor.OnPersisting(advanced);
-        _services.JournalWriter.Tell(
-            new JournalWriter.Write(PersistenceId, _writerId, ++_lastSequenceNr, advanced),
-            Self
-        );
+        Journal.Tell(new Append(PersistenceId, _writerId, ++_lastSequenceNr, advanced), Self);
     }
 
     /// <summary>

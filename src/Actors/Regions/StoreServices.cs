@@ -95,9 +95,6 @@ internal sealed record StoreServices
 
     public required RequestMonitor RequestMonitor { get; init; }
 
-    /// <summary>Writes the events of the peers.</summary>
-    public required IActorRef JournalWriter { get; init; }
-
     /// <summary>Syncs the data engine. It runs nothing else, so syncs never wait for other jobs.</summary>
     public required IActorRef Syncer { get; init; }
 

@@ -202,10 +202,6 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
             ),
             QuickReads = new QuickReads(() => engines.Data.NewSnapshot(onlyMemory: true), clock),
             RequestMonitor = _node.RequestMonitor,
-            JournalWriter = Context.ActorOf(
-                JournalWriter.Props().WithDispatcher("tikv.dispatchers.store"),
-                "journal-writer"
-            ),
             Syncer = Context.ActorOf(SlowWorker.Props().WithDispatcher(slow), "syncer"),
             SlowWorker = _slowWorker,
             Measurer = Context.ActorOf(SlowWorker.Props().WithDispatcher(slow), "measurer"),
@@ -315,10 +311,7 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
                 LinkTo(wanted.StoreId);
                 return true;
             case Terminated terminated:
-                _services.JournalWriter.Tell(new JournalWriter.Finish(terminated.ActorRef), Self);
-                return true;
-            case JournalWriter.Finished finished:
-                OnTerminated(finished.Peer);
+                OnTerminated(terminated.ActorRef);
                 return true;
             case FailedPeerState read:
                 _peers.StateRead(read);

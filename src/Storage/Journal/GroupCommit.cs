@@ -83,13 +83,27 @@ internal sealed class GroupCommit : IDisposable
 
     /// <summary>Adds changes to the current batch. The task completes when they are durable.</summary>
     /// <param name="add">Runs immediately, under the lock that orders all writers. Must not block or throw.</param>
-    public Task Submit<TState>(TState state, Action<WriteBatch, TState> add, int events, long bytes)
+    /// <param name="ended">
+    /// Gets the task's error, or null, without a switch to another thread. Must not block or throw.
+    /// </param>
+    public Task Submit<TState>(
+        TState state,
+        Action<WriteBatch, TState> add,
+        int events,
+        long bytes,
+        Action<Exception?>? ended = null
+    )
     {
         lock (_gate)
         {
             if (Refusal() is { } refusal)
+            {
+                ended?.Invoke(refusal);
                 return Task.FromException(refusal);
+            }
+
             add(_filling.Writes, state);
+            _filling.Ended += ended;
             _filling.Requests++;
             _filling.Events += events;
             _filling.Bytes += bytes;
@@ -188,6 +202,7 @@ internal sealed class GroupCommit : IDisposable
     private bool Finish(Batch batch)
     {
         TaskCompletionSource done;
+        Action<Exception?>? ended;
         lock (_gate)
         {
             // The write timed out earlier, and its callers were told that its outcome is unknown. It stays a failure.
@@ -197,9 +212,11 @@ internal sealed class GroupCommit : IDisposable
             _counters = _counters.Add(batch.Requests, batch.Events, batch.Bytes);
             _slowScore.Record(_time.GetElapsedTime(batch.StartedAt), _time.GetElapsedTime(_origin));
             done = batch.Done;
+            ended = batch.Ended;
             _spare = batch.Reset(KeptBatchBytes);
         }
         done.SetResult();
+        ended?.Invoke(null);
         return true;
     }
 
@@ -232,6 +249,8 @@ internal sealed class GroupCommit : IDisposable
         committing?.Done.SetException(failure);
         if (filling.Requests > 0)
             filling.Done.SetException(failure);
+        committing?.Ended?.Invoke(failure);
+        filling.Ended?.Invoke(failure);
         _failed(failure);
     }
 
@@ -240,6 +259,8 @@ internal sealed class GroupCommit : IDisposable
         public WriteBatch Writes { get; private set; } = new();
 
         public TaskCompletionSource Done { get; private set; } = NewDone();
+
+        public Action<Exception?>? Ended { get; set; }
 
         public int Requests { get; set; }
 
@@ -258,6 +279,7 @@ internal sealed class GroupCommit : IDisposable
             }
             Writes.Clear();
             Done = NewDone();
+            Ended = null;
             Requests = 0;
             Events = 0;
             Bytes = 0;

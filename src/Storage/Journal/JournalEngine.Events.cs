@@ -79,7 +79,11 @@ public sealed partial class JournalEngine
     /// Appends events in order, all with the same sync; they are durable when the task completes. The caller encodes
     /// the records, so that this method can't fail half-way.
     /// </summary>
-    public Task AppendAsync(List<(string PersistenceId, long SequenceNr, byte[] Record)> events)
+    /// <param name="ended">See <see cref="GroupCommit.Submit"/>.</param>
+    public Task AppendAsync(
+        List<(string PersistenceId, long SequenceNr, byte[] Record)> events,
+        Action<Exception?>? ended = null
+    )
     {
         long bytes = 0;
         foreach (var e in events)
@@ -92,7 +96,8 @@ public sealed partial class JournalEngine
                     batch.Put(Keys.Event(s.Engine.Register(persistenceId, batch), sequenceNr), record);
             },
             events.Count,
-            bytes
+            bytes,
+            ended
         );
     }
 

@@ -3,7 +3,7 @@ using Akka.Actor;
 using Akka.Configuration;
 using Akka.Dispatch;
 using Akka.Dispatch.MessageQueues;
-using TiKvActors.Actors.Regions;
+using TiKvActors.Actors.Journal;
 using TiKvActors.Protocol;
 using TiKvActors.Regions.Peers;
 
@@ -48,7 +48,7 @@ internal sealed class CountingMailbox(Settings settings, Config config)
     {
         void IMessageQueue.Enqueue(IActorRef receiver, Envelope envelope)
         {
-            switch (isOfStore ? envelope.Message : null)
+            switch (isOfStore || envelope.Message is Append ? envelope.Message : null)
             {
                 // Akka's class for the messages of timers is not public.
                 case { } timer when counts.DropsTicks && timer.GetType().GetProperty("Key")?.GetValue(timer) is "tick":
@@ -60,9 +60,9 @@ internal sealed class CountingMailbox(Settings settings, Config config)
                 case PeerMessage.Submit or PeerMessage.SubmitInternal:
                     Interlocked.Increment(ref counts.Requests);
                     break;
-                case JournalWriter.Write write:
+                case Append { Event: RaftAdvanced advanced }:
                     Interlocked.Increment(ref counts.JournalEvents);
-                    Interlocked.Add(ref counts.JournalBytes, write.Event.CalculateSize());
+                    Interlocked.Add(ref counts.JournalBytes, advanced.CalculateSize());
                     break;
             }
 
