@@ -242,10 +242,7 @@ public class ServerTests(ITestOutputHelper print)
                     .Any(line =>
                         line.Contains("TKA105", StringComparison.Ordinal)
                         && line.Contains(address, StringComparison.Ordinal)
-                        && line.Contains(
-                            $"RemoveStoreAsync({first}, physicallyDestroyed: true)",
-                            StringComparison.Ordinal
-                        )
+                        && line.Contains($"tkv ctl store remove {first} --force", StringComparison.Ordinal)
                     ),
             () => $"the second is told who has its address, and the remedy:\n{second.Output}"
         );

@@ -65,8 +65,10 @@ public sealed class CertificateRenewalTests : IAsyncLifetime
     public async Task Client_leaves_a_node_whose_certificate_has_expired()
     {
         Issue(_root, "first", _shortLife);
+
+        // Between the writes of the two files, the node warns of their mismatch and keeps its old certificate.
         await Eventually.TrueAsync(
-            () => Actors.Nodes.Tikv.Get(_first.System).CertificateWarning is not null,
+            () => Actors.Nodes.Tikv.Get(_first.System).CertificateWarning?.Contains("expires at") == true,
             "the node reads its files"
         );
         await using var client = await ConnectAsync(Issue(_root, "client"));
