@@ -52,7 +52,7 @@ internal sealed class Checker
     {
         var raft = node.Raft!;
         if (raft.IsLeader)
-            ObserveLeader(node, raft);
+            ObserveLeader(node, raft, all);
         for (; node.ObservedCommit < raft.CommittedIndex; node.ObservedCommit++)
             ObserveCommit(node, raft, node.ObservedCommit + 1, all);
     }
@@ -189,7 +189,7 @@ internal sealed class Checker
 
     private Committed At(ulong index) => _log[(int)(index - _bootstrapIndex) - 1];
 
-    private void ObserveLeader(SimNode node, RaftNode raft)
+    private void ObserveLeader(SimNode node, RaftNode raft, IEnumerable<SimNode> all)
     {
         if (!_leaderOfTerm.TryAdd(raft.Term, node.Id))
         {
@@ -199,6 +199,11 @@ internal sealed class Checker
             return;
         }
         _world.Coverage.Count("elections won");
+
+        // A client could read from an earlier leader right now.
+        foreach (var holder in all.Where(n => n.HasLease))
+            ObserveLeaseRead(holder, all);
+
         // Check only what leaders of earlier terms committed. After a pause, a peer may still win an old term, and lack
         // what later leaders have committed.
         var first = Math.Max(raft.TruncatedIndex, _bootstrapIndex) + 1;

@@ -34,6 +34,7 @@ internal sealed class Nemesis
             (_profile.LeaseAttackWeight, AttackLease),
             (_profile.LeaseAttackWeight / 2, AttackTransfer),
             (_profile.MembershipWeight, ChangeMembers),
+            (_profile.MembershipWeight / 20, AttackJointLease),
             (_profile.TransferWeight, Transfer),
             (_profile.TransferWeight / 2, Campaign),
             (_profile.DiskWeight, SlowDisk),
@@ -287,19 +288,16 @@ internal sealed class Nemesis
         {
             foreach (var other in _cluster.Nodes)
                 CutBoth(leader, other);
-            var forget = _world.Chance(0.6);
-            foreach (var node in faithful)
+            foreach (var node in _world.Chance(0.5) ? faithful : [])
             {
-                if (forget)
-                {
-                    node.Crash();
-                    _world.After(_world.Between(TimeSpan.Zero, _timeout / 20), node.Start);
-                }
-                else
-                {
-                    node.Do((raft, now) => raft.Campaign(now));
-                }
+                node.Crash();
+                _world.After(_world.Between(TimeSpan.Zero, _timeout / 20), node.Start);
             }
+
+            for (var attempt = 0; attempt < 15; attempt++)
+                _world.After(_timeout * attempt / 10, () =>
+                    faithful.FirstOrDefault()?.Do((raft, now) => raft.Campaign(now))
+                );
         });
         _world.After(_timeout * 4.5, _cluster.Network.Heal);
     }
@@ -328,6 +326,31 @@ internal sealed class Nemesis
             foreach (var other in _cluster.Nodes)
                 _cluster.Network.Cut(other.Id, leader.Id);
             HealLater();
+        }
+    }
+
+    /// <summary>
+    /// Makes the leader the only incoming voter, and isolates it before the others learn that this is committed. They
+    /// can still elect another leader.
+    /// </summary>
+    private void AttackJointLease()
+    {
+        if (_cluster.Leader is not { Raft: { } raft } leader)
+            return;
+        Count("attack on the lease of a joint configuration");
+        var index = raft.LastIndex + 1;
+        var demotions = raft
+            .ConfState.Voters.Except([leader.Id])
+            .Select(id => Single(ConfChangeType.AddLearnerNode, id));
+        Propose(leader, new ConfChangeV2 { Transition = ConfChangeTransition.Explicit, Changes = { demotions } });
+        Watch(attempts: 50);
+
+        void Watch(int attempts)
+        {
+            if (raft.CommittedIndex >= index)
+                IsolateLeader();
+            else if (attempts > 0)
+                _world.After(_timeout / 200, () => Watch(attempts - 1));
         }
     }
 

@@ -54,6 +54,8 @@ internal sealed partial class SimNode
     public RaftNode? Raft { get; private set; }
     public bool IsUp => _state is NodeState.Running or NodeState.Stalling or NodeState.Paused;
     public bool IsPaused => _state is NodeState.Paused or NodeState.Stalling;
+    public bool HasLease => Raft?.HasLease(LocalNow) == true;
+
     public bool IsDestroyed => _state == NodeState.Destroyed;
 
     /// <summary>The index up to which the checker has compared the committed entries of this incarnation.</summary>
