@@ -23,7 +23,7 @@ public sealed class ImportApi
     /// <see cref="AbortAsync"/>.
     /// </summary>
     /// <param name="rows">
-    /// In any order. Of rows with the same key, the last one wins. TTLs count from the beginning of the call.
+    /// The rows, in any order. If a key is repeated, its last row wins. TTLs count from the beginning of the call.
     /// </param>
     /// <returns>The number of rows that were read.</returns>
     /// <exception cref="TargetNotEmptyException">The range has keys.</exception>

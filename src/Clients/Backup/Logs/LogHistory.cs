@@ -6,7 +6,7 @@ namespace TiKvActors.Backup.Logs;
 
 /// <summary>Says which times a log and the full backups beside it can restore. Does no I/O.</summary>
 /// <param name="Segments">
-/// In the order of their beginnings. They overlap where a writer has repeated the work of another one.
+/// They are sorted by their beginning, and overlap where a writer has repeated the work of another one.
 /// </param>
 /// <param name="Backups">All backups of the location, the oldest one first.</param>
 internal sealed record LogHistory(

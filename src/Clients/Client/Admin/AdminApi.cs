@@ -33,7 +33,7 @@ public sealed class AdminApi
     /// <summary>Keeps old versions from garbage collection.</summary>
     public GcApi Gc => new(_cluster);
 
-    // For the command line, the console and backups. These return the protocol's messages, and throw a
+    // The command line, the console and backups use these. They return the protocol's messages, and throw a
     // ServerErrorException with the reason if the cluster refuses.
     internal RegionApi Regions => new(_cluster, Boundaries);
     internal RegionBoundaries Boundaries => new(_cluster);
