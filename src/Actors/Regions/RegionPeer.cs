@@ -20,7 +20,13 @@ namespace TiKvActors.Actors.Regions;
 /// events with <see cref="Append"/>. Its supervisor stops it on any failure; the store then decides
 /// whether to start a new incarnation.
 /// </summary>
-internal sealed class RegionPeer : UntypedPersistentActor, IPeerActor, IPeerJournal, IPeerApplier, IPeerTransport
+internal sealed class RegionPeer
+    : UntypedPersistentActor,
+        IWithTimers,
+        IPeerActor,
+        IPeerJournal,
+        IPeerApplier,
+        IPeerTransport
 {
     // The actor sends this to itself, so that it comes after the messages that are already in the mailbox.
     private sealed class Pump
@@ -78,6 +84,8 @@ internal sealed class RegionPeer : UntypedPersistentActor, IPeerActor, IPeerJour
         var workers = new PeerWorkers(services, start.RegionId, Self);
         _shell = new PeerShell(context, start, actor: this, journal: this, applier: this, workers, transport: this);
     }
+
+    public ITimerScheduler Timers { get; set; } = null!;
 
     public override string PersistenceId { get; }
 
@@ -337,8 +345,7 @@ internal sealed class RegionPeer : UntypedPersistentActor, IPeerActor, IPeerJour
 
     void IPeerActor.PumpLater() => _mustPump = true;
 
-    void IPeerActor.TellLater(object message, TimeSpan delay) =>
-        Context.System.Scheduler.ScheduleTellOnce(delay, Self, message, Self);
+    void IPeerActor.TellLater(object message, TimeSpan delay) => Timers.StartSingleTimer(message, message, delay);
 
     void IPeerActor.Stop() => Context.Stop(Self);
 }
