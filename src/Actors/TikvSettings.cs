@@ -158,7 +158,6 @@ public sealed partial record TikvSettings
             )
             {
                 Labels = ReadLabels(config),
-
                 SafeTsInterval = store.PositiveTime("safe-ts-interval"),
                 ApplyGatherTime = store.TimeOrZero("apply-gather-time"),
             },

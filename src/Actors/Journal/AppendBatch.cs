@@ -7,7 +7,7 @@ namespace TiKvActors.Actors.Journal;
 
 /// <summary>
 /// Asks the <see cref="RocksDbJournal"/> to write one event. The sender gets <see cref="Appended"/>, and must not
-/// append another event before. The event replays like one of <see cref="WriteMessages"/>, but passes no event adapter.
+/// append another event before. The event replays like one of <see cref="WriteMessages"/>.
 /// </summary>
 /// <param name="WriterId">
 /// Differs for each incarnation of the sender, so that recovery can tell late writes of an earlier one.

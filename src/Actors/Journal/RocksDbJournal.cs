@@ -52,9 +52,13 @@ internal sealed class RocksDbJournal : AsyncWriteJournal
         byte[] record;
         try
         {
-            record = Encode(
-                new Persistent(append.Event, append.SequenceNr, append.PersistenceId, writerGuid: append.WriterId)
+            var persistent = new Persistent(
+                append.Event,
+                append.SequenceNr,
+                append.PersistenceId,
+                writerGuid: append.WriterId
             );
+            record = Encode(AdaptToJournal(persistent));
         }
         catch (Exception e)
         {

@@ -66,7 +66,7 @@ public sealed class StaleReadTests(StaleReadTests.OneRegion shared)
         var before = await SafeTsAsync(_cluster.Node(2));
         await Eventually.TrueAsync(
             async () => await SafeTsAsync(_cluster.Node(2)) > before,
-            "the safe timestamp advances in its sleep"
+            "the safe timestamp advances while it is idle"
         );
         foreach (var node in _cluster.Nodes)
             Assert.Equal(
