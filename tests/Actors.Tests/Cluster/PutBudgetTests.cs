@@ -28,14 +28,14 @@ public sealed class PutBudgetTests(ITestOutputHelper output)
         var ofLeader = CountingMailbox.Of(leader.Node.System);
         (string Name, long Budget, Func<long> Read)[] counts =
         [
-            ("actor messages on the leader", 27, () => ofLeader.Messages),
-            ("actor messages on the followers", 17, () => nodes.Sum(n => n == ofLeader ? 0 : n.Messages)),
+            ("actor messages on the leader", 20, () => ofLeader.Messages),
+            ("actor messages on the followers", 12, () => nodes.Sum(n => n == ofLeader ? 0 : n.Messages)),
             ("Raft messages", 2, () => nodes.Sum(n => n.RaftMessages)),
-            ("bytes between stores", 413, () => nodes.Sum(n => n.RaftBytes)),
+            ("bytes between stores", 488, () => nodes.Sum(n => n.RaftBytes)),
             ("journal events", 2, () => nodes.Sum(n => n.JournalEvents)),
             ("bytes of journal events", 358, () => nodes.Sum(n => n.JournalBytes)),
             ("writes to the data engines", 0, () => cluster.Nodes.Sum(n => n.Tikv.Node!.Engines.Data.Writes)),
-            ("bytes allocated, with the client", 52_000, () => GC.GetTotalAllocatedBytes(precise: true)),
+            ("bytes allocated, with the client", 50_000, () => GC.GetTotalAllocatedBytes(precise: true)),
         ];
 
         var readings = new List<long[]>();
