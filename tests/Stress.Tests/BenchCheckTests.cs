@@ -232,7 +232,7 @@ public class BenchCheckTests
         var (exitCode, output, error) = await RunAsync("bench", "regions", "--regions", "20", "--idle", "1", "--json");
         Assert.True(exitCode == 0, error);
         var steps = JsonDocument.Parse(output).RootElement.GetProperty("steps").EnumerateArray().ToList();
-        Assert.Equal(7, steps.Count);
+        Assert.Equal(8, steps.Count);
         Assert.All(steps, step => Assert.True(step.GetProperty("memoryBytes").GetInt64() > 0, output));
     }
 
