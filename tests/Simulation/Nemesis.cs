@@ -330,8 +330,8 @@ internal sealed class Nemesis
     }
 
     /// <summary>
-    /// Makes the leader the only incoming voter, and isolates it before the others learn that this is committed. They
-    /// can still elect another leader.
+    /// Enters a joint configuration whose only incoming voter is the leader. Isolates the leader before the outgoing
+    /// voters learn of the commit, so that they can elect another leader.
     /// </summary>
     private void AttackJointLease()
     {

@@ -15,8 +15,10 @@ internal static class RaftMetrics
             "The store's replicas (region), and the leaders among them (leader)",
             () => [new Sample(Peers(), ("type", "region")), new Sample(counters.Leaders, ("type", "leader"))]
         );
-        metrics.Gauge("tikv.raftstore.active_peers", "Replicas with something outstanding; the others are idle", () =>
-            services()?.Router.Active ?? 0
+        metrics.Gauge(
+            "tikv.raftstore.active_peers",
+            "Replicas with unfinished work, such as a write or an election",
+            () => services()?.Router.Active ?? 0
         );
         metrics.Counter("tikv.raftstore.ticks", "Ticks that replicas have got; idle ones get none", () =>
             raft.Ticks.Value

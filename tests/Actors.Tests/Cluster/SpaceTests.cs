@@ -3,7 +3,7 @@ using TiKvActors.Client;
 
 namespace TiKvActors.Actors.Tests.Cluster;
 
-/// <summary>Lets data go away from clusters whose regions are idle. Nobody helps them to return the space.</summary>
+/// <summary>Tests that stores free the disk space of deleted and expired data while their regions are idle.</summary>
 [Trait("Tier", "Full")]
 public sealed class SpaceTests
 {

@@ -43,7 +43,8 @@ internal sealed class PdReporter(
     }
 
     /// <summary>
-    /// Notes which replicas are pending. PD learns at once that one has caught up, because it may be waiting for that.
+    /// Updates the list of pending replicas. Reports to PD at once when a replica has caught up, because the next step
+    /// of an operator may depend on it.
     /// </summary>
     public void FollowReplicas()
     {
