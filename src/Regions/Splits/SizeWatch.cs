@@ -95,13 +95,10 @@ internal sealed class SizeWatch(SplitSettings settings)
     /// <summary>
     /// Notes that the region has at most this size. An estimate that is under way can't raise it again.
     /// </summary>
-    /// <returns>True if <see cref="Size"/> has changed, or has become known.</returns>
-    public bool LowerTo(RangeSize size)
+    public void LowerTo(RangeSize size)
     {
-        var before = (_size, _isKnown);
         _size = _isKnown ? Min(_size, size) : size;
         _isKnown = true;
-        return (_size, _isKnown) != before;
     }
 
     private static RangeSize Min(RangeSize left, RangeSize right) =>
