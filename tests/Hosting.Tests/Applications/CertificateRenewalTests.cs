@@ -1,3 +1,6 @@
+using System.Net.Security;
+using System.Net.Sockets;
+using System.Security.Authentication;
 using System.Security.Cryptography.X509Certificates;
 using Akka.Actor;
 using Akka.Remote;
@@ -66,11 +69,8 @@ public sealed class CertificateRenewalTests : IAsyncLifetime
     {
         Issue(_root, "first", _shortLife);
 
-        // Between the writes of the two files, the node warns of their mismatch and keeps its old certificate.
-        await Eventually.TrueAsync(
-            () => Actors.Nodes.Tikv.Get(_first.System).CertificateWarning?.Contains("expires at") == true,
-            "the node reads its files"
-        );
+        // Each port reads the files by itself, at most once a second.
+        await Eventually.TrueAsync(StoreShowsShortLivedCertificateAsync, "the store's port reads the files");
         await using var client = await ConnectAsync(Issue(_root, "client"));
         await client.Raw.PutAsync("key", "value");
 
@@ -131,6 +131,19 @@ public sealed class CertificateRenewalTests : IAsyncLifetime
         return Task.Run(async () =>
             Assert.IsType<DisassociatedEvent>(await inbox.ReceiveAsync(TestApplication.Timeout))
         );
+    }
+
+    private async Task<bool> StoreShowsShortLivedCertificateAsync()
+    {
+        using var socket = new TcpClient("127.0.0.1", Ports.Store + _application.PortOffset);
+        DateTime? end = null;
+        await using var tls = new SslStream(socket.GetStream(), false, (_, shown, _, _) =>
+        {
+            end = (shown as X509Certificate2)?.NotAfter;
+            return false;
+        });
+        await Assert.ThrowsAsync<AuthenticationException>(() => tls.AuthenticateAsClientAsync("127.0.0.1"));
+        return end <= DateTime.Now + _shortLife;
     }
 
     private Task<TikvClient> ConnectAsync(TikvTlsOptions tls) =>

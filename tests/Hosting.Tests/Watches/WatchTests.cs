@@ -91,7 +91,11 @@ public sealed class WatchTests(SharedPlayground cluster) : RowTestBase
     [Fact]
     public async Task Range_deletion_is_an_event_and_fails_only_the_older_cursors_of_its_keys()
     {
-        var (name, client) = await cluster.CreateKeyspaceAsync();
+        // Nothing may split or move here. A watcher that resubscribes during the deletion loses its history.
+        await using var steady = await PlaygroundProcess.StartAsync(
+            "--ephemeral --stores 1 --set tikv.pd.split-keyspaces=off"
+        );
+        var (name, client) = await steady.CreateKeyspaceAsync();
         var before = new WatchOptions { From = WatchCursor.At(await client.Admin.GetTimestampAsync()), Ordered = true };
         await using var watch = await TestWatch.BeginAsync(client, before);
 
