@@ -88,6 +88,9 @@ internal sealed class SnapshotReceiver : UntypedActor, IWithTimers
                 break;
             case Expedite:
                 _pull!.IsUrgent = true;
+                Timers.CancelAll();
+                _paused = 0;
+                Ask();
                 break;
             default:
                 Unhandled(message);

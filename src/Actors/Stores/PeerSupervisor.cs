@@ -525,10 +525,13 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
             );
     }
 
-    private IActorRef StartReceiver(IActorRef peer, RaftMessage announcement)
+    private IActorRef StartReceiver(IActorRef peer, RaftMessage announcement, bool isUrgent)
     {
         var address = _services.Addresses[SnapshotPull.SourceOf(announcement)];
-        return Context.Watch(Context.ActorOf(SnapshotReceiver.Props(_services, announcement, peer, address)));
+        var receiver = Context.ActorOf(SnapshotReceiver.Props(_services, announcement, peer, address));
+        if (isUrgent)
+            receiver.Tell(SnapshotReceiver.Expedite.Instance);
+        return Context.Watch(receiver);
     }
 
     // ---- IStoreHost: carries out what StorePeers decides

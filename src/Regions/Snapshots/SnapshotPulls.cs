@@ -14,13 +14,14 @@ namespace TiKvActors.Regions.Snapshots;
 /// How long a sender keeps a snapshot that isn't pulled. A pull that has waited longer fails.
 /// </param>
 /// <param name="start">
-/// Starts a receiver. <see cref="ReceiverStopped"/> must be called when it has stopped for any reason.
+/// Starts a receiver, and tells it whether its pull is urgent. <see cref="ReceiverStopped"/> must be called when it has
+/// stopped for any reason.
 /// </param>
 /// <param name="stop">Tells a receiver to stop. May be called again for a receiver that is already stopping.</param>
 public sealed class SnapshotPulls<TPeer, TReceiver>(
     int max,
     TimeSpan timeout,
-    Func<TPeer, RaftMessage, TReceiver> start,
+    Func<TPeer, RaftMessage, bool, TReceiver> start,
     Action<TReceiver> stop,
     Action<TPeer, PeerMessage.SnapshotPullFailed> fail
 )
@@ -49,7 +50,10 @@ public sealed class SnapshotPulls<TPeer, TReceiver>(
         else if (!HasRoomFor(peer))
             _waiting.Add((peer, announcement, now));
         else
-            _byRegion.Add(announcement.RegionId, (peer, announcement, start(peer, announcement)));
+            _byRegion.Add(
+                announcement.RegionId,
+                (peer, announcement, start(peer, announcement, _urgent.Contains(peer)))
+            );
     }
 
     /// <summary>Marks a peer's pull as urgent, and starts it if it waits only for pulls that are not.</summary>

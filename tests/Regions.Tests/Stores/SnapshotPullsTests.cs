@@ -17,9 +17,9 @@ public sealed class SnapshotPullsTests
         _pulls = new SnapshotPulls<string, string>(
             2,
             _timeout,
-            (peer, _) =>
+            (peer, _, isUrgent) =>
             {
-                _started.Add($"for {peer}");
+                _started.Add(isUrgent ? $"urgent for {peer}" : $"for {peer}");
                 return $"for {peer}";
             },
             _told.Add,
@@ -72,7 +72,7 @@ public sealed class SnapshotPullsTests
         Assert.Equal("for e", _pulls.Expedite("e", _now));
         Assert.Null(_pulls.Expedite("f", _now));
         _pulls.ReceiverStopped("for a", _now);
-        Assert.Equal(["for a", "for b", "for e", "for f"], _started);
+        Assert.Equal(["for a", "for b", "urgent for e", "urgent for f"], _started);
 
         // The next pull of a peer is not urgent, whatever its last one was.
         Assert.Null(_pulls.Expedite("a", _now));

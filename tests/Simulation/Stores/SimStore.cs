@@ -177,7 +177,7 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
         _pulls = new SnapshotPulls<SimPeer, SimReceiver>(
             Cluster.Snapshots.MaxReceiving,
             Cluster.Snapshots.ChunkTimeout,
-            (peer, announcement) => new SimReceiver(this, peer, announcement),
+            (peer, announcement, _) => new SimReceiver(this, peer, announcement),
             receiver => receiver.StopNow(),
             (peer, failed) => peer.Post(failed)
         );
