@@ -123,12 +123,7 @@ public sealed class StoreRemovalTests
             () =>
                 node
                     .Log.Of("TKA105")
-                    .Any(line =>
-                        line.Contains(
-                            $"RemoveStoreAsync({deadId}, physicallyDestroyed: true)",
-                            StringComparison.Ordinal
-                        )
-                    ),
+                    .Any(line => line.Contains($"tkv ctl store remove {deadId} --force", StringComparison.Ordinal)),
             "the empty store's refusal names the remedy"
         );
         await Eventually.TrueAsync(
