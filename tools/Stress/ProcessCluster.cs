@@ -110,6 +110,15 @@ internal sealed class ProcessCluster : IAsyncDisposable
         await client.Raw.ChecksumAsync(default, default, cancellation);
     }
 
+    /// <summary>Makes .NET, and so each node, plan as in a container of 1.5 GiB, from its next start on.</summary>
+    public void LimitMemory()
+    {
+        foreach (var node in _nodes)
+            node.Environment = new Dictionary<string, string> { ["DOTNET_GCTotalPhysicalMemory"] = "0x60000000" };
+    }
+
+    public ProcessUsage ReadUsage() => new(_nodes.Where(n => n.IsRunning).Select(n => n.ProcessId!.Value));
+
     public Task KillAsync() => Task.WhenAll(_nodes.Select(n => n.KillAsync()));
 
     /// <summary>Resumes all paused nodes and starts those that are not running.</summary>
@@ -139,9 +148,10 @@ internal sealed class ProcessCluster : IAsyncDisposable
 
     private async Task<string?> FindDifferenceAsync(AdminApi admin, CancellationToken cancellation)
     {
-        var checksums = await Task.WhenAll(_nodes.Select(n => n.AskAsync("checksums")));
+        var running = Array.FindAll(_nodes, n => n.IsRunning);
+        var checksums = await Task.WhenAll(running.Select(n => n.AskAsync("checksums")));
         // REGION@APPLIED-INDEX=CHECKSUM/KEYS of each replica.
-        var replicas = _nodes
+        var replicas = running
             .Zip(checksums, (n, sums) =>
                 sums.Split(' ', StringSplitOptions.RemoveEmptyEntries).Select(sum => (n.Number, Sum: sum))
             )

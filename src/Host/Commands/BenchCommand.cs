@@ -160,6 +160,7 @@ internal static partial class BenchCommand
                 "Measure how long clients wait when a node stops, or when a region changes"
             ),
             ScriptCommand.Create("bench regions", "Measure how a cluster copes with many regions"),
+            ScriptCommand.Create("bench scale", "Measure what a byte and a request cost with a given amount of data"),
             ScriptCommand.Create("bench overload", "Measure how much a cluster completes when it is offered too much"),
             ScriptCommand.Create("bench sites", "Measure latencies and failovers of a cluster over three sites"),
             ScriptCommand.Create("bench etcd", "Compare the speed with that of etcd"),

@@ -97,34 +97,14 @@ internal sealed class ManyRegionsRun(int regions, TimeSpan idleTime, Action<Regi
 
         async Task StepAsync(string name, Func<Task> run, bool reads = true)
         {
-            var before = Processes(cluster);
+            var before = cluster.ReadUsage();
             var watch = Stopwatch.StartNew();
             await run();
             if (reads)
                 await client.Raw.BatchGetAsync(_keys, cancellation);
             var time = watch.Elapsed;
-            var after = Processes(cluster);
-            done(
-                new RegionsStep(
-                    name,
-                    time,
-                    after.Aggregate(TimeSpan.Zero, (sum, p) => sum + p.Value.Cpu - before.GetValueOrDefault(p.Key).Cpu),
-                    after.Values.Sum(p => p.MemoryBytes)
-                )
-            );
+            var after = cluster.ReadUsage();
+            done(new RegionsStep(name, time, after.CpuSince(before), after.MemoryBytes.Sum()));
         }
-    }
-
-    /// <summary>Returns the CPU time and the resident memory of each running store, by process id.</summary>
-    private static Dictionary<int, (TimeSpan Cpu, long MemoryBytes)> Processes(ProcessCluster cluster)
-    {
-        var found = new Dictionary<int, (TimeSpan, long)>();
-        foreach (var node in cluster.Nodes.Where(n => n.IsRunning))
-        {
-            using var process = Process.GetProcessById(node.ProcessId!.Value);
-            found.Add(process.Id, (process.TotalProcessorTime, process.WorkingSet64));
-        }
-
-        return found;
     }
 }

@@ -40,12 +40,6 @@ internal sealed class OverloadRun(
     /// <summary>Without schedulers no leader moves on purpose, so the load has caused every election.</summary>
     private static readonly string[] _settings = ["tikv.resources.share=1", "tikv.pd.schedulers=[]"];
 
-    /// <summary>Makes .NET, and so the node, plan as in a container of 1.5 GiB.</summary>
-    private static readonly Dictionary<string, string> _memoryLimit = new()
-    {
-        ["DOTNET_GCTotalPhysicalMemory"] = "0x60000000",
-    };
-
     public async Task RunAsync(OverloadKind kind, Action<OverloadStep> done, CancellationToken cancellation)
     {
         var directory = Directory.CreateTempSubdirectory("tkv-overload-");
@@ -54,8 +48,7 @@ internal sealed class OverloadRun(
         var clients = new List<TikvClient>();
         try
         {
-            foreach (var node in cluster.Nodes)
-                node.Environment = _memoryLimit;
+            cluster.LimitMemory();
             await cluster.StartAsync(cancellation);
             while (clients.Count < connections)
                 clients.Add(await cluster.ConnectAsync(new TikvClientOptions(), cancellation));

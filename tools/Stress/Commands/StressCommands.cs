@@ -18,6 +18,7 @@ internal static class StressCommands
                 CampaignCommand.Create(),
                 StopsCommand.Create(),
                 ManyRegionsCommand.Create(),
+                ScaleCommand.Create(),
                 OverloadCommand.Create(),
                 SitesCommand.Create(),
                 EtcdCommand.Create(),
