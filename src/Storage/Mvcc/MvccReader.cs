@@ -115,7 +115,7 @@ public sealed partial class MvccReader(
     public ByteString ReadValue(ReadOnlySpan<byte> key, WriteRecord put) =>
         put.ShortValue ?? ReadLongValue(snapshot, key, put.StartTs);
 
-    internal static ByteString ReadValue(IDataSnapshot snapshot, ReadOnlySpan<byte> key, WriteRef put) =>
+    private static ByteString ReadValue(IDataSnapshot snapshot, ReadOnlySpan<byte> key, WriteRef put) =>
         put.IsValueInDefault ? ReadLongValue(snapshot, key, put.StartTs) : ByteString.CopyFrom(put.ShortValue);
 
     /// <summary>
@@ -124,13 +124,16 @@ public sealed partial class MvccReader(
     internal static ByteString? ReadLockedValue(IDataSnapshot snapshot, ReadOnlySpan<byte> key, LockRecord found) =>
         found.Kind == LockKind.Put ? found.ShortValue ?? ReadLongValue(snapshot, key, found.StartTs) : null;
 
-    internal static ByteString ReadLongValue(IDataSnapshot snapshot, ReadOnlySpan<byte> key, ulong startTs)
+    private static ByteString ReadLongValue(IDataSnapshot snapshot, ReadOnlySpan<byte> key, ulong startTs)
     {
         var versioned = MvccKeys.Versioned(key, startTs);
         return snapshot.Get(ColumnFamily.Default, versioned) is { } stored
             ? UnsafeByteOperations.UnsafeWrap(stored)
-            : throw new CorruptionException("data (default)", versioned, "a committed value is missing");
+            : throw MissingValue(versioned);
     }
+
+    internal static CorruptionException MissingValue(ReadOnlySpan<byte> versioned) =>
+        new("data (default)", versioned, "a committed value is missing");
 
     public void Dispose() => _writes?.Dispose();
 

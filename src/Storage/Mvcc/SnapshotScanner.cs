@@ -28,6 +28,7 @@ public sealed class SnapshotScanner : IDisposable
     private readonly bool _keysOnly;
     private readonly bool _fillCache;
     private readonly IRangeCursor _writes;
+    private readonly LongValues _values;
 
     // The rest of the range, which is not yet in the window.
     private byte[] _start;
@@ -99,6 +100,7 @@ public sealed class SnapshotScanner : IDisposable
         _window = new(capacity);
         _keys = new byte[capacity * UsualKeyBytes];
         _writes = snapshot.OpenCursor(ColumnFamily.Write, start, end, fillCache);
+        _values = new LongValues(snapshot, _start, _end, isReverse, fillCache);
         _runStart = _start;
         if (_cleared is null || !TrySkip(start))
             ToStart(_writes);
@@ -130,6 +132,7 @@ public sealed class SnapshotScanner : IDisposable
     public void Dispose()
     {
         _writes.Dispose();
+        _values.Dispose();
         _locks?.Dispose();
         // The cursor has no key after a failed read, so end the run at the last key that was passed.
         if (_search is not null)
@@ -203,6 +206,7 @@ public sealed class SnapshotScanner : IDisposable
             return false;
         EndRun(key);
         _writes.Seek(end);
+        _values.NoteGap();
         // The next run begins where this range ends, so that the two can be merged.
         _runStart = end;
         return true;
@@ -289,11 +293,11 @@ public sealed class SnapshotScanner : IDisposable
 
     private SnapshotRow ReadFromHere() =>
         VersionSearch.MoveToPut(_writes, Key, _view.Timestamp, out var put)
-            ? new SnapshotRow(
-                _keysOnly ? ByteString.Empty : MvccReader.ReadValue(_snapshot, Key, put),
-                MvccKeys.TimestampOf(_writes.Key)
-            )
+            ? new SnapshotRow(_keysOnly ? ByteString.Empty : ValueOf(put), MvccKeys.TimestampOf(_writes.Key))
             : SnapshotRow.Nothing;
+
+    private ByteString ValueOf(WriteRef put) =>
+        put.IsValueInDefault ? _values.Read(Key, put.StartTs) : ByteString.CopyFrom(put.ShortValue);
 
     /// <summary>
     /// Reads the current key in a reverse scan, where the cursor meets the key's oldest record first. Steps through the
@@ -320,9 +324,7 @@ public sealed class SnapshotScanner : IDisposable
         }
         if (last is not { } seen)
             return SnapshotRow.Nothing;
-        var value = _keysOnly
-            ? ByteString.Empty
-            : seen.Write.ShortValue ?? MvccReader.ReadLongValue(_snapshot, Key, seen.Write.StartTs);
+        var value = _keysOnly ? ByteString.Empty : seen.Write.ShortValue ?? _values.Read(Key, seen.Write.StartTs);
         return new SnapshotRow(value, seen.CommitTs);
     }
 
