@@ -53,6 +53,7 @@
     - href: internals/performance.md
     - href: internals/wire.md
     - href: internals/leases.md
+    - href: internals/table-files.md
     - href: internals/backup.md
     - href: internals/feeds.md
     - href: internals/timeline.md

@@ -12,7 +12,7 @@ x-node: &node
   security_opt: ["no-new-privileges:true"]
   mem_limit: 1g
   ulimits:
-    nofile: 65536
+    nofile: 524288
   restart: unless-stopped
   stop_grace_period: 40s
 

@@ -148,10 +148,10 @@ public sealed partial record TikvSettings
                 store.PositiveTime("pd-heartbeat-interval"),
                 store.PositiveTime("region-heartbeat-interval"),
                 store.PositiveTime("pd-retry-interval"),
-                store.Count("appliers"),
+                store.CountByCores("appliers", coresForEach: 4, min: 2),
                 store.Size32("apply-batch-size"),
-                store.Count("point-readers"),
-                store.Count("scan-readers"),
+                store.CountByCores("point-readers", coresForEach: 1, min: 2),
+                store.CountByCores("scan-readers", coresForEach: 2, min: 2),
                 store.PositiveTime("peer-restart-backoff"),
                 store.PositiveTime("peer-restart-backoff-max"),
                 store.PositiveTime("engine-restart-backoff")
@@ -177,11 +177,7 @@ public sealed partial record TikvSettings
                 config.Switch("link.compress")
             ),
             Peer = ReadPeer(region, raft, tick) with { LockMemory = new MemoryQuota(budget.LockBytes) },
-            Snapshot = new SnapshotSettings(
-                config.Count("snapshot.max-receiving"),
-                config.PositiveTime("snapshot.chunk-timeout"),
-                ReadSnapshotRate(config)
-            ),
+            Snapshot = ReadSnapshots(config.Section("snapshot")),
             RequestMonitor = new RequestMonitorSettings(
                 config.TimeOrZero("monitoring.slow-threshold"),
                 Ratio(config, "monitoring.trace-sample-ratio")
@@ -312,12 +308,16 @@ public sealed partial record TikvSettings
             ScanTimePerSecond = region.PositiveTime("split-scan-time"),
         };
 
-    /// <summary>
-    /// Snapshots delay clients mostly by the CPU time that they take, so the default depends on the number of cores
-    /// (bench/README.md).
-    /// </summary>
-    private static int ReadSnapshotRate(SettingsSection config) =>
-        config.Size32("snapshot.max-rate", min: 0) is > 0 and var rate ? rate : Environment.ProcessorCount * (2 << 20);
+    private static SnapshotSettings ReadSnapshots(SettingsSection snapshot)
+    {
+        var maxRate = snapshot.Size("max-rate", min: 0);
+        return new SnapshotSettings(
+            snapshot.CountByCores("max-receiving", coresForEach: 4, min: 2),
+            snapshot.PositiveTime("chunk-timeout"),
+            MaxRate: maxRate == 0 ? int.MaxValue : maxRate,
+            MinRate: snapshot.Size("min-rate", auto: Environment.ProcessorCount * (2L << 20))
+        );
+    }
 
     private static PeerConfig ReadPeer(SettingsSection region, SettingsSection raft, TimeSpan tick)
     {

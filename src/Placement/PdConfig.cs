@@ -23,10 +23,10 @@ public sealed record PdConfig(int InitialStores, APIVersion? ApiVersion, uint Id
     public SchedulingConfig Scheduling { get; init; } = new();
 
     /// <summary>The size at which stores split a region.</summary>
-    public long SplitBytes { get; init; } = 96L << 20;
+    public long SplitBytes { get; init; } = 256L << 20;
 
     /// <summary>The number of rows at which stores split a region.</summary>
-    public long SplitRows { get; init; } = 960_000;
+    public long SplitRows { get; init; } = 2_560_000;
 
     /// <summary>
     /// The schedulers of a new cluster. If there are none, PD only moves regions to repair or merge them.

@@ -9,7 +9,7 @@ public static class StoreProtocol
     /// cluster version, so they would accept entries that they can't apply. Those of version 2 have other rules for
     /// leases. New features don't change this number: see <see cref="ClusterVersions"/>.
     /// </summary>
-    public const uint Version = 3;
+    public const uint Version = 4;
 
     public static StoreHeader Header(ulong clusterId, ulong fromStore, ulong toStore) =>
         new()

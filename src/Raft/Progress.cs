@@ -18,6 +18,9 @@ internal sealed class Progress(ulong id, ulong next, Inflights inflights)
     /// <summary>Index of the snapshot that is on its way to the peer; 0 while the snapshot is only requested.</summary>
     public ulong PendingSnapshot { get; private set; }
 
+    /// <summary>Index of the snapshot that the peer has received, until it answers an append; otherwise 0.</summary>
+    public ulong DeliveredSnapshot { get; private set; }
+
     /// <summary>The number of quorum checks for which the peer has owed an answer.</summary>
     public int SilentChecks { get; set; }
 
@@ -115,6 +118,7 @@ internal sealed class Progress(ulong id, ulong next, Inflights inflights)
         }
         if (Next - 1 != rejected)
             return false;
+        DeliveredSnapshot = 0;
         Next = Math.Max(Match + 1, Math.Min(rejected, hint + 1));
         _probeSent = false;
         return true;
@@ -145,6 +149,7 @@ internal sealed class Progress(ulong id, ulong next, Inflights inflights)
     public void BecomeSnapshot()
     {
         State = ReplicationState.Snapshot;
+        DeliveredSnapshot = 0;
         PendingSnapshot = 0;
         Inflights.Clear();
     }
@@ -157,6 +162,7 @@ internal sealed class Progress(ulong id, ulong next, Inflights inflights)
     /// </summary>
     public void SnapshotDone(bool delivered)
     {
+        DeliveredSnapshot = delivered ? PendingSnapshot : 0;
         BecomeProbe(delivered ? Math.Max(Match, PendingSnapshot) + 1 : Match + 1);
         _probeSent = true;
     }
@@ -164,6 +170,7 @@ internal sealed class Progress(ulong id, ulong next, Inflights inflights)
     private void BecomeReplicate()
     {
         State = ReplicationState.Replicate;
+        DeliveredSnapshot = 0;
         Next = Match + 1;
         PendingSnapshot = 0;
         Inflights.Clear();

@@ -24,7 +24,9 @@ public sealed record RaftInitialState
     /// <summary>Term of the entry at <see cref="TruncatedIndex"/>.</summary>
     public ulong TruncatedTerm { get; init; }
 
-    /// <summary>Every durable entry after <see cref="TruncatedIndex"/>, without holes.</summary>
+    /// <summary>
+    /// Every durable entry after <see cref="TruncatedIndex"/>, without holes. Applied ones need no data.
+    /// </summary>
     public IReadOnlyList<Entry> Entries { get; init; } = [];
 
     /// <summary>

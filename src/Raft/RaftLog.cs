@@ -30,6 +30,8 @@ internal sealed class RaftLog
         foreach (var entry in initial.Entries)
             Append(entry);
         _durable = LastIndex;
+        while (_cache.Count > 0 && _cache.FirstIndex <= Applied)
+            _cache.RemoveFirst();
         Committed = Math.Max(initial.HardState.Commit, Applied);
         Invariant.Check(
             Applied >= TruncatedIndex,

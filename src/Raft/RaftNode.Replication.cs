@@ -562,10 +562,27 @@ public sealed partial class RaftNode
         && _group.IsVoter(to)
         && !CanCommit();
 
+    /// <summary>Returns whether the chosen voters are enough to commit an entry.</summary>
+    public bool IsMajority(Func<ulong, bool> isChosen) => _group.Count(id => isChosen(id)) == VoteOutcome.Won;
+
     private bool CanCommit() =>
-        _group.Count(id =>
+        IsMajority(id =>
             id == Id || (_progress[id].State != ReplicationState.Snapshot && SilenceOf(_progress[id]) < 2)
-        ) == VoteOutcome.Won;
+        );
+
+    /// <summary>
+    /// Has a snapshot sent to a follower that lacks an applied entry, and cannot get it from the log.
+    /// </summary>
+    public void SkipBySnapshot(ulong to, ulong index)
+    {
+        if (
+            IsLeader
+            && _progress.TryGetValue(to, out var peer)
+            && peer.Match < index
+            && peer.State != ReplicationState.Snapshot
+        )
+            RequestSnapshot(peer);
+    }
 
     private void RequestSnapshot(Progress peer)
     {

@@ -147,7 +147,7 @@ public sealed partial class RaftNode
                         p.State,
                         p.Match,
                         p.Next,
-                        p.PendingSnapshot,
+                        Math.Max(p.PendingSnapshot, IsReachable(p) ? p.DeliveredSnapshot : 0),
                         SilenceOf(p)
                     )),
             ]
@@ -575,7 +575,7 @@ public sealed partial class RaftNode
 /// <summary>The state of a follower or learner as its leader knows it.</summary>
 /// <param name="MatchIndex">The last index known to be durable on the follower.</param>
 /// <param name="PendingSnapshotIndex">
-/// The index of the snapshot that is on its way to the follower; 0 if there is none.
+/// The index of the snapshot that the follower is receiving or installing; 0 if there is none.
 /// </param>
 /// <param name="SilentChecks">
 /// The number of quorum checks for which the follower has owed an answer; at least 3 if its store is silent. There is

@@ -48,7 +48,7 @@ public sealed record PeerConfig
     /// Replaces <see cref="LogLimitBytes"/>, if it is higher, for the entries that a follower needs while it responds
     /// or receives a snapshot.
     /// </summary>
-    public long CatchUpLogLimitBytes { get; init; } = 128L << 20;
+    public long CatchUpLogLimitBytes { get; init; } = 1L << 30;
 
     /// <summary>How often the leader looks at a small log that has more than <see cref="IdleLogEntries"/>.</summary>
     public TimeSpan IdleCompactionInterval { get; init; } = TimeSpan.FromSeconds(10);

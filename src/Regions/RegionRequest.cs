@@ -8,6 +8,7 @@ using TiKvActors.Protocol.Metapb;
 using TiKvActors.Regions.Monitoring.Requests;
 using TiKvActors.Storage.Data;
 using TiKvActors.Storage.Mvcc;
+using TiKvActors.Storage.Tables;
 using Request = TiKvActors.Protocol.RaftCmdpb.Request;
 
 namespace TiKvActors.Regions;
@@ -466,6 +467,28 @@ internal abstract class FenceRequest(Context context, TimeSpan deadline, Fence f
     public override Error? CheckKeys(Region region) => null;
 
     public override Error? CheckOpen(Region region) => null;
+}
+
+/// <summary>A part of the rows from which the leader builds table files for an import.</summary>
+internal abstract class UploadRequest(Context context, TimeSpan deadline, UploadPart part, ulong commitTs)
+    : RegionRequest(context, deadline)
+{
+    public UploadPart Part => part;
+
+    public ulong CommitTs => commitTs;
+
+    /// <summary>Checks the rows, and adds them to the files. Runs on a worker's thread.</summary>
+    /// <param name="after">The last region key of the earlier parts; empty for the first part.</param>
+    /// <returns>The last region key.</returns>
+    /// <exception cref="InvalidDataException">A row is invalid, out of order, or not in the region.</exception>
+    public abstract byte[] WriteTo(FileBuilder files, Region region, byte[] after);
+
+    public abstract void Succeed();
+
+    /// <summary>Answers that the rows are invalid.</summary>
+    public abstract void Refuse(string why);
+
+    public override Error? CheckKeys(Region region) => null;
 }
 
 /// <summary>

@@ -1,4 +1,10 @@
 namespace TiKvActors.Regions;
 
 /// <param name="MaxRate">The most bytes per second that a store sends, and the most that it receives.</param>
-public sealed record SnapshotSettings(int MaxReceiving, TimeSpan ChunkTimeout, int MaxRate = int.MaxValue);
+/// <param name="MinRate">The bytes per second that snapshots get however busy the store is.</param>
+public sealed record SnapshotSettings(
+    int MaxReceiving,
+    TimeSpan ChunkTimeout,
+    long MaxRate = int.MaxValue,
+    long MinRate = int.MaxValue
+);

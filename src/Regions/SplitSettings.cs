@@ -3,9 +3,9 @@ namespace TiKvActors.Regions;
 /// <summary>When a region is split without a request. reference.conf explains the settings.</summary>
 public sealed record SplitSettings
 {
-    public long Bytes { get; init; } = 96L << 20;
+    public long Bytes { get; init; } = 256L << 20;
 
-    public long Rows { get; init; } = 960_000;
+    public long Rows { get; init; } = 2_560_000;
 
     public int ReadsPerSecond { get; init; } = 50_000;
 

@@ -46,6 +46,9 @@ internal sealed class IdentityMismatchException(string directory, string what, s
 /// </summary>
 public sealed class StaleDirectoryException(string message) : StorageException(message);
 
+/// <summary>Thrown for a staged table file that must not be ingested. Other replicas are not affected.</summary>
+public sealed class DamagedFileException(string file) : StorageException($"{file} is damaged or missing");
+
 /// <summary>Thrown when the bytes read from disk are not what the store wrote.</summary>
 public sealed class CorruptionException : StorageException
 {

@@ -54,5 +54,7 @@ public sealed record EngineSettings
 
     public required int MaxOpenFiles { get; init; }
 
+    public long TableFileBytes { get; init; } = 64 << 20;
+
     public int BloomBitsPerKey { get; init; } = 10;
 }

@@ -30,8 +30,8 @@ public sealed class RangeTests
 
     [Theory]
     [InlineData(1, 1, "")]
-    [InlineData(1, 20 << 20, "df")]
-    [InlineData(150_000, 1, "e")]
+    [InlineData(1, 55 << 20, "df")]
+    [InlineData(400_000, 1, "e")]
     [InlineData(1, 1 << 30, "cdefg")]
     public void Split_keys_divide_the_samples_within_the_range_by_size_and_by_count(
         long keys,

@@ -1,13 +1,18 @@
+using System.Security.Cryptography;
+using Google.Protobuf;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Eraftpb;
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Storage.Data;
+using TiKvActors.Storage.Tables;
 
 namespace TiKvActors.Storage.Tests;
 
 public sealed class RegionSnapshotTests : IDisposable
 {
     private const ulong Region = 7;
+
+    private static readonly StagingId _folder = StagingId.OfSnapshot(Region, 40, 6);
 
     private readonly TestStore _sender = new(open: false);
     private readonly TestStore _receiver = new();
@@ -17,7 +22,11 @@ public sealed class RegionSnapshotTests : IDisposable
         // Use small chunks, so that a few rows need several of them.
         _sender.Options = _sender.Options with
         {
-            Settings = StorageSettings.Default with { SnapshotChunkBytes = 1_000 },
+            Settings = StorageSettings.Default with
+            {
+                SnapshotChunkBytes = 1_000,
+                Data = StorageSettings.Default.Data with { TableFileBytes = 2 << 20 },
+            },
         };
         _sender.Reopen();
         using var batch = _sender.Engines.Data.NewBatch();
@@ -48,28 +57,85 @@ public sealed class RegionSnapshotTests : IDisposable
     }
 
     [Fact]
-    public void Chunks_are_bounded_contain_every_row_once_and_can_be_read_again()
+    public void Large_region_is_sent_as_several_files_of_which_the_sender_keeps_one()
     {
-        using var reader = new RegionSnapshotReader(_sender.Engines.Data, Region);
-        Assert.Equal(40ul, reader.ApplyState.AppliedIndex);
-        Assert.Equal("m", reader.State.Region.StartKey.ToStringUtf8());
-        var chunks = new List<SnapshotChunk>();
-        do
+        using (var batch = _sender.Engines.Data.NewBatch())
         {
-            chunks.Add(reader.ReadChunk((ulong)chunks.Count));
-            Assert.Same(chunks[^1], reader.ReadChunk(chunks[^1].Index));
-        } while (!chunks[^1].Last);
-        Assert.InRange(chunks.Count, 4, 20);
-        Assert.All(chunks, c => Assert.InRange(c.Rows.Sum(r => r.Key.Length + r.Value.Length), 0, 1_000 + 100));
-        Assert.Equal(200, chunks.Where(c => c.Family == ColumnFamily.Default).Sum(c => c.Rows.Count));
-        Assert.Equal(30, chunks.Where(c => c.Family == ColumnFamily.Write).Sum(c => c.Rows.Count));
-        var keys = chunks
-            .Where(c => c.Family == ColumnFamily.Default)
-            .SelectMany(c => c.Rows)
-            .Select(r => r.Key.ToStringUtf8())
-            .ToArray();
-        Assert.Equal(keys.Order(StringComparer.Ordinal).Distinct(), keys);
-        Assert.Throws<ArgumentOutOfRangeException>(() => reader.ReadChunk((ulong)chunks.Count));
+            for (var i = 0; i < 500; i++)
+                batch.Put(ColumnFamily.Default, TestStore.Bytes($"m{i:000}"), RandomNumberGenerator.GetBytes(10_000));
+            _sender.Engines.Data.Write(batch);
+        }
+
+        using var reader = new RegionSnapshotReader(_sender.Engines.Data, Region);
+        using var receiver = new FileReceiver(_receiver.Engines.Data.Staging, _folder);
+        var files = 0;
+        while (!receiver.IsComplete)
+        {
+            var chunk = reader.ReadChunk();
+            Assert.InRange(chunk.Data.Length, 1, 1_000);
+            receiver.Add(chunk);
+            if (chunk.FileHash is null)
+                continue;
+            files++;
+            Assert.Empty(_sender.Engines.Data.Staging.List());
+        }
+
+        Assert.Equal(4, files);
+        PutOldRows();
+        Record();
+        SnapshotInstallation.Finish(_receiver.Engines.Data, Region);
+        AssertInstalled();
+    }
+
+    [Fact]
+    public void Installed_files_have_bloom_filters()
+    {
+        StageAll();
+        Record();
+        SnapshotInstallation.Finish(_receiver.Engines.Data, Region);
+        using var snapshot = _receiver.Engines.Data.NewSnapshot();
+        for (var i = 0; i < 100; i++)
+            Assert.Null(snapshot.Get(ColumnFamily.Default, TestStore.Bytes($"m{i:000}-")));
+        Assert.InRange(_receiver.Engines.Data.Counters.ReadTickers("rocksdb.bloom.filter.useful")[0], 90, 110);
+    }
+
+    [Fact]
+    public void File_that_is_damaged_on_its_way_is_refused_and_deleted()
+    {
+        using (var reader = new RegionSnapshotReader(_sender.Engines.Data, Region))
+        {
+            var first = reader.ReadChunk() with { Data = ByteString.CopyFrom(new byte[1_000]) };
+            Assert.Throws<InvalidDataException>(() => Stage(reader, first));
+        }
+
+        Assert.Empty(_receiver.Engines.Data.Staging.List());
+        Assert.Empty(_sender.Engines.Data.Staging.List());
+    }
+
+    [Theory]
+    [InlineData("1.sst", "deleted")]
+    [InlineData("1.sst", "cut")]
+    [InlineData("1.sst", "changed")]
+    [InlineData("complete", "deleted")]
+    [InlineData("complete", "cut")]
+    [InlineData("complete", "changed")]
+    public void Nothing_is_ingested_if_a_staged_file_is_damaged(string name, string damage)
+    {
+        StageAll();
+        Record();
+        var path = Path.Combine(_receiver.Directory, "staging", $"{_folder}", name);
+        var bytes = File.ReadAllBytes(path);
+        bytes[^1] ^= 1;
+        File.Delete(path);
+        if (damage != "deleted")
+            File.WriteAllBytes(path, damage == "cut" ? bytes[..9] : bytes);
+
+        var error = Assert.Throws<DamagedFileException>(() =>
+            SnapshotInstallation.Finish(_receiver.Engines.Data, Region)
+        );
+        Assert.Contains(name, error.Message, StringComparison.Ordinal);
+        Assert.Equal(0ul, Checksum(_receiver).TotalKvs);
+        Assert.False(_receiver.Engines.Data.Failed.IsCompleted);
     }
 
     [Fact]
@@ -77,17 +143,16 @@ public sealed class RegionSnapshotTests : IDisposable
     {
         var before = Checksum(_sender);
         using var reader = new RegionSnapshotReader(_sender.Engines.Data, Region);
-        var first = reader.ReadChunk(0);
+        var first = reader.ReadChunk();
         using (var batch = _sender.Engines.Data.NewBatch())
         {
             batch.DeleteData(TestStore.RegionOf(Region, "m", "n"));
             batch.PutApplyState(Region, new RaftApplyState { AppliedIndex = 41 });
             _sender.Engines.Data.Write(batch);
         }
-        Assert.Same(first, reader.ReadChunk(0));
-        using var staged = Stage(reader);
+        Stage(reader, first);
         Record();
-        SnapshotInstallation.Finish(_receiver.Engines.Data, Region, staged);
+        SnapshotInstallation.Finish(_receiver.Engines.Data, Region);
         Assert.Equal(before, Checksum(_receiver));
         Assert.Equal(40ul, _receiver.Engines.Data.ReadApplyState(Region)?.AppliedIndex);
     }
@@ -109,13 +174,13 @@ public sealed class RegionSnapshotTests : IDisposable
     public void Installation_replaces_the_old_rows_and_keeps_those_of_other_regions()
     {
         PutOldRows();
-        using var staged = StageAll();
+        StageAll();
         Record();
-        SnapshotInstallation.Finish(_receiver.Engines.Data, Region, staged);
+        SnapshotInstallation.Finish(_receiver.Engines.Data, Region);
         AssertInstalled();
         _receiver.Reopen();
         AssertInstalled();
-        Assert.Empty(Directory.GetDirectories(_receiver.Engines.Data.StagingFolder));
+        Assert.Empty(_receiver.Engines.Data.Staging.List());
     }
 
     [Fact]
@@ -127,9 +192,9 @@ public sealed class RegionSnapshotTests : IDisposable
             _sender.Engines.Data.Write(batch);
         }
         PutOldRows();
-        using var staged = StageAll();
+        StageAll();
         Record();
-        SnapshotInstallation.Finish(_receiver.Engines.Data, Region, staged);
+        SnapshotInstallation.Finish(_receiver.Engines.Data, Region);
         Assert.Equal(0ul, Checksum(_receiver).TotalKvs);
         Assert.Equal(PeerState.Normal, _receiver.Engines.Data.ReadRegionState(Region)?.State);
     }
@@ -141,15 +206,13 @@ public sealed class RegionSnapshotTests : IDisposable
     public void Interrupted_installation_is_finished_after_a_restart(string failPoint)
     {
         PutOldRows();
-        using (var staged = StageAll())
+        StageAll();
+        _receiver.FailPoints.Set(failPoint, () => throw new IOException("killed here"));
+        Assert.Throws<IOException>(() =>
         {
-            _receiver.FailPoints.Set(failPoint, () => throw new IOException("killed here"));
-            Assert.Throws<IOException>(() =>
-            {
-                Record();
-                SnapshotInstallation.Finish(_receiver.Engines.Data, Region, staged);
-            });
-        }
+            Record();
+            SnapshotInstallation.Finish(_receiver.Engines.Data, Region);
+        });
         _receiver.FailPoints.Clear(failPoint);
         _receiver.Reopen();
 
@@ -158,43 +221,15 @@ public sealed class RegionSnapshotTests : IDisposable
         var record = data.ReadApplyingSnapshot(Region);
         Assert.NotNull(record);
         Assert.Equal(9ul, record.HardState.Term);
-        StagedSnapshot.DeleteAllExcept(data, new HashSet<ulong> { Region });
-        using var found = StagedSnapshot.Find(data, Region, record.Snapshot.Index, record.Snapshot.Term);
-        Assert.NotNull(found);
-        SnapshotInstallation.Finish(data, Region, found);
+        SnapshotInstallation.Finish(data, Region);
         AssertInstalled();
-    }
-
-    [Fact]
-    public void Incomplete_staged_snapshot_is_never_installed_and_is_deleted()
-    {
-        using var reader = new RegionSnapshotReader(_sender.Engines.Data, Region);
-        using (var staged = StagedSnapshot.Begin(_receiver.Engines.Data, Region, 40, 6))
-        {
-            staged.Add(reader.ReadChunk(0));
-            Assert.Equal(1ul, staged.NextChunk);
-            // Add the same chunk again, as if its acknowledgement had been lost.
-            staged.Add(reader.ReadChunk(0));
-            var second = reader.ReadChunk(1);
-            Assert.Throws<ArgumentOutOfRangeException>(() => staged.Add(second with { Index = 2 }));
-            Record();
-            Assert.Throws<InvalidOperationException>(() =>
-                SnapshotInstallation.Finish(_receiver.Engines.Data, Region, staged)
-            );
-        }
-        _receiver.Reopen();
-        Assert.Null(StagedSnapshot.Find(_receiver.Engines.Data, Region, 40, 6));
-        StagedSnapshot.DeleteAllExcept(_receiver.Engines.Data, new HashSet<ulong>());
-        Assert.Empty(Directory.GetDirectories(_receiver.Engines.Data.StagingFolder));
     }
 
     [Fact]
     public void Snapshot_is_not_installed_without_its_record()
     {
-        using var staged = StageAll();
-        Assert.Throws<InvalidOperationException>(() =>
-            SnapshotInstallation.Finish(_receiver.Engines.Data, Region, staged)
-        );
+        StageAll();
+        Assert.Throws<InvalidOperationException>(() => SnapshotInstallation.Finish(_receiver.Engines.Data, Region));
     }
 
     private static RangeChecksum Checksum(TestStore store)
@@ -248,17 +283,17 @@ public sealed class RegionSnapshotTests : IDisposable
             }
         );
 
-    private StagedSnapshot StageAll()
+    private void StageAll()
     {
         using var reader = new RegionSnapshotReader(_sender.Engines.Data, Region);
-        return Stage(reader);
+        Stage(reader, reader.ReadChunk());
     }
 
-    private StagedSnapshot Stage(RegionSnapshotReader reader)
+    private void Stage(RegionSnapshotReader reader, FileChunk first)
     {
-        var staged = StagedSnapshot.Begin(_receiver.Engines.Data, Region, 40, 6);
-        for (ulong i = 0; !staged.IsComplete; i++)
-            staged.Add(reader.ReadChunk(i));
-        return staged;
+        using var receiver = new FileReceiver(_receiver.Engines.Data.Staging, _folder);
+        receiver.Add(first);
+        while (!receiver.IsComplete)
+            receiver.Add(reader.ReadChunk());
     }
 }

@@ -14,7 +14,7 @@ public sealed class ResourceTests
     {
         var free = ResourceBudget.Of(new ProcessLimits(16_384 * MiB, 16_384 * MiB, 65_536), share: 1);
         var limited = ResourceBudget.Of(new ProcessLimits(16_384 * MiB, 1536 * MiB, 65_536), share: 1);
-        Assert.Equal((2048 * MiB, 2048 * MiB), (free.BlockCacheBytes, limited.BlockCacheBytes));
+        Assert.Equal((3456 * MiB, 3456 * MiB), (free.BlockCacheBytes, limited.BlockCacheBytes));
         Assert.Equal((96 * MiB, 256 * MiB), (limited.RequestBytes, limited.ResponseBytes));
     }
 

@@ -1,11 +1,11 @@
 using System.Runtime.CompilerServices;
 using System.Text;
-using Google.Protobuf;
 using RocksDbSharp;
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Storage.Data;
 using TiKvActors.Storage.Engines;
 using TiKvActors.Storage.Stores;
+using TiKvActors.Storage.Tables;
 
 namespace TiKvActors.Storage.Tests;
 
@@ -236,20 +236,17 @@ public sealed class RocksDbTests : IDisposable
     public void Table_files_are_ingested_in_a_directory_whose_name_is_not_ASCII()
     {
         using var engines = StoreEngines.Open(Path.Combine(_store.Directory, "größer 数据"));
-        using var staged = StagedSnapshot.Begin(engines.Data, regionId: 1, index: 5, term: 5);
-        staged.Add(new SnapshotChunk(0, ColumnFamily.Write, [Row("a", "1"), Row("b", "")], Last: false));
-        var error = Assert.Throws<RocksDbException>(() =>
-            staged.Add(new SnapshotChunk(1, ColumnFamily.Write, [Row("b", "2")], Last: true))
-        );
+        var folder = StagingId.OfSnapshot(regionId: 1, index: 5, term: 5);
+        using var staged = new FileBuilder(engines.Data.Staging, folder);
+        staged.Put(ColumnFamily.Write, "a"u8, "1"u8);
+        staged.Put(ColumnFamily.Write, "b"u8, []);
+        var error = Assert.Throws<RocksDbException>(() => staged.Put(ColumnFamily.Write, "b"u8, "2"u8));
         Assert.StartsWith("Invalid argument: Keys must be added in strict ascending order", error.Message);
-        staged.Add(new SnapshotChunk(1, ColumnFamily.Write, [], Last: true));
-        staged.Ingest();
+        staged.Complete();
+        engines.Data.Staging.Ingest(folder);
         using var snapshot = engines.Data.NewSnapshot();
         Assert.Equal("1", Text(snapshot.Get(ColumnFamily.Write, "a"u8)));
         Assert.Equal("", Text(snapshot.Get(ColumnFamily.Write, "b"u8)));
-
-        static KeyValue Row(string key, string value) =>
-            new() { Key = ByteString.CopyFromUtf8(key), Value = ByteString.CopyFromUtf8(value) };
     }
 
     [Theory]

@@ -5,14 +5,19 @@ namespace TiKvActors.Actors.Dispatchers;
 
 /// <summary>
 /// A fixed pool of threads for one dispatcher, whose actors may block on the disk. To use it, set this type as
-/// <c>executor</c> in the dispatcher's settings, and the number of threads as <c>threads</c>. Idle threads sleep. The
+/// <c>executor</c> in the dispatcher's settings, and the number of threads as <c>threads</c>.
+/// <c>threads-per-core</c> allows more on a large machine. Threads start when they are needed, and idle ones sleep. The
 /// threads of Akka.NET's own pool (<c>fork-join-executor</c>) keep looking for work, which costs more than the work
 /// itself if several nodes share a machine.
 /// </summary>
 internal sealed class DedicatedThreads(Config config, IDispatcherPrerequisites prerequisites)
     : ExecutorServiceConfigurator(config, prerequisites)
 {
-    public override ExecutorService Produce(string id) => new Executor(id, Config.GetInt("threads"));
+    public override ExecutorService Produce(string id)
+    {
+        var forCores = Config.GetInt("threads-per-core", 0) * Environment.ProcessorCount;
+        return new Executor(id, Math.Max(Config.GetInt("threads"), forCores));
+    }
 
     private sealed class Executor(string id, int threads) : ExecutorService(id)
     {

@@ -28,6 +28,10 @@ public sealed class SettingsSection(Config root, string path)
 
     public int Count(string key) => WholeNumber(key) > 0 ? WholeNumber(key) : throw Invalid(key, "positive");
 
+    /// <summary>Reads a count for which <c>auto</c> means one for so many cores, but at least a minimum.</summary>
+    public int CountByCores(string key, int coresForEach, int min) =>
+        IsAuto(key) ? Math.Max(min, Environment.ProcessorCount / coresForEach) : Count(key);
+
     public TimeSpan Time(string key) => Read(key, "a time, such as 10s", () => _config.GetTimeSpan(key));
 
     public TimeSpan PositiveTime(string key) => Time(key) > TimeSpan.Zero ? Time(key) : throw Invalid(key, "positive");

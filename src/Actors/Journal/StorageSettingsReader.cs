@@ -47,9 +47,10 @@ internal static class StorageSettingsReader
             WriteBufferBytes = engine.Size("write-buffer-size", min: 64 << 10, auto: autoBufferBytes),
             MaxWriteBuffers = engine.Count("max-write-buffers"),
             MaxWalBytes = engine.Size("max-wal-size", min: 1 << 20),
-            MaxBackgroundCompactions = engine.Count("max-background-compactions"),
-            MaxBackgroundFlushes = engine.Count("max-background-flushes"),
+            MaxBackgroundCompactions = engine.CountByCores("max-background-compactions", coresForEach: 4, min: 2),
+            MaxBackgroundFlushes = engine.CountByCores("max-background-flushes", coresForEach: 8, min: 1),
             MaxOpenFiles = engine.IsAuto("max-open-files") ? autoOpenFiles : FileCount(engine),
+            TableFileBytes = engine.Size("table-file-size", min: 64 << 10),
             BloomBitsPerKey = engine.Count("bloom-bits-per-key"),
         };
 

@@ -72,6 +72,9 @@ internal sealed class PeerWorkers(StoreServices services, ulong regionId, IActor
 
     public void RunSync(string what, Func<object> work) => services.Syncer.Tell(new SlowWorker.Run(what, work));
 
+    public void RunUpload(string what, Func<object> work) =>
+        services.FileBuilders.Of(regionId).Tell(new SlowWorker.Run(what, work));
+
     public void Measure(Region region, bool isSearch)
     {
         services.Measurer.Tell(new SlowWorker.Run("measuring the region's data", () =>
@@ -105,5 +108,7 @@ internal sealed class PeerWorkers(StoreServices services, ulong regionId, IActor
     }
 
     public void MakeSnapshot(SnapshotRequest request) =>
-        services.SnapshotSource.Tell(new SnapshotSource.MakeSnapshot(regionId, request.To, request.MinIndex));
+        services
+            .SnapshotSources.Of(regionId)
+            .Tell(new SnapshotSource.MakeSnapshot(regionId, request.To, request.MinIndex));
 }

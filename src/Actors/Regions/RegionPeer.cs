@@ -50,7 +50,7 @@ internal sealed class RegionPeer
     private bool _mustPump;
 
     /// <summary>Null after the recovery.</summary>
-    private RecoveredLog? _recovered = new();
+    private RecoveredLog? _recovered;
 
     /// <summary>Null until the peer serves.</summary>
     private PeerTicks? _ticks;
@@ -61,7 +61,8 @@ internal sealed class RegionPeer
     {
         _services = services;
         _start = start;
-        _applier = services.ApplierOf(start.RegionId);
+        _recovered = new RecoveredLog(start.Apply?.AppliedIndex ?? 0);
+        _applier = services.Appliers.Of(start.RegionId);
         PersistenceId = PeerShell.PersistenceIdOf(start.RegionId, start.Self.Id);
         JournalPluginId = StorageHocon.JournalPluginId;
         SnapshotPluginId = StorageHocon.SnapshotPluginId;
@@ -287,15 +288,15 @@ internal sealed class RegionPeer
     {
         var storage = _services.Storage;
         var id = PersistenceId;
-        _services.SlowWorker.Tell(
-            new SlowWorker.Run($"reading entries {task.Read.FirstIndex} to {task.Read.LastIndex}", () =>
-            {
-                var events = storage
-                    .ReadEvents(id, task.FromSequenceNr, task.ToSequenceNr, task.Read.MaxBytes)
-                    .Select(e => (RaftAdvanced)e.Event);
-                return new PeerMessage.LogEntriesRead(task.Read, RecoveredLog.ReadEntries(events, task.Read));
-            })
-        );
+        _services
+            .LogReaders.Of(_start.RegionId)
+            .Tell(new SlowWorker.Run($"reading entries {task.Read.FirstIndex} to {task.Read.LastIndex}", () =>
+                {
+                    var events = storage
+                        .ReadEvents(id, task.FromSequenceNr, task.ToSequenceNr, task.Read.MaxBytes)
+                        .Select(e => (RaftAdvanced)e.Event);
+                    return new PeerMessage.LogEntriesRead(task.Read, RecoveredLog.ReadEntries(events, task.Read));
+                }));
     }
 
     void IPeerApplier.Register(RegionApplier applier) => _applier.Tell(new Applier.Register(Self, applier), Self);

@@ -68,11 +68,6 @@ internal sealed class SnapshotReceiver : UntypedActor, IWithTimers
     {
         switch (message)
         {
-            case SnapshotChunkResponse { Compressed: { } compressed }:
-                var plain = LinkCompression.Expand(compressed, SnapshotChunkResponse.Parser);
-                if (_pull!.IsFor(plain))
-                    OnChunk(plain);
-                break;
             case SnapshotChunkResponse response when _pull!.IsFor(response):
                 OnChunk(response);
                 break;
@@ -112,7 +107,7 @@ internal sealed class SnapshotReceiver : UntypedActor, IWithTimers
         _services.Counters.AddReceivedSnapshotChunk();
         var pause = _pull.IsUrgent
             ? TimeSpan.Zero
-            : _services.ReceiveRate.Add(response.CalculateSize(), _services.Clock.Now);
+            : _services.ReceiveRate.Add(response.Data.Length, _services.Clock.Now);
         if (!_pull.IsComplete)
         {
             AskAfter(pause);

@@ -28,7 +28,6 @@ internal sealed class SnapshotSource : UntypedActor, IWithTimers
     private readonly MonotonicClock _clock;
     private readonly SnapshotSettings _settings;
     private readonly SnapshotRate _rate;
-    private readonly Predicate<ulong> _compresses;
 
     public SnapshotSource(
         IDataEngine engine,
@@ -36,13 +35,12 @@ internal sealed class SnapshotSource : UntypedActor, IWithTimers
         SnapshotSettings settings,
         ulong clusterId,
         ulong storeId,
-        Predicate<ulong> compresses
+        SnapshotRate rate
     )
     {
-        _compresses = compresses;
         _clock = clock;
         _settings = settings;
-        _rate = new SnapshotRate(settings);
+        _rate = rate;
         var self = Self;
         _offers = new SnapshotOffers<IActorRef>(
             engine,
@@ -56,15 +54,14 @@ internal sealed class SnapshotSource : UntypedActor, IWithTimers
 
     public ITimerScheduler Timers { get; set; } = null!;
 
-    /// <param name="compresses">Returns whether the chunks for a store are compressed.</param>
     public static Props Props(
         IDataEngine engine,
         MonotonicClock clock,
         SnapshotSettings settings,
         ulong clusterId,
         ulong storeId,
-        Predicate<ulong> compresses
-    ) => Akka.Actor.Props.Create(() => new SnapshotSource(engine, clock, settings, clusterId, storeId, compresses));
+        SnapshotRate rate
+    ) => Akka.Actor.Props.Create(() => new SnapshotSource(engine, clock, settings, clusterId, storeId, rate));
 
     protected override void PreStart() =>
         Timers.StartPeriodicTimer("drop-idle", DropIdle.Instance, _settings.ChunkTimeout / 2);
@@ -96,9 +93,15 @@ internal sealed class SnapshotSource : UntypedActor, IWithTimers
 
     private void Send(SnapshotChunkResponse chunk, SnapshotChunkRequest request)
     {
-        var pause = request.IsUrgent ? TimeSpan.Zero : _rate.Add(chunk.CalculateSize(), _clock.Now);
-        if (_compresses(request.Header.FromStoreId) && LinkCompression.TryCompress(chunk) is { } compressed)
-            chunk = new SnapshotChunkResponse { Compressed = compressed };
+        var pause = TimeSpan.Zero;
+        if (!request.IsUrgent)
+        {
+            // A chunk waits only for the earlier ones. If it waited for itself, here and in the receiver, the pauses
+            // would add up.
+            pause = _rate.Add(0, _clock.Now);
+            _rate.Add(chunk.Data.Length, _clock.Now);
+        }
+
         if (pause == TimeSpan.Zero)
             Sender.Tell(chunk);
         else

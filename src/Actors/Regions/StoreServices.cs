@@ -83,7 +83,7 @@ internal sealed record StoreServices
 
     public required StoreQueues Queues { get; init; }
 
-    public required IReadOnlyList<ApplierInbox> Appliers { get; init; }
+    public required RegionShards<ApplierInbox> Appliers { get; init; }
 
     public required ChangeTap Changes { get; init; }
 
@@ -104,8 +104,14 @@ internal sealed record StoreServices
     /// <summary>Measures regions, and searches for the keys at which to split them.</summary>
     public required IActorRef Measurer { get; init; }
 
-    /// <summary>Makes and serves snapshots of regions.</summary>
-    public required IActorRef SnapshotSource { get; init; }
+    /// <summary>Make and serve snapshots of regions.</summary>
+    public required RegionShards<IActorRef> SnapshotSources { get; init; }
+
+    /// <summary>Read old entries from the journal.</summary>
+    public required RegionShards<IActorRef> LogReaders { get; init; }
+
+    /// <summary>Build the table files of imports.</summary>
+    public required RegionShards<IActorRef> FileBuilders { get; init; }
 
     /// <summary>Limits the snapshots that the store receives.</summary>
     public required SnapshotRate ReceiveRate { get; init; }
@@ -156,6 +162,4 @@ internal sealed record StoreServices
             Store.Tell(new StoreMessage.LinkNeeded(message.ToPeer.StoreId));
         }
     }
-
-    public ApplierInbox ApplierOf(ulong regionId) => Appliers[(int)(regionId % (ulong)Appliers.Count)];
 }

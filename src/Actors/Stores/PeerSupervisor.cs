@@ -47,6 +47,8 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
     /// </summary>
     private static readonly int _maxPeersToTell = 32 * Environment.ProcessorCount;
 
+    private static readonly int _workersOfEachKind = Math.Max(1, Environment.ProcessorCount / 4);
+
     private readonly SnapshotPulls<IActorRef, IActorRef> _pulls;
     private readonly HashSet<string> _refusedSenders = [];
     private readonly CachedLogShare _cachedLog;
@@ -151,8 +153,13 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
         var slow = "tikv.dispatchers.slow";
         var queues = new StoreQueues();
         var topology = new StoreTopology(storeId, _settings.Store.TickInterval);
-        var source = SnapshotSource.Props(engines.Data, clock, _settings.Snapshot, clusterId, storeId, to =>
-            _settings.Link.Compresses && topology.IsRemote(to)
+        var source = SnapshotSource.Props(
+            engines.Data,
+            clock,
+            _settings.Snapshot,
+            clusterId,
+            storeId,
+            NewSnapshotRate()
         );
         _hashes = new ReplicaHashes(engines.Data, mode, clock);
         var hasher = Context.ActorOf(SlowWorker.Props().WithDispatcher(slow), "hasher");
@@ -190,7 +197,7 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
             Counters = counters,
             Ticks = new StoreTicks(_settings.Store.TickInterval),
             Queues = queues,
-            Appliers = [.. appliers],
+            Appliers = new([.. appliers]),
             Changes = changes,
             Readers = new ReaderPool(
                 Pool(
@@ -205,14 +212,19 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
             Syncer = Context.ActorOf(SlowWorker.Props().WithDispatcher(slow), "syncer"),
             SlowWorker = _slowWorker,
             Measurer = Context.ActorOf(SlowWorker.Props().WithDispatcher(slow), "measurer"),
-            SnapshotSource = Context.ActorOf(source.WithDispatcher(slow), "snapshots"),
-            ReceiveRate = new SnapshotRate(_settings.Snapshot),
+            LogReaders = new(Pool("log-reader", _workersOfEachKind, SlowWorker.Props().WithDispatcher(slow))),
+            FileBuilders = new(Pool("file-builder", _workersOfEachKind, SlowWorker.Props().WithDispatcher(slow))),
+            SnapshotSources = new(Pool("snapshots", _workersOfEachKind, source.WithDispatcher(slow))),
+            ReceiveRate = NewSnapshotRate(),
             Pd = pd,
             Store = Self,
             ActorName = _actorName,
         };
         _peers = new StorePeers<IActorRef>(this, engines.Data, _services.Ranges, _settings.Store, storeId);
     }
+
+    private SnapshotRate NewSnapshotRate() =>
+        new(_settings.Snapshot, () => (double)_node.Requests.InFlight / Environment.ProcessorCount);
 
     private static List<IActorRef> Pool(string name, int count, Props props) =>
         Enumerable.Range(1, count).Select(i => Context.ActorOf(props, $"{name}-{i}")).ToList();
@@ -255,7 +267,7 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
                 _isTickUnderWay = false;
                 return true;
             case SnapshotChunkRequest { Key.ToPeer: not null } request when Accept(request.Header):
-                _services.SnapshotSource.Forward(request);
+                _services.SnapshotSources.Of(request.Key.RegionId).Forward(request);
                 return true;
             case SnapshotChunkRequest:
                 return true;
@@ -559,7 +571,7 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
 
     void IStoreHost<IActorRef>.UnregisterApplier(ulong regionId)
     {
-        _services.ApplierOf(regionId).Tell(new Applier.Unregister(regionId), Self);
+        _services.Appliers.Of(regionId).Tell(new Applier.Unregister(regionId), Self);
         // The peer has failed, so it is no longer a leader.
         OnHandedOver(regionId);
     }

@@ -34,6 +34,14 @@ public static class RaftCommandCodec
             && rest[length] == requestTag;
     }
 
+    /// <summary>
+    /// Returns the files that an entry ingests, without decoding its command; null for other entries.
+    /// </summary>
+    public static ImportedFiles? FilesOf(Eraftpb.Entry entry) =>
+        entry is { EntryType: Eraftpb.EntryType.EntryNormal, Context.IsEmpty: false }
+            ? ImportedFiles.Parser.Parse(entry.Context.Span)
+            : null;
+
     /// <exception cref="UnknownRaftCommandVersionException">
     /// A newer program wrote the command. The peer must stop, not skip it.
     /// </exception>

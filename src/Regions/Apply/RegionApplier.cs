@@ -12,6 +12,7 @@ using TiKvActors.Regions.Meta;
 using TiKvActors.Storage;
 using TiKvActors.Storage.Data;
 using TiKvActors.Storage.Mvcc;
+using TiKvActors.Storage.Tables;
 
 namespace TiKvActors.Regions.Apply;
 
@@ -36,6 +37,7 @@ public sealed partial class RegionApplier(
     private readonly NewLocks _newLocks = new();
     private RaftTruncatedState _truncated = truncated;
     private bool _hasPutLocks;
+    private ulong _writtenIndex = appliedIndex;
     private (ulong AppliedIndex, RaftTruncatedState Truncated) _before;
 
     public Region Region { get; private set; } = region;
@@ -75,7 +77,7 @@ public sealed partial class RegionApplier(
     /// Applies the entries; the caller then calls <see cref="WriteApplied"/> into the same batch. Stops after an entry
     /// with the effect <see cref="ApplyEffect.HashWanted"/>, so that the caller can write the rows as they are at that
     /// entry. Stops before an entry that erases versions while there are <see cref="Unpublished"/> commands, whose
-    /// watchers need these versions.
+    /// watchers need these versions. Stops before an entry that ingests files while earlier entries are not written.
     /// </summary>
     /// <param name="effects">Effects are added here, in order.</param>
     internal void Apply(IReadOnlyList<Entry> entries, IRegionBatch batch, List<ApplyEffect> effects)
@@ -95,6 +97,8 @@ public sealed partial class RegionApplier(
                 ? RaftCommandCodec.Decode(entry.Data.Span)
                 : null;
             if (Unpublished is [_, ..] && command is { Requests: [{ DeleteRange: not null }, ..] })
+                return;
+            if (command?.AdminRequest?.CmdType == AdminCmdType.IngestFiles && _writtenIndex < AppliedIndex)
                 return;
             Apply(entry, command, batch, effects);
             AppliedIndex = entry.Index;
@@ -119,6 +123,7 @@ public sealed partial class RegionApplier(
     /// </summary>
     internal void WriteApplied(IRegionBatch batch)
     {
+        _writtenIndex = AppliedIndex;
         _newLocks.MoveTo(batch, _lockFamily);
         _newLocks.Mark();
         batch.PutApplyState(Region.Id, new RaftApplyState { AppliedIndex = AppliedIndex, TruncatedState = _truncated });
@@ -330,6 +335,9 @@ public sealed partial class RegionApplier(
             case AdminCmdType.FenceRegion when Region.Id != MetaRegion.Id:
                 ApplyFence(entry.Index, command, batch, effects);
                 return;
+            case AdminCmdType.IngestFiles when Region.Id != MetaRegion.Id:
+                ApplyIngestion(entry, command, batch, effects);
+                return;
             case AdminCmdType.PrepareMerge when Region.Id != MetaRegion.Id:
                 PrepareMerge(entry.Index, command, batch, effects);
                 return;
@@ -396,6 +404,23 @@ public sealed partial class RegionApplier(
         Region = next;
         batch.PutRegionState(new RegionLocalState { State = PeerState.Normal, Region = Region });
         effects.Add(new ApplyEffect.Fenced(index, Region));
+    }
+
+    private void ApplyIngestion(Entry entry, RaftCmdRequest command, IRegionBatch batch, List<ApplyEffect> effects)
+    {
+        // With the same version, the region still has the range of the files, and is still closed by their import.
+        if (command.Header.RegionEpoch.Version != Region.RegionEpoch.Version)
+        {
+            effects.Add(
+                new ApplyEffect.Refused(entry.Index, RegionErrors.EpochNotMatch(command.Header.RegionEpoch, [Region]))
+            );
+            return;
+        }
+
+        var files = RaftCommandCodec.FilesOf(entry)!;
+        Cleared.Clear(entry.Index);
+        batch.Ingest(StagingId.OfImport(Region.Id, files));
+        Written = Written with { Stored = Written.Stored + new RangeSize(files.RowBytes, files.Rows) };
     }
 
     private void ApplySplit(ulong index, RaftCmdRequest command, IRegionBatch batch, List<ApplyEffect> effects)

@@ -77,7 +77,10 @@ internal sealed class LogCompaction(Replica replica, RaftNode raft, LogSegments 
         {
             // A follower that installs a snapshot doesn't respond. If it has crashed, it leaves this state once it has
             // not pulled data for a while.
-            var isCatchingUp = follower.State == ReplicationState.Snapshot || follower.SilentChecks < 2;
+            var isCatchingUp =
+                follower.State == ReplicationState.Snapshot
+                || follower.PendingSnapshotIndex != 0
+                || follower.SilentChecks < 2;
             var limit = isCatchingUp
                 ? Math.Max(replica.Config.LogLimitBytes, replica.Config.CatchUpLogLimitBytes)
                 : replica.Config.LogLimitBytes;

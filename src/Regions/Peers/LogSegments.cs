@@ -1,3 +1,4 @@
+using TiKvActors.Protocol.Commands;
 using TiKvActors.Protocol.Eraftpb;
 using TiKvActors.Raft;
 
@@ -37,7 +38,9 @@ public sealed class LogSegments
         TotalBytes += bytes;
     }
 
-    public static long SizeOf(Entry entry) => entry.Data.Length + entry.Context.Length + 32;
+    /// <summary>Returns the bytes that an entry keeps on the disk, including the files that it ingests.</summary>
+    public static long SizeOf(Entry entry) =>
+        entry.Data.Length + entry.Context.Length + 32 + (RaftCommandCodec.FilesOf(entry)?.FileBytes ?? 0);
 
     /// <summary>
     /// Returns the highest event that may be deleted when the log is truncated up to <paramref name="index"/>. That is

@@ -68,7 +68,7 @@ public sealed class Peer
         _soft = new SoftState(Raft.LeaderId, Raft.Role, Raft.Term);
         Replica = new Replica(config, Raft, initial);
         OutgoingSnapshots = new OutgoingSnapshots(Replica, Raft, config);
-        _sender = new RaftSender(Replica, Raft, OutgoingSnapshots);
+        _sender = new RaftSender(Replica, Raft, OutgoingSnapshots, initial.Segments);
         Storage = new PeerStorage(Replica, Raft, _sender, initial);
         Validator = new RequestValidator(Replica, Raft);
         Requests = new PeerRequests(Replica, Raft, Validator, _sender, random);
@@ -162,6 +162,9 @@ public sealed class Peer
                 break;
             case TransferLeaderRequest transfer:
                 Transfer.Submit(transfer);
+                break;
+            case UploadRequest upload:
+                Replica.Out.Uploads = [.. Replica.Out.Uploads, upload];
                 break;
             case FenceRequest fence:
                 var fencing = new AdminRequest { CmdType = AdminCmdType.FenceRegion, Fence = fence.Fence };

@@ -63,7 +63,7 @@ internal sealed class PeerOutput
     /// </summary>
     public RaftMessage? PullSnapshot { get; set; }
 
-    /// <summary>True if the region has no majority without the snapshot that is being pulled.</summary>
+    /// <summary>True if the snapshot that is being pulled has become urgent.</summary>
     public bool ExpeditePull { get; set; }
 
     /// <summary>True if the snapshot that is being pulled is no longer of use.</summary>
@@ -86,6 +86,9 @@ internal sealed class PeerOutput
     /// <see cref="PeerStorage.Truncated"/>.
     /// </summary>
     public TruncateTask? Truncate { get; set; }
+
+    /// <summary>Valid parts of uploads; after the last one, <see cref="Proposer.ProposeIngestion"/>.</summary>
+    public UploadRequest[] Uploads { get; set; } = [];
 
     /// <summary>Splits for which PD has to be asked for ids; then <see cref="PeerSplit.Propose"/>.</summary>
     public SplitRequest[] SplitIdsWanted { get; set; } = [];
@@ -164,6 +167,9 @@ internal readonly record struct PeerReply(RegionRequest Request, Error? Error, o
                 break;
             case ChangePeersRequest change:
                 change.Succeed((Region)Result!);
+                break;
+            case UploadRequest upload:
+                upload.Succeed();
                 break;
             case FenceRequest fence:
                 fence.Succeed();

@@ -1,5 +1,6 @@
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.RaftServerpb;
+using TiKvActors.Storage.Tables;
 
 namespace TiKvActors.Regions.Peers;
 
@@ -17,7 +18,11 @@ public sealed record PeerStart(
     RaftApplyState? Apply = null,
     ApplyingSnapshot? Applying = null,
     bool Campaign = false
-);
+)
+{
+    /// <summary>The region's folders of imports in staging/.</summary>
+    public IEnumerable<StagingId> ImportedFiles { get; init; } = [];
+}
 
 /// <summary>Stops a peer that cannot go on. After a pause, its store starts a new incarnation.</summary>
 public sealed class PeerFailedException(string message, Exception? cause = null) : Exception(message, cause);

@@ -1,3 +1,5 @@
+using Google.Protobuf;
+using TiKvActors.Protocol;
 using TiKvActors.Protocol.Commands;
 using TiKvActors.Protocol.RaftCmdpb;
 using TiKvActors.Raft;
@@ -92,6 +94,20 @@ internal sealed class Proposer(Replica replica, RaftNode raft, TxnScheduler sche
         );
         if (result.Accepted)
             _lastAdminIndex = result.Index;
+        return result;
+    }
+
+    /// <summary>Proposes to ingest the files of an upload, which this peer must have.</summary>
+    public ProposeResult ProposeIngestion(UploadRequest request, ImportedFiles files)
+    {
+        scheduler.NoteUnknownWrites(request.CommitTs);
+        var command = new RaftCmdRequest
+        {
+            Header = replica.CommandHeader(),
+            AdminRequest = new AdminRequest { CmdType = AdminCmdType.IngestFiles },
+        };
+        var result = raft.Propose(RaftCommandCodec.Encode(command), requiredTerm: files.Term, files.ToByteString());
+        Track(result, [request], 0);
         return result;
     }
 

@@ -5,7 +5,7 @@ using TiKvActors.Raft;
 namespace TiKvActors.Regions.Peers;
 
 /// <summary>Addresses the messages of a peer's Raft node to other stores, and adds them to the output.</summary>
-public sealed class RaftSender(Replica replica, RaftNode raft, OutgoingSnapshots snapshots)
+public sealed class RaftSender(Replica replica, RaftNode raft, OutgoingSnapshots snapshots, LogSegments segments)
 {
     /// <summary>The senders of earlier messages, by peer id. An uninitialised peer knows no other peers.</summary>
     private readonly Dictionary<ulong, MetaPeer> _peersSeen = [];
@@ -33,7 +33,8 @@ public sealed class RaftSender(Replica replica, RaftNode raft, OutgoingSnapshots
         // A peer snapshot means that no leader can be elected without it. Heartbeats tell a follower that a snapshot
         // has become urgent.
         if (message.MsgType is MessageType.MsgSnapshot or MessageType.MsgHeartbeat)
-            envelope.SnapshotIsUrgent = RaftNode.IsPeerSnapshot(message) || raft.IsSnapshotUrgent(message.To);
+            envelope.SnapshotIsUrgent =
+                RaftNode.IsPeerSnapshot(message) || raft.IsSnapshotUrgent(message.To) || IsOutrun(message.To);
         if (message.Snapshot is { Metadata.Index: var index })
             envelope.SnapshotStoreId = snapshots.SourceOf(message.To, index);
         if (replica.IsInitialized && MayCreatePeer(message))
@@ -45,6 +46,18 @@ public sealed class RaftSender(Replica replica, RaftNode raft, OutgoingSnapshots
         }
 
         replica.Out.Messages.Add(envelope);
+    }
+
+    /// <summary>
+    /// Returns whether so much was written since a follower's snapshot that the log may not keep it all.
+    /// </summary>
+    private bool IsOutrun(ulong to)
+    {
+        var bytes = Math.Max(replica.Config.LogLimitBytes, replica.Config.CatchUpLogLimitBytes / 8);
+        return segments.TotalBytes > bytes
+            && raft.Followers.Any(f =>
+                f.Id == to && f.PendingSnapshotIndex != 0 && f.PendingSnapshotIndex < segments.IndexKeeping(bytes)
+            );
     }
 
     /// <summary>Returns whether a store that has no peer for the message creates one.</summary>

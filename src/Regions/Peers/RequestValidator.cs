@@ -65,7 +65,7 @@ public sealed class RequestValidator(Replica replica, RaftNode raft)
         {
             WriteRequest write => write.IsImport || write.Mutations.Any(m => m.Put is not null),
             LatchedRequest { AddsData: var adds } => adds,
-            SplitRequest => true,
+            SplitRequest or UploadRequest => true,
             _ => false,
         };
 

@@ -18,6 +18,9 @@ internal sealed class CommitTimestamps(PeerConfig config)
     private ulong _termOfKnownReads;
     private KnownWrites? _knownWrites;
 
+    /// <summary>No write record that this leader has not proposed itself has a higher timestamp.</summary>
+    private ulong _highestUnknownTs;
+
     /// <summary>The last timestamp that PD has issued for this term, and when this peer received it.</summary>
     private (ulong Timestamp, TimeSpan At) _issued;
 
@@ -38,10 +41,17 @@ internal sealed class CommitTimestamps(PeerConfig config)
     public void Issued(ulong term, ulong timestamp, TimeSpan now)
     {
         if (_termOfKnownReads != term)
-            _knownWrites = new KnownWrites(config.ProposedWrites, ReadTsLimit(timestamp, TimeSpan.Zero) + 1);
+            NoteUnknownWrites(ReadTsLimit(timestamp, TimeSpan.Zero) + 1);
         _termOfKnownReads = term;
         _issued = (timestamp, now);
         _highestReadTs = Math.Max(_highestReadTs, timestamp);
+    }
+
+    /// <summary>Notes that any key may have a write record up to this timestamp, as after an ingestion.</summary>
+    public void NoteUnknownWrites(ulong timestamp)
+    {
+        _highestUnknownTs = Math.Max(_highestUnknownTs, timestamp);
+        _knownWrites = new KnownWrites(config.ProposedWrites, _highestUnknownTs);
     }
 
     /// <returns>

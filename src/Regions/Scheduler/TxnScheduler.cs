@@ -264,6 +264,9 @@ public sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig co
         }
     }
 
+    /// <inheritdoc cref="CommitTimestamps.NoteUnknownWrites"/>
+    public void NoteUnknownWrites(ulong commitTs) => _timestamps.NoteUnknownWrites(commitTs);
+
     /// <returns>False if the step has to be proposed.</returns>
     private bool KeepInMemory(LatchedStep.Write write) =>
         write.Pessimistic.Count > 0

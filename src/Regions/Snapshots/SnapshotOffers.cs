@@ -3,6 +3,7 @@ using TiKvActors.Regions.Peers;
 using TiKvActors.Storage;
 using TiKvActors.Storage.Data;
 using TiKvActors.Storage.Stores;
+using TiKvActors.Storage.Tables;
 
 namespace TiKvActors.Regions.Snapshots;
 
@@ -23,13 +24,13 @@ public sealed class SnapshotOffers<TPeer>(
     IRegionEvents events
 ) : IDisposable
 {
-    private sealed class Offer(IRegionSnapshotReader reader, TPeer peer, TimeSpan now)
+    private sealed class Offer(RegionSnapshotReader reader, TPeer peer, TimeSpan now)
     {
         /// <summary>The chunks that were read, and that the receiver may still request.</summary>
-        private readonly List<SnapshotChunk> _unstored = [];
+        private readonly List<FileChunk> _unstored = [];
         private ulong _read;
 
-        public IRegionSnapshotReader Reader => reader;
+        public RegionSnapshotReader Reader => reader;
 
         public TPeer Peer => peer;
 
@@ -38,12 +39,13 @@ public sealed class SnapshotOffers<TPeer>(
         public bool IsComplete { get; private set; }
 
         /// <returns>Null if the snapshot has fewer chunks.</returns>
-        public SnapshotChunk? Read(SnapshotChunkRequest request)
+        public FileChunk? Read(SnapshotChunkRequest request)
         {
             _unstored.RemoveAll(chunk => chunk.Index < request.Stored);
             while (!IsComplete && _read <= request.Chunk && _unstored.Count < SnapshotPull.MaxWindow)
             {
-                _unstored.Add(reader.ReadChunk(_read++));
+                _unstored.Add(reader.ReadChunk());
+                _read++;
                 IsComplete = _unstored[^1].Last;
             }
 
@@ -59,17 +61,17 @@ public sealed class SnapshotOffers<TPeer>(
     public void Dispose()
     {
         foreach (var offer in _open.Values)
-            offer.Reader.Dispose();
+            Close(offer);
     }
 
     public void Make(ulong regionId, ulong toPeer, ulong minIndex, TPeer peer, TimeSpan now)
     {
         var key = (regionId, toPeer);
         if (_open.Remove(key, out var earlier))
-            earlier.Reader.Dispose();
+            Close(earlier);
         try
         {
-            var reader = engine.OpenRegionSnapshot(regionId);
+            var reader = new RegionSnapshotReader(engine, regionId);
             if (reader.ApplyState.AppliedIndex < minIndex)
             {
                 reader.Dispose();
@@ -107,6 +109,8 @@ public sealed class SnapshotOffers<TPeer>(
             Key = key,
             Chunk = request.Chunk,
         };
+        if (key.IsImport)
+            return ServeImport(response);
         if (
             !_open.TryGetValue((key.RegionId, key.ToPeer.Id), out var offer)
             || offer.Reader.ApplyState.AppliedIndex != key.Index
@@ -123,10 +127,7 @@ public sealed class SnapshotOffers<TPeer>(
         {
             if (offer.Read(request) is not { } chunk)
                 return null;
-            engine.FailPoints.Hit(StoreFailPoints.ChunkRead);
-            response.Rows.AddRange(chunk.Rows);
-            response.Cf = ColumnFamilies.NameOf(chunk.Family);
-            response.Last = chunk.Last;
+            Fill(response, chunk);
         }
         catch (Exception e)
         {
@@ -146,11 +147,50 @@ public sealed class SnapshotOffers<TPeer>(
             Drop(key, offer);
     }
 
+    /// <summary>The files of an import are complete on the disk, so they need no offer.</summary>
+    private SnapshotChunkResponse? ServeImport(SnapshotChunkResponse response)
+    {
+        try
+        {
+            if (engine.Staging.ReadChunk(StagingId.Of(response.Key), response.Chunk) is not { } chunk)
+                return null;
+            Fill(response, chunk);
+        }
+        catch (Exception e)
+        {
+            response.Error = e.Message;
+        }
+
+        return response;
+    }
+
+    private void Fill(SnapshotChunkResponse response, FileChunk chunk)
+    {
+        engine.FailPoints.Hit(StoreFailPoints.ChunkRead);
+        response.Cf = ColumnFamilies.NameOf(chunk.Family);
+        response.Data = chunk.Data;
+        response.Last = chunk.Last;
+        if (chunk.FileHash is { } hash)
+            response.FileHash = hash;
+    }
+
+    private void Close(Offer offer)
+    {
+        try
+        {
+            offer.Reader.Dispose();
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            events.SnapshotSourceFailed(offer.Reader.State.Region.Id, e.Message);
+        }
+    }
+
     private void Drop((ulong RegionId, ulong ToPeer) key, Offer offer)
     {
         engine.FailPoints.Hit(StoreFailPoints.SnapshotDropped);
         _open.Remove(key);
-        offer.Reader.Dispose();
+        Close(offer);
         tell(offer.Peer, new PeerMessage.SnapshotDelivered(key.ToPeer, offer.IsComplete));
     }
 }

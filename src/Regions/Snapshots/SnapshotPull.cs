@@ -2,12 +2,14 @@ using TiKvActors.Protocol;
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Storage;
 using TiKvActors.Storage.Data;
+using TiKvActors.Storage.Tables;
 
 namespace TiKvActors.Regions.Snapshots;
 
 /// <summary>
-/// Receives one announced snapshot into staging/, chunk by chunk. The receiver sets the pace: it requests another chunk
-/// when one is on disk. Over a long link, several are under way at once. Not thread-safe; writes to the disk.
+/// Receives the table files of an announced snapshot or import into staging/, chunk by chunk. The receiver sets the
+/// pace: it requests another chunk when one is on disk. Over a long link, several are under way at once. Not
+/// thread-safe; writes to the disk.
 /// </summary>
 public sealed class SnapshotPull : IDisposable
 {
@@ -20,10 +22,10 @@ public sealed class SnapshotPull : IDisposable
     private readonly ulong _storeId;
     private readonly RaftMessage _announcement;
     private readonly SnapshotKey _key;
-    private readonly IStagedSnapshot _staged;
+    private readonly FileReceiver _staged;
 
     /// <summary>Chunks that have overtaken an earlier one.</summary>
-    private readonly Dictionary<ulong, SnapshotChunk> _early = [];
+    private readonly Dictionary<ulong, FileChunk> _early = [];
     private ulong _requested;
     private int _timeouts;
 
@@ -32,15 +34,19 @@ public sealed class SnapshotPull : IDisposable
         _clusterId = clusterId;
         _storeId = storeId;
         _announcement = announcement;
-        var metadata = announcement.Message.Snapshot.Metadata;
+        var metadata = announcement.Message?.Snapshot.Metadata;
+        var imported = announcement.Staging?.Files;
         _key = new SnapshotKey
         {
             RegionId = announcement.RegionId,
             ToPeer = announcement.ToPeer,
-            Index = metadata.Index,
-            Term = metadata.Term,
+            Index = imported?.Number ?? metadata!.Index,
+            Term = imported?.Term ?? metadata!.Term,
+            IsImport = imported is not null,
         };
-        _staged = engine.BeginStaged(_key.RegionId, _key.Index, _key.Term);
+        _staged = new FileReceiver(engine.Staging, StagingId.Of(_key));
+        // A client waits for an import, and limits its rate.
+        IsUrgent = _key.IsImport;
     }
 
     public ulong RegionId => _key.RegionId;
@@ -49,7 +55,7 @@ public sealed class SnapshotPull : IDisposable
 
     public bool IsComplete => _staged.IsComplete;
 
-    /// <summary>Whether the region has no majority without this snapshot. Neither store limits its rate then.</summary>
+    /// <summary>Whether neither store limits the rate of the pull.</summary>
     public bool IsUrgent { get; set; }
 
     /// <summary>Returns the store that has the rows of an announced snapshot.</summary>
@@ -57,12 +63,7 @@ public sealed class SnapshotPull : IDisposable
         announcement.SnapshotStoreId != 0 ? announcement.SnapshotStoreId : announcement.FromPeer.StoreId;
 
     /// <summary>Deletes the staged chunks if the pull is incomplete.</summary>
-    public void Dispose()
-    {
-        if (!_staged.IsComplete)
-            _staged.Delete();
-        _staged.Dispose();
-    }
+    public void Dispose() => _staged.Dispose();
 
     public bool IsFor(SnapshotChunkResponse response) => response.Key.Equals(_key);
 
@@ -112,7 +113,13 @@ public sealed class SnapshotPull : IDisposable
             || response.Chunk >= _staged.NextChunk + MaxWindow
             || !_early.TryAdd(
                 response.Chunk,
-                new SnapshotChunk(response.Chunk, families[0], response.Rows, response.Last)
+                new FileChunk(
+                    response.Chunk,
+                    families[0],
+                    response.Data,
+                    response.HasFileHash ? response.FileHash : null,
+                    response.Last
+                )
             )
         )
             return null;

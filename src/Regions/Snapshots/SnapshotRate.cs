@@ -4,16 +4,25 @@ namespace TiKvActors.Regions.Snapshots;
 
 /// <summary>
 /// Limits the bytes per second of all snapshots that a store sends, or of all that it receives, by pauses between their
-/// chunks. Thread-safe.
+/// chunks. Snapshots get what clients leave: the limit falls while requests queue up, and rises otherwise. Thread-safe.
 /// </summary>
-public sealed class SnapshotRate(SnapshotSettings settings)
+/// <param name="load">Returns the number of clients' requests in progress, for each core.</param>
+public sealed class SnapshotRate(SnapshotSettings settings, Func<double> load)
 {
-    /// <summary>
-    /// The most unused time that later chunks may make up for. Timers are often late by about this much.
-    /// </summary>
-    private static readonly TimeSpan _maxCredit = TimeSpan.FromMilliseconds(30);
+    /// <summary>The most unused time that later chunks may make up for. Timers are often late.</summary>
+    private static readonly TimeSpan _maxCredit = TimeSpan.FromMilliseconds(60);
 
+    private static readonly TimeSpan _round = TimeSpan.FromMilliseconds(200);
+
+    private readonly Lock _gate = new();
     private readonly TokenBucket _bucket = new(_maxCredit);
+    private readonly double _minRate = Math.Min(settings.MinRate, settings.MaxRate);
+    private double _rate = Math.Min(settings.MinRate, settings.MaxRate);
+
+    private TimeSpan _roundBegan;
+    private long _roundBytes;
+    private double _loadSum;
+    private int _loadSamples;
 
     /// <summary>Counts a chunk.</summary>
     /// <returns>
@@ -22,8 +31,29 @@ public sealed class SnapshotRate(SnapshotSettings settings)
     /// </returns>
     public TimeSpan Add(int bytes, TimeSpan now)
     {
-        var maxDebt = settings.MaxRate * settings.ChunkTimeout.TotalSeconds / 4;
-        var debt = _bucket.Take(settings.MaxRate * _maxCredit.TotalSeconds, now, bytes, maxDebt);
-        return TimeSpan.FromSeconds(debt / settings.MaxRate);
+        lock (_gate)
+        {
+            _roundBytes += bytes;
+            _loadSum += load();
+            _loadSamples++;
+            if (now - _roundBegan >= _round)
+                EndRound(now);
+            var maxDebt = _rate * settings.ChunkTimeout.TotalSeconds / 4;
+            var debt = _bucket.Take(_rate * _maxCredit.TotalSeconds, now, bytes, maxDebt);
+            return TimeSpan.FromSeconds(debt / _rate);
+        }
+    }
+
+    private void EndRound(TimeSpan now)
+    {
+        // The limit follows what was used. A limit far above that would take many rounds to have an effect.
+        var used = _roundBytes / (now - _roundBegan).TotalSeconds;
+        var isQueueing = _loadSum / _loadSamples > 1;
+        var next = isQueueing ? used / 2 : Math.Max(_rate / 2, used * 1.5);
+        _rate = Math.Clamp(next, _minRate, settings.MaxRate);
+        _roundBegan = now;
+        _roundBytes = 0;
+        _loadSum = 0;
+        _loadSamples = 0;
     }
 }

@@ -14,9 +14,9 @@ public sealed class SnapshotWindow(TimeSpan roundTrip, long bytesPerSecond)
     /// </summary>
     private readonly TimeSpan _slowAnswer = TimeSpan.FromMilliseconds(Math.Min(roundTrip.TotalMilliseconds, 300) + 150);
 
-    /// <summary>The factor allows for the pauses and the work of both stores.</summary>
+    /// <summary>With two chunks, both stores work at once. The factor allows for their pauses and their work.</summary>
     private readonly int _maxSize = (int)
-        Math.Min(1 + 3 * roundTrip.TotalSeconds * bytesPerSecond / UsualChunkBytes, SnapshotPull.MaxWindow);
+        Math.Min(2 + 3 * roundTrip.TotalSeconds * bytesPerSecond / UsualChunkBytes, SnapshotPull.MaxWindow);
 
     private readonly Dictionary<ulong, (TimeSpan At, int Size)> _requests = [];
 

@@ -2,6 +2,7 @@ using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Regions.Peers;
 using TiKvActors.Storage;
 using TiKvActors.Storage.Data;
+using TiKvActors.Storage.Tables;
 using Region = TiKvActors.Protocol.Metapb.Region;
 
 namespace TiKvActors.Regions.Stores;
@@ -44,6 +45,7 @@ public static class PeerStates
     /// </summary>
     public static StoreStates ReadAll(IDataEngine engine, ulong storeId)
     {
+        var imported = ListImportedFiles(engine);
         var peers = new List<PeerStart>();
         var tombstones = new Dictionary<ulong, Region>();
         var merged = new Dictionary<ulong, ulong>();
@@ -54,11 +56,18 @@ public static class PeerStates
             if (RegionState.IsMerged(state))
                 merged[state.Region.Id] = state.MergeState.Commit;
             if (StartOf(engine, storeId, state) is { } start)
-                peers.Add(start);
+                peers.Add(start with { ImportedFiles = imported[start.RegionId] });
         }
 
-        var installing = peers.Where(p => p.State!.State == PeerState.Applying).Select(p => p.RegionId);
-        engine.DeleteStagedExcept(installing.Append(MetaRegion.Id).ToHashSet());
+        var states = peers.ToDictionary(peer => peer.RegionId, peer => peer.State!.State);
+        engine.Staging.DeleteWhere(folder =>
+            folder switch
+            {
+                { RegionId: MetaRegion.Id } => false,
+                { Kind: StagingKind.Import } => !states.ContainsKey(folder.RegionId),
+                _ => states.GetValueOrDefault(folder.RegionId) != PeerState.Applying,
+            }
+        );
         engine.FailPoints.Hit(StoreFailPoints.Loaded);
         return new StoreStates(peers, tombstones, merged);
     }
@@ -120,11 +129,16 @@ public static class PeerStates
         engine.Sync();
         var state = engine.ReadRegionState(regionId);
         var start = state is null ? null : StartOf(engine, storeId, state);
+        if (start is not null)
+            start = start with { ImportedFiles = ListImportedFiles(engine)[regionId] };
         var tombstone = state is { State: PeerState.Tombstone } ? state.Region : null;
         // The meta group never splits, and its supervisor is not responsible for other regions.
         var unstarted = regionId == MetaRegion.Id ? [] : FindUnstarted(engine, storeId, known);
         return new FailedPeerState(regionId, start, tombstone, unstarted, MergedInto(engine, regionId));
     }
+
+    private static ILookup<ulong, StagingId> ListImportedFiles(IDataEngine engine) =>
+        engine.Staging.List().Where(folder => folder.Kind == StagingKind.Import).ToLookup(folder => folder.RegionId);
 
     private static IReadOnlyList<RegionLocalState> MergedInto(IDataEngine engine, ulong regionId) =>
         [.. engine.ReadRegionStates().Where(s => RegionState.IsMerged(s) && s.MergeState.Target.Id == regionId)];

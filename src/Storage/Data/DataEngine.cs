@@ -3,6 +3,7 @@ using RocksDbSharp;
 using TiKvActors.Protocol;
 using TiKvActors.Storage.Engines;
 using TiKvActors.Storage.Raw;
+using TiKvActors.Storage.Tables;
 
 namespace TiKvActors.Storage.Data;
 
@@ -36,9 +37,12 @@ public sealed partial class DataEngine : IDataEngine
         _path = path;
         _failPoints = options.FailPoints;
         _gate = new UseGate($"data engine {path}");
-        StagingFolder = stagingFolder;
-        SnapshotChunkBytes = options.Settings.SnapshotChunkBytes;
         var settings = options.Settings.Data;
+        Staging = new Staging(
+            new StagingDisk(stagingFolder, this, settings),
+            _failPoints,
+            options.Settings.SnapshotChunkBytes
+        );
         var families = ColumnFamilies.Physical;
         // After a power failure the unsynced end of the log may be torn. Everything before it is a consistent state,
         // and the peers apply the rest again from the Raft log. If a synced part is missing, the watermark notices.
@@ -95,6 +99,8 @@ public sealed partial class DataEngine : IDataEngine
         Pins = new PinnedSnapshots(this, options.Time);
     }
 
+    public Staging Staging { get; }
+
     public EngineFiles Files { get; }
 
     public EngineCounters Counters { get; }
@@ -129,10 +135,6 @@ public sealed partial class DataEngine : IDataEngine
     /// Describes the first damage in the log when it was opened; null if the whole log could be read.
     /// </summary>
     internal LogDamage? LogDamage { get; }
-
-    internal string StagingFolder { get; }
-
-    internal int SnapshotChunkBytes { get; }
 
     public FailPoints FailPoints => _failPoints;
 
@@ -213,17 +215,6 @@ public sealed partial class DataEngine : IDataEngine
 
     IDataSnapshot IDataEngine.NewSnapshot() => NewSnapshot();
 
-    IStagedSnapshot IDataEngine.BeginStaged(ulong regionId, ulong index, ulong term) =>
-        StagedSnapshot.Begin(this, regionId, index, term);
-
-    IStagedSnapshot? IDataEngine.FindStaged(ulong regionId, ulong index, ulong term) =>
-        StagedSnapshot.Find(this, regionId, index, term);
-
-    void IDataEngine.DeleteStagedExcept(IReadOnlySet<ulong> regionIds) =>
-        StagedSnapshot.DeleteAllExcept(this, regionIds);
-
-    IRegionSnapshotReader IDataEngine.OpenRegionSnapshot(ulong regionId) => new RegionSnapshotReader(this, regionId);
-
     /// <summary>
     /// Returns a RocksDB property such as rocksdb.stats or rocksdb.estimate-num-keys; null if RocksDB doesn't know it.
     /// </summary>
@@ -254,12 +245,12 @@ public sealed partial class DataEngine : IDataEngine
     internal string NameOf(ColumnFamily family) => $"{_path} ({ColumnFamilies.NameOf(family)})";
 
     /// <summary>
-    /// Ingests the rows of a table file in one step, over older rows. The file stays, so that this can be repeated
+    /// Ingests the rows of table files in one step, over older rows. The files stay, so that this can be repeated
     /// after a crash. The time limit for writes doesn't apply, because a large file takes long. Concurrent writes still
     /// detect a disk that hangs.
     /// </summary>
-    internal void Ingest(ColumnFamily family, string file) =>
-        Change(() => _db.IngestExternalFiles([file], EngineOptions.IngestByLink, Handle(family)), isWatched: false);
+    internal void Ingest(ColumnFamily family, params string[] files) =>
+        Change(() => _db.IngestExternalFiles(files, EngineOptions.IngestByLink, Handle(family)), isWatched: false);
 
     /// <summary>Notes the error of a read, which may have met a damaged table file.</summary>
     internal void NoteReadError(RocksDbException error)

@@ -1,5 +1,6 @@
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.RaftServerpb;
+using TiKvActors.Storage.Tables;
 
 namespace TiKvActors.Storage.Data;
 
@@ -10,6 +11,8 @@ namespace TiKvActors.Storage.Data;
 public interface IDataEngine
 {
     FailPoints FailPoints { get; }
+
+    Staging Staging { get; }
 
     /// <inheritdoc cref="DataEngine.NewBatch"/>
     IDataBatch NewBatch();
@@ -34,19 +37,6 @@ public interface IDataEngine
 
     /// <inheritdoc cref="DataEngine.ReadRegionStates"/>
     IReadOnlyList<RegionLocalState> ReadRegionStates();
-
-    /// <inheritdoc cref="StagedSnapshot.Begin"/>
-    IStagedSnapshot BeginStaged(ulong regionId, ulong index, ulong term);
-
-    /// <inheritdoc cref="StagedSnapshot.Find"/>
-    IStagedSnapshot? FindStaged(ulong regionId, ulong index, ulong term);
-
-    /// <inheritdoc cref="StagedSnapshot.DeleteAllExcept"/>
-    void DeleteStagedExcept(IReadOnlySet<ulong> regionIds);
-
-    /// <summary>Opens a reader for the region's current rows, which it returns in chunks of limited size.</summary>
-    /// <exception cref="InvalidOperationException">The region has no peer in state Normal on this store.</exception>
-    IRegionSnapshotReader OpenRegionSnapshot(ulong regionId);
 }
 
 /// <inheritdoc cref="DataBatch"/>

@@ -1,39 +1,42 @@
+using System.IO.Hashing;
 using Google.Protobuf;
 using TiKvActors.Protocol.RaftServerpb;
+using TiKvActors.Storage.Tables;
 
 namespace TiKvActors.Storage.Data;
 
-/// <summary>A part of a region snapshot: rows of one column family in key order. Keys are region keys.</summary>
-/// <param name="Index">The position of the chunk in the snapshot, from 0.</param>
-/// <param name="Last">True for the last chunk, which may be empty.</param>
-public sealed record SnapshotChunk(ulong Index, ColumnFamily Family, IReadOnlyList<KeyValue> Rows, bool Last);
-
 /// <summary>
-/// Reads a region's snapshot on the sending side: state, applied index and rows as of one moment. The rows are read in
-/// bounded chunks when the receiver requests them. Holds a RocksDB snapshot, so dispose it even if the receiver stops
-/// responding. Not thread-safe; blocks on the disk.
+/// Reads a region's snapshot on the sending side: state, applied index and rows as of one moment. It writes the rows
+/// to table files only as fast as their bytes are requested. So each call is short, and one file is on the disk at a
+/// time. Holds a snapshot of the engine, so dispose it even if the receiver stops responding. Not thread-safe; blocks
+/// on the disk.
 /// </summary>
-internal sealed class RegionSnapshotReader : IRegionSnapshotReader
+public sealed class RegionSnapshotReader : IDisposable
 {
+    private const string FileName = "0.sst";
+
     private readonly IDataSnapshot _snapshot;
-    private readonly IReadOnlyList<ColumnFamily> _families;
-    private readonly int _chunkBytes;
-    private SnapshotChunk? _latest;
-    private int _family;
-    private byte[]? _after;
+    private readonly Staging _staging;
+    private readonly StagingId _folder;
+
+    /// <summary>The column families that are not sent completely. <see cref="_rows"/> reads the first.</summary>
+    private readonly Queue<ColumnFamily> _families;
+    private IRangeCursor? _rows;
+    private ulong _nextIndex;
+
+    // The current file. It has no writer once it is finished.
+    private readonly XxHash3 _hash = new();
+    private ITableWriter? _writer;
+    private long _writtenBytes;
+    private long _sentBytes;
 
     /// <exception cref="InvalidOperationException">The region has no peer in state Normal on this store.</exception>
-    public RegionSnapshotReader(DataEngine engine, ulong regionId)
-        : this(engine.NewSnapshot(), engine.NameOf(ColumnFamily.Raft), engine.SnapshotChunkBytes, regionId) { }
-
-    /// <param name="snapshot">Disposed with the reader, and if this constructor throws.</param>
-    /// <param name="file">Names the file with the regions' states in exceptions.</param>
-    /// <exception cref="InvalidOperationException">The region has no peer in state Normal on this store.</exception>
-    public RegionSnapshotReader(IDataSnapshot snapshot, string file, int chunkBytes, ulong regionId)
+    public RegionSnapshotReader(IDataEngine engine, ulong regionId)
     {
-        _families = ColumnFamilies.Of(regionId);
-        _chunkBytes = chunkBytes;
-        _snapshot = snapshot;
+        _staging = engine.Staging;
+        _folder = _staging.NextOutgoing(regionId);
+        _families = new(ColumnFamilies.Of(regionId));
+        _snapshot = engine.NewSnapshot();
         try
         {
             State = _snapshot.ReadRegionState(regionId) is { State: PeerState.Normal } state
@@ -43,7 +46,7 @@ internal sealed class RegionSnapshotReader : IRegionSnapshotReader
                 );
             ApplyState = _snapshot.ReadApplyState(regionId)
                 ?? throw new CorruptionException(
-                    file,
+                    "data (raft)",
                     Keys.ApplyState(regionId),
                     "a region in state Normal has no apply state"
                 );
@@ -61,73 +64,98 @@ internal sealed class RegionSnapshotReader : IRegionSnapshotReader
     /// <summary>The applied index of the rows.</summary>
     public RaftApplyState ApplyState { get; }
 
-    /// <summary>
-    /// Returns the next chunk. Returns the latest chunk again if it is requested once more, because the receiver may
-    /// not have received it.
-    /// </summary>
-    /// <exception cref="ArgumentOutOfRangeException">
-    /// The index is neither that of the next chunk nor that of the latest one.
-    /// </exception>
-    public SnapshotChunk ReadChunk(ulong index)
+    /// <summary>Returns the next chunk.</summary>
+    public FileChunk ReadChunk()
     {
-        if (_latest is not null && index == _latest.Index)
-            return _latest;
-        var next = _latest is null ? 0 : _latest.Index + 1;
-        if (index != next || _latest is { Last: true })
-            throw new ArgumentOutOfRangeException(
-                nameof(index),
+        var index = _nextIndex++;
+        if (index == 0)
+            FindRow();
+        if (!_families.TryPeek(out var family))
+            return new FileChunk(
                 index,
-                _latest is { Last: true } ? $"chunk {_latest.Index} is the last one" : $"the next chunk is {next}"
+                ColumnFamilies.Of(State.Region.Id)[0],
+                ByteString.Empty,
+                FileHash: null,
+                Last: true
             );
-        return _latest = Read(next);
+
+        if (_writtenBytes == 0)
+        {
+            _staging.CreateEmpty(_folder);
+            _writer = _staging.Disk.CreateTable(_folder, FileName, family);
+        }
+
+        while (_writer is not null && _writtenBytes - _sentBytes <= _staging.ChunkBytes)
+            WriteRows(_rows!, _writer);
+        var data = _staging.Read(_folder, FileName, _sentBytes, _writtenBytes);
+        _hash.Append(data.Span);
+        _sentBytes += data.Length;
+        if (_sentBytes < _writtenBytes)
+            return new FileChunk(index, family, data, FileHash: null, Last: false);
+
+        var hash = _hash.GetCurrentHashAsUInt64();
+        DropFile();
+        FindRow();
+        return new FileChunk(index, family, data, hash, Last: _families.Count == 0);
     }
 
-    public void Dispose() => _snapshot.Dispose();
-
-    private SnapshotChunk Read(ulong index)
+    /// <exception cref="IOException">The current file could not be deleted. Everything else is released.</exception>
+    public void Dispose()
     {
-        var region = State.Region;
-        while (true)
+        _rows?.Dispose();
+        _snapshot.Dispose();
+        _writer?.Dispose();
+        DropFile();
+    }
+
+    /// <summary>Passes the column families that have no more rows.</summary>
+    private void FindRow()
+    {
+        while (_families.TryPeek(out var family))
         {
-            var family = _families[_family];
-            var rows = new List<KeyValue>();
-            long bytes = 0;
-            using (
-                var cursor = _snapshot.OpenCursor(family, region.StartKey.Span, region.EndKey.Span, fillCache: false)
-            )
+            if (_rows is null)
             {
-                Position(cursor);
-                for (; cursor.Valid && bytes < _chunkBytes; cursor.Next())
-                {
-                    rows.Add(
-                        new KeyValue
-                        {
-                            Key = ByteString.CopyFrom(cursor.Key),
-                            Value = ByteString.CopyFrom(cursor.Value),
-                        }
-                    );
-                    bytes += cursor.Key.Length + cursor.Value.Length;
-                }
-                var familyDone = !cursor.Valid;
-                _after = familyDone ? null : rows[^1].Key.ToByteArray();
-                if (familyDone)
-                    _family++;
+                _rows = _snapshot.OpenCursor(
+                    family,
+                    State.Region.StartKey.Span,
+                    State.Region.EndKey.Span,
+                    fillCache: false
+                );
+                _rows.SeekToFirst();
             }
-            var last = _family == _families.Count;
-            if (rows.Count > 0 || last)
-                return new SnapshotChunk(index, family, rows, last);
+
+            if (_rows.Valid)
+                return;
+            _rows.Dispose();
+            _rows = null;
+            _families.Dequeue();
         }
     }
 
-    private void Position(IRangeCursor cursor)
+    private void WriteRows(IRangeCursor rows, ITableWriter writer)
     {
-        if (_after is null)
+        for (long bytes = 0; rows.Valid && bytes < _staging.ChunkBytes; rows.Next())
         {
-            cursor.SeekToFirst();
-            return;
+            var value = rows.Value;
+            writer.Put(rows.Key, value);
+            bytes += rows.Key.Length + value.Length;
         }
-        cursor.Seek(_after);
-        if (cursor.Valid && cursor.Key.SequenceEqual(_after))
-            cursor.Next();
+
+        if (!rows.Valid || writer.IsFull)
+        {
+            writer.Finish();
+            writer.Dispose();
+            _writer = null;
+        }
+
+        _writtenBytes = _staging.LengthOf(_folder, FileName);
+    }
+
+    private void DropFile()
+    {
+        _hash.Reset();
+        _writtenBytes = 0;
+        _sentBytes = 0;
+        _staging.Delete(_folder);
     }
 }

@@ -1,6 +1,7 @@
 using RocksDbSharp;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.RaftServerpb;
+using TiKvActors.Storage.Tables;
 using PeerState = TiKvActors.Protocol.RaftServerpb.PeerState;
 
 namespace TiKvActors.Storage.Data;
@@ -44,31 +45,26 @@ public static class SnapshotInstallation
     /// <summary>
     /// Replaces the rows of the region's range by the staged ones, and sets the region's state to Normal.
     /// </summary>
-    /// <param name="staged">The snapshot's rows; all of them must be staged.</param>
-    /// <exception cref="InvalidOperationException">
-    /// The region is not in state Applying, or the staged rows are not complete.
-    /// </exception>
+    /// <exception cref="InvalidOperationException">The region is not in state Applying.</exception>
+    /// <exception cref="DamagedFileException">A staged file is damaged or missing.</exception>
     /// <exception cref="RocksDbException">
     /// The disk failed. The peer must stop; the installation continues after a restart.
     /// </exception>
-    public static void Finish(IDataEngine engine, ulong regionId, IStagedSnapshot staged)
+    public static void Finish(IDataEngine engine, ulong regionId)
     {
         if (
             engine.ReadRegionState(regionId) is not { State: PeerState.Applying, Region: { } region }
             || engine.ReadApplyingSnapshot(regionId) is not { } record
         )
             throw new InvalidOperationException($"region {regionId} is not in state Applying");
-        if (!staged.IsComplete)
-            throw new InvalidOperationException(
-                $"the snapshot of region {regionId} at index {record.Snapshot.Index} is not complete"
-            );
 
+        var staged = StagingId.OfSnapshot(regionId, record.Snapshot.Index, record.Snapshot.Term);
         using var batch = engine.NewBatch();
         DeleteRows(engine, region, batch);
         engine.Write(batch);
         engine.FailPoints.Hit(FailPoints.SnapshotCleared);
 
-        staged.Ingest();
+        engine.Staging.Ingest(staged);
         engine.FailPoints.Hit(FailPoints.SnapshotIngested);
 
         batch.Clear();
@@ -82,7 +78,7 @@ public static class SnapshotInstallation
         engine.FailPoints.Hit(FailPoints.SnapshotNormalWritten);
         engine.Sync();
         engine.FailPoints.Hit(FailPoints.SnapshotNormal);
-        staged.Delete();
+        engine.Staging.Delete(staged);
     }
 
     /// <summary>

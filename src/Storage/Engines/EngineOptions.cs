@@ -60,11 +60,8 @@ internal static class EngineOptions
 
     public static ColumnFamilyOptions Family(EngineSettings settings, SharedBlockCache cache) =>
         new ColumnFamilyOptions()
-            .SetBlockBasedTableFactory(
-                Table()
-                    .SetBlockCache(cache.Cache)
-                    .SetFilterPolicy(BloomFilterPolicy.Create(settings.BloomBitsPerKey, use_block_based_builder: false))
-            )
+            .SetBlockBasedTableFactory(Table(settings).SetBlockCache(cache.Cache))
+            .SetTargetFileSizeBase((ulong)settings.TableFileBytes)
             .SetWriteBufferSize((ulong)settings.WriteBufferBytes)
             .SetMaxWriteBufferNumber(settings.MaxWriteBuffers)
             .SetLevelCompactionDynamicLevelBytes(true)
@@ -160,24 +157,40 @@ internal static class EngineOptions
     }
 
     /// <summary>Returns a writer of a table file that is written outside of an engine and then ingested.</summary>
-    public static SstFileWriter NewTableWriter()
+    public static SstFileWriter NewTableWriter(EngineSettings settings)
     {
         var environment = new EnvOptions();
         // Hand the file to the disk piece by piece. One large sync at the end would hold up the journal's syncs.
         Native.Instance.rocksdb_envoptions_set_bytes_per_sync(environment.Handle, BytesPerSync);
         return new SstFileWriter(
             environment,
-            new ColumnFamilyOptions().SetBlockBasedTableFactory(Table()).SetCompression(Compression.Lz4)
+            new ColumnFamilyOptions().SetBlockBasedTableFactory(Table(settings)).SetCompression(Compression.Lz4)
         );
     }
 
-    private static BlockBasedTableOptions Table() =>
-        new BlockBasedTableOptions().SetBlockSize(BlockBytes).SetFormatVersion(TableFormatVersion);
+    /// <summary>
+    /// Indexes and filters are more than a hundredth of the data, so they belong in the block cache. They are
+    /// partitioned, so that a miss reads a few KiB instead of a file's whole index.
+    /// </summary>
+    private static BlockBasedTableOptions Table(EngineSettings settings)
+    {
+        var table = new BlockBasedTableOptions()
+            .SetBlockSize(BlockBytes)
+            .SetFormatVersion(TableFormatVersion)
+            .SetFilterPolicy(BloomFilterPolicy.Create(settings.BloomBitsPerKey, use_block_based_builder: false))
+            .SetIndexType(BlockBasedTableIndexType.TwoLevelIndex)
+            .SetCacheIndexAndFilterBlocks(true)
+            .SetPinL0FilterAndIndexBlocksInCache(true);
+        Native.Instance.rocksdb_block_based_options_set_partition_filters(table.Handle, 1);
+        return table;
+    }
 
     private static IngestExternalFileOptions NewIngestByLink()
     {
         var options = new IngestExternalFileOptions();
         Native.Instance.rocksdb_ingestexternalfileoptions_set_link_files(options.Handle, 1);
+        Native.Instance.rocksdb_ingestexternalfileoptions_set_verify_checksums_before_ingest(options.Handle, 1);
+        Native.Instance.rocksdb_ingestexternalfileoptions_set_fill_cache(options.Handle, 0);
         return options;
     }
 }

@@ -88,7 +88,7 @@ public static partial class FileDescriptors
         );
 
     /// <summary>Returns how many descriptors are kept free for the table files of all stores in the process.</summary>
-    internal static long ForTableFiles(long limit) => Math.Min(limit / 4, 8192);
+    internal static long ForTableFiles(long limit) => Math.Min(limit / 4, 1 << 18);
 
     /// <summary>Returns the lowest number that a connection of this kind may not have.</summary>
     internal static long FirstRefused(ConnectionKind kind, long limit)

@@ -14,20 +14,22 @@ public sealed record ResourceBudget(long MemoryBytes, long HeapBytes, long Table
     /// <summary>Four column families and the journal have up to four write buffers each.</summary>
     private const int WriteBuffers = 20;
 
-    /// <summary>The estimated size of the index and the filter of an open table file.</summary>
-    private const long TableIndexBytes = MiB / 2;
+    private const long MaxWriteBufferBytes = 32 * MiB;
+
+    /// <summary>The estimated memory of an open table file, with the top levels of its index and its filter.</summary>
+    private const long OpenFileBytes = 8 << 10;
 
     /// <summary>RocksDB accepts no lower limit.</summary>
     private const int MinOpenFiles = 20;
 
-    public long BlockCacheBytes => Math.Max(MemoryBytes / 8, 8 * MiB);
+    public long BlockCacheBytes =>
+        Math.Max((MemoryBytes / 4) - Math.Min(MemoryBytes / 8, WriteBuffers * MaxWriteBufferBytes), 8 * MiB);
 
     /// <summary>The size of one write buffer.</summary>
-    public long WriteBufferBytes => Math.Clamp(MemoryBytes / 8 / WriteBuffers, MiB, 32 * MiB);
+    public long WriteBufferBytes => Math.Clamp(MemoryBytes / 8 / WriteBuffers, MiB, MaxWriteBufferBytes);
 
     public int OpenDataFiles =>
-        (int)
-            Math.Clamp(Math.Min(TableFiles - OpenJournalFiles, MemoryBytes / 16 / TableIndexBytes), MinOpenFiles, 1024);
+        (int)Math.Max(Math.Min(TableFiles - OpenJournalFiles, MemoryBytes / 32 / OpenFileBytes), MinOpenFiles);
 
     public int OpenJournalFiles => (int)Math.Clamp(TableFiles / 5, MinOpenFiles, 256);
 

@@ -28,10 +28,15 @@ public static class DiskErrors
         || (e is RocksDbException && IsDamage(e.Message))
         || (e is not null && IsDamage(e.InnerException));
 
-    /// <summary>Returns true if RocksDB has found a damaged file. Other replicas are not affected by that.</summary>
+    /// <summary>Returns true if a file of this store is damaged. Other replicas are not affected by that.</summary>
     /// <param name="e">The exception; its inner exceptions are checked, too.</param>
     public static bool IsLocalDamage(Exception? e) =>
-        e is not null && ((e is RocksDbException && IsDamage(e.Message)) || IsLocalDamage(e.InnerException));
+        e is not null
+        && (
+            e is DamagedFileException
+            || (e is RocksDbException && IsDamage(e.Message))
+            || IsLocalDamage(e.InnerException)
+        );
 
     /// <summary>
     /// Opens a part of a store, and turns disk errors into exceptions that say what they mean for the store.

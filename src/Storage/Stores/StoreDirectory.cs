@@ -21,7 +21,7 @@ namespace TiKvActors.Storage.Stores;
 /// *.manifest for each engine, the durable length of its MANIFEST (ManifestMark)
 /// witness    how far the journals of other nodes have come (WitnessFile)
 /// stale      only in a directory that must not be used again: the reason, as text
-/// staging/   rows of snapshots that are being received
+/// staging/   table files of snapshots and imports (Staging)
 /// </code>
 /// </summary>
 internal sealed class StoreDirectory : IDisposable

@@ -66,7 +66,7 @@ public sealed class SchedulingTests
             later: 1
         );
         for (var i = 0; i < 40; i++)
-            await cluster.Client.PutAsync($"{i}", new string('v', 10_000));
+            await cluster.Client.PutAsync($"{i}", Random.Shared.GetHexString(10_000));
         cluster.Node(2).Start();
         var watch = Stopwatch.StartNew();
         var times = new ConcurrentQueue<TimeSpan>();

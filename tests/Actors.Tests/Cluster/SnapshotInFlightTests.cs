@@ -116,6 +116,7 @@ public sealed class SnapshotInFlightTests
             """
             tikv.snapshot { max-rate = 1 KiB, chunk-timeout = 1h }
             tikv.storage.snapshot-chunk-size = 1 KiB
+            tikv.region.catch-up-log-limit = 1 GiB
             """
         );
         await using var load = new WriteLoad(cluster.Client, valueBytes: 1000);

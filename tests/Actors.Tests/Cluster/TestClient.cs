@@ -302,7 +302,8 @@ internal sealed class WriteLoad : IAsyncDisposable
         for (var i = 0; !_stop.IsCancellationRequested; i++)
         {
             var key = $"{_letters[(writer + i) % _letters.Length]}-{writer}-{i}{_name}";
-            var value = $"{i}".PadRight(valueBytes, '.');
+            // Random, so that snapshots are as large as their rows.
+            var value = Random.Shared.GetHexString(valueBytes);
             await _mayWrite.Task;
             Interlocked.Increment(ref _waiting);
             await _client.PutAsync(key, value);

@@ -11,6 +11,7 @@ using TiKvActors.Storage;
 using TiKvActors.Storage.Data;
 using TiKvActors.Storage.Journal;
 using TiKvActors.Storage.Raw;
+using TiKvActors.Storage.Tables;
 
 namespace TiKvActors.Actors.Tests.Journal;
 
@@ -196,11 +197,13 @@ internal static class GoldenDirectory
 
     private static void Stage(DataEngine data, APIVersion mode)
     {
-        using var staged = StagedSnapshot.Begin(data, 4, Applying.Snapshot.Index, Applying.Snapshot.Term);
-        var rows = Rows(mode, 4)
-            .Select(r => new KeyValue { Key = ByteString.CopyFromUtf8(r.Key), Value = ByteString.CopyFrom(r.Value) })
-            .ToList();
-        staged.Add(new SnapshotChunk(0, ColumnFamily.Default, rows, Last: true));
+        using var staged = new FileBuilder(
+            data.Staging,
+            StagingId.OfSnapshot(4, Applying.Snapshot.Index, Applying.Snapshot.Term)
+        );
+        foreach (var row in Rows(mode, 4))
+            staged.Put(ColumnFamily.Default, ByteString.CopyFromUtf8(row.Key).Span, row.Value);
+        staged.Complete();
     }
 
     private static async Task WriteLogsAsync(JournalEngine journal, APIVersion mode, KeyKind kind)

@@ -121,11 +121,7 @@ public class GoldenDirectoryTests
         await PdIsThere(store, mode, kind);
 
         // The next start completes the interrupted installation in this way.
-        using (var staged = StagedSnapshot.Find(engines.Data, 4, 20, 8))
-        {
-            Assert.NotNull(staged);
-            SnapshotInstallation.Finish(engines.Data, 4, staged);
-        }
+        SnapshotInstallation.Finish(engines.Data, 4);
 
         RowsAreThere(engines.Data, mode, 4);
         Assert.Equal(

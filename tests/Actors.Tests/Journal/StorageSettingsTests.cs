@@ -16,7 +16,13 @@ public sealed class StorageSettingsTests
         Assert.Equal(
             StorageSettings.Default with
             {
-                BlockCacheBytes = 1 << 30,
+                BlockCacheBytes = 1408 * MiB,
+                Data = StorageSettings.Default.Data with
+                {
+                    MaxOpenFiles = 8192 - 256,
+                    MaxBackgroundCompactions = Math.Max(2, Environment.ProcessorCount / 4),
+                    MaxBackgroundFlushes = Math.Max(1, Environment.ProcessorCount / 8),
+                },
             },
             StorageSettings.From(StorageHocon.Reference(), _ample)
         );

@@ -17,7 +17,7 @@ public sealed class NodeSettingListTests
         Assert.Equal(("5", "command line", false), Of("tikv.store.appliers"));
         Assert.Equal(("3", "my.conf", false), Of("tikv.store.scan-readers"));
         Assert.Equal(("2", "my.conf", false), Of("tikv.store.point-readers"));
-        Assert.Equal(("96 MiB", "default", false), Of("tikv.region.split-size"));
+        Assert.Equal(("256 MiB", "default", false), Of("tikv.region.split-size"));
         Assert.Equal(("here", "application", true), Of("tikv.data-directory"));
         Assert.Equal(("a:2", "application", true), Of("tikv.pd.endpoint"));
 

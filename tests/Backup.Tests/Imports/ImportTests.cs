@@ -137,6 +137,33 @@ public sealed class ImportTests(SharedPlayground cluster) : BackupTestBase
             );
     }
 
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task Megabytes_of_short_and_long_values_are_loaded_across_regions(bool isTransactional)
+    {
+        var (_, client) = await cluster.CreateKeyspaceAsync();
+        await client.Admin.Regions.SplitAsync(
+            ["k2000", "k3990"],
+            isTransactional ? Protocol.KeyKind.Transactional : Protocol.KeyKind.Raw
+        );
+        var values = Enumerable.Range(0, 4000).Select(i => Random.Shared.GetHexString(i % 2 == 0 ? 10 : 2000)).ToList();
+        var rows = values.Select((value, i) => new RawKeyValue($"k{i:0000}", value)).ToAsyncEnumerable();
+        using var older = await client.Transactions.BeginAsync();
+
+        await client.Imports.LoadAsync(rows, new() { Transactional = isTransactional });
+
+        if (!isTransactional)
+        {
+            Assert.Equal(values[2001], System.Text.Encoding.ASCII.GetString((await client.Raw.GetAsync("k2001"))!));
+            return;
+        }
+
+        Assert.Equal(values, (await ScanTransactionalAsync(client)).Select(row => row.Item2));
+        await older.PutAsync("k0001", "older");
+        await Assert.ThrowsAsync<WriteConflictException>(() => older.CommitAsync());
+    }
+
     [Fact]
     [Trait("Tier", "Full")]
     public async Task Large_file_is_loaded_into_new_regions_and_written_normally_if_its_range_has_keys()
@@ -144,7 +171,7 @@ public sealed class ImportTests(SharedPlayground cluster) : BackupTestBase
         var (name, client) = await cluster.CreateKeyspaceAsync();
         var file = WriteFile(
             "keys.tsv",
-            string.Concat(Enumerable.Range(0, 450).Select(i => $"k{i:000}\t{new string('v', 100_000)}\n"))
+            string.Concat(Enumerable.Range(0, 450).Select(i => $"k{i:000}\t{new string('v', 300_000)}\n"))
         );
 
         var (_, notices) = await cluster.RunAsync(0, "raw", "import", file, "--keyspace", name);

@@ -67,6 +67,8 @@ internal sealed class SimulatedCluster
         {
             Scheduling = scheduling ?? new SchedulingConfig(),
             Schedulers = schedulers,
+            SplitBytes = 96 << 20,
+            SplitRows = 960_000,
         };
         _pd = new PdState(_config, ByteString.CopyFrom(_incarnations++));
         Persist(_pd.Start(Founding.New(_config, Cluster)));

@@ -13,6 +13,7 @@ using TiKvActors.Regions.Stores;
 using TiKvActors.Storage;
 using TiKvActors.Storage.Data;
 using TiKvActors.Storage.Stores;
+using TiKvActors.Storage.Tables;
 using MetaMember = TiKvActors.Protocol.Metapb.Peer;
 using Region = TiKvActors.Protocol.Metapb.Region;
 
@@ -123,9 +124,12 @@ public sealed class MetaEngineTests : IDisposable
         var at = new RaftTruncatedState { Index = index, Term = 6 };
         using (var reader = new RegionSnapshotReader(sender.Data, MetaRegion.Id))
         {
-            using var staged = StagedSnapshot.Begin(receiver.Data, MetaRegion.Id, at.Index, at.Term);
-            for (var chunk = 0ul; !staged.IsComplete; chunk++)
-                staged.Add(reader.ReadChunk(chunk));
+            using var staged = new FileReceiver(
+                receiver.Data.Staging,
+                StagingId.OfSnapshot(MetaRegion.Id, at.Index, at.Term)
+            );
+            while (!staged.IsComplete)
+                staged.Add(reader.ReadChunk());
         }
 
         // When the store starts its peers, it ignores the meta group's state and keeps its staged snapshot.
@@ -142,8 +146,7 @@ public sealed class MetaEngineTests : IDisposable
                 Snapshot = at,
             }
         );
-        using (var staged = StagedSnapshot.Find(receiver.Data, MetaRegion.Id, at.Index, at.Term)!)
-            SnapshotInstallation.Finish(receiver.Data, MetaRegion.Id, staged);
+        SnapshotInstallation.Finish(receiver.Data, MetaRegion.Id);
 
         using var snapshot = receiver.Data.NewSnapshot();
         MetaAssert.Equal(model, new MetaSnapshotView(snapshot));

@@ -537,6 +537,20 @@ public sealed class PeerLifeTests
         Assert.Equal(3, leader.Peer.Region.Peers.Count);
     }
 
+    [Fact]
+    public void Leader_keeps_the_log_for_a_follower_that_has_its_snapshot_and_has_not_answered_yet()
+    {
+        var (cluster, leader, behind) = PullingFollower();
+        var index = leader.Peer.Raft.Followers.Max(f => f.PendingSnapshotIndex);
+        leader.Peer.OutgoingSnapshots.Report(behind.Peer.Self.Id, delivered: true);
+        Assert.NotEqual(0ul, index);
+        Assert.Equal(index, leader.Peer.Raft.Followers.Max(f => f.PendingSnapshotIndex));
+
+        cluster.CutOff(behind.StoreId);
+        Write(cluster, leader, 100);
+        Assert.True(leader.Peer.Raft.TruncatedIndex > index, "the log is kept for a store that is gone");
+    }
+
     /// <summary>
     /// Returns a follower that was cut off until the leader had compacted the log, and that has begun to receive a
     /// snapshot.

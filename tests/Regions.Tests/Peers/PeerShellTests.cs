@@ -14,6 +14,7 @@ using TiKvActors.Regions.Splits;
 using TiKvActors.Storage;
 using TiKvActors.Storage.Data;
 using TiKvActors.Storage.Stores;
+using TiKvActors.Storage.Tables;
 using Region = TiKvActors.Protocol.Metapb.Region;
 
 namespace TiKvActors.Regions.Tests.Peers;
@@ -126,9 +127,11 @@ public sealed class PeerShellTests : IDisposable
         _host.Pump();
         Assert.True(_host.IsPurging);
 
-        IDataEngine engine = _engines.Data;
-        using (var staged = engine.BeginStaged(1, 9, 6))
-            staged.Add(new SnapshotChunk(0, ColumnFamily.Default, [], Last: true));
+        var engine = _engines.Data;
+        using (var staged = new FileReceiver(engine.Staging, StagingId.OfSnapshot(1, 9, 6)))
+            staged.Add(
+                new FileChunk(0, ColumnFamily.Default, Google.Protobuf.ByteString.Empty, FileHash: null, Last: true)
+            );
         var snapshot = new Snapshot
         {
             Metadata = new SnapshotMetadata { Index = 9, Term = 6 },
@@ -137,7 +140,7 @@ public sealed class PeerShellTests : IDisposable
             new PeerMessage.SnapshotStaged(new RaftMessage { Message = new Message { Snapshot = snapshot } })
         );
         _host.Pump();
-        Assert.Null(engine.FindStaged(1, 9, 6));
+        Assert.Empty(engine.Staging.List());
     }
 
     [Fact]
@@ -575,6 +578,8 @@ public sealed class PeerShellTests : IDisposable
         public void Resolve(SafeTsQuestion question) => throw new NotSupportedException();
 
         public void RunSlow(string what, Func<object> work) => _later.Add(() => Shell.Receive(work()));
+
+        public void RunUpload(string what, Func<object> work) => throw new NotSupportedException();
 
         public void RunSync(string what, Func<object> work) => throw new NotSupportedException();
 

@@ -1,6 +1,5 @@
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Storage;
-using TiKvActors.Storage.Data;
 
 namespace TiKvActors.Simulation.Stores;
 
@@ -15,21 +14,12 @@ internal sealed class DataDisk
     private readonly record struct Change(DataState After, Func<DataState, DataState>? Ingested);
 
     private readonly List<Change> _unsynced = [];
-    private readonly Dictionary<(ulong RegionId, ulong Index, ulong Term), Staged> _deleted = [];
-
-    /// <summary>A staging folder: the rows of one snapshot before its installation.</summary>
-    public sealed class Staged
-    {
-        public List<SnapshotChunk> Chunks { get; } = [];
-
-        public bool IsComplete { get; set; }
-    }
 
     public DataState Synced { get; private set; } = DataState.Empty;
 
     public DataState State => _unsynced.Count == 0 ? Synced : _unsynced[^1].After;
 
-    public SortedDictionary<(ulong RegionId, ulong Index, ulong Term), Staged> Staging { get; } = [];
+    public SimStaging Staging => field ??= new(this);
 
     public void Write(DataState after) => _unsynced.Add(new Change(after, null));
 
@@ -52,16 +42,10 @@ internal sealed class DataDisk
         _unsynced.Clear();
     }
 
-    public void DeleteStaged((ulong RegionId, ulong Index, ulong Term) folder)
-    {
-        if (Staging.Remove(folder, out var staged))
-            _deleted[folder] = staged;
-    }
-
     /// <summary>
     /// Ends the process, but not the machine: the operating system still writes everything that it was given.
     /// </summary>
-    public void Kill() => _deleted.Clear();
+    public void Kill() => Staging.Kill();
 
     public void LosePower(World world)
     {
@@ -79,14 +63,6 @@ internal sealed class DataDisk
 
         _unsynced.Clear();
         Synced = state;
-        // The deletion of a folder is durable only when the file system has written it, so the folder may come back.
-        foreach (var (folder, staged) in _deleted.OrderBy(d => d.Key))
-        {
-            if (!world.Chance(0.3) || !Staging.TryAdd(folder, staged))
-                continue;
-            world.Coverage.Count("disk: deleted staging folder comes back");
-        }
-
-        _deleted.Clear();
+        Staging.LosePower(world);
     }
 }

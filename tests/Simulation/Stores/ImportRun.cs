@@ -22,6 +22,9 @@ internal sealed class ImportRun
     [
         "imports: committed",
         "imports: discarded",
+        "imports: uploads ingested",
+        "imports: uploads lost",
+        "imports: files pulled",
         "imports: given up while closing",
         "imports: late requests refused",
         "imports: reads refused",
@@ -125,10 +128,46 @@ internal sealed class ImportRun
         if ((await ExportAsync(round.Id)).Count > 0)
             return "range not empty";
         round.CommitTs = await _caller.TimestampAsync();
-        foreach (var key in _keys)
-            await AskAsync(RegionKeyOf(key), _ => Write(round, key));
+        for (var done = 0; done < _keys.Length; )
+            done += _world.Chance(0.8)
+                ? await TryUploadAsync(round, _keys[done..])
+                : await PutAsync(round, _keys[done]);
+
         round.IsCommitted = _world.Chance(0.5);
         return round.IsCommitted ? "committed" : "discarded";
+    }
+
+    private async Task<int> PutAsync(Round round, ByteString key)
+    {
+        await AskAsync(RegionKeyOf(key), _ => Write(round, key));
+        return 1;
+    }
+
+    /// <summary>Uploads some of the first keys, one in each part.</summary>
+    /// <returns>The number of keys that are written.</returns>
+    private async Task<int> TryUploadAsync(Round round, ByteString[] keys)
+    {
+        if (_cluster.Pd.Regions.FindByKey(RegionKeyOf(keys[0])) is not { Region: var region, Leader: { } leader })
+            return 0;
+        var count = 1 + _world.Random.Next(keys.Count(key => KeyRanges.Contains(region, RegionKeyOf(key))));
+        var id = (ulong)_world.Random.NextInt64();
+        for (var i = 0; i < count; i++)
+        {
+            var part = Write(round, keys[i]);
+            part.Upload = new UploadPart
+            {
+                UploadId = id,
+                Number = (uint)i,
+                IsLast = i == count - 1,
+            };
+            if (await SendAsync(part, region, leader) is { RegionError: null })
+                continue;
+            Count("uploads lost");
+            return 0;
+        }
+
+        Count("uploads ingested");
+        return count;
     }
 
     private async Task FenceAsync(Round round, Change change, ByteString until)

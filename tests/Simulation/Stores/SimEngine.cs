@@ -3,19 +3,18 @@ using TiKvActors.Protocol;
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Storage;
 using TiKvActors.Storage.Data;
+using TiKvActors.Storage.Tables;
 
 namespace TiKvActors.Simulation.Stores;
 
 /// <summary>
 /// A data engine that was opened on a <see cref="DataDisk"/>. It throws on each use after its process has ended.
 /// </summary>
-internal sealed class SimEngine(DataDisk disk, FailPoints failPoints, int chunkBytes, Action<bool, Func<string>> check)
-    : IDataEngine
+internal sealed class SimEngine(DataDisk disk, FailPoints failPoints, int chunkBytes) : IDataEngine
 {
-    // Regions for which a snapshot is being staged.
-    private readonly HashSet<ulong> _staging = [];
-
     public FailPoints FailPoints => failPoints;
+
+    public Staging Staging { get; } = new(disk.Staging, failPoints, chunkBytes);
 
     public bool IsClosed { get; set; }
 
@@ -73,41 +72,6 @@ internal sealed class SimEngine(DataDisk disk, FailPoints failPoints, int chunkB
     public ApplyingSnapshot? ReadApplyingSnapshot(ulong regionId) => Read().Applying.GetValueOrDefault(regionId);
 
     public IReadOnlyList<RegionLocalState> ReadRegionStates() => [.. Read().Regions.Values];
-
-    public IStagedSnapshot BeginStaged(ulong regionId, ulong index, ulong term)
-    {
-        CheckOpen();
-        check(!_staging.Contains(regionId), () =>
-            $"two snapshots of region {regionId} are being staged: the second one deletes the first one's folder"
-        );
-        check(disk.State.Regions.GetValueOrDefault(regionId)?.State != PeerState.Applying, () =>
-            $"a snapshot of region {regionId} is being staged, and the one that is being installed is deleted"
-        );
-        foreach (var old in disk.Staging.Keys.Where(f => f.RegionId == regionId).ToList())
-            disk.DeleteStaged(old);
-        disk.Staging[(regionId, index, term)] = new DataDisk.Staged();
-        failPoints.Hit(FailPoints.StagingBegun);
-        _staging.Add(regionId);
-        return new StagedRows(this, (regionId, index, term), disk.Staging[(regionId, index, term)]);
-    }
-
-    public IStagedSnapshot? FindStaged(ulong regionId, ulong index, ulong term)
-    {
-        CheckOpen();
-        return disk.Staging.TryGetValue((regionId, index, term), out var staged) && staged.IsComplete
-            ? new StagedRows(this, (regionId, index, term), staged)
-            : null;
-    }
-
-    public void DeleteStagedExcept(IReadOnlySet<ulong> regionIds)
-    {
-        CheckOpen();
-        foreach (var old in disk.Staging.Keys.Where(f => !regionIds.Contains(f.RegionId)).ToList())
-            disk.DeleteStaged(old);
-    }
-
-    public IRegionSnapshotReader OpenRegionSnapshot(ulong regionId) =>
-        new RegionSnapshotReader(NewSnapshot(), "raft", chunkBytes, regionId);
 
     private DataState Read()
     {
@@ -202,69 +166,4 @@ internal sealed class SimEngine(DataDisk disk, FailPoints failPoints, int chunkB
 
         public void Dispose() { }
     }
-
-    /// <summary>
-    /// The rows of a snapshot in its staging folder. The folder is found by its name, as on a real disk: if one object
-    /// deletes it, it is gone for all of them.
-    /// </summary>
-    private sealed class StagedRows(
-        SimEngine engine,
-        (ulong RegionId, ulong Index, ulong Term) folder,
-        DataDisk.Staged staged
-    ) : IStagedSnapshot
-    {
-        private readonly DataDisk _disk = engine.Disk;
-        private readonly bool _isPull = !staged.IsComplete;
-
-        public bool IsComplete { get; private set; } = staged.IsComplete;
-
-        public ulong NextChunk { get; private set; }
-
-        public void Add(SnapshotChunk chunk)
-        {
-            engine.CheckOpen();
-            if (chunk.Index < NextChunk)
-                return;
-            if (chunk.Index > NextChunk || IsComplete)
-                throw new ArgumentOutOfRangeException(nameof(chunk), chunk.Index, $"chunk {NextChunk} is next");
-            staged.Chunks.Add(chunk);
-            NextChunk++;
-            engine.FailPoints.Hit(FailPoints.ChunkStaged);
-            if (!chunk.Last)
-                return;
-            if (!_disk.Staging.TryGetValue(folder, out var there))
-                throw new DirectoryNotFoundException($"staging folder {folder}");
-            // The mark is written to the folder that has this name now, even if another object has created it.
-            there.IsComplete = true;
-            IsComplete = true;
-            engine.FailPoints.Hit(FailPoints.SnapshotStaged);
-        }
-
-        public void Ingest()
-        {
-            foreach (var family in ColumnFamilies.OfData)
-            {
-                engine.CheckOpen();
-                List<KeyValue> rows = [.. staged.Chunks.Where(c => c.Family == family).SelectMany(c => c.Rows)];
-                if (rows.Count == 0)
-                    continue;
-                _disk.Ingest(family, rows);
-                engine.FailPoints.Hit(FailPoints.FamilyIngested);
-            }
-        }
-
-        public void Delete()
-        {
-            if (!engine.IsClosed)
-                _disk.DeleteStaged(folder);
-        }
-
-        public void Dispose()
-        {
-            if (_isPull)
-                engine._staging.Remove(folder.RegionId);
-        }
-    }
-
-    private DataDisk Disk => disk;
 }

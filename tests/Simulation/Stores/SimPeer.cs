@@ -110,7 +110,7 @@ internal sealed class SimPeer : IPeerActor, IPeerJournal, IPeerApplier, IPeerTra
 
     private void Recover(JournalDisk disk)
     {
-        var recovered = new RecoveredLog();
+        var recovered = new RecoveredLog(Start.Apply?.AppliedIndex ?? 0);
         if (disk.Find(_persistenceId) is { } log)
         {
             if (log.Snapshot is { } truncated)
@@ -154,8 +154,8 @@ internal sealed class SimPeer : IPeerActor, IPeerJournal, IPeerApplier, IPeerTra
 
     public static string Describe(RaftMessage m)
     {
-        if (m.Merge is { } merge)
-            return $"region {m.RegionId}: {m.FromPeer.Id} -> {m.ToPeer.Id} {merge}";
+        if (m.Merge is not null || m.Staging is not null)
+            return $"region {m.RegionId}: {m.FromPeer.Id} -> {m.ToPeer.Id} {m.Merge}{m.Staging}";
         if (m.Message is null)
             return $"region {m.RegionId}: {m.FromPeer?.Id} -> {m.ToPeer?.Id} "
                 + $"{(m.IsTombstone ? "is gone" : "asks whether it is a member")} epoch "
@@ -285,6 +285,8 @@ internal sealed class SimPeer : IPeerActor, IPeerJournal, IPeerApplier, IPeerTra
     public void RunSlow(string what, Func<object> work) => _store.RunSlow(work, Post, what);
 
     public void RunSync(string what, Func<object> work) => _store.RunSync(work, Post, what);
+
+    public void RunUpload(string what, Func<object> work) => _store.RunUpload(work, Post, what);
 
     public void Send(IReadOnlyList<RaftMessage> messages)
     {

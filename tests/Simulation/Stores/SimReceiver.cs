@@ -58,8 +58,8 @@ internal sealed class SimReceiver
 
     private void Complete()
     {
-        _store.World.Coverage.Count("snapshots: pulled");
-        if (!_announcement.Message.Context.IsEmpty)
+        _store.World.Coverage.Count(_announcement.Staging is null ? "snapshots: pulled" : "imports: files pulled");
+        if (_announcement.Message is { Context.IsEmpty: false })
             _store.World.Coverage.Count("snapshots: pulled from a peer that does not lead");
         if (_announcement.SnapshotStoreId != 0)
             _store.World.Coverage.Count("snapshots: pulled within the site");

@@ -36,6 +36,7 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
     private Mailbox _mailbox = null!;
     private Mailbox _slow = null!;
     private Mailbox _syncer = null!;
+    private Mailbox _builder = null!;
     private Mailbox _hasher = null!;
     private Mailbox _source = null!;
     private Mailbox _points = null!;
@@ -144,7 +145,8 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
         // When RocksDB is opened, it writes the content of its log to table files, which are durable.
         Data.Sync();
         Clock = new MonotonicClock(new SimTime(World, _clockRate));
-        Engine = new SimEngine(Data, FailPoints, Cluster.ChunkBytes, Cluster.Checker.Check)
+        Data.Staging.Check = Cluster.Checker.Check;
+        Engine = new SimEngine(Data, FailPoints, Cluster.ChunkBytes)
         {
             Written = (regions, rows) => Cluster.Checker.ObserveWritten(this, regions, rows),
             Watches = Cluster.Watches,
@@ -156,6 +158,7 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
         _mailbox = NewMailbox();
         _slow = NewMailbox(() => 10 * DiskSlowness);
         _syncer = NewMailbox(() => 10 * DiskSlowness);
+        _builder = NewMailbox(() => 10 * DiskSlowness);
         _hasher = NewMailbox(() => 100 * DiskSlowness);
         _source = NewMailbox();
         _points = NewMailbox(() => 2);
@@ -357,6 +360,8 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
     public void RunSlow(Func<object> work, Action<object> then, string what) => RunSlow(_slow, work, then, what);
 
     public void RunSync(Func<object> work, Action<object> then, string what) => RunSlow(_syncer, work, then, what);
+
+    public void RunUpload(Func<object> work, Action<object> then, string what) => RunSlow(_builder, work, then, what);
 
     private void RunSlow(Mailbox worker, Func<object> work, Action<object> then, string what = "") =>
         worker.Post(() =>

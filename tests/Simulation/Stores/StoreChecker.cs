@@ -1,5 +1,6 @@
 using System.Text;
 using TiKvActors.Protocol;
+using TiKvActors.Protocol.Commands;
 using TiKvActors.Protocol.Eraftpb;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.RaftServerpb;
@@ -18,6 +19,7 @@ internal sealed class StoreChecker(StoreCluster cluster)
     private readonly Dictionary<(ulong Region, ulong Term), ulong> _leaders = [];
     private readonly Dictionary<(ulong Region, ulong Index), (ulong Term, ulong Hash)> _committed = [];
     private readonly Dictionary<(ulong Region, ulong Index), (ulong Hash, string By)> _applied = [];
+    private readonly HashSet<(ulong Region, ulong Index)> _ingestions = [];
     private readonly HashSet<(ulong Region, ulong Peer)> _destroyed = [];
     private readonly Dictionary<(ulong Region, ulong Index), (ulong Hash, string By)> _hashes = [];
     private readonly HashSet<(ulong Store, ulong Region)> _merging = [];
@@ -80,6 +82,8 @@ internal sealed class StoreChecker(StoreCluster cluster)
     {
         foreach (var entry in entries)
         {
+            if (RaftCommandCodec.FilesOf(entry) is not null)
+                _ingestions.Add((peer.RegionId, entry.Index));
             var facts = (entry.Term, Fingerprint.Of(entry, 0));
             if (!_committed.TryAdd((peer.RegionId, entry.Index), facts))
             {
@@ -181,6 +185,12 @@ internal sealed class StoreChecker(StoreCluster cluster)
             )
                 continue;
             ObserveMerge(store, local);
+            // A snapshot may already have the rows of the ingestion that follows it.
+            if (
+                applied.TruncatedState?.Index == applied.AppliedIndex
+                && _ingestions.Contains((id, applied.AppliedIndex + 1))
+            )
+                continue;
             var facts = (state.HashOf(local.Region), $"store {store.Id}");
             if (_applied.TryAdd((id, applied.AppliedIndex), facts))
                 continue;

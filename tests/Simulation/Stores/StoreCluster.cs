@@ -57,7 +57,7 @@ internal sealed class StoreCluster
         };
         ApplyBatchBytes = Settings.ApplyBatchBytes;
         Snapshots = new SnapshotSettings(world.Pick([1, 4]), Timeout * world.Pick([0.5, 2, 6]));
-        ChunkBytes = world.Pick([1, 60, 1 << 20]);
+        ChunkBytes = world.Pick([60, 200, 1 << 20]);
         Mode = profile.HasWatchers ? APIVersion.V2 : world.Pick([APIVersion.V2, APIVersion.V1]);
         Pd = new SimPd(this);
         Network = new StoreNetwork(this);

@@ -16,8 +16,8 @@ namespace TiKvActors.Backup.Imports;
 /// </summary>
 internal sealed class ImportJob(BulkClient cluster, TransferOptions options)
 {
-    /// <summary>Limits a request of tiny rows, each of which takes more room in the log than in the request.</summary>
-    private const int MaxBatchRows = 8192;
+    /// <summary>The rows for one table file.</summary>
+    private const long MaxUploadBytes = 64 << 20;
 
     private static readonly TimeSpan _keepaliveInterval = TimeSpan.FromSeconds(5);
 
@@ -261,29 +261,37 @@ internal sealed class ImportJob(BulkClient cluster, TransferOptions options)
         };
         // The sizes of the pieces that are done while an earlier one is not.
         var ahead = new Dictionary<int, long>();
-        var pieces = plan.Pieces.Index().ToAsyncEnumerable();
+        var uploadBytes = UploadBytes(import);
+        // Pieces are somewhat larger than their rows, and their last rows should not get a file of their own.
+        var writer = new RowWriter(cluster, import, meter, 2 * uploadBytes);
+        var groups = plan.Pieces.Index().Chunk((int)Math.Max(1, uploadBytes / BackupFiles.FileBytes));
         await Concurrently.ForEachAsync(
-            pieces,
+            groups.ToAsyncEnumerable(),
             BackupFiles.Parallelism,
-            async (next, token) =>
+            async (group, token) =>
             {
-                var piece = await next.Item(token);
-                long bytes;
-                // The regions may have lost a piece since PD recorded it.
-                if ((ulong)next.Index < import.DonePieces && await IsStoredAsync(piece, import.Id, token))
+                var missing = new List<Piece>();
+                var sizes = new Dictionary<int, long>();
+                foreach (var (index, read) in group)
                 {
-                    bytes = RowSum.Of(piece.Rows.Span).Bytes;
-                    meter.Add(0, bytes);
+                    var piece = await read(token);
+                    sizes[index] = RowSum.Of(piece.Rows.Span).Bytes;
+                    // The regions may have lost a piece since PD recorded it.
+                    if ((ulong)index < import.DonePieces && await IsStoredAsync(piece, import.Id, token))
+                        meter.Add(0, sizes[index]);
+                    else
+                        missing.Add(piece);
                 }
-                else
-                {
-                    bytes = await WriteAsync(import, piece, meter, token);
-                }
+
+                await writer.WriteAsync(missing, token);
+                foreach (var piece in missing)
+                    await VerifyAsync(import, piece, token);
 
                 AdvanceImportRequest progress;
                 lock (ahead)
                 {
-                    ahead.Add(next.Index, bytes);
+                    foreach (var (index, bytes) in sizes)
+                        ahead.Add(index, bytes);
                     for (; ahead.Remove((int)done.DonePieces, out var size); done.DonePieces++)
                         done.DoneBytes += (ulong)size;
                     progress = done.Clone();
@@ -295,71 +303,26 @@ internal sealed class ImportJob(BulkClient cluster, TransferOptions options)
         );
     }
 
-    /// <summary>Writes a piece, and checks that the cluster then has exactly its rows.</summary>
-    /// <returns>The size of its keys and values.</returns>
-    private async Task<long> WriteAsync(Import import, Piece piece, TransferMeter meter, CancellationToken cancellation)
+    /// <summary>Returns how many bytes of rows each worker keeps in memory, to send them as one upload.</summary>
+    private long UploadBytes(Import import)
+    {
+        var ofAllWorkers = Math.Min((long)import.TotalBytes, GC.GetGCMemoryInfo().TotalAvailableMemoryBytes / 4);
+        var bytes = Math.Clamp(ofAllWorkers / BackupFiles.Parallelism, BackupFiles.FileBytes, MaxUploadBytes);
+        // An upload goes at full speed, and the pause comes after it.
+        return options.BytesPerSecond is > 0 and var rate ? Math.Min(bytes, rate / BackupFiles.Parallelism) : bytes;
+    }
+
+    /// <summary>Checks that the cluster has exactly the rows of a piece.</summary>
+    private async Task VerifyAsync(Import import, Piece piece, CancellationToken cancellation)
     {
         var range = piece.Range;
-        var router = cluster.RouterOf(piece.Range);
-        var written = 0L;
-        var call = cluster.Start($"writing {range}", cancellation);
-        for (var rest = piece.Rows; !rest.IsEmpty; )
-        {
-            var region = await router.LocateAsync(call, range.RequestKeyOf(new PackedRow(rest.Span).Key));
-            var (length, keys, bytes) = MeasureBatch(rest.Span, range.UserKeyOf(region.End).Span, meter.BatchBytes);
-            var rows = UnsafeByteOperations.UnsafeWrap(rest[..length]);
-            var request = new ImportRowsRequest
-            {
-                Space = range.ToSpace(),
-                ImportId = import.Id,
-                CommitTs = import.CommitTs,
-                Rows = rows,
-            };
-            if (await router.TryAsync<ImportRowsResponse>(call, region, request.Clone) is null)
-                continue;
-            await meter.AddAndPaceAsync(keys, bytes, cancellation);
-            rest = rest[length..];
-            written += bytes;
-            call = cluster.Start($"writing {range}", cancellation);
-        }
-
         var (expected, found) = await RowReader.CompareAsync(cluster, range, piece.Rows, import.Id, cancellation);
-        return expected == found
-            ? written
-            : throw new BackupException(
+        if (expected != found)
+            throw new BackupException(
                 $"the {range} from {KeyText.Brief(range.UserKeyOf(range.Start).Span)} on differ from what was "
                     + $"written: {found.Keys} keys with checksum {found.Checksum:x16}, "
                     + $"instead of {expected.Keys} with {expected.Checksum:x16}"
             );
-    }
-
-    /// <summary>Measures the first rows, at least one, that are below an end and fit into one request.</summary>
-    private static (int Length, int Keys, long Bytes) MeasureBatch(
-        ReadOnlySpan<byte> rows,
-        ReadOnlySpan<byte> end,
-        int maxLength
-    )
-    {
-        var length = 0;
-        var keys = 0;
-        var bytes = 0L;
-        foreach (var row in PackedRow.All(rows))
-        {
-            if (
-                keys > 0
-                && (
-                    keys == MaxBatchRows
-                    || length + row.Bytes.Length > maxLength
-                    || !RegionKeys.Contains([], end, row.Key)
-                )
-            )
-                break;
-            length += row.Bytes.Length;
-            keys++;
-            bytes = bytes + row.Key.Length + row.Value.Length;
-        }
-
-        return (length, keys, bytes);
     }
 
     private async Task<Import> AdvanceAsync(AdvanceImportRequest request, CancellationToken cancellation) =>

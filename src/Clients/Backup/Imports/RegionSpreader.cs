@@ -16,8 +16,8 @@ namespace TiKvActors.Backup.Imports;
 internal sealed class RegionSpreader(BulkClient cluster, Action<string>? notice)
 {
     // Somewhat less than half of the defaults of tikv.region.split-size and split-keys. Rows are larger in a store.
-    private const long RegionBytes = 40 << 20;
-    private const long RegionKeyCount = 400_000;
+    private const long RegionBytes = 110 << 20;
+    private const long RegionKeyCount = 1_100_000;
 
     private static readonly TimeSpan _pollInterval = TimeSpan.FromMilliseconds(50);
 

@@ -82,7 +82,7 @@ internal static class RegionChecks
                 Severity.Note,
                 Checks.Regions,
                 $"{RegionsHave(pending.WithoutOperator)} a replica that is catching up",
-                "wait for it before you stop a node. tikv.snapshot.max-rate sets the pace"
+                "wait for it before you stop a node. tikv.snapshot.min-rate sets the pace under load"
             );
         }
 

@@ -27,6 +27,12 @@ public interface IPeerWorkers
     void RunSync(string what, Func<object> work);
 
     /// <summary>
+    /// Runs a step of an upload, after the region's earlier ones. Then the result of the work, or
+    /// <see cref="JobFailed"/>.
+    /// </summary>
+    void RunUpload(string what, Func<object> work);
+
+    /// <summary>
     /// Measures the region's data, without making slow jobs wait. Then <see cref="RegionMeasured"/>,
     /// <see cref="PeerMessage.DamageFound"/> or <see cref="JobFailed"/>.
     /// </summary>

@@ -1,5 +1,6 @@
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Storage.Data;
+using TiKvActors.Storage.Tables;
 using Region = TiKvActors.Protocol.Metapb.Region;
 
 namespace TiKvActors.Regions.Peers.Shell;
@@ -82,6 +83,9 @@ internal sealed class PeerDestroyer(
         workers.RunSlow("forgetting the applied index of a removed peer", () =>
         {
             engine.FailPoints.Hit(RegionFailPoints.DestroyPurged);
+            if (HadData(region))
+                engine.Staging.DeleteWhere(folder => folder.RegionId == region.Id && folder.Kind == StagingKind.Import);
+
             // A tombstone without this record means that the destruction is complete.
             using var batch = engine.NewBatch();
             if (HadData(region))

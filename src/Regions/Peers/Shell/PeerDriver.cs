@@ -32,6 +32,7 @@ internal sealed class PeerDriver
 
     /// <summary>The ranges without values that the region's applier knows; null if no applier is registered.</summary>
     private ClearedRanges? _cleared;
+    private bool _isStopped;
 
     public PeerDriver(
         PeerContext context,
@@ -66,6 +67,8 @@ internal sealed class PeerDriver
             transport
         );
         Truncator = new LogTruncator(context, peer.Storage, journal, workers);
+        Files = new EntryFiles(context, peer, workers, transport);
+        Uploads = new Uploads(context, peer, Files, workers);
     }
 
     public Peer Peer { get; }
@@ -80,8 +83,12 @@ internal sealed class PeerDriver
 
     public LogTruncator Truncator { get; }
 
+    public EntryFiles Files { get; }
+
+    public Uploads Uploads { get; }
+
     /// <inheritdoc cref="Peer.IdleTicks"/>
-    public int IdleTicks => _splitChecker.NeedsTicks ? 0 : Peer.IdleTicks;
+    public int IdleTicks => _splitChecker.NeedsTicks || Files.NeedsTicks || Uploads.NeedsTicks ? 0 : Peer.IdleTicks;
 
     /// <inheritdoc cref="SplitChecker.NeedsCheck"/>
     public bool NeedsSizeCheck => _splitChecker.NeedsCheck;
@@ -183,6 +190,9 @@ internal sealed class PeerDriver
             Truncator.Truncate(truncate);
         foreach (var split in output.SplitIdsWanted)
             _splitIds.Add(split);
+        foreach (var part in output.Uploads)
+            Uploads.Add(part);
+        Files.DeleteUnused();
         _gauges.Update(Peer.Requests.Scheduler);
         if (_gauges.CountsAsLeader != Peer.IsLeader)
             OnRoleChange();
@@ -233,6 +243,9 @@ internal sealed class PeerDriver
     /// <summary>Fails all requests that still wait.</summary>
     public void Stopped()
     {
+        if (_isStopped)
+            return;
+        _isStopped = true;
         Peer.Liveness.StepDown();
         Peer.Requests.FailAll($"store {_context.Config.StoreId} stopped the peer before it could confirm the write");
         var left = Peer.TakeOutput(_context.Now);
@@ -241,10 +254,12 @@ internal sealed class PeerDriver
             .Reads.Select(r => (RegionRequest)r.Request)
             .Concat(left.SplitIdsWanted)
             .Concat(_splitIds.Waiting)
+            .Concat(left.Uploads)
             .Concat(left.MergesWanted)
             .Concat(Merges.Waiting);
         foreach (var request in undone)
             request.Fail(RegionErrors.NotLeader(_context.RegionId, null));
+        Uploads.AbortAll();
         _gauges.Stop();
     }
 
@@ -267,8 +282,13 @@ internal sealed class PeerDriver
             case PeerMessage.SubmitInternal own:
                 Peer.Submit(own.Build(Peer.Replica.CurrentContext()), _context.Now);
                 break;
+            case RaftMessage { Staging: { Files: not null } staging, FromPeer: { } from, ToPeer: { } to }
+                when to.Id == Peer.Self.Id:
+                Files.Step(from, staging);
+                Uploads.Step(from, staging);
+                break;
             case RaftMessage raft:
-                Peer.Step(raft, _context.Now);
+                Files.Step(raft);
                 Reporter.FollowReplicas();
                 break;
             case PeerMessage.Applied applied:
@@ -327,7 +347,11 @@ internal sealed class PeerDriver
                 Peer.Removal.BecomeTombstone();
                 break;
             default:
-                var isKnown = Snapshots.Receive(message) || ReceiveFromPd(message);
+                var isKnown =
+                    Files.Receive(message)
+                    || Uploads.Receive(message)
+                    || Snapshots.Receive(message)
+                    || ReceiveFromPd(message);
                 if (!isKnown)
                     return false;
                 break;
@@ -393,6 +417,8 @@ internal sealed class PeerDriver
         Reporter.FollowReplicas();
         _splitChecker.MeasureIfDue();
         _splitIds.Expire(_context.Now);
+        Uploads.Tick();
+        Files.DeleteUnused();
     }
 
     private void OnApplied(PeerMessage.Applied applied)

@@ -3,6 +3,7 @@ using TiKvActors.Protocol.Errors;
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Regions.Splits;
 using TiKvActors.Regions.Stores;
+using TiKvActors.Storage;
 using Region = TiKvActors.Protocol.Metapb.Region;
 
 namespace TiKvActors.Regions.Peers.Shell;
@@ -57,7 +58,7 @@ public sealed class PeerShell(
     /// <summary>The peer's status; null unless it is running or installing a snapshot.</summary>
     public PeerStatus? Status => _phase is Phase.Running or Phase.Installing ? Driver.Status : null;
 
-    /// <summary>True if the peer does not take part, because its journal and its data contradict each other.</summary>
+    /// <summary>True if the peer does not take part, because it lacks a part of its log or of its files.</summary>
     public bool IsDamaged => _phase == Phase.Refusing;
 
     private PeerDriver Driver => _driver ?? throw new InvalidOperationException($"{context.Name} has not started");
@@ -110,6 +111,7 @@ public sealed class PeerShell(
             context.Events.RaftDecided(context.RegionId, context.PeerId, e)
         );
         _driver = new PeerDriver(context, peer, journal, applier, workers, transport);
+        _driver.Files.Start(initial.Entries, stored.ImportedFiles);
         _phase = Phase.Running;
         if (stored.State is not null)
             _driver.RegisterApplier(initial.Region, stored.Apply!, initial.Merge);
@@ -237,6 +239,9 @@ public sealed class PeerShell(
             case PeerMessage.CheckSize:
                 _isSizeCheckScheduled = false;
                 return _phase != Phase.Running || Running(message);
+            case JobFailed { Cause: DamagedFileException damage } when _phase == Phase.FinishingInstall:
+                Refuse(damage.Message);
+                return true;
             case JobFailed failed when _phase != Phase.Refusing:
                 ReportIfDamage(failed.Cause);
                 throw new PeerFailedException($"{context.Name}: {failed.What} failed", failed.Cause);
@@ -246,6 +251,11 @@ public sealed class PeerShell(
             case PeerMessage.Hashed hashed:
                 ReportIfDamage(hashed.Failure);
                 Driver.Reporter.ReportHash(hashed);
+                return true;
+            case PeerMessage.ApplyFailed { Cause: DamagedFileException damage } when _phase == Phase.Running:
+                // Another incarnation would fail at the same entry, before it could learn that it is replaced.
+                Driver.Stopped();
+                Refuse(damage.Message);
                 return true;
             case PeerMessage.ApplyFailed failed when _phase == Phase.Running:
                 ReportIfDamage(failed.Cause);
@@ -385,11 +395,16 @@ public sealed class PeerShell(
         context.Events.SnapshotInstalling(context.RegionId, context.PeerId, at.Index, at.Term);
         _installer = new SnapshotInstaller(context, journal, workers, install.Record, install.Region);
         _phase = Phase.Installing;
+        Driver.Uploads.AbortAll();
         applier.Unregister();
     }
 
     private bool Installing(object message)
     {
+        var isAboutImport = Driver.Files.Receive(message) || Driver.Uploads.Receive(message);
+        if (isAboutImport)
+            return true;
+
         switch (message)
         {
             case PeerMessage.ApplierReleased:
@@ -531,6 +546,7 @@ public sealed class PeerShell(
     {
         context.FailPoints.Hit(RegionFailPoints.DestroyBegun);
         _phase = Phase.Destroying;
+        Driver.Uploads.AbortAll();
         applier.Unregister();
     }
 
@@ -560,8 +576,8 @@ public sealed class PeerShell(
             case PeerMessage.Applied last:
                 Driver.RangeChanges.Finish(last);
                 return true;
-            case PeerMessage.SnapshotStaged staged:
-                Driver.Snapshots.DeleteUnused(staged.Announcement.Message.Snapshot.Metadata);
+            case PeerMessage.SnapshotStaged { Announcement.Message.Snapshot: { } staged }:
+                Driver.Snapshots.DeleteUnused(staged.Metadata);
                 return true;
             default:
                 // Ticks, messages and answers that were sent before the destruction began.

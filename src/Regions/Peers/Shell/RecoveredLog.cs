@@ -6,7 +6,10 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 namespace TiKvActors.Regions.Peers.Shell;
 
 /// <summary>Rebuilds a peer's Raft log and hard state from its journal.</summary>
-public sealed class RecoveredLog
+/// <param name="appliedIndex">
+/// The data of entries up to this index is left in the journal, as a log can be large.
+/// </param>
+public sealed class RecoveredLog(ulong appliedIndex = 0)
 {
     private readonly List<Entry> _entries = [];
     private readonly LogSegments _segments = new();
@@ -33,7 +36,10 @@ public sealed class RecoveredLog
         var first = advanced.Entries[0].Index;
         while (_entries.Count > 0 && _entries[^1].Index >= first)
             _entries.RemoveAt(_entries.Count - 1);
-        _entries.AddRange(advanced.Entries);
+        foreach (var entry in advanced.Entries)
+            _entries.Add(
+                entry.Index > appliedIndex ? entry : new Entry(entry) { Data = Google.Protobuf.ByteString.Empty }
+            );
         _segments.Append(advanced.Entries, sequenceNr);
     }
 

@@ -99,11 +99,7 @@ internal sealed class SnapshotInstaller(
         var engine = context.Engine;
         var regionId = context.RegionId;
         var at = record.Snapshot;
-        using var staged = engine.FindStaged(regionId, at.Index, at.Term)
-            ?? throw new InvalidOperationException(
-                $"region {regionId} was installing a snapshot at entry {at.Index}, but its rows are not in staging/"
-            );
-        SnapshotInstallation.Finish(engine, regionId, staged);
+        SnapshotInstallation.Finish(engine, regionId);
         if (region is not null)
             return new InstallFinished(region, at);
         return new InterruptedInstallFinished(engine.ReadRegionState(regionId)!, engine.ReadApplyState(regionId)!);

@@ -1,5 +1,6 @@
 using TiKvActors.Protocol.Eraftpb;
 using TiKvActors.Protocol.RaftServerpb;
+using TiKvActors.Storage.Tables;
 
 namespace TiKvActors.Regions.Peers.Shell;
 
@@ -113,8 +114,7 @@ internal sealed class SnapshotTransfers(
         var regionId = context.RegionId;
         workers.RunSlow("deleting a snapshot that is not needed", () =>
         {
-            using var staged = engine.FindStaged(regionId, at.Index, at.Term);
-            staged?.Delete();
+            engine.Staging.Delete(StagingId.OfSnapshot(regionId, at.Index, at.Term));
             return new UnusedDeleted();
         });
     }

@@ -9,22 +9,15 @@ using TiKvActors.Protocol.Metapb;
 using TiKvActors.Protocol.RaftCmdpb;
 using TiKvActors.Protocol.Rows;
 using TiKvActors.Storage;
-using TiKvActors.Storage.Mvcc;
-using TiKvActors.Storage.Raw;
 
 namespace TiKvActors.Regions.Transactions.Bulk;
 
-/// <summary>
-/// Writes rows to a region that an import has closed. Transactional rows are written as committed, without locks: their
-/// start timestamp is the import's id.
-/// </summary>
+/// <summary>Writes a few rows to a region that an import has closed, through the Raft log.</summary>
 internal sealed class ImportRows(ImportRowsRequest request, TimeSpan deadline, RequestScope scope)
     : WriteRequest(request.Context, deadline)
 {
-    private static readonly string _writeFamily = ColumnFamilies.NameOf(ColumnFamily.Write);
-
     /// <summary>The packed rows as the engine stores them, by column family.</summary>
-    private readonly Dictionary<string, ArrayBufferWriter<byte>> _rows = [];
+    private readonly Dictionary<ColumnFamily, ArrayBufferWriter<byte>> _rows = [];
     private byte[]? _lowestKey;
     private byte[]? _highestKey;
     private int _bytes;
@@ -36,7 +29,7 @@ internal sealed class ImportRows(ImportRowsRequest request, TimeSpan deadline, R
                 CmdType = CmdType.PutRows,
                 PutRows = new PutRowsRequest
                 {
-                    Cf = family.Key,
+                    Cf = ColumnFamilies.NameOf(family.Key),
                     Rows = UnsafeByteOperations.UnsafeWrap(family.Value.WrittenMemory),
                 },
             }),
@@ -61,15 +54,17 @@ internal sealed class ImportRows(ImportRowsRequest request, TimeSpan deadline, R
         RequestScope scope
     )
     {
+        if (request.Upload is not null)
+            return (new UploadRows(request, deadline, scope), null);
         var import = new ImportRows(request, deadline, scope);
+        var encoder = new ImportEncoder(request, scope.Mode, import.Put);
         try
         {
             foreach (var row in PackedRow.All(request.Rows.Span))
             {
-                byte[] key = [.. request.Space.Prefix.Span, .. row.Key];
-                if (CheckRow(key, row, request.Kind, scope.Mode) is { } refusal)
-                    return (null, refusal);
-                import.Add(BulkKeys.IsEncoded(request.Kind, scope.Mode) ? Memcomparable.Encode(key) : key, row);
+                var key = encoder.RegionKeyOf(row);
+                import.Count(key, row);
+                encoder.Put(key, row);
             }
         }
         catch (InvalidDataException e)
@@ -97,47 +92,16 @@ internal sealed class ImportRows(ImportRowsRequest request, TimeSpan deadline, R
 
     public override void Fail(Error error) => scope.Responder.Respond(new ImportRowsResponse { RegionError = error });
 
-    private static string? CheckRow(ReadOnlySpan<byte> key, PackedRow row, KeyKind kind, APIVersion mode)
-    {
-        var hasKeyspace = mode == APIVersion.V2 && key is [RawKeySpace.RawPrefix or TxnKeySpace.TxnPrefix, ..];
-        if (
-            RequestLimits.CheckEntry(hasKeyspace ? key[Math.Min(4, key.Length)..] : key, row.Value.Length) is
-            { } refusal
-        )
-            return refusal;
-        if (mode == APIVersion.V2 && (key[0] == RawKeySpace.RawPrefix) != (kind == KeyKind.Raw))
-            return $"invalid key mode: key {KeyText.Brief(key)} is not of the request's kind";
-        return row.LivesUntil != 0 && (kind == KeyKind.Transactional || mode == APIVersion.V1)
-            ? $"key {KeyText.Brief(key)} cannot expire: only raw keys in the API modes v1ttl and v2 can"
-            : null;
-    }
-
-    private void Add(byte[] regionKey, PackedRow row)
+    private void Count(byte[] regionKey, PackedRow row)
     {
         if (_lowestKey is null || regionKey.SequenceCompareTo(_lowestKey) < 0)
             _lowestKey = regionKey;
         if (_highestKey is null || regionKey.SequenceCompareTo(_highestKey) > 0)
             _highestKey = regionKey;
         _bytes += row.Key.Length + row.Value.Length;
-        if (request.Kind == KeyKind.Raw)
-        {
-            Put(request.Space.Cf, regionKey, RawValue.Encode(scope.Mode, row.Value, RawValue.ExpiryAt(row.LivesUntil)));
-            return;
-        }
-
-        var shortValue = row.Value.Length <= WriteRecord.MaxShortValueBytes ? ByteString.CopyFrom(row.Value) : null;
-        if (shortValue is null)
-            Put("", MvccKeys.Versioned(regionKey, request.ImportId), row.Value);
-        var record = new WriteRecord
-        {
-            Kind = WriteKind.Put,
-            StartTs = request.ImportId,
-            ShortValue = shortValue,
-        };
-        Put(_writeFamily, MvccKeys.Versioned(regionKey, request.CommitTs), record.Encode());
     }
 
-    private void Put(string cf, ReadOnlySpan<byte> key, ReadOnlySpan<byte> value)
+    private void Put(ColumnFamily cf, ReadOnlySpan<byte> key, ReadOnlySpan<byte> value)
     {
         // The first family usually gets all values.
         if (!_rows.TryGetValue(cf, out var rows))

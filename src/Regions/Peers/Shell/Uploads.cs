@@ -1,0 +1,245 @@
+using TiKvActors.Protocol;
+using TiKvActors.Protocol.Errorpb;
+using TiKvActors.Protocol.Errors;
+using TiKvActors.Raft;
+using TiKvActors.Storage;
+using TiKvActors.Storage.Stores;
+using TiKvActors.Storage.Tables;
+using State = TiKvActors.Protocol.StagingMessage.Types.State;
+
+namespace TiKvActors.Regions.Peers.Shell;
+
+/// <summary>
+/// Takes the uploads of an import on a region's leader: has table files built from their parts → asks the followers
+/// to pull them → proposes to ingest them. If anything changes meanwhile, the client has to begin again.
+/// </summary>
+internal sealed class Uploads(PeerContext context, Peer peer, EntryFiles entryFiles, IPeerWorkers workers)
+{
+    /// <param name="Files">Null unless the part was the last one.</param>
+    private sealed record PartWritten(Upload Upload, ImportedFiles? Files, Exception? Failure);
+
+    private sealed record Discarded;
+
+    private const int MaxUploads = 16;
+
+    /// <summary>The number of election timeouts after which a majority is enough.</summary>
+    private const int TimeoutsForAll = 5;
+
+    /// <summary>The number of election timeouts after which an upload without progress ends.</summary>
+    private const int MaxTimeouts = 14;
+
+    private readonly List<Upload> _uploads = [];
+    private ulong _lastNumber;
+
+    public bool NeedsTicks => _uploads.Count > 0;
+
+    public void Add(UploadRequest request)
+    {
+        var upload = _uploads.Find(known => known.Id == request.Part.UploadId);
+        var error = peer.Validator.Check(request) ?? CheckTurn(request, upload);
+        if (error is not null)
+        {
+            request.Fail(error);
+            return;
+        }
+
+        upload ??= Begin(request);
+        upload.Request = request;
+        upload.NextPart++;
+        upload.Ticks = 0;
+        workers.RunUpload("building table files", () => WritePart(upload, request));
+    }
+
+    /// <summary>Notes a follower's answer.</summary>
+    public void Step(MetaPeer from, StagingMessage answer)
+    {
+        if (answer.State == State.Wanted || _uploads.Find(known => answer.Files.Equals(known.Files)) is not { } upload)
+            return;
+        upload.Answers[from.Id] = answer.State;
+        // A follower pulls for one upload at a time, so it can be asked for the next one now.
+        foreach (var staged in _uploads.FindAll(known => known.Files is not null))
+            Distribute(staged);
+    }
+
+    public void Tick()
+    {
+        foreach (var upload in _uploads.ToArray())
+        {
+            upload.Ticks++;
+            if (!peer.IsLeader)
+                Abort(upload, peer.Replica.NotLeader());
+            else if (upload.Ticks > MaxTimeouts * context.Config.Raft.ElectionTimeoutTicks)
+                Abort(upload, Lost("it has taken too long"));
+            else if (upload.Files is not null)
+                Distribute(upload);
+        }
+    }
+
+    /// <returns>False if the message is not the result of a job for an upload.</returns>
+    public bool Receive(object message)
+    {
+        if (message is PartWritten written)
+            OnWritten(written);
+        return message is PartWritten or Discarded;
+    }
+
+    public void AbortAll()
+    {
+        foreach (var upload in _uploads.ToArray())
+            Abort(upload, RegionErrors.NotLeader(context.RegionId, null));
+    }
+
+    private Error? CheckTurn(UploadRequest request, Upload? upload)
+    {
+        if (request.Part.Number != (upload?.NextPart ?? 0) || upload?.Request is not null)
+            return Lost($"part {request.Part.Number} is out of turn");
+        if (upload is null)
+            return _uploads.Count < MaxUploads ? null : peer.Replica.Busy($"{context.Name} has too many uploads");
+        var isSame =
+            upload.Region.RegionEpoch.Version == peer.Region.RegionEpoch.Version && upload.CommitTs == request.CommitTs;
+        return isSame ? null : Lost("the region or the commit timestamp has changed");
+    }
+
+    private Upload Begin(UploadRequest first)
+    {
+        _lastNumber++;
+        var folder = new StagingId(StagingKind.Import, context.RegionId, peer.Raft.Term, _lastNumber);
+        var upload = new Upload(
+            first.Part.UploadId,
+            first.CommitTs,
+            peer.Region,
+            new FileBuilder(context.Engine.Staging, folder)
+        );
+        _uploads.Add(upload);
+        return upload;
+    }
+
+    /// <summary>Runs on a worker's thread. A failure ends the upload, but not the peer.</summary>
+    private static PartWritten WritePart(Upload upload, UploadRequest request)
+    {
+        try
+        {
+            upload.LastKey = request.WriteTo(upload.Builder, upload.Region, upload.LastKey);
+            return new PartWritten(upload, request.Part.IsLast ? upload.Builder.Complete() : null, null);
+        }
+        catch (Exception e) when (e is InvalidDataException or IOException or DamagedFileException || DiskErrors.Is(e))
+        {
+            return new PartWritten(upload, null, e);
+        }
+    }
+
+    private void OnWritten(PartWritten written)
+    {
+        var upload = written.Upload;
+        if (written.Files is not null)
+            entryFiles.Add(written.Files);
+        if (!_uploads.Contains(upload))
+            return;
+
+        upload.Ticks = 0;
+        switch (written)
+        {
+            case { Failure: InvalidDataException invalid }:
+                upload.Request!.Refuse(invalid.Message);
+                Discard(upload);
+                break;
+            case { Failure: { } failure }:
+                Abort(upload, Lost(failure.Message));
+                break;
+            case { Files: null }:
+                upload.Request!.Succeed();
+                upload.Request = null;
+                break;
+            default:
+                upload.Files = written.Files;
+                Distribute(upload);
+                break;
+        }
+    }
+
+    /// <summary>
+    /// Asks the followers that keep up with the log for the files, and proposes when they have answered. So the entry
+    /// holds up no later ones, and the import goes at the pace of its replicas.
+    /// </summary>
+    private void Distribute(Upload upload)
+    {
+        var awaited = peer
+            .Raft.Followers.Where(f =>
+                f.State != ReplicationState.Snapshot && f.SilentChecks < 2 && !upload.Answers.ContainsKey(f.Id)
+            )
+            .Select(f => RegionState.FindPeer(peer.Region, f.Id))
+            .OfType<MetaPeer>()
+            .ToList();
+        var hasMajority = peer.Raft.IsMajority(id =>
+            id == peer.Self.Id || upload.Answers.GetValueOrDefault(id) == State.Staged
+        );
+        var isLate = upload.Ticks > TimeoutsForAll * context.Config.Raft.ElectionTimeoutTicks;
+        if (hasMajority && (awaited.Count == 0 || isLate))
+            Propose(upload, upload.Files!);
+        else if (awaited.Count == 0)
+            Abort(upload, Lost("too few replicas have got its files"));
+        else
+            awaited.ForEach(follower => entryFiles.Send(follower, upload.Files!, State.Wanted));
+    }
+
+    private void Propose(Upload upload, ImportedFiles files)
+    {
+        var error = entryFiles.Has(files) ? peer.Validator.Check(upload.Request!) : Lost("it has taken too long");
+        if (error is not null)
+        {
+            Abort(upload, error);
+            return;
+        }
+
+        _uploads.Remove(upload);
+        var result = peer.Requests.Proposer.ProposeIngestion(upload.Request!, files);
+        if (result.Accepted)
+            entryFiles.NoteEntry(files, result.Index);
+    }
+
+    private void Abort(Upload upload, Error error)
+    {
+        upload.Request?.Fail(error);
+        Discard(upload);
+    }
+
+    private void Discard(Upload upload)
+    {
+        _uploads.Remove(upload);
+        workers.RunUpload("deleting an unfinished upload", () =>
+        {
+            upload.Builder.Dispose();
+            return new Discarded();
+        });
+    }
+
+    private static Error Lost(string why) => RegionErrors.StaleCommand($"the upload has to begin again: {why}");
+
+    private sealed class Upload(ulong id, ulong commitTs, Protocol.Metapb.Region region, FileBuilder builder)
+    {
+        public ulong Id => id;
+
+        public ulong CommitTs => commitTs;
+
+        public Protocol.Metapb.Region Region => region;
+
+        /// <summary>Only the worker uses this and <see cref="LastKey"/>.</summary>
+        public FileBuilder Builder => builder;
+
+        public byte[] LastKey { get; set; } = [];
+
+        public uint NextPart { get; set; }
+
+        /// <summary>The part that is not answered yet.</summary>
+        public UploadRequest? Request { get; set; }
+
+        /// <summary>The ticks since the last progress.</summary>
+        public int Ticks { get; set; }
+
+        /// <summary>Null until all parts are written.</summary>
+        public ImportedFiles? Files { get; set; }
+
+        /// <summary>By the follower's id.</summary>
+        public Dictionary<ulong, State> Answers { get; } = [];
+    }
+}

@@ -1,0 +1,68 @@
+using Google.Protobuf;
+using TiKvActors.Protocol;
+using TiKvActors.Protocol.Keys;
+using TiKvActors.Protocol.Kvrpcpb;
+using TiKvActors.Protocol.Rows;
+using TiKvActors.Regions.Transactions.Raw;
+using TiKvActors.Storage;
+using TiKvActors.Storage.Mvcc;
+using TiKvActors.Storage.Raw;
+
+namespace TiKvActors.Regions.Transactions.Bulk;
+
+/// <summary>
+/// Turns the rows of an import into those that the engine stores. Transactional rows are written as committed, without
+/// locks: their start timestamp is the import's id.
+/// </summary>
+internal sealed class ImportEncoder(
+    ImportRowsRequest request,
+    APIVersion mode,
+    Action<ColumnFamily, ReadOnlySpan<byte>, ReadOnlySpan<byte>> put
+)
+{
+    private readonly ColumnFamily _rawFamily = RawKeys.Family(request.Space.Cf);
+
+    /// <exception cref="InvalidDataException">The row is invalid.</exception>
+    public byte[] RegionKeyOf(PackedRow row)
+    {
+        byte[] key = [.. request.Space.Prefix.Span, .. row.Key];
+        if (CheckRow(key, row, request.Kind) is { } refusal)
+            throw new InvalidDataException(refusal);
+        return BulkKeys.IsEncoded(request.Kind, mode) ? Memcomparable.Encode(key) : key;
+    }
+
+    public void Put(byte[] regionKey, PackedRow row)
+    {
+        if (request.Kind == KeyKind.Raw)
+        {
+            put(_rawFamily, regionKey, RawValue.Encode(mode, row.Value, RawValue.ExpiryAt(row.LivesUntil)));
+            return;
+        }
+
+        var shortValue = row.Value.Length <= WriteRecord.MaxShortValueBytes ? ByteString.CopyFrom(row.Value) : null;
+        if (shortValue is null)
+            put(ColumnFamily.Default, MvccKeys.Versioned(regionKey, request.ImportId), row.Value);
+        var record = new WriteRecord
+        {
+            Kind = WriteKind.Put,
+            StartTs = request.ImportId,
+            ShortValue = shortValue,
+        };
+        put(ColumnFamily.Write, MvccKeys.Versioned(regionKey, request.CommitTs), record.Encode());
+    }
+
+    private string? CheckRow(ReadOnlySpan<byte> key, PackedRow row, KeyKind kind)
+    {
+        var hasKeyspace = mode == APIVersion.V2 && key is [RawKeySpace.RawPrefix or TxnKeySpace.TxnPrefix, ..];
+        if (
+            RequestLimits.CheckEntry(hasKeyspace ? key[Math.Min(4, key.Length)..] : key, row.Value.Length) is
+            { } refusal
+        )
+            return refusal;
+        if (mode == APIVersion.V2 && (key[0] == RawKeySpace.RawPrefix) != (kind == KeyKind.Raw))
+            return $"invalid key mode: key {KeyText.Brief(key)} is not of the request's kind";
+        return row.LivesUntil != 0 && (kind == KeyKind.Transactional || mode == APIVersion.V1)
+            ? $"key {KeyText.Brief(key)} cannot expire: only raw keys in the API modes v1ttl and v2 can"
+            : null;
+    }
+}

@@ -1,0 +1,44 @@
+using TiKvActors.Protocol;
+using TiKvActors.Protocol.Errorpb;
+using TiKvActors.Protocol.Keys;
+using TiKvActors.Protocol.Metapb;
+using TiKvActors.Protocol.Rows;
+using TiKvActors.Regions.Transactions.Raw;
+using TiKvActors.Storage;
+using TiKvActors.Storage.Tables;
+
+namespace TiKvActors.Regions.Transactions.Bulk;
+
+/// <summary>A client's request to add rows to an upload, in a region that its import has closed.</summary>
+internal sealed class UploadRows(ImportRowsRequest request, TimeSpan deadline, RequestScope scope)
+    : UploadRequest(request.Context, deadline, request.Upload, request.CommitTs)
+{
+    public override byte[] WriteTo(FileBuilder files, Region region, byte[] after)
+    {
+        // An applier has to see each row of column family lock.
+        if (request.Rows.IsEmpty || RawKeys.Family(request.Space.Cf) != ColumnFamily.Default)
+            throw new InvalidDataException("each part of an upload needs rows, and only of column family default");
+        var encoder = new ImportEncoder(request, scope.Mode, files.Put);
+        var last = after;
+        foreach (var row in PackedRow.All(request.Rows.Span))
+        {
+            var key = encoder.RegionKeyOf(row);
+            if (key.SequenceCompareTo(last) <= 0)
+                throw new InvalidDataException($"key {KeyText.Brief(row.Key)} is not above the one before it");
+            if (!RegionKeys.Contains(region.StartKey.Span, region.EndKey.Span, key))
+                throw new InvalidDataException($"key {KeyText.Brief(row.Key)} is not in region {region.Id}");
+            encoder.Put(key, row);
+            last = key;
+        }
+
+        return last;
+    }
+
+    public override Error? CheckOpen(Region region) => ImportFence.CheckClosedBy(region, request.ImportId);
+
+    public override void Succeed() => scope.Responder.Respond(new ImportRowsResponse());
+
+    public override void Refuse(string why) => scope.Responder.Respond(new ImportRowsResponse { Error = why });
+
+    public override void Fail(Error error) => scope.Responder.Respond(new ImportRowsResponse { RegionError = error });
+}

@@ -1,0 +1,175 @@
+using System.IO.Hashing;
+using Google.Protobuf;
+using TiKvActors.Protocol;
+
+namespace TiKvActors.Storage.Tables;
+
+/// <summary>
+/// Keeps table files until they are ingested (docs/internals/table-files.md). A folder is complete when it has the
+/// list of its files and their hashes. All methods block on the disk. Thread-safe for different folders.
+/// </summary>
+public sealed class Staging
+{
+    /// <summary>The file with a version byte, the hash of the rest, and a <see cref="TableFileList"/>.</summary>
+    private const string ListName = "complete";
+    private const byte ListVersion = 2;
+    private const int ListHeaderBytes = 1 + sizeof(ulong);
+
+    private ulong _lastOutgoing;
+
+    /// <summary>Deletes what is left of the snapshots that an earlier process was sending.</summary>
+    public Staging(IStagingDisk disk, FailPoints failPoints, int chunkBytes)
+    {
+        Disk = disk;
+        FailPoints = failPoints;
+        ChunkBytes = chunkBytes;
+        DeleteWhere(folder => folder.Kind == StagingKind.Outgoing);
+    }
+
+    internal IStagingDisk Disk { get; }
+
+    internal FailPoints FailPoints { get; }
+
+    internal int ChunkBytes { get; }
+
+    public IReadOnlyList<StagingId> List() => Disk.ListFolders();
+
+    public void Delete(StagingId folder) => Disk.DeleteFolder(folder);
+
+    public void DeleteWhere(Func<StagingId, bool> isUnwanted)
+    {
+        foreach (var folder in List().Where(isUnwanted))
+            Delete(folder);
+    }
+
+    /// <summary>Reads a chunk of a complete folder. The receiver checks the hashes.</summary>
+    /// <returns>Null if there are fewer chunks.</returns>
+    /// <exception cref="DamagedFileException">The folder is not complete.</exception>
+    public FileChunk? ReadChunk(StagingId folder, ulong index)
+    {
+        var files = ReadList(folder);
+        var inFile = index;
+        foreach (var file in files)
+        {
+            var chunks = (ulong)((file.Size + ChunkBytes - 1) / ChunkBytes);
+            if (inFile >= chunks)
+            {
+                inFile -= chunks;
+                continue;
+            }
+
+            var data = Read(folder, file.Name, (long)inFile * ChunkBytes, file.Size);
+            var endsFile = inFile == chunks - 1;
+            return new FileChunk(
+                index,
+                FamilyOf(folder, file),
+                data,
+                endsFile ? file.Hash : null,
+                Last: endsFile && file == files[^1]
+            );
+        }
+
+        return null;
+    }
+
+    /// <summary>
+    /// Checks all files of a folder, and then ingests them over older rows, values before the records that refer to
+    /// them. The files stay, so that this can be repeated after a crash.
+    /// </summary>
+    /// <exception cref="DamagedFileException">A file is damaged or missing. Nothing was ingested.</exception>
+    public void Ingest(StagingId folder)
+    {
+        var files = Check(folder);
+        foreach (
+            var family in files.GroupBy(file => FamilyOf(folder, file), file => file.Name).OrderBy(family => family.Key)
+        )
+        {
+            Disk.Ingest(folder, family, family.Key);
+            FailPoints.Hit(FailPoints.FamilyIngested);
+        }
+    }
+
+    /// <summary>Reads all files of a folder, and returns their list.</summary>
+    /// <exception cref="DamagedFileException">A file is damaged or missing.</exception>
+    public IReadOnlyList<TableFile> Check(StagingId folder)
+    {
+        var files = ReadList(folder);
+        foreach (var file in files.Where(file => file.HasHash))
+        {
+            if (Disk.LengthOf(folder, file.Name) != file.Size || HashOf(folder, file.Name, file.Size) != file.Hash)
+                throw Damaged(folder, file.Name);
+        }
+
+        return files;
+    }
+
+    internal StagingId NextOutgoing(ulong regionId) =>
+        new(StagingKind.Outgoing, regionId, Term: 0, Interlocked.Increment(ref _lastOutgoing));
+
+    internal void CreateEmpty(StagingId folder)
+    {
+        Disk.DeleteFolder(folder);
+        Disk.CreateFolder(folder);
+    }
+
+    /// <summary>Writes the list of a folder whose files are synced. The folder is durable on return.</summary>
+    internal void Complete(StagingId folder, IEnumerable<TableFile> files)
+    {
+        var list = new TableFileList { Files = { files } }.ToByteArray();
+        Disk.Append(folder, ListName, [ListVersion, .. XxHash3.Hash(list), .. list], sync: true);
+        Disk.SyncFolder(folder);
+    }
+
+    /// <summary>Reads the bytes from an offset up to an end, but at most a chunk.</summary>
+    internal ByteString Read(StagingId folder, string name, long offset, long end)
+    {
+        var data = GC.AllocateUninitializedArray<byte>((int)Math.Min(ChunkBytes, end - offset));
+        Disk.Read(folder, name, offset, data);
+        return UnsafeByteOperations.UnsafeWrap(data);
+    }
+
+    internal ulong HashOf(StagingId folder, string name, long size)
+    {
+        var hash = new XxHash3();
+        var buffer = new byte[Math.Min(size, ChunkBytes)];
+        for (long offset = 0; offset < size; offset += buffer.Length)
+        {
+            var part = buffer.AsSpan(0, (int)Math.Min(buffer.Length, size - offset));
+            Disk.Read(folder, name, offset, part);
+            hash.Append(part);
+        }
+
+        return hash.GetCurrentHashAsUInt64();
+    }
+
+    internal long LengthOf(StagingId folder, string name) => Disk.LengthOf(folder, name) ?? throw Damaged(folder, name);
+
+    private List<TableFile> ReadList(StagingId folder)
+    {
+        var bytes = new byte[LengthOf(folder, ListName)];
+        Disk.Read(folder, ListName, 0, bytes);
+        if (bytes is [1])
+            return ListFilesOfVersion1(folder);
+        if (bytes.Length < ListHeaderBytes || bytes[0] != ListVersion)
+            throw Damaged(folder, ListName);
+        var list = bytes.AsSpan(ListHeaderBytes);
+        if (!bytes.AsSpan(1..ListHeaderBytes).SequenceEqual(XxHash3.Hash(list)))
+            throw Damaged(folder, ListName);
+        return [.. TableFileList.Parser.ParseFrom(list).Files];
+    }
+
+    /// <summary>Version 1 has no list, and a file for each column family with rows.</summary>
+    private List<TableFile> ListFilesOfVersion1(StagingId folder) =>
+        [
+            .. ColumnFamilies
+                .Of(folder.RegionId)
+                .Select(ColumnFamilies.NameOf)
+                .Select(cf => new TableFile { Name = $"{cf}.sst", Cf = cf })
+                .Where(file => Disk.LengthOf(folder, file.Name) is not null),
+        ];
+
+    private static ColumnFamily FamilyOf(StagingId folder, TableFile file) =>
+        ColumnFamilies.Of(folder.RegionId).First(family => ColumnFamilies.NameOf(family) == file.Cf);
+
+    private static DamagedFileException Damaged(StagingId folder, string name) => new($"staging/{folder}/{name}");
+}
