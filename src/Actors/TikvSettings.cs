@@ -54,7 +54,7 @@ public sealed partial record TikvSettings
 
     internal StoreSettings Store { get; private init; } = null!;
 
-    internal CollectorSettings Collector { get; private init; } = null!;
+    internal TimeSpan LockCheckInterval { get; private init; }
 
     /// <summary>Zero if nothing is handed over.</summary>
     internal TimeSpan HandOverTimeout { get; private init; }
@@ -161,10 +161,7 @@ public sealed partial record TikvSettings
                 SafeTsInterval = store.PositiveTime("safe-ts-interval"),
                 ApplyGatherTime = store.TimeOrZero("apply-gather-time"),
             },
-            Collector = new CollectorSettings(
-                config.Count("gc.records-per-second"),
-                config.PositiveTime("gc.lock-check-interval")
-            ),
+            LockCheckInterval = config.PositiveTime("gc.lock-check-interval"),
             HandOverTimeout = store.TimeOrZero("hand-over-timeout"),
             Disk = new DiskSettings(
                 config.Size("disk.reserve"),

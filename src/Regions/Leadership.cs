@@ -42,6 +42,16 @@ public sealed class Leadership(Leaderships store, Region region, RegionLoad load
         }
     }
 
+    /// <summary>The estimated number of rows; null until the region is measured, and after the end.</summary>
+    public long? Rows
+    {
+        get
+        {
+            lock (_gate)
+                return _size?.Rows;
+        }
+    }
+
     /// <summary>
     /// The entries that the slowest follower lacks.
     /// </summary>

@@ -1,3 +1,4 @@
+using TiKvActors.Protocol;
 using TiKvActors.Protocol.Eraftpb;
 using TiKvActors.Protocol.Errorpb;
 using TiKvActors.Protocol.Errors;
@@ -27,6 +28,7 @@ public static class RegionState
         {
             AppliedIndex = InitialLogIndex,
             TruncatedState = new RaftTruncatedState { Index = InitialLogIndex, Term = InitialLogTerm },
+            Tally = new RegionTally(),
         };
 
     /// <summary>

@@ -3,108 +3,82 @@ using Akka.Event;
 using Google.Protobuf;
 using TiKvActors.Actors.Regions;
 using TiKvActors.Protocol.Kvrpcpb;
+using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Regions;
 using TiKvActors.Regions.Peers;
 using TiKvActors.Regions.Stores;
 using TiKvActors.Regions.Transactions.Commands;
+using TiKvActors.Storage.Stores;
 
 namespace TiKvActors.Actors.Stores;
 
 /// <summary>
-/// Removes old versions from the regions that its store leads, one page of one region at a time, through ordinary
-/// replicated commands. After each page it pauses for twice the time that the page took, or longer to stay below its
-/// rate limit. So a busy store slows it down.
+/// Removes old versions from the regions that its <see cref="GcSchedule"/> chooses, page by page, through ordinary
+/// replicated commands. After each page a walk pauses for twice the time that the page took, unless the store is
+/// behind.
 /// </summary>
 internal sealed class GarbageCollector : UntypedActor, IWithTimers
 {
-    /// <summary>
-    /// Sent when PD has reported its safe point, even if that hasn't changed. It is sent more often than the receive
-    /// timeout, so it must not reset that timeout.
-    /// </summary>
-    public sealed class SafePointReported : INotInfluenceReceiveTimeout
+    /// <summary>Sent when PD has reported its safe point, even if that hasn't changed.</summary>
+    public sealed class SafePointReported
     {
         public static readonly SafePointReported Instance = new();
     }
 
-    private sealed class NextPage
+    private sealed record NextPage(GcWalk Walk);
+
+    /// <summary>The peer has stopped without answering the request for a page.</summary>
+    private sealed record PageLost(GcWalk Walk);
+
+    private sealed record Page(GcWalk Walk, TimeSpan AskedAt, GCResponse Response);
+
+    private sealed class PageResponder(IActorRef collector, GcWalk walk, TimeSpan askedAt) : IResponder
     {
-        public static readonly NextPage Instance = new();
+        public void Respond(IMessage response) => collector.Tell(new Page(walk, askedAt, (GCResponse)response));
     }
 
     private const int PauseToWorkRatio = 2;
-
-    private static readonly TimeSpan PageTimeout = TimeSpan.FromSeconds(20);
+    private const int CoresPerWalk = 4;
+    private static readonly TimeSpan _pageTimeout = TimeSpan.FromSeconds(20);
+    private static readonly TimeSpan _busyPause = TimeSpan.FromMilliseconds(50);
 
     private readonly StoreServices _services;
-    private readonly KnownSafePoints _safePoints;
-    private readonly CollectorSettings _settings;
-    private readonly CollectedRegions _regions = new();
+    private readonly NodeState _node;
+    private readonly GcSchedule _schedule;
     private readonly ILoggingAdapter _log = LiveLog.Of(Context);
 
-    /// <summary>The region that is being looked through; null if there is nothing to do.</summary>
-    private Walk? _walk;
-
-    private sealed class Walk(ulong regionId, ulong safePoint, ulong appliedIndex)
-    {
-        public ulong RegionId => regionId;
-
-        public ulong SafePoint => safePoint;
-
-        public ulong AppliedIndex => appliedIndex;
-
-        public ByteString From { get; set; } = ByteString.Empty;
-
-        public bool MoreLater { get; set; }
-
-        public ulong Removed { get; set; }
-
-        public TimeSpan AskedAt { get; set; }
-    }
-
-    private sealed record Page(Walk Of, GCResponse Response);
-
-    private sealed class PageResponder(IActorRef collector, Walk walk) : IResponder
-    {
-        public void Respond(IMessage response) => collector.Tell(new Page(walk, (GCResponse)response));
-    }
-
-    public GarbageCollector(StoreServices services, KnownSafePoints safePoints, CollectorSettings settings)
+    public GarbageCollector(StoreServices services, NodeState node)
     {
         _services = services;
-        _safePoints = safePoints;
-        _settings = settings;
+        _node = node;
+        var minWalks = Math.Max(1, Environment.ProcessorCount / CoresPerWalk);
+        _schedule = new GcSchedule(services.Counters.Leaderships, ReadState, minWalks);
     }
 
+    /// <summary>Each walk is the key of one timer: for its pause, or for the timeout of its page.</summary>
     public ITimerScheduler Timers { get; set; } = null!;
 
-    public static Props Props(StoreServices services, KnownSafePoints safePoints, CollectorSettings settings) =>
-        Akka
-            .Actor.Props.Create(() => new GarbageCollector(services, safePoints, settings))
-            .WithDispatcher("tikv.dispatchers.slow");
+    public static Props Props(StoreServices services, NodeState node) =>
+        Akka.Actor.Props.Create(() => new GarbageCollector(services, node)).WithDispatcher("tikv.dispatchers.slow");
 
     protected override void OnReceive(object message)
     {
         switch (message)
         {
-            case SafePointReported when _walk is null && _safePoints.Gc > 0 && _services.HasTransactions:
-                var leaderships = _services.Counters.Leaderships;
-                _regions.Begin(leaderships.RegionIds, leaderships.Begun, _safePoints.Gc);
-                BeginWalk(TimeSpan.Zero);
-                break;
             case SafePointReported:
+                if (_node.SafePoints.Gc > 0 && _services.HasTransactions)
+                    _schedule.Update(_node.SafePoints.Gc, isDiskFull: _node.Disk.Full is not null);
+                BeginWalks(TimeSpan.Zero);
                 break;
-            case NextPage when _walk is { } walk:
-                AskForPage(walk);
+            case NextPage next:
+                AskForPage(next.Walk);
                 break;
-            case Page page when page.Of == _walk:
-                OnPage(page.Of, page.Response);
+            case Page page:
+                if (_schedule.IsUnderWay(page.Walk))
+                    OnPage(page.Walk, page.Response, took: _services.Clock.Now - page.AskedAt);
                 break;
-            case Page:
-                // A late answer to a request that was given up.
-                break;
-            case ReceiveTimeout:
-                // The peer has stopped without answering the request.
-                BeginWalk(TimeSpan.Zero);
+            case PageLost lost:
+                End(lost.Walk, TimeSpan.Zero);
                 break;
             default:
                 Unhandled(message);
@@ -112,78 +86,92 @@ internal sealed class GarbageCollector : UntypedActor, IWithTimers
         }
     }
 
-    private void BeginWalk(TimeSpan pause)
+    private RaftApplyState? ReadState(ulong regionId)
     {
-        SetReceiveTimeout(null);
-        var next = _regions.Next(id => _services.Progress.Find(id)?.AppliedIndex);
-        _walk = next is { } due ? new Walk(due.RegionId, due.SafePoint, due.AppliedIndex) : null;
-        if (_walk is not null)
-            Timers.StartSingleTimer("page", NextPage.Instance, pause);
+        try
+        {
+            return _services.Engines.Data.ReadApplyState(regionId);
+        }
+        catch (Exception e) when (DiskErrors.Is(e))
+        {
+            _log.OldVersionsNotRemoved(regionId, e.Message);
+            return null;
+        }
     }
 
-    private void AskForPage(Walk walk)
+    private void BeginWalks(TimeSpan pause)
     {
-        walk.AskedAt = _services.Clock.Now;
+        for (var walk = _schedule.BeginWalk(); walk is not null; walk = _schedule.BeginWalk())
+            Continue(walk, pause);
+    }
+
+    private void Continue(GcWalk walk, TimeSpan pause)
+    {
+        // Even a timer without a delay waits for the scheduler's next tick.
+        if (pause == TimeSpan.Zero)
+            Self.Tell(new NextPage(walk));
+        else
+            Timers.StartSingleTimer(walk, new NextPage(walk), pause);
+    }
+
+    private void End(GcWalk walk, TimeSpan pause)
+    {
+        _schedule.End(walk);
+        BeginWalks(pause);
+    }
+
+    private void AskForPage(GcWalk walk)
+    {
         if (_services.Router.Find(walk.RegionId) is not { } peer)
         {
-            BeginWalk(TimeSpan.Zero);
+            End(walk, TimeSpan.Zero);
             return;
         }
 
-        var from = walk.From;
-        var safePoint = walk.SafePoint;
-        var deadline = walk.AskedAt + PageTimeout;
-        var scope = new RequestScope(
-            new PageResponder(Self, walk),
-            _services.ApiVersion,
-            int.MaxValue,
-            new RegionLog(_log)
-        );
+        var now = _services.Clock.Now;
+        var request = walk.NextPage();
+        var responder = new PageResponder(Self, walk, now);
+        var scope = new RequestScope(responder, _services.ApiVersion, int.MaxValue, new RegionLog(_log));
         peer.Tell(
             new PeerMessage.SubmitInternal(context =>
             {
-                var request = new GCRequest
-                {
-                    Context = context,
-                    SafePoint = safePoint,
-                    OnePage = true,
-                    StartKey = from,
-                };
-                return new TxnRequest(request, new CollectGarbage(request), deadline, scope);
+                request.Context = context;
+                return new TxnRequest(request, new CollectGarbage(request), now + _pageTimeout, scope);
             })
         );
-        SetReceiveTimeout(2 * PageTimeout);
+        Timers.StartSingleTimer(walk, new PageLost(walk), 2 * _pageTimeout);
     }
 
-    private void OnPage(Walk walk, GCResponse page)
+    private void OnPage(GcWalk walk, GCResponse page, TimeSpan took)
     {
-        SetReceiveTimeout(null);
-        var took = _services.Clock.Now - walk.AskedAt;
+        Timers.Cancel(walk);
+        if (page.RegionError?.ServerIsBusy is not null)
+        {
+            Continue(walk, _busyPause);
+            return;
+        }
         if (page.RegionError is not null || page.Error is not null)
         {
             // Skip the region. Either another store leads it now, or it is tried again after PD's next report of the
             // safe point.
             if (page.Error is not null)
                 _log.OldVersionsNotRemoved(walk.RegionId, page.Error.Abort);
-            BeginWalk(took);
+            End(walk, took);
             return;
         }
 
-        walk.MoreLater |= page.MoreLater;
-        walk.Removed += page.Removed;
+        walk.Add(page);
         _services.Counters.AddCollectedRecords(page.Removed);
-        var atRate = TimeSpan.FromSeconds((double)page.Removed / _settings.RecordsPerSecond) - took;
-        var pause = atRate > PauseToWorkRatio * took ? atRate : PauseToWorkRatio * took;
-        if (!page.ResumeKey.IsEmpty)
+        var pause = _schedule.IsBehind ? TimeSpan.Zero : PauseToWorkRatio * took;
+        if (!walk.IsComplete)
         {
-            walk.From = page.ResumeKey;
-            Timers.StartSingleTimer("page", NextPage.Instance, pause);
+            Continue(walk, pause);
             return;
         }
 
-        _regions.Done(walk.RegionId, walk.SafePoint, walk.AppliedIndex, walk.MoreLater);
+        _services.Router.Find(walk.RegionId)?.Tell(walk.ToResult());
         if (walk.Removed > 0)
             _log.OldVersionsRemoved(walk.RegionId, walk.Removed, walk.SafePoint);
-        BeginWalk(pause);
+        End(walk, pause);
     }
 }

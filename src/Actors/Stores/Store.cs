@@ -101,14 +101,8 @@ internal sealed partial class Store : PeerSupervisor
     {
         Become(Serving);
         _node.Services = _services;
-        _collector = Context.ActorOf(
-            GarbageCollector.Props(_services, _node.SafePoints, _settings.Collector),
-            "garbage"
-        );
-        _node.LockCleaner = Context.ActorOf(
-            LockCleaner.Props(_services, _settings.Collector.LockCheckInterval),
-            "locks"
-        );
+        _collector = Context.ActorOf(GarbageCollector.Props(_services, _node), "garbage");
+        _node.LockCleaner = Context.ActorOf(LockCleaner.Props(_services, _settings.LockCheckInterval), "locks");
         _node.Feeds = Context.ActorOf(FeedServer.Props(_services, _node.LockCleaner), "feeds");
         StartTicks();
         BeginRegistration();

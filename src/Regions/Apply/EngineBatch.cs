@@ -56,6 +56,8 @@ internal sealed class EngineBatch : IRegionBatch, IDisposable
     public RegionLocalState? ReadRegionState(ulong regionId) =>
         _states.TryGetValue(regionId, out var state) ? state : _engine.ReadRegionState(regionId);
 
+    public RaftApplyState? ReadApplyState(ulong regionId) => _engine.ReadApplyState(regionId);
+
     public void Clear()
     {
         _states.Clear();

@@ -35,6 +35,9 @@ internal interface IRegionBatch
     /// </returns>
     RegionLocalState? ReadRegionState(ulong regionId);
 
+    /// <returns>The state in the engine, without what this batch has put; null if there is none.</returns>
+    RaftApplyState? ReadApplyState(ulong regionId);
+
     /// <summary>Rows of the meta group.</summary>
     IMetaRows Meta { get; }
 }

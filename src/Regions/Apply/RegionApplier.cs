@@ -38,7 +38,10 @@ public sealed partial class RegionApplier(
     private RaftTruncatedState _truncated = truncated;
     private bool _hasPutLocks;
     private ulong _writtenIndex = appliedIndex;
-    private (ulong AppliedIndex, RaftTruncatedState Truncated) _before;
+    private (ulong AppliedIndex, RaftTruncatedState Truncated, RegionTally Tally) _before;
+
+    /// <summary>It is read from the engine when the first entries are applied.</summary>
+    private RegionTally _tally = null!;
 
     public Region Region { get; private set; } = region;
 
@@ -82,8 +85,9 @@ public sealed partial class RegionApplier(
     /// <param name="effects">Effects are added here, in order.</param>
     internal void Apply(IReadOnlyList<Entry> entries, IRegionBatch batch, List<ApplyEffect> effects)
     {
-        _before = (AppliedIndex, _truncated);
+        _before = (AppliedIndex, _truncated, _tally);
         _newLocks.Mark();
+        _tally = new RegionTally(_tally ?? RegionTallies.Of(batch.ReadApplyState(Region.Id)));
         foreach (var entry in entries)
         {
             if (IsRemoved)
@@ -114,7 +118,7 @@ public sealed partial class RegionApplier(
     /// </summary>
     public void RollBack()
     {
-        (AppliedIndex, _truncated) = _before;
+        (AppliedIndex, _truncated, _tally) = _before;
         _newLocks.RollBack();
     }
 
@@ -126,7 +130,15 @@ public sealed partial class RegionApplier(
         _writtenIndex = AppliedIndex;
         _newLocks.MoveTo(batch, _lockFamily);
         _newLocks.Mark();
-        batch.PutApplyState(Region.Id, new RaftApplyState { AppliedIndex = AppliedIndex, TruncatedState = _truncated });
+        batch.PutApplyState(
+            Region.Id,
+            new RaftApplyState
+            {
+                AppliedIndex = AppliedIndex,
+                TruncatedState = _truncated,
+                Tally = _tally,
+            }
+        );
     }
 
     private void Apply(Entry entry, RaftCmdRequest? command, IRegionBatch batch, List<ApplyEffect> effects)
@@ -221,7 +233,10 @@ public sealed partial class RegionApplier(
                     else
                         batch.Put(request.Put.Cf, request.Put.Key.Span, request.Put.Value.Span);
                     if (request.Put.Cf == _writeFamily)
+                    {
                         Cleared.Written(request.Put.Key.Span, index);
+                        _tally.AddVersion(request.Put.Key.Span, index);
+                    }
                     var size = request.Put.Key.Length + request.Put.Value.Length;
                     bytes += size;
                     if (request.Put.Cf != _lockFamily)
@@ -241,6 +256,7 @@ public sealed partial class RegionApplier(
                     bytes += request.Delete.Key.Length;
                     break;
                 case CmdType.DeleteRange:
+                    _tally.CountedSince = index;
                     _newLocks.MoveTo(batch, _lockFamily);
                     // An empty end key stands for the region's own end, which is the one that the epoch check above has
                     // confirmed.
@@ -258,6 +274,7 @@ public sealed partial class RegionApplier(
             }
         }
 
+        _tally.AddRows(stored, deleted);
         Written = new WrittenTotals(
             Written.Bytes + bytes,
             Written.Rows + command.Requests.Count,
@@ -276,6 +293,8 @@ public sealed partial class RegionApplier(
                 PutLock(ByteString.CopyFrom(row.Key), ByteString.CopyFrom(row.Value), batch);
             else
                 batch.Put(puts.Cf, row.Key, row.Value);
+            if (puts.Cf == _writeFamily)
+                _tally.AddVersion(row.Key, index);
             size += new RangeSize(row.Key.Length + row.Value.Length, 1);
         }
 
@@ -347,6 +366,11 @@ public sealed partial class RegionApplier(
             case AdminCmdType.RollbackMerge when Region.Id != MetaRegion.Id:
                 RollBackMerge(entry.Index, command, batch, effects);
                 return;
+            case AdminCmdType.FinishGc when Region.Id != MetaRegion.Id:
+                // The collection has not seen the rows that a merge has added since it began.
+                if (Merge is null && Region.MergeIndex <= command.AdminRequest.GcResult.BeganAt)
+                    _tally.Collected(command.AdminRequest.GcResult);
+                return;
             case AdminCmdType.ComputeHash when Region.Id != MetaRegion.Id:
                 // On some stores the target of the merge may already write to the range.
                 effects.Add(
@@ -398,6 +422,7 @@ public sealed partial class RegionApplier(
         {
             _newLocks.MoveTo(batch, _lockFamily);
             batch.DeleteData(Region);
+            _tally.CountedSince = index;
             Locks?.DeleteRange(Region.StartKey, Region.EndKey);
         }
 
@@ -459,7 +484,9 @@ public sealed partial class RegionApplier(
             if (earlier is not null || part.Peers.All(p => p.StoreId != storeId))
                 continue;
             batch.PutRegionState(new RegionLocalState { State = PeerState.Normal, Region = part });
-            batch.PutApplyState(part.Id, RegionState.InitialApplyState());
+            var initial = RegionState.InitialApplyState();
+            initial.Tally = _tally.ForNewRegion();
+            batch.PutApplyState(part.Id, initial);
             created.Add(part);
         }
 

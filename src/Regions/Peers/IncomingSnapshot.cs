@@ -117,7 +117,8 @@ internal sealed class IncomingSnapshot(Replica replica, RaftNode raft, PeerReque
                 + $"but the staged snapshot is at {_pulling?.Message.Snapshot.Metadata.Index ?? 0}"
         );
         var pulled = _pulling!;
-        var region = RaftSnapshotData.Parser.ParseFrom(ready.Snapshot.Data).Region;
+        var data = RaftSnapshotData.Parser.ParseFrom(ready.Snapshot.Data);
+        var region = data.Region;
         Invariant.Check(
             !replica.IsInitialized || !region.MergeIsUnsettled || region.MergeIndex <= replica.AppliedIndex,
             $"{replica.RegionName}, peer {replica.Self.Id}: the snapshot at {metadata.Index} would skip the merge at "
@@ -131,7 +132,10 @@ internal sealed class IncomingSnapshot(Replica replica, RaftNode raft, PeerReque
         {
             HardState = ready.HardState,
             Snapshot = new RaftTruncatedState { Index = metadata.Index, Term = metadata.Term },
+            Tally = data.Tally,
         };
+        // What this store knows about the rows that are replaced doesn't apply to the new ones.
+        record.Tally?.CountedSince = metadata.Index;
         replica.Out.Install = new InstallTask(record, region, pulled);
     }
 

@@ -1,4 +1,5 @@
 using Google.Protobuf;
+using TiKvActors.Protocol;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Pdpb;
 using TiKvActors.Protocol.RaftCmdpb;
@@ -84,4 +85,14 @@ internal sealed class AutoSplitRequest(
     public override void Succeed(IReadOnlyList<Region> regions) { }
 
     public override void Fail(Protocol.Errorpb.Error error) => events.SplitFailed(Context.RegionId, error.Message);
+}
+
+/// <summary>Records a garbage collection in the log. If that fails, the region is only collected once more.</summary>
+internal sealed class FinishGcRequest(Context context, GcResult result) : RegionRequest(context, TimeSpan.MaxValue)
+{
+    public AdminRequest Command => new() { CmdType = AdminCmdType.FinishGc, GcResult = result };
+
+    public override Protocol.Errorpb.Error? CheckKeys(Region region) => null;
+
+    public override void Fail(Protocol.Errorpb.Error error) { }
 }

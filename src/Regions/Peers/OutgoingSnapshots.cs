@@ -1,4 +1,5 @@
 using Google.Protobuf;
+using TiKvActors.Protocol;
 using TiKvActors.Protocol.Eraftpb;
 using TiKvActors.Protocol.Metapb;
 using TiKvActors.Protocol.RaftServerpb;
@@ -46,13 +47,13 @@ public sealed class OutgoingSnapshots(Replica replica, RaftNode raft, PeerConfig
     /// <see cref="PeerOutput.SnapshotRequests"/>.
     /// </summary>
     /// <param name="region">The region as of <paramref name="index"/>; null if the snapshot could not be made.</param>
-    public void Provide(ulong to, Region? region, ulong index)
+    public void Provide(ulong to, Region? region, ulong index, RegionTally? tally = null)
     {
-        OnMade(to, region, index);
-        Announce(to, region, index);
+        OnMade(to, region, index, tally);
+        Announce(to, region, index, tally);
     }
 
-    private void Announce(ulong to, Region? region, ulong index)
+    private void Announce(ulong to, Region? region, ulong index, RegionTally? tally)
     {
         if (region is null || raft.TermAt(index) is not { } term)
         {
@@ -70,7 +71,7 @@ public sealed class OutgoingSnapshots(Replica replica, RaftNode raft, PeerConfig
                     Term = term,
                     ConfState = RegionState.ToConfState(region),
                 },
-                Data = new RaftSnapshotData { Region = region }.ToByteString(),
+                Data = new RaftSnapshotData { Region = region, Tally = tally }.ToByteString(),
             }
         );
     }
@@ -158,7 +159,7 @@ public sealed class OutgoingSnapshots(Replica replica, RaftNode raft, PeerConfig
     }
 
     /// <param name="region">Null if the snapshot could not be made.</param>
-    private void OnMade(ulong to, Region? region, ulong index)
+    private void OnMade(ulong to, Region? region, ulong index, RegionTally? tally)
     {
         if (!_answers.TryGetValue(to, out var answer))
             return;
@@ -168,6 +169,7 @@ public sealed class OutgoingSnapshots(Replica replica, RaftNode raft, PeerConfig
             State = state,
             Region = region,
             Index = index,
+            Tally = tally,
         };
     }
 
@@ -220,7 +222,7 @@ public sealed class OutgoingSnapshots(Replica replica, RaftNode raft, PeerConfig
         if (request.OfferedIndex == 0 && answer.Index >= request.Question.Index && answer.Index <= raft.AppliedIndex)
         {
             request.OfferedIndex = answer.Index;
-            Announce(answer.ForPeerId, answer.Region, answer.Index);
+            Announce(answer.ForPeerId, answer.Region, answer.Index, answer.Tally);
         }
 
         if (answer.Index == request.OfferedIndex)

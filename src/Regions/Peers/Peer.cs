@@ -170,6 +170,9 @@ public sealed class Peer
                 var fencing = new AdminRequest { CmdType = AdminCmdType.FenceRegion, Fence = fence.Fence };
                 Requests.Proposer.Propose([fence], new RaftCmdRequest { AdminRequest = fencing });
                 break;
+            case FinishGcRequest gc:
+                Requests.Proposer.Propose([gc], new RaftCmdRequest { AdminRequest = gc.Command });
+                break;
             case HashRequest hash:
                 var command = new AdminRequest { CmdType = AdminCmdType.ComputeHash, ComputeHash = hash.Command };
                 Requests.Proposer.Propose([hash], new RaftCmdRequest { AdminRequest = command });

@@ -153,7 +153,7 @@ public static class PeerMessage
     public sealed record Hashed(ApplyEffect.HashWanted Wanted, ReplicaHash Hash, Exception? Failure);
 
     /// <param name="Region">The region as of <paramref name="Index"/>; null if there is no snapshot.</param>
-    internal sealed record SnapshotMade(ulong ToPeer, Region? Region, ulong Index);
+    internal sealed record SnapshotMade(ulong ToPeer, Region? Region, ulong Index, RegionTally? Tally = null);
 
     /// <summary>A snapshot for a follower was dropped.</summary>
     /// <param name="Succeeded">Whether the follower has pulled the last chunk.</param>

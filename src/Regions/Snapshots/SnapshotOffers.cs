@@ -87,7 +87,15 @@ public sealed class SnapshotOffers<TPeer>(
                 reader.State.Region.Peers.FirstOrDefault(p => p.Id == toPeer)?.StoreId ?? 0,
                 reader.ApplyState.AppliedIndex
             );
-            tell(peer, new PeerMessage.SnapshotMade(toPeer, reader.State.Region, reader.ApplyState.AppliedIndex));
+            tell(
+                peer,
+                new PeerMessage.SnapshotMade(
+                    toPeer,
+                    reader.State.Region,
+                    reader.ApplyState.AppliedIndex,
+                    reader.ApplyState.Tally
+                )
+            );
         }
         catch (Exception e)
         {

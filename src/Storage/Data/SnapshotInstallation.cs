@@ -71,7 +71,12 @@ public static class SnapshotInstallation
         batch.PutRegionState(new RegionLocalState { State = PeerState.Normal, Region = region });
         batch.PutApplyState(
             regionId,
-            new RaftApplyState { AppliedIndex = record.Snapshot.Index, TruncatedState = record.Snapshot }
+            new RaftApplyState
+            {
+                AppliedIndex = record.Snapshot.Index,
+                TruncatedState = record.Snapshot,
+                Tally = record.Tally,
+            }
         );
         batch.DeleteApplyingSnapshot(regionId);
         engine.Write(batch);

@@ -109,7 +109,9 @@ public sealed partial class MvccReader
     /// <param name="limit">
     /// Stops when the found keys have this many records in total. The last key may have more.
     /// </param>
-    /// <param name="moreLater">True if these or other keys will have more garbage when the safe point rises.</param>
+    /// <param name="remaining">
+    /// The records of these and other keys that become garbage when the safe point rises.
+    /// </param>
     /// <inheritdoc cref="FindKeys"/>
     public (List<ByteString> Keys, ByteString? Last) FindGarbage(
         ByteString start,
@@ -117,18 +119,18 @@ public sealed partial class MvccReader
         ulong safePoint,
         int limit,
         int maxLooks,
-        out bool moreLater
+        out ulong remaining
     )
     {
-        var more = false;
+        var later = 0ul;
         var found = FindKeys(start, end, CountGarbage, limit, maxLooks);
-        moreLater = more;
+        remaining = later;
         return found;
 
         int CountGarbage(IRangeCursor cursor, byte[] key)
         {
             var records = 0;
-            if (!HasGarbage(cursor, key, safePoint, ref more))
+            if (!HasGarbage(cursor, key, safePoint, ref later))
                 return records;
             for (; records < limit && VersionSearch.IsAt(cursor, key); records++)
                 cursor.Next();
@@ -196,25 +198,28 @@ public sealed partial class MvccReader
     /// <summary>
     /// Returns whether the key has garbage. Leaves the cursor on one of the key's records, or after them.
     /// </summary>
-    private static bool HasGarbage(IRangeCursor cursor, byte[] key, ulong safePoint, ref bool moreLater)
+    private static bool HasGarbage(IRangeCursor cursor, byte[] key, ulong safePoint, ref ulong remaining)
     {
         if (MvccKeys.TimestampOf(cursor.Key) > safePoint)
         {
             // A single put is the key's value. Any other record either hides older ones or changes no data, so it
             // becomes garbage later.
-            moreLater |= Current(cursor, key) is not { Write.Kind: WriteKind.Put };
-            cursor.Next();
-            if (!VersionSearch.IsAt(cursor, key))
-                return false;
-            moreLater = true;
-            if (MvccKeys.TimestampOf(cursor.Key) > safePoint)
-                cursor.Seek(MvccKeys.Versioned(key, safePoint));
+            if (Current(cursor, key) is not { Write.Kind: WriteKind.Put })
+                remaining++;
+            do
+            {
+                cursor.Next();
+                if (!VersionSearch.IsAt(cursor, key))
+                    return false;
+                remaining++;
+            } while (MvccKeys.TimestampOf(cursor.Key) > safePoint);
         }
         if (Current(cursor, key) is not var (commitTs, write))
             return false;
         // The record exactly at the safe point is kept for now: it may be the rollback of a transaction that could
         // otherwise still write.
-        moreLater |= commitTs == safePoint && write.Kind != WriteKind.Put;
+        if (commitTs == safePoint && write.Kind != WriteKind.Put)
+            remaining++;
         if (write.Kind != WriteKind.Put || !write.IsNewestFor(safePoint))
             return true;
         cursor.Next();

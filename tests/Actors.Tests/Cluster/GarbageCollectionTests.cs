@@ -1,6 +1,7 @@
 using System.Text;
 using TiKvActors.Client;
 using TiKvActors.Protocol.Kvrpcpb;
+using TiKvActors.Regions.Stores;
 using TiKvActors.Storage;
 
 namespace TiKvActors.Actors.Tests.Cluster;
@@ -218,6 +219,28 @@ public sealed class GarbageCollectionTests
                 break;
             Assert.InRange(runs, 1, 5);
         }
+    }
+
+    [Fact]
+    [Trait("Tier", "Full")]
+    public async Task All_replicas_learn_that_a_region_has_no_more_garbage()
+    {
+        await using var cluster = await TestCluster.StartAsync(config: ByHand);
+        await using var tikv = await ActorClient.ConnectAsync(EndpointsOf(cluster));
+        await WriteAsync(tikv.Transactions, "1");
+        await WriteAsync(tikv.Transactions, "2");
+        await VersionsAreLeftAsync(cluster, 2 * Keys);
+        Assert.All(cluster.Running, node => Assert.True(TalliedVersions(node) >= 2 * Keys));
+
+        await tikv.Admin.Gc.AdvanceTxnSafePointAsync(await tikv.Admin.GetTimestampAsync());
+        await Eventually.TrueAsync(() => cluster.Running.Sum(TalliedVersions) == 0, "no replica counts old versions");
+        Assert.All(cluster.Running, node => Assert.Equal(Keys, Count(node, ColumnFamily.Write)));
+    }
+
+    private static long TalliedVersions(TestNode node)
+    {
+        var engine = node.Tikv.Engines!.Data;
+        return PeerStates.RegionsIn(engine).Sum(region => engine.ReadApplyState(region.Id)!.Tally.Versions);
     }
 
     private static long RequestsOf(TestCluster cluster) =>

@@ -585,6 +585,8 @@ internal sealed class MemoryStore : IRegionBatch
 
     public RegionLocalState? ReadRegionState(ulong regionId) => States.GetValueOrDefault(regionId);
 
+    public RaftApplyState? ReadApplyState(ulong regionId) => Applied.GetValueOrDefault(regionId);
+
     public MemoryMetaRows Meta { get; } = new();
 
     IMetaRows IRegionBatch.Meta => Meta;

@@ -1,3 +1,5 @@
+using Google.Protobuf;
+using TiKvActors.Protocol;
 using TiKvActors.Protocol.Commands;
 using TiKvActors.Protocol.Eraftpb;
 using TiKvActors.Protocol.Metapb;
@@ -344,6 +346,59 @@ public sealed class EntryApplierTests : IDisposable
         Assert.Equal([Requests.Bytes("a")], store.Data.Keys);
         Assert.Equal(PeerState.Tombstone, store.States[2].State);
     }
+
+    [Fact]
+    public void Tally_survives_a_restart_and_is_passed_on_by_a_split()
+    {
+        var store = new MemoryStore();
+        store.PutApplyState(1, RegionState.InitialApplyState());
+        ApplyAfterRestart(store, EntryOf(6, Version(20)));
+        var tally = ApplyAfterRestart(store, EntryOf(7, Version(10)), SplitAt(8, "m"));
+
+        Assert.Equal((2, 18), (tally.StoredRows, tally.StoredBytes));
+        Assert.All([tally, store.Applied[2].Tally], t =>
+            Assert.Equal((2, 10ul, 20ul), (t.Versions, t.OldestTs, t.NewestTs))
+        );
+    }
+
+    [Theory]
+    [InlineData(7, 0, 0)]
+    [InlineData(7, 5, 5)]
+    [InlineData(6, 0, 1)]
+    public void Tally_keeps_what_a_collection_has_left_or_missed(ulong beganAt, ulong remaining, long expected)
+    {
+        var result = new GcResult
+        {
+            SafePoint = 30,
+            BeganAt = beganAt,
+            Remaining = remaining,
+        };
+        var finish = new RaftCmdRequest { AdminRequest = new FinishGcRequest(new(), result).Command };
+        var tally = ApplyAfterRestart(
+            new MemoryStore(),
+            EntryOf(6, Version(10)),
+            EntryOf(7, Version(40)),
+            EntryOf(8, finish)
+        );
+
+        Assert.Equal((0, expected), (tally.GarbageAt(30), tally.GarbageAt(50)));
+    }
+
+    private static RegionTally ApplyAfterRestart(MemoryStore store, params Entry[] entries)
+    {
+        var applier = NewRegionApplier(entries[0].Index - 1);
+        applier.Region.Peers.Add(new Protocol.Metapb.Peer { Id = 11, StoreId = 1 });
+        applier.Apply(entries, store, []);
+        applier.WriteApplied(store);
+        return store.Applied[1].Tally;
+    }
+
+    private static Request Version(ulong commitTs) =>
+        new()
+        {
+            CmdType = CmdType.Put,
+            Put = new PutRequest { Cf = "write", Key = ByteString.CopyFrom(MvccKeys.Versioned("k"u8, commitTs)) },
+        };
 
     private static RegionApplier NewRegionApplier(ulong appliedIndex) =>
         new(

@@ -68,28 +68,33 @@ internal sealed class GarbageRun(StoreCluster cluster)
     {
         var removed = 0ul;
         var start = ByteString.Empty;
-        var from = ByteString.Empty;
+        GcWalk? walk = null;
         while (true)
         {
             Protocol.Metapb.Region region = null!;
             var page = await _requests.AskAsync<GCResponse>(start, new Context(), asked =>
             {
                 region = asked;
-                return new GCRequest
-                {
-                    SafePoint = safePoint,
-                    OnePage = true,
-                    StartKey = from,
-                };
+                if (walk is null || walk.IsComplete || walk.RegionId != region.Id)
+                    walk = new GcWalk(region.Id, safePoint, AppliedIndexOf(region.Id));
+                return walk.NextPage();
             });
             cluster.Checker.Check(page.Error is null, () => $"region {region.Id} cannot be collected: {page.Error}");
             removed += page.Removed;
-            from = page.ResumeKey;
-            if (!from.IsEmpty)
+            walk!.Add(page);
+            if (!walk.IsComplete)
                 continue;
+            foreach (var peer in cluster.Live.Select(store => store.PeerOf(region.Id)))
+            {
+                if (peer is { Shell.Peer.IsLeader: true })
+                    peer.Post(walk.ToResult());
+            }
             start = region.EndKey;
             if (start.IsEmpty)
                 return removed;
         }
     }
+
+    private ulong AppliedIndexOf(ulong regionId) =>
+        cluster.Live.Max(store => store.Data.State.Applied.GetValueOrDefault(regionId)?.AppliedIndex) ?? 0;
 }

@@ -6,6 +6,7 @@ using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Regions;
 using TiKvActors.Regions.Peers;
+using TiKvActors.Storage.Mvcc;
 using TiKvActors.Storage.Raw;
 using Region = TiKvActors.Protocol.Metapb.Region;
 
@@ -191,6 +192,7 @@ internal sealed class StoreChecker(StoreCluster cluster)
                 && _ingestions.Contains((id, applied.AppliedIndex + 1))
             )
                 continue;
+            CheckTally(store, local.Region, applied);
             var facts = (state.HashOf(local.Region), $"store {store.Id}");
             if (_applied.TryAdd((id, applied.AppliedIndex), facts))
                 continue;
@@ -226,6 +228,25 @@ internal sealed class StoreChecker(StoreCluster cluster)
         Check(_hashes[key].Hash == report.Replica.Hash, () =>
             $"verification: {peer.Name} has another hash at entry {report.Index} than {_hashes[key].By}"
         );
+    }
+
+    /// <summary>
+    /// Checks that a replica has a tally, and that garbage collection would not overlook an old version.
+    /// </summary>
+    private void CheckTally(SimStore store, Region region, RaftApplyState applied)
+    {
+        Check(applied.Tally is not null, () => $"tally: region {region.Id} on store {store.Id} has none");
+        if (applied.Tally!.Versions > 0 || cluster.Mode != Protocol.Kvrpcpb.APIVersion.V2)
+            return;
+        var rows = store.Data.State[Storage.ColumnFamily.Write].In(region.StartKey.Span, region.EndKey.Span);
+        if (rows.Length > 0)
+            cluster.World.Coverage.Count("garbage: replicas known to have none");
+        for (var i = 1; i < rows.Length; i++)
+        {
+            Check(!MvccKeys.IsVersionOf(rows[i].Key.Span, MvccKeys.RegionKeyOf(rows[i - 1].Key.Span)), () =>
+                $"tally: region {region.Id} on store {store.Id} has old versions, but counts none: {applied}"
+            );
+        }
     }
 
     /// <summary>Counts the merges that a replica has prepared and rolled back.</summary>

@@ -433,7 +433,7 @@ public sealed class PeerShell(
             case PeerMessage.Decided or PeerMessage.ReadFailed or PeerMessage.LogEntriesRead or PeerMessage.ApplyFailed:
             case PeerMessage.SnapshotMade or PeerMessage.SnapshotDelivered or PeerMessage.SnapshotPullFailed:
             case LogTruncator.DataSynced or MergeJobs.MergeStored or RegionMeasured or RegionToVerify:
-            case PeerMessage.Tick or RaftMessage:
+            case PeerMessage.SubmitInternal or PeerMessage.Tick or RaftMessage:
                 // Answers that the installation has made obsolete, and messages that Raft repeats.
                 return true;
             default:

@@ -85,7 +85,7 @@ internal sealed class SnapshotTransfers(
             if (made.Index > replica.AppliedIndex)
                 continue;
             _snapshotsMade.RemoveAt(i);
-            outgoing.Provide(made.ToPeer, made.Region, made.Index);
+            outgoing.Provide(made.ToPeer, made.Region, made.Index, made.Tally);
         }
     }
 

@@ -19,14 +19,6 @@ public sealed class CollectGarbage(GCRequest request, ByteString from) : TxnComm
     private const int KeysScannedPerStep = 10_000;
     private const int BytesPerStep = 256 * 1024;
 
-    /// <summary>
-    /// The limits of a request for one page. They are lower than those of a step, so that other commands, and other
-    /// work on the same CPU core, wait only for a short time.
-    /// </summary>
-    private const int RecordsPerPage = 256;
-    private const int KeysScannedPerPage = 2_000;
-    private const int BytesPerPage = 8 * 1024;
-
     public CollectGarbage(GCRequest request)
         : this(request, request.StartKey) { }
 
@@ -36,43 +28,32 @@ public sealed class CollectGarbage(GCRequest request, ByteString from) : TxnComm
     {
         // The region may have been split since the last page, and the rest of the range belongs to another region.
         if (!region.EndKey.IsEmpty && KeyRanges.Compare(from, region.EndKey) >= 0)
-            return AnswerWithNextKey(request, next: null, moreLater: false);
+            return EndPage(request, new GCResponse());
         var (keys, last) = reader.FindGarbage(
             KeyRanges.MaxStart(from, region.StartKey),
             region.EndKey,
             request.SafePoint,
-            request.OnePage ? RecordsPerPage : RecordsPerStep,
-            request.OnePage ? KeysScannedPerPage : KeysScannedPerStep,
-            out var moreLater
+            RecordsPerStep,
+            KeysScannedPerStep,
+            out var remaining
         );
-        var next = last is null ? null : UnsafeByteOperations.UnsafeWrap(MvccKeys.EndOf(last.Span));
-        return keys.Count > 0
-            ? new TxnDecision.Next(new Step(request, keys, next, moreLater))
-            : AnswerWithNextKey(request, next, moreLater);
+        var page = new GCResponse { Remaining = remaining };
+        if (last is not null)
+            page.ResumeKey = UnsafeByteOperations.UnsafeWrap(MvccKeys.EndOf(last.Span));
+        return keys.Count > 0 ? new TxnDecision.Next(new Step(request, keys, page)) : EndPage(request, page);
     }
 
-    /// <param name="next">The region key to go on from; null when the whole region has been searched.</param>
-    private static TxnDecision AnswerWithNextKey(
-        GCRequest request,
-        ByteString? next,
-        bool moreLater,
-        TxnWrites? writes = null
-    ) =>
-        next is not null && !request.OnePage
-            ? new TxnDecision.Next(new CollectGarbage(request, next), writes)
-            : new TxnDecision.Answer(
-                request.OnePage
-                    ? new GCResponse
-                    {
-                        ResumeKey = next ?? ByteString.Empty,
-                        Removed = (ulong)(writes?.Mutations.Count ?? 0),
-                        MoreLater = moreLater,
-                    }
-                    : new GCResponse(),
-                writes
-            );
+    private static TxnDecision EndPage(GCRequest request, GCResponse page, TxnWrites? writes = null)
+    {
+        if (request.OnePage)
+            return new TxnDecision.Answer(page, writes);
+        return page.ResumeKey.IsEmpty
+            ? new TxnDecision.Answer(new GCResponse(), writes)
+            : new TxnDecision.Next(new CollectGarbage(request, page.ResumeKey), writes);
+    }
 
-    private sealed class Step(GCRequest request, List<ByteString> keys, ByteString? next, bool moreLater) : TxnCommand
+    /// <param name="page">The result of the page's earlier steps.</param>
+    private sealed class Step(GCRequest request, List<ByteString> keys, GCResponse page) : TxnCommand
     {
         public override IReadOnlyList<ByteString> Keys => keys;
 
@@ -82,13 +63,13 @@ public sealed class CollectGarbage(GCRequest request, ByteString from) : TxnComm
             for (var i = 0; i < keys.Count; i++)
             {
                 if (!Collect(reader, writes, keys[i]))
-                    return request.OnePage
-                        ? AnswerWithNextKey(request, keys[i], moreLater, writes)
-                        : new TxnDecision.Next(new Step(request, keys[i..], next, moreLater), writes);
+                    return new TxnDecision.Next(new Step(request, keys[i..], PageWith(writes)), writes);
             }
-
-            return AnswerWithNextKey(request, next, moreLater, writes);
+            return EndPage(request, PageWith(writes), writes);
         }
+
+        private GCResponse PageWith(TxnWrites writes) =>
+            new(page) { Removed = page.Removed + (ulong)writes.Mutations.Count };
 
         /// <returns>False if the step is full before the key is done.</returns>
         private bool Collect(MvccReader reader, TxnWrites writes, ByteString key)
@@ -100,7 +81,7 @@ public sealed class CollectGarbage(GCRequest request, ByteString from) : TxnComm
                 found = reader.NextWrite(key.Span)
             )
             {
-                if (writes.Bytes >= (request.OnePage ? BytesPerPage : BytesPerStep))
+                if (writes.Bytes >= BytesPerStep)
                     return false;
                 if (lastChange is null && write.Write.ChangesData)
                     lastChange = write;

@@ -1,0 +1,119 @@
+using TiKvActors.Protocol;
+using TiKvActors.Protocol.RaftServerpb;
+using TiKvActors.Regions.Apply;
+
+namespace TiKvActors.Regions.Stores;
+
+/// <summary>
+/// Decides in which of the regions that a store leads it collects garbage, and in how many at a time. See "Background
+/// work" in docs/internals/architecture.md. Has no clock; not thread-safe.
+/// </summary>
+/// <param name="readState">Returns the stored state of a region; null if it can't be read.</param>
+/// <param name="minWalks">The number of regions that are collected at a time while that is enough.</param>
+public sealed class GcSchedule(Leaderships leaderships, Func<ulong, RaftApplyState?> readState, int minWalks)
+{
+    /// <summary>A region is worth reading if one in so many of its rows may be garbage.</summary>
+    private const int RowsPerGarbage = 16;
+
+    /// <summary>So few rows are read in a moment, so that any garbage is worth it.</summary>
+    private const int FewRows = 10_000;
+
+    private const int MaxWalks = 256;
+
+    /// <summary>Any garbage is collected once the safe point has passed it by this much.</summary>
+    private static readonly TimeSpan _maxDelay = TimeSpan.FromDays(1);
+
+    private readonly Dictionary<ulong, GcWalk> _walks = [];
+
+    /// <summary>The ids of the regions that wait, the one with the oldest garbage first.</summary>
+    private readonly PriorityQueue<ulong, ulong> _due = new();
+
+    private (ulong SafePoint, long Leaderships, bool IsDiskFull) _listedAt;
+    private bool _mustListAgain;
+
+    /// <summary>The garbage that was due when the safe point last advanced, in records.</summary>
+    private long _backlog;
+
+    private int _extraWalks;
+
+    /// <summary>Whether garbage has accumulated at the normal pace. The walks should not pause then.</summary>
+    public bool IsBehind => _extraWalks > 0;
+
+    private int WalkLimit => minWalks + _extraWalks;
+
+    /// <summary>Finds the regions that are due. Reads nothing if nothing has changed since the last call.</summary>
+    /// <param name="isDiskFull">On a full disk, any garbage is worth reading a region.</param>
+    public void Update(ulong safePoint, bool isDiskFull)
+    {
+        var now = (safePoint, leaderships.Begun, isDiskFull);
+        if (now == _listedAt && !_mustListAgain)
+            return;
+        var hasAdvanced = safePoint > _listedAt.SafePoint;
+        var hasFinished = _due.Count + _walks.Count == 0;
+        _listedAt = now;
+        var backlog = ListDue(safePoint, isDiskFull);
+        if (!hasAdvanced)
+            return;
+
+        // Pages wait in the same queues as the clients' writes. So more walks get a larger share of the store.
+        if (hasFinished)
+            _extraWalks /= 2;
+        else if (backlog >= _backlog)
+            _extraWalks = Math.Min(4 * WalkLimit, MaxWalks) - minWalks;
+        _backlog = backlog;
+    }
+
+    /// <returns>The next walk; null if no region is due, or enough walks are under way.</returns>
+    public GcWalk? BeginWalk()
+    {
+        while (_walks.Count < WalkLimit && _due.Count > 0)
+        {
+            var regionId = _due.Dequeue();
+            if (!leaderships.Contains(regionId) || readState(regionId) is not { } state)
+                continue;
+            var walk = new GcWalk(regionId, _listedAt.SafePoint, state.AppliedIndex);
+            _walks.Add(regionId, walk);
+            return walk;
+        }
+        return null;
+    }
+
+    public bool IsUnderWay(GcWalk walk) => _walks.GetValueOrDefault(walk.RegionId) == walk;
+
+    /// <summary>Ends a walk. If it has left something to do, the next <see cref="Update"/> finds that.</summary>
+    public void End(GcWalk walk)
+    {
+        _walks.Remove(walk.RegionId);
+        _mustListAgain |= !walk.IsComplete || walk.SafePoint < _listedAt.SafePoint;
+    }
+
+    /// <returns>The estimated garbage of the regions that are due, in records.</returns>
+    private long ListDue(ulong safePoint, bool isDiskFull)
+    {
+        _due.Clear();
+        _mustListAgain = false;
+        var backlog = 0L;
+        foreach (var leadership in leaderships.Current)
+        {
+            if (leadership.Rows is not { } rows)
+            {
+                _mustListAgain = true;
+                continue;
+            }
+            if (readState(leadership.RegionId) is not { } state)
+                continue;
+            var tally = RegionTallies.Of(state);
+            var garbage = tally.GarbageAt(safePoint);
+            var isCheap = rows <= FewRows || rows <= garbage * RowsPerGarbage;
+            if (garbage == 0 || !(isCheap || isDiskFull || IsOverdue(tally, safePoint)))
+                continue;
+            backlog += Math.Min(garbage, rows);
+            if (!_walks.ContainsKey(leadership.RegionId))
+                _due.Enqueue(leadership.RegionId, tally.OldestTs);
+        }
+        return backlog;
+    }
+
+    private static bool IsOverdue(RegionTally tally, ulong safePoint) =>
+        TimestampLayout.Physical((long)(safePoint - tally.OldestTs)) >= _maxDelay.TotalMilliseconds;
+}

@@ -1,0 +1,142 @@
+using TiKvActors.Protocol;
+using TiKvActors.Protocol.Kvrpcpb;
+using TiKvActors.Protocol.RaftServerpb;
+using TiKvActors.Regions.Apply;
+using TiKvActors.Regions.Stores;
+using TiKvActors.Storage.Data;
+
+namespace TiKvActors.Regions.Tests.Stores;
+
+/// <summary>Tests in which regions a store collects garbage, and how fast.</summary>
+public sealed class GcScheduleTests
+{
+    private const long Large = 1_600_000;
+
+    private readonly StoreCounters _store = new();
+    private readonly Dictionary<ulong, RaftApplyState> _states = [];
+    private readonly GcSchedule _schedule;
+    private int _reads;
+
+    public GcScheduleTests() => _schedule = new GcSchedule(_store.Leaderships, ReadState, minWalks: 1);
+
+    [Theory]
+    [InlineData(100, 0, 5_000, false)]
+    [InlineData(100, 1, 10, false)]
+    [InlineData(100, 1, 11, true)]
+    [InlineData(Large, 99_999, 20, false)]
+    [InlineData(Large, 100_000, 20, true)]
+    [InlineData(Large, 150_000, 15, false)]
+    [InlineData(Large, 1, 10 + (24 * 60), true)]
+    public void New_leader_reads_a_region_only_if_its_garbage_is_worth_it(
+        long rows,
+        long versions,
+        int minute,
+        bool isRead
+    )
+    {
+        Lead(1, rows, versions);
+        Assert.Equal(isRead, Begin(minute) is not null);
+    }
+
+    [Fact]
+    public void Any_garbage_is_collected_on_a_full_disk()
+    {
+        Lead(1, Large, versions: 1);
+        Assert.Null(Begin(20));
+        Assert.NotNull(Begin(20, isDiskFull: true));
+    }
+
+    [Fact]
+    public void Region_of_an_earlier_build_is_read()
+    {
+        Lead(1, Large, versions: 0);
+        _states[1].Tally = null;
+        Assert.NotNull(Begin(20));
+    }
+
+    [Fact]
+    public void Region_waits_until_its_size_is_known()
+    {
+        var leadership = Lead(1, rows: 100, versions: 1);
+        leadership.SetSize(null);
+        Assert.Null(Begin(20));
+        leadership.SetSize(new RangeSize(100, 100));
+        Assert.NotNull(Begin(20));
+    }
+
+    [Fact]
+    public void Failed_walk_is_repeated_and_then_nothing_is_read()
+    {
+        Lead(1, rows: 100, versions: 1);
+        _schedule.End(Begin(20)!);
+        Complete(Begin(20)!);
+        _reads = 0;
+        Assert.Null(Begin(20));
+        Assert.Equal(0, _reads);
+    }
+
+    /// <summary>In this model, a walk takes a whole interval between two safe points.</summary>
+    [Fact]
+    public void Pace_rises_until_it_matches_the_writes_and_falls_when_they_end()
+    {
+        List<GcWalk> walks = [];
+        var regions = 0ul;
+        for (var run = 0; run < 20; run++)
+        {
+            for (var i = 0; run < 10 && i < 50; i++)
+                Lead(++regions, Large, versions: Large);
+            _schedule.Update(At(20 + run), isDiskFull: false);
+            walks.Clear();
+            for (var walk = _schedule.BeginWalk(); walk is not null; walk = _schedule.BeginWalk())
+                walks.Add(walk);
+            walks.ForEach(Complete);
+            if (run == 0)
+                Assert.Single(walks);
+            if (run == 9)
+                Assert.InRange(_states.Values.Count(state => state.Tally.Versions > 0), 0, 50);
+        }
+        Assert.False(_schedule.IsBehind);
+    }
+
+    [Fact]
+    public void Pace_stays_low_while_a_backlog_shrinks()
+    {
+        for (var id = 1ul; id <= 10; id++)
+            Lead(id, Large, versions: Large);
+        for (var run = 0; run < 5; run++)
+            Complete(Begin(20 + run)!);
+        Assert.False(_schedule.IsBehind);
+    }
+
+    private static ulong At(int minute) => (ulong)TimestampLayout.Compose(minute * 60_000L, 0);
+
+    private RaftApplyState ReadState(ulong regionId)
+    {
+        _reads++;
+        return _states[regionId];
+    }
+
+    /// <summary>Begins to lead a region whose versions were written from minute 10 to minute 20.</summary>
+    private Leadership Lead(ulong regionId, long rows, long versions)
+    {
+        _states[regionId] = RegionState.InitialApplyState();
+        _states[regionId].Tally.AddVersions(versions, At(10), At(20), index: 0);
+        var region = new Protocol.Metapb.Region { Id = regionId, RegionEpoch = new() };
+        var leadership = _store.Leaderships.Begin(region, new RegionLoad(_store), TimeSpan.Zero);
+        leadership.SetSize(new RangeSize(100 * rows, rows));
+        return leadership;
+    }
+
+    private GcWalk? Begin(int minute, bool isDiskFull = false)
+    {
+        _schedule.Update(At(minute), isDiskFull);
+        return _schedule.BeginWalk();
+    }
+
+    private void Complete(GcWalk walk)
+    {
+        walk.Add(new GCResponse());
+        _states[walk.RegionId].Tally.Collected(new GcResult { SafePoint = walk.SafePoint });
+        _schedule.End(walk);
+    }
+}
