@@ -4,6 +4,7 @@ using TiKvActors.Regions.Peers;
 using TiKvActors.Regions.Peers.Shell;
 using TiKvActors.Regions.Scheduler;
 using TiKvActors.Regions.Snapshots;
+using TiKvActors.Regions.Space;
 using TiKvActors.Regions.Splits;
 using TiKvActors.Storage.Stores;
 using Region = TiKvActors.Protocol.Metapb.Region;
@@ -98,7 +99,8 @@ internal sealed class PeerWorkers(StoreServices services, ulong regionId, IActor
             if (!isSearch || !services.KnowsKeyKind)
                 return new RegionMeasured(
                     region.RegionEpoch.Version,
-                    engine.EstimateSize(region.StartKey.Span, region.EndKey.Span),
+                    SavedSurveys.FindSize(engine, region)
+                        ?? engine.EstimateSize(region.StartKey.Span, region.EndKey.Span),
                     IsExact: false,
                     []
                 );

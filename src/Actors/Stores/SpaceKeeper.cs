@@ -202,7 +202,9 @@ internal sealed class SpaceKeeper : UntypedActor, IWithTimers, IReclaimerHost
             return null;
         }
         catch (Exception e)
-            when (DiskErrors.Is(e) || e is StorageException or IOException or UnauthorizedAccessException)
+            when (DiskErrors.Is(e)
+                || e is StorageException or DataEngineFailedException or IOException or UnauthorizedAccessException
+            )
         {
             _log.SpaceNotReturned(_node.Engines.Directory, e.Message);
             return e.Message;

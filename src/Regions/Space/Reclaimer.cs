@@ -1,5 +1,6 @@
 using Google.Protobuf;
 using TiKvActors.Protocol.Keys;
+using TiKvActors.Regions.Apply;
 using TiKvActors.Storage;
 using TiKvActors.Storage.Data;
 using TiKvActors.Storage.Engines;
@@ -44,6 +45,7 @@ public sealed class Reclaimer(StoreEngines engines, IReclaimerHost host, Cancell
     private readonly SpacePlan _plan = new();
     private readonly Dictionary<EngineFiles, long> _logBytes = [];
     private long _round;
+    private bool _isDiskFull;
     private long _journalWritten;
     private (long TableBytes, long Requests, long GarbageBytes) _journal;
 
@@ -56,21 +58,23 @@ public sealed class Reclaimer(StoreEngines engines, IReclaimerHost host, Cancell
     public IEnumerable<ReclaimStep> Round()
     {
         _round++;
-        var isFull = host.FreeBytes() < host.ReserveBytes;
+        _isDiskFull = host.FreeBytes() < host.ReserveBytes;
         Update();
         // The journal comes first: nearly all of it is garbage, so it needs little room, and makes room for the rest.
-        yield return new(UrgentPause, () => FlushIfDue(engines.Journal.Files, isFull));
-        yield return new(UrgentPause, () => CompactJournalIfDue(isFull));
-        yield return new(UrgentPause, () => FlushIfDue(engines.Data.Files, isFull));
+        yield return new(UrgentPause, () => FlushIfDue(engines.Journal.Files));
+        yield return new(UrgentPause, () => CompactJournalIfDue());
+        yield return new(UrgentPause, () => FlushIfDue(engines.Data.Files));
 
         var due = _plan
-            .Sections.Select(section => (Section: section, Urgency: section.UrgencyAt(Space.Expiry.Before, isFull)))
+            .Sections.Select(section =>
+                (Section: section, Urgency: section.UrgencyAt(Space.Expiry.Before, _isDiskFull))
+            )
             .Where(s => s.Urgency != Urgency.None)
             .ToLookup(s => s.Urgency, s => s.Section);
         foreach (var section in due[Urgency.Removed])
             yield return new(UrgentPause, () => Survey(section));
         foreach (
-            var piece in engines.Data.Damage is null ? _plan.FindPieces(engines.Data.Files.TableBytes, isFull) : []
+            var piece in engines.Data.Damage is null ? _plan.FindPieces(engines.Data.Files.TableBytes, _isDiskFull) : []
         )
         {
             if (
@@ -118,38 +122,43 @@ public sealed class Reclaimer(StoreEngines engines, IReclaimerHost host, Cancell
         if (host.Regions is not { } regions)
             return;
         Space.Expiry = host.Expiry;
+        var isFirst = _plan.Sections.Count == 0;
         _plan.Update(regions, host.Changes.Take(), Space.TakeDeletedRanges());
+        if (!isFirst)
+            return;
+        foreach (var section in _plan.Sections)
+            SavedSurveys.Restore(engines.Data, section);
     }
 
-    private void FlushIfDue(EngineFiles files, bool isDiskFull)
+    private void FlushIfDue(EngineFiles files)
     {
         var before = _logBytes.GetValueOrDefault(files);
         var bytes = files.LogBytes;
         _logBytes[files] = bytes;
         // The logs are smaller than before if there was a flush in the meantime.
-        if (bytes < MinLogBytes || !(isDiskFull || Section.HasCalmed(bytes >= before ? bytes - before : bytes, bytes)))
+        if (bytes < MinLogBytes || !(_isDiskFull || Section.HasCalmed(bytes >= before ? bytes - before : bytes, bytes)))
             return;
         CheckRoom(files);
         files.Flush();
         _logBytes[files] = 0;
     }
 
-    private void CompactJournalIfDue(bool isDiskFull)
+    private void CompactJournalIfDue()
     {
         var journal = engines.Journal;
         var tableBytes = journal.Files.TableBytes;
         var written = journal.Statistics.Bytes;
         var recent = written - _journalWritten;
         _journalWritten = written;
-        if (!SpacePlan.IsWorthCompacting(tableBytes, tableBytes, tableBytes, isDiskFull))
+        if (!SpacePlan.IsWorthCompacting(tableBytes, tableBytes, tableBytes, _isDiskFull))
             return;
         var requests = journal.Statistics.Requests;
         var mayHaveDeleted = requests != _journal.Requests && _round % RoundsBetweenJournalEstimates == 0;
         if (tableBytes != _journal.TableBytes || mayHaveDeleted)
             _journal = (tableBytes, requests, journal.EstimateGarbage());
         if (
-            !SpacePlan.IsWorthCompacting(_journal.GarbageBytes, tableBytes, tableBytes, isDiskFull)
-            || !(isDiskFull || Section.HasCalmed(recent, _journal.GarbageBytes))
+            !SpacePlan.IsWorthCompacting(_journal.GarbageBytes, tableBytes, tableBytes, _isDiskFull)
+            || !(_isDiskFull || Section.HasCalmed(recent, _journal.GarbageBytes))
         )
             return;
         // If the compaction fails, the next regular estimate finds the garbage again.
@@ -163,16 +172,19 @@ public sealed class Reclaimer(StoreEngines engines, IReclaimerHost host, Cancell
     {
         try
         {
-            section.Surveyed(Space.Survey(section.Start, section.End, section.HasDeletions, cancellationToken));
+            // The tally comes first, so that a concurrent write counts twice rather than not at all.
+            var tally = engines.Data.ReadApplyState(section.RegionId) is { } state ? RegionTallies.Of(state) : null;
+            section.Surveyed(Space.Survey(section.Start, section.End, section.HasDeletions, cancellationToken), tally);
         }
         catch (Exception e) when (DiskErrors.Is(e))
         {
             // Leave the section alone until it changes. A compaction that meets the same error would stop the engine.
-            section.Surveyed(new RangeSurvey { IsFailed = true });
+            section.Surveyed(new RangeSurvey { IsFailed = true }, tally: null);
             throw;
         }
 
         ReportSize(section);
+        Save(section);
     }
 
     private void Compact(List<Section> piece)
@@ -189,6 +201,7 @@ public sealed class Reclaimer(StoreEngines engines, IReclaimerHost host, Cancell
             section.Compacted();
             // A peer that has become the leader since the survey has counted the garbage in its estimate.
             ReportSize(section);
+            Save(section);
         }
 
         host.Compacted(
@@ -196,6 +209,13 @@ public sealed class Reclaimer(StoreEngines engines, IReclaimerHost host, Cancell
             before,
             SizeOf(files)
         );
+    }
+
+    private void Save(Section section)
+    {
+        // A write that finds the disk full would stop the store.
+        if (!_isDiskFull)
+            SavedSurveys.Save(engines.Data, section);
     }
 
     private void ReportSize(Section section)

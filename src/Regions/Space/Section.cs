@@ -1,4 +1,5 @@
 using Google.Protobuf;
+using TiKvActors.Protocol;
 using TiKvActors.Storage.Data;
 
 namespace TiKvActors.Regions.Space;
@@ -8,7 +9,7 @@ internal enum Urgency
 {
     None,
 
-    /// <summary>The store knows nothing about the section, because it has just started.</summary>
+    /// <summary>The store has started without a survey of the section.</summary>
     Unknown,
 
     /// <summary>Rows were written. They may have replaced others, or may expire.</summary>
@@ -55,6 +56,18 @@ internal sealed class Section(ulong regionId, ulong version, ByteString start, B
     /// The result of the last survey, without the garbage that was compacted since; null before the first one.
     /// </summary>
     public RangeSurvey? Survey { get; private set; }
+
+    /// <summary>The region's tally just before the last survey; null if that survey is not to be saved.</summary>
+    public RegionTally? Tally { get; private set; }
+
+    /// <summary>Whether one of the survey's <see cref="RangeSurvey.Parts"/> may be replaced or deleted.</summary>
+    public bool HasChangedMuch =>
+        Survey is { } last
+        && _changes != default
+        && (
+            _changes.Stored.Rows + _changes.DeletedRows >= last.RowsOfPart
+            || _changes.Stored.Bytes * RangeSurvey.Parts >= last.Live.Bytes
+        );
 
     /// <summary>A compaction is of no use while there are snapshots from before this sequence number.</summary>
     public ulong Sequence { get; private set; }
@@ -115,20 +128,17 @@ internal sealed class Section(ulong regionId, ulong version, ByteString start, B
             || (_hasDeletedRange && _deletedBytes * RangeSurvey.Parts >= last.FileBytes)
         )
             return Urgency.Removed;
-        var stored = _changes.Stored;
-        var rows = _changes.Stored.Rows + _changes.DeletedRows;
-        var hasChanged =
-            stored.Rows > 0 && (rows >= last.RowsOfPart || stored.Bytes * RangeSurvey.Parts >= last.Live.Bytes);
-        return _mustSurvey || (hasChanged && isCalm) ? Urgency.Written : Urgency.None;
+        return _mustSurvey || (HasChangedMuch && isCalm) ? Urgency.Written : Urgency.None;
     }
 
-    public void Surveyed(RangeSurvey survey)
+    public void Surveyed(RangeSurvey survey, RegionTally? tally)
     {
         // Keep the older number. Otherwise a section that keeps changing would wait for one snapshot after the other.
         _hasNewerGarbage = Survey is { GarbageBytes: >= SmallBytes };
         if (!_hasNewerGarbage)
             Sequence = survey.Sequence;
         Survey = survey;
+        Tally = tally;
         _changes = default;
         _deletedBytes = 0;
         _hasDeletedRange = false;
@@ -141,6 +151,8 @@ internal sealed class Section(ulong regionId, ulong version, ByteString start, B
         if (Survey is not { } last)
             return;
         _mustSurvey |= _hasNewerGarbage;
+        if (_mustSurvey)
+            Tally = null;
         Survey = last with
         {
             FileBytes = last.FileBytes - Math.Clamp(last.GarbageBytes, 0, last.FileBytes),

@@ -6,8 +6,7 @@ using TiKvActors.Storage.Data;
 namespace TiKvActors.Regions.Space;
 
 /// <summary>
-/// Divides all keys into the sections of a store, and decides which of them to compact. Not durable: a store that
-/// starts surveys each section once. Does no I/O; not thread-safe.
+/// Divides all keys into the sections of a store, and decides which of them to compact. Does no I/O; not thread-safe.
 /// </summary>
 internal sealed class SpacePlan
 {

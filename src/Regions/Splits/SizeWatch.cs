@@ -7,7 +7,7 @@ internal enum Measurement
 {
     None,
 
-    /// <summary>An estimate that reads only a few rows.</summary>
+    /// <summary>An estimate from the store's last survey, or else from a few rows.</summary>
     Estimate,
 
     /// <summary>The keys at which to split the region. All rows have to be read for that.</summary>
@@ -29,7 +29,7 @@ internal sealed class SizeWatch(SplitSettings settings)
     private const int SearchesPerSize = 4;
 
     /// <summary>
-    /// A new estimate shows the deletions that were too few for the store to count the region's rows.
+    /// A new estimate shows what has gone while the store hasn't counted the region's rows.
     /// </summary>
     public static readonly TimeSpan EstimateInterval = TimeSpan.FromMinutes(10);
 

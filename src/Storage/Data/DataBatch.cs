@@ -88,8 +88,15 @@ public sealed class DataBatch : IDataBatch
     public void DeleteApplyingSnapshot(ulong regionId) =>
         Writes.Delete(Keys.ApplyingSnapshot(regionId), _engine.Handle(ColumnFamily.Raft));
 
-    public void DeleteApplyState(ulong regionId) =>
+    /// <summary>Also deletes the region's survey, which has no meaning without the state's tally.</summary>
+    public void DeleteApplyState(ulong regionId)
+    {
         Writes.Delete(Keys.ApplyState(regionId), _engine.Handle(ColumnFamily.Raft));
+        Writes.Delete(Keys.Survey(regionId), _engine.Handle(ColumnFamily.Raft));
+    }
+
+    public void PutSurvey(ulong regionId, SavedSurvey survey) =>
+        PutLocal(ColumnFamily.Raft, Keys.Survey(regionId), survey);
 
     /// <summary>Sets a save point, to which <see cref="RollbackToSavePoint"/> returns.</summary>
     public void SetSavePoint() => Writes.SetSavePoint();

@@ -27,6 +27,11 @@ public sealed partial class DataEngine
     public ApplyingSnapshot? ReadApplyingSnapshot(ulong regionId) =>
         ReadLocal(ColumnFamily.Raft, Keys.ApplyingSnapshot(regionId), ApplyingSnapshot.Parser);
 
+    /// <summary>Returns null if no survey of the region was saved.</summary>
+    /// <exception cref="CorruptionException"/>
+    public SavedSurvey? ReadSurvey(ulong regionId) =>
+        ReadLocal(ColumnFamily.Raft, Keys.Survey(regionId), SavedSurvey.Parser);
+
     /// <summary>Returns the states of all regions, including Tombstones, ordered by region id.</summary>
     /// <exception cref="CorruptionException"/>
     public IReadOnlyList<RegionLocalState> ReadRegionStates()

@@ -2,6 +2,8 @@ using System.Text;
 using Google.Protobuf;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Metapb;
+using TiKvActors.Protocol.RaftServerpb;
+using TiKvActors.Regions.Apply;
 using TiKvActors.Regions.Space;
 using TiKvActors.Storage;
 using TiKvActors.Storage.Data;
@@ -23,6 +25,7 @@ public sealed class ReclaimerTests : IDisposable, IReclaimerHost
     private readonly RegionChanges _changes = new();
     private readonly Random _random = new(1);
     private readonly Dictionary<ulong, RangeSize> _sizes = [];
+    private readonly RaftApplyState _applied = RegionState.InitialApplyState();
     private StoreEngines _engines = null!;
     private Reclaimer _reclaimer = null!;
     private Func<long> _freeBytes = () => 1L << 40;
@@ -124,17 +127,52 @@ public sealed class ReclaimerTests : IDisposable, IReclaimerHost
         Assert.InRange(DiskBytes, AllBytes / 2, (AllBytes / 2) + Little);
     }
 
+    [Theory]
+    [InlineData("range")]
+    [InlineData("rows")]
+    [InlineData("expired")]
+    public void Garbage_from_before_a_restart_is_found(string how)
+    {
+        Put(0, Rows, ttl: 60);
+        RunRounds();
+        if (how == "range")
+            DeleteRange(0, Rows);
+        else if (how == "rows")
+            Delete(Enumerable.Range(0, Rows));
+        else
+            Expiry = Expiry with { Before = Now + 70_000 };
+        Restart();
+        RunRounds();
+        Assert.InRange(DiskBytes, 0, Little);
+    }
+
     [Fact]
-    public void Garbage_from_before_a_restart_is_found()
+    public void Restart_repeats_no_survey_and_no_compaction()
     {
         Put(0, Rows);
         RunRounds();
-        Delete(Enumerable.Range(0, Rows));
-        _engines.Dispose();
-        _changes.Take();
-        Start();
+        Delete(Enumerable.Range(0, Rows / 2));
         RunRounds();
-        Assert.InRange(DiskBytes, 0, Little);
+        Put(0, 1);
+        Restart();
+        RunRounds();
+        Assert.Empty(_sizes);
+        Assert.Equal(1, _compactions);
+    }
+
+    [Fact]
+    public void Saved_survey_gives_the_size_until_the_region_has_changed_much()
+    {
+        var region = Regions![0];
+        Put(0, Rows);
+        RunRounds();
+        Put(Rows, Rows + 10);
+        Restart();
+        Assert.Equal(Rows + 10, SavedSurveys.FindSize(_engines.Data, region)?.Rows);
+        Assert.Null(SavedSurveys.FindSize(_engines.Data, RegionState.WithNextVersion(region)));
+
+        Delete(Enumerable.Range(0, Rows / 4));
+        Assert.Null(SavedSurveys.FindSize(_engines.Data, region));
     }
 
     [Fact]
@@ -287,6 +325,20 @@ public sealed class ReclaimerTests : IDisposable, IReclaimerHost
         _reclaimer = new Reclaimer(_engines, this, CancellationToken.None);
     }
 
+    private void Restart()
+    {
+        _engines.Dispose();
+        _changes.Take();
+        _sizes.Clear();
+        Start();
+    }
+
+    private void Count(RowChanges changes)
+    {
+        _changes.Add(1, changes);
+        _applied.Tally.AddRows(changes.Stored, changes.DeletedRows);
+    }
+
     private void RunRounds(int rounds = 3)
     {
         for (var i = 0; i < rounds; i++)
@@ -312,7 +364,7 @@ public sealed class ReclaimerTests : IDisposable, IReclaimerHost
                     Key(i),
                     RawValue.Encode(APIVersion.V2, RandomBytes(bytes), RawValue.ExpiryAfter(ttl, Now))
                 );
-            _changes.Add(1, new RowChanges(new RangeSize(batch.PutBytes, to - from), DeletedRows: 0));
+            Count(new RowChanges(new RangeSize(batch.PutBytes, to - from), DeletedRows: 0));
         });
 
     private void Delete(IEnumerable<int> numbers) =>
@@ -320,16 +372,20 @@ public sealed class ReclaimerTests : IDisposable, IReclaimerHost
         {
             foreach (var number in numbers)
                 batch.Delete(ColumnFamily.Default, Key(number));
-            _changes.Add(1, new RowChanges(default, batch.Count));
+            Count(new RowChanges(default, batch.Count));
         });
 
-    private void DeleteRange(int from, int to) =>
+    private void DeleteRange(int from, int to)
+    {
+        _applied.Tally.CountedSince++;
         Write(batch => batch.DeleteRange(ColumnFamily.Default, Key(from), Key(to)));
+    }
 
     private void Write(Action<DataBatch> fill)
     {
         using var batch = _engines.Data.NewBatch();
         fill(batch);
+        batch.PutApplyState(1, _applied);
         _engines.Data.Write(batch);
     }
 }
