@@ -143,13 +143,13 @@ internal sealed class ClusterView(
     // ---- Whether a store can get peers and leaders
 
     /// <summary>Returns why the store can't get a new peer in order to balance the cluster; empty if it can.</summary>
-    public string WhyCannotAddPeer(ulong storeId, Region region, ulong size)
+    public string WhyCannotAddPeer(ulong storeId, Region region, ulong size, long window = StoreLimits.Window)
     {
         if (region.Peers.Any(p => p.StoreId == storeId))
             return "it has a peer of the region";
         if (WhyTakesNoPeers(storeId) is { Length: > 0 } why)
             return why;
-        return WhyThrottled(storeId, size);
+        return WhyThrottled(storeId, size, window);
     }
 
     /// <summary>
@@ -169,12 +169,17 @@ internal sealed class ClusterView(
     }
 
     /// <summary>Returns why the store has to wait for its next new peer; empty if it doesn't have to.</summary>
-    public string WhyThrottled(ulong storeId, ulong size) =>
-        limits.Allows(storeId, LimitOf(storeId), size, now)
-            ? ""
-            : $"store {storeId} gets only {LimitOf(storeId):0.##} new peers a minute";
+    public string WhyThrottled(ulong storeId, ulong size, long window = StoreLimits.Window)
+    {
+        if (!limits.Allows(storeId, LimitOf(storeId), size, now))
+            return $"store {storeId} gets only {LimitOf(storeId):0.##} new peers a minute";
+        if (StoreLimits.CostOf(size) > 0 && limits.IncomingBytes(storeId) >= window)
+            return $"store {storeId} is still receiving other peers";
+        return "";
+    }
 
-    public void CountNewPeer(ulong storeId, ulong size) => limits.Take(storeId, LimitOf(storeId), size, now);
+    public void CountNewPeer(RegionOperator adding, ulong size) =>
+        limits.Take(adding, LimitOf(adding.CountedStore), size, now);
 
     private double LimitOf(ulong storeId) => stores.PolicyOf(storeId).Limit ?? config.StoreLimit;
 

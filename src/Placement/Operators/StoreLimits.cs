@@ -4,15 +4,32 @@ using TiKvActors.Protocol.Common;
 namespace TiKvActors.Placement.Operators;
 
 /// <summary>
-/// Limits how many new peers a store gets in a minute. A store that got none for a while may get as many as a minute's
-/// worth at once. Not durable.
+/// Limits the new peers of each store. Only so many bytes are on their way to it, so it fills as fast as it receives
+/// snapshots. TiKV's limit of peers in a minute applies, too. A store that got none for a while may get as many as a
+/// minute's worth at once. Not durable.
 /// </summary>
 internal sealed class StoreLimits
 {
+    /// <summary>A store gets no further peer while this many bytes are on their way to it.</summary>
+    public const long Window = 2L << 30;
+
+    /// <summary>Balancing fills only this much of the <see cref="Window"/>, so that repairs find room.</summary>
+    public const long BalanceWindow = 512 << 20;
+
     /// <summary>A region below this size in bytes counts as a fifth of a peer.</summary>
     private const ulong SmallRegion = 20 << 20;
 
     private readonly Dictionary<ulong, TokenBucket> _stores = [];
+    private readonly Dictionary<ulong, List<(RegionOperator Operator, long Bytes)>> _incoming = [];
+
+    /// <summary>Returns the size of the store's new peers whose operators have neither ended nor got stuck.</summary>
+    public long IncomingBytes(ulong storeId)
+    {
+        if (!_incoming.TryGetValue(storeId, out var peers))
+            return 0;
+        peers.RemoveAll(peer => !peer.Operator.IsCounted || peer.Operator.CountedStore != storeId);
+        return peers.Sum(peer => peer.Bytes);
+    }
 
     /// <param name="perMinute">The store's limit.</param>
     public bool Allows(ulong storeId, double perMinute, ulong regionSize, TimeSpan now)
@@ -21,8 +38,18 @@ internal sealed class StoreLimits
         return cost == 0 || BucketOf(storeId).Available(perMinute, now) >= Math.Min(cost, perMinute);
     }
 
-    public void Take(ulong storeId, double perMinute, ulong regionSize, TimeSpan now) =>
-        BucketOf(storeId).Take(perMinute, now, CostOf(regionSize));
+    /// <summary>Counts the peer that an operator adds to its <see cref="RegionOperator.CountedStore"/>.</summary>
+    public void Take(RegionOperator adding, double perMinute, ulong regionSize, TimeSpan now)
+    {
+        var cost = CostOf(regionSize);
+        if (cost == 0)
+            return;
+        var storeId = adding.CountedStore;
+        BucketOf(storeId).Take(perMinute, now, cost);
+        _incoming.TryAdd(storeId, []);
+        // Even a small snapshot takes its time.
+        _incoming[storeId].Add((adding, (long)Math.Clamp(regionSize, SmallRegion, Window)));
+    }
 
     private TokenBucket BucketOf(ulong storeId)
     {

@@ -340,7 +340,7 @@ public sealed class OperatorController(
             ?? 0;
         if (added == 0 || running.CountedStore == added)
             return;
-        view.CountNewPeer(added, info.BalancedSize);
         running.CountedStore = added;
+        view.CountNewPeer(running, info.BalancedSize);
     }
 }

@@ -45,7 +45,7 @@ public sealed record SchedulingConfig
     /// <summary>
     /// How many new peers a store gets in a minute. Empty regions don't count, and small ones count less.
     /// </summary>
-    public double StoreLimit { get; init; } = 15;
+    public double StoreLimit { get; init; } = 1000;
 
     /// <summary>Regions get new peers in place of those on a store without a heartbeat for this long.</summary>
     public TimeSpan MaxStoreDownTime { get; init; } = TimeSpan.FromMinutes(30);

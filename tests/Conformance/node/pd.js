@@ -425,7 +425,7 @@ test('settings of stores by HTTP', async () => {
   for (const [query, found] of [['name=zone&value=', [ids[0]]], ['name=ZONE&value=z%5B12%5D', [ids[0]]], ['name=zone&value=z2', []]])
     assert.deepEqual((await show(`labels/stores?${query}`)).stores.map(s => s.store.id), found);
   await fails(400, /name must be a regular expression/, 'GET', 'labels/stores?name=(');
-  assert.deepEqual(await limits(), [40, 15, 15]);
+  assert.deepEqual(await limits(), [40, 1000, 1000]);
   await succeeds('POST', 'stores/limit', { rate: 20 });
   assert.deepEqual(await limits(), [20, 20, 20]);
   await succeeds('POST', 'stores/limit', { rate: 30, labels: { zone: 'z1' } });

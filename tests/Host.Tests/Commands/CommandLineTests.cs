@@ -649,7 +649,7 @@ public class CommandLineTests(SharedPlayground cluster)
     public async Task Store_shows_the_weights_limit_and_labels_that_were_set()
     {
         var id = (await StoreIdsAsync())[0];
-        Assert.Equal(("1", "1", "15", "{}"), await ShownAsync());
+        Assert.Equal(("1", "1", "1000", "{}"), await ShownAsync());
         await SucceedsAsync("ctl", "store", "weight", id, "2", "0.5");
         await SucceedsAsync("ctl", "store", "limit", id, "40");
         await SucceedsAsync("ctl", "store", "label", id, "rack=r1", "zone=eu-1");
@@ -669,7 +669,7 @@ public class CommandLineTests(SharedPlayground cluster)
         await SucceedsAsync("ctl", "store", "weight", id, "1", "1");
         await SucceedsAsync("ctl", "store", "limit", id, "");
         await SucceedsAsync("ctl", "store", "label", id, "rack=", "zone=");
-        Assert.Equal(("1", "1", "15", "{}"), await ShownAsync());
+        Assert.Equal(("1", "1", "1000", "{}"), await ShownAsync());
 
         async Task<(string, string, string, string)> ShownAsync()
         {

@@ -6,6 +6,30 @@ namespace TiKvActors.Placement.Tests.Scheduling;
 /// <summary>Tests the pace of repairs. The other cases are in <c>testdata/scheduling</c>.</summary>
 public sealed class RepairTests
 {
+    [Theory]
+    [InlineData(true, 256, 8)]
+    [InlineData(true, 64, 32)]
+    [InlineData(false, 256, 2)]
+    [InlineData(false, 64, 8)]
+    public void Store_gets_only_so_many_bytes_at_a_time(bool isRepair, int mebibytes, int operators)
+    {
+        var cluster = new SimulatedCluster(
+            $"store 1\nstore 2\nstore 3\nregion 1 2 3 size={mebibytes} times=80",
+            new SchedulingConfig(),
+            isRepair ? [] : ["balance-region"]
+        );
+        cluster.LosesSteps = true;
+        cluster.StartStore(4);
+        if (isRepair)
+            cluster.Ask<RemoveStoreResponse>(new RemoveStoreRequest { Header = cluster.Header, StoreId = 3 });
+        cluster.Run(TimeSpan.FromMinutes(1));
+        Assert.Equal(operators, cluster.Operators.Count);
+
+        cluster.LosesSteps = false;
+        cluster.Run(TimeSpan.FromMinutes(2));
+        Assert.EndsWith(isRepair ? "4:80" : "4:60", cluster.Peers);
+    }
+
     [Fact]
     public void Store_gets_only_so_many_new_peers_in_a_minute()
     {
