@@ -272,6 +272,7 @@ public sealed partial record TikvSettings
             IsolationLevel = pd.Text("isolation-level"),
             LowSpaceRatio = pd.Number("low-space-ratio"),
             VerifyInterval = pd.TimeOrZero("verify-interval"),
+            VerifyRate = pd.Size("verify-rate"),
             RemoveExtraReplica = pd.Switch("remove-extra-replica"),
         };
         try

@@ -70,7 +70,10 @@ public sealed record SchedulingConfig
     public bool RemoveExtraReplica { get; init; } = true;
 
     /// <summary>
-    /// The pause between two regions whose replicas PD compares by itself. Zero: it compares only suspect regions.
+    /// How often PD compares the replicas of each region by itself. Zero: it compares only suspect regions.
     /// </summary>
-    public TimeSpan VerifyInterval { get; init; } = TimeSpan.FromMinutes(1);
+    public TimeSpan VerifyInterval { get; init; } = TimeSpan.FromDays(1);
+
+    /// <summary>The most bytes that a store reads for that in a second, on average.</summary>
+    public long VerifyRate { get; init; } = 8 << 20;
 }

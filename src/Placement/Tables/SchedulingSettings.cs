@@ -102,9 +102,15 @@ public static class SchedulingSettings
         ),
         new(
             "verify-interval",
-            "the pause between two regions whose replicas PD compares; 0: only suspect regions",
+            "how often PD compares the replicas of each region; 0: only suspect regions",
             c => Text(c.VerifyInterval),
             (c, v) => c with { VerifyInterval = v is "0" or "0s" ? TimeSpan.Zero : Time(v) }
+        ),
+        new(
+            "verify-rate",
+            "the most that a store reads for these comparisons in a second, on average",
+            c => Size(c.VerifyRate),
+            (c, v) => c with { VerifyRate = Size(v) }
         ),
         new(
             "remove-extra-replica",

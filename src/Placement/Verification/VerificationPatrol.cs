@@ -8,7 +8,8 @@ namespace TiKvActors.Placement.Verification;
 
 /// <summary>
 /// Begins verifications without being asked, one at a time. Regions with a finding or an unfit replica come first, then
-/// those with a replica on a damaged store. All other regions take turns, one in each verify-interval. Not durable.
+/// those with a replica on a damaged store. All other regions take turns, each once in a verify-interval, as far as
+/// verify-rate allows. Not durable.
 /// </summary>
 internal sealed class VerificationPatrol(ClusterViews views, RegionVerifier verifier)
 {
@@ -24,6 +25,9 @@ internal sealed class VerificationPatrol(ClusterViews views, RegionVerifier veri
     /// <summary>A key of the region whose turn is next; null before the first turn.</summary>
     private ByteString? _nextKey;
     private TimeSpan? _lastTurn;
+
+    /// <summary>What the last turn has read, in bytes for each store that was up.</summary>
+    private double _bytesPerStore;
 
     /// <param name="wall">Milliseconds since 1970 UTC.</param>
     public void Run(List<IMessage> events, TimeSpan now, long wall)
@@ -84,17 +88,23 @@ internal sealed class VerificationPatrol(ClusterViews views, RegionVerifier veri
 
     private RegionInfo? NextInTurn(ClusterView view, long wall)
     {
-        var interval = view.Config.VerifyInterval;
         var regions = view.Regions;
-        if (interval == TimeSpan.Zero || view.Now - _lastTurn < interval || regions.Count == 0)
+        if (view.Config.VerifyInterval == TimeSpan.Zero || regions.Count == 0)
+            return null;
+        var pause = view.Config.VerifyInterval / regions.Count;
+        var waited = view.Now - _lastTurn!.Value;
+        if (waited < pause || waited.TotalSeconds * view.Config.VerifyRate < _bytesPerStore)
             return null;
         _lastTurn = view.Now;
         // The first turn depends on the time, so that a PD which restarts often doesn't verify the same few regions
         // each time.
         var info = _nextKey is null
-            ? regions.All.ElementAt((int)(wall / Math.Max(1, (long)interval.TotalMilliseconds) % regions.Count))
+            ? regions.All.ElementAt((int)(wall / Math.Max(1, (long)pause.TotalMilliseconds) % regions.Count))
             : regions.From(_nextKey).FirstOrDefault();
         _nextKey = info?.Region.EndKey ?? ByteString.Empty;
-        return info is not null && HasLeader(info, view) ? info : null;
+        if (info is null || !HasLeader(info, view))
+            return null;
+        _bytesPerStore = (double)info.BalancedSize * info.Region.Peers.Count / Math.Max(1, view.UpStores.Count());
+        return info;
     }
 }

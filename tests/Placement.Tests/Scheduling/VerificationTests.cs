@@ -16,10 +16,20 @@ public sealed class VerificationTests
 
     private ulong First => _cluster.RegionIds[0];
 
-    [Fact]
-    public void Patrol_verifies_one_region_in_each_interval_and_all_in_turn()
+    [Theory]
+    [InlineData(80, 60)]
+    [InlineData(480, 10)]
+    public void Patrol_reads_only_so_many_bytes_in_a_second(int mebibytes, int regions)
     {
-        Start(ThreeStores + "region 1 2 3 times=4", interval: _minute);
+        Start(ThreeStores + $"region 1 2 3 times=60 size={mebibytes}", interval: _minute);
+        _cluster.Run(10 * _minute);
+        Assert.InRange(_cluster.Verified.Count, regions - 2, regions + 1);
+    }
+
+    [Fact]
+    public void Patrol_verifies_each_region_once_in_an_interval()
+    {
+        Start(ThreeStores + "region 1 2 3 times=4", interval: 4 * _minute);
         _cluster.Run(8.5 * _minute);
         Assert.Equal(8, _cluster.Verified.Count);
         Assert.All(_cluster.Verified.Chunk(4), round => Assert.Equal(_cluster.RegionIds, round.Order()));
@@ -33,7 +43,7 @@ public sealed class VerificationTests
     [Fact]
     public void Difference_is_found_and_reported_but_no_replica_is_replaced_or_moved()
     {
-        Start(ThreeStores + "region 1 2 3 times=4 size=96", interval: _minute, "balance-region", "balance-leader");
+        Start(ThreeStores + "region 1 2 3 times=4 size=96", interval: 4 * _minute, "balance-region", "balance-leader");
         foreach (var id in _cluster.RegionIds)
             _cluster.Diverge(id, 3, content: 7);
         _cluster.Run(5 * _minute);
