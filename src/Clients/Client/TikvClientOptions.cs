@@ -70,7 +70,7 @@ public sealed record TikvClientOptions
 
     /// <summary>
     /// The time limit of one attempt of a get, put, delete, batch or compare-and-swap. The client then tries another
-    /// replica.
+    /// replica. The wait for a turn on the stream to a busy store does not count.
     /// </summary>
     public TimeSpan AttemptTimeout { get; set; } = TimeSpan.FromSeconds(3);
 

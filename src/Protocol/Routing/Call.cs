@@ -61,14 +61,19 @@ internal sealed class Call
     /// Starts an attempt. Its token is cancelled with the call, or when the timeout is over. The caller must dispose of
     /// it.
     /// </summary>
-    public CallAttempt StartAttempt(TimeSpan timeout) =>
-        new(TimeSpan.FromTicks(Math.Min(timeout.Ticks, Remaining.Ticks)), _shared.Environment.Time, Cancellation);
+    public CallAttempt StartAttempt(TimeSpan timeout)
+    {
+        var remaining = Remaining;
+        return new(timeout < remaining ? timeout : remaining, remaining, _shared.Environment.Time, Cancellation);
+    }
 
     /// <summary>
     /// Starts an attempt at a store. That of a <see cref="CallKind.Lock"/> ends only by its own timeout.
     /// </summary>
     public CallAttempt StartStoreAttempt(TimeSpan timeout) =>
-        _kind == CallKind.Lock ? new(timeout, _shared.Environment.Time, CancellationToken.None) : StartAttempt(timeout);
+        _kind == CallKind.Lock
+            ? new(timeout, limit: timeout, _shared.Environment.Time, CancellationToken.None)
+            : StartAttempt(timeout);
 
     /// <summary>
     /// Waits until a task has succeeded or failed. If the call ends first, the task goes on, and its error is ignored.

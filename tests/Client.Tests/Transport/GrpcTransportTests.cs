@@ -58,6 +58,26 @@ public sealed class GrpcTransportTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task Commit_passes_a_large_write_that_the_store_does_not_read()
+    {
+        using var reads = new ManualResetEventSlim();
+        _handler = (request, cancellation) =>
+        {
+            // This blocks the loop that reads the request's stream.
+            if (request is RawPutRequest)
+                reads.Wait(cancellation);
+            return Task.FromResult<IMessage>(TikvResponses.ResponseTo(request));
+        };
+        var large = new RawPutRequest { Value = ByteString.CopyFrom(new byte[1 << 20]) };
+        var put = _transport.SendAsync(_server.Address, large, new Delivery(), Attempt());
+
+        await _transport.SendAsync(_server.Address, new CommitRequest(), new Delivery(), Attempt());
+
+        reads.Set();
+        await put;
+    }
+
+    [Fact]
     public async Task Each_request_of_a_batch_is_answered_as_soon_as_it_is_done()
     {
         var held = Hold("held");
@@ -327,7 +347,7 @@ public sealed class GrpcTransportTests : IAsyncLifetime
     private static RawGetRequest Get(string key) => new() { Key = ByteString.CopyFromUtf8(key) };
 
     private static CallAttempt Attempt(CancellationToken cancellation = default) =>
-        new(TimeSpan.FromMinutes(1), TimeProvider.System, cancellation);
+        new(_timeout, limit: _timeout, TimeProvider.System, cancellation);
 
     private static IMessage Echo(IMessage request) =>
         request switch

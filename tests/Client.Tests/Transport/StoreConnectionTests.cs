@@ -22,6 +22,35 @@ public sealed class StoreConnectionTests
         Assert.Equal([16], await BatchesOfAsync(requests: 16, isPipelined: true, runsSender: false));
 
     [Fact]
+    public Task Timeout_of_an_attempt_begins_when_its_request_is_written() =>
+        AfterWaitAsync(2.5 * _timeout, async (request, time) =>
+        {
+            await Eventually.TrueAsync(
+                () =>
+                {
+                    time.Pass(TimeSpan.FromTicks(1));
+                    return request.CountedTime() > TimeSpan.Zero;
+                },
+                "the request is written"
+            );
+            time.RunFor(0.9 * _timeout);
+            Assert.False(request.Attempt.IsCancellationRequested);
+            time.RunFor(0.2 * _timeout);
+            Assert.True(request.Attempt.IsCancellationRequested);
+        });
+
+    [Fact]
+    public Task Request_that_has_waited_for_most_of_its_call_is_not_sent() =>
+        AfterWaitAsync(9 * _timeout, async (request, time) =>
+        {
+            var refusal = await Assert.ThrowsAsync<NodeUnreachableException>(() => request.Task.WaitAsync(_timeout));
+            Assert.True(refusal.IsBusy);
+            Assert.False(request.Delivery.MayHaveArrived());
+            time.RunFor(_timeout);
+            Assert.True(request.Attempt.IsCancellationRequested);
+        });
+
+    [Fact]
     public async Task Connection_goes_on_after_a_server_has_gone_away_during_a_write()
     {
         using var listener = new TcpListener(IPAddress.Loopback, 0);
@@ -53,9 +82,7 @@ public sealed class StoreConnectionTests
         Task Send()
         {
             var put = new RawPutRequest { Value = ByteString.CopyFrom(new byte[1 << 20]) };
-            var request = new StreamedRequest(put, new Delivery(), new PendingLimit(2), connection, callers);
-            connection.Send(request);
-            return request.Task;
+            return Enqueue(connection, callers, put).Task;
         }
     }
 
@@ -85,18 +112,45 @@ public sealed class StoreConnectionTests
 
         return [.. server.Batches.Select(batch => batch.Requests.Count).Where(count => count > 0)];
 
-        Task Send()
-        {
-            var request = new StreamedRequest(
-                new RawGetRequest(),
-                new Delivery(),
-                new PendingLimit(requests),
-                connection,
-                callers
-            );
-            connection.Send(request);
-            return request.Task;
-        }
+        Task Send() => Enqueue(connection, callers, new RawGetRequest()).Task;
+    }
+
+    /// <summary>Lets a request wait for the sender, on a stream to a store that never answers.</summary>
+    private static async Task AfterWaitAsync(TimeSpan wait, Func<StreamedRequest, VirtualTime, Task> check)
+    {
+        await using var server = await GrpcServer.StartAsync((_, _) => new TaskCompletionSource<IMessage>().Task);
+        var time = new VirtualTime();
+        var options = _options with { TimeProvider = time };
+        using var connector = new GrpcConnector(options);
+        var callers = new HeldSender();
+        await using var connection = new StoreConnection(
+            connector,
+            server.Address,
+            options,
+            callers,
+            isPipelined: false
+        );
+        var request = Enqueue(connection, callers, new RawPutRequest());
+        var sender = await callers.Sender.Task.WaitAsync(_timeout);
+        time.RunFor(wait);
+        sender();
+        await check(request, time);
+    }
+
+    private static StreamedRequest Enqueue(StoreConnection connection, ICallerQueue callers, IRegionRequest message)
+    {
+        var attempt = new CallAttempt(_timeout, limit: 10 * _timeout, connection.Time, CancellationToken.None);
+        var request = new StreamedRequest(
+            message,
+            message.CalculateSize(),
+            new Delivery(),
+            attempt,
+            new PendingLimit(1),
+            connection,
+            callers
+        );
+        connection.Send(request);
+        return request;
     }
 
     private sealed class HeldSender : ICallerQueue

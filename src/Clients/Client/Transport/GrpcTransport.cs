@@ -41,10 +41,11 @@ internal sealed class GrpcTransport(TikvClientOptions options) : ITransport
             return Task.FromException<IRegionResponse>(new NodeUnreachableException(address, why, isBusy: true));
         }
 
-        var connection = store.ConnectionFor(request);
+        var bytes = request.CalculateSize();
+        var connection = store.ConnectionFor(request, bytes);
         if (!BatchCommandsCases.HasCase(request))
             return CallAsync(store, connection, request, delivery, attempt);
-        var streamed = new StreamedRequest(request, delivery, store.Pending, connection, Callers);
+        var streamed = new StreamedRequest(request, bytes, delivery, attempt, store.Pending, connection, Callers);
         // This registration is not undone, because the token ends with the attempt.
         attempt.Token.UnsafeRegister(static (streamed, token) => ((StreamedRequest)streamed!).GiveUp(token), streamed);
         connection.Send(streamed);
@@ -106,8 +107,11 @@ internal sealed class GrpcTransport(TikvClientOptions options) : ITransport
 
     private sealed class Store : IAsyncDisposable
     {
+        private const int LargeWriteBytes = 64 << 10;
+
         private readonly Lazy<StoreConnection> _reads;
         private readonly Lazy<StoreConnection> _writes;
+        private readonly Lazy<StoreConnection> _largeWrites;
         private readonly Lazy<StoreConnection> _scans;
         private readonly Lazy<StoreConnection> _locks;
 
@@ -116,6 +120,7 @@ internal sealed class GrpcTransport(TikvClientOptions options) : ITransport
             Pending = new PendingLimit(options.MaxPendingRequests);
             _reads = NewConnection(isPipelined: true);
             _writes = NewConnection();
+            _largeWrites = NewConnection();
             _scans = NewConnection();
             _locks = NewConnection();
 
@@ -125,7 +130,7 @@ internal sealed class GrpcTransport(TikvClientOptions options) : ITransport
 
         public PendingLimit Pending { get; }
 
-        public StoreConnection ConnectionFor(IMessage request) =>
+        public StoreConnection ConnectionFor(IMessage request, int bytes) =>
             (
                 request switch
                 {
@@ -142,13 +147,17 @@ internal sealed class GrpcTransport(TikvClientOptions options) : ITransport
                     // A lock request stays unanswered until the lock is free. The commit that frees the lock must not
                     // wait behind it.
                     PessimisticLockRequest => _locks,
+                    // A busy store lets these wait. Commits and small writes must not wait behind them.
+                    RawPutRequest or RawBatchPutRequest or PrewriteRequest when bytes > LargeWriteBytes => _largeWrites,
                     _ => _writes,
                 }
             ).Value;
 
         public async ValueTask DisposeAsync()
         {
-            foreach (var connection in new[] { _reads, _writes, _scans, _locks }.Where(c => c.IsValueCreated))
+            foreach (
+                var connection in new[] { _reads, _writes, _largeWrites, _scans, _locks }.Where(c => c.IsValueCreated)
+            )
                 await connection.Value.DisposeAsync().ConfigureAwait(false);
         }
     }

@@ -40,6 +40,7 @@ internal sealed class StoreConnection : IAsyncDisposable
     private readonly Task _running;
     private volatile GrpcConnection _connection;
     private volatile bool _isClosed;
+    private volatile bool _isStreaming;
     private ulong _lastId;
     private int _queued;
     private int _inProgress;
@@ -77,6 +78,11 @@ internal sealed class StoreConnection : IAsyncDisposable
         _running = Task.Run(RunAsync);
     }
 
+    public TimeProvider Time => _options.TimeProvider;
+
+    /// <summary>Whether a stream is open, so that waiting requests will get their turn.</summary>
+    public bool IsStreaming => _isStreaming;
+
     private bool HasWaitingRequests =>
         Volatile.Read(ref _calls) > 0 || !_unanswered.IsEmpty || _waiting.Reader.TryPeek(out _);
 
@@ -93,6 +99,7 @@ internal sealed class StoreConnection : IAsyncDisposable
     /// </summary>
     public void Send(StreamedRequest request)
     {
+        request.Attempt.CountOnly(request.CountedTime);
         Interlocked.Increment(ref _inProgress);
         Interlocked.Increment(ref _queued);
         if (!_waiting.Writer.TryWrite(request))
@@ -157,7 +164,7 @@ internal sealed class StoreConnection : IAsyncDisposable
     private async Task StreamAsync(GrpcConnection connection)
     {
         using var end = new CancellationTokenSource();
-        var isConnected = false;
+
         var receiving = Task.CompletedTask;
         Exception? failure = null;
         try
@@ -169,13 +176,15 @@ internal sealed class StoreConnection : IAsyncDisposable
                 // Write an empty batch first. That completes once there is a connection; until then, no request has
                 // been sent.
                 await call.RequestStream.WriteAsync(new BatchCommandsRequest()).ConfigureAwait(false);
-                isConnected = true;
+                _isStreaming = true;
                 while (await _waiting.Reader.WaitToReadAsync(end.Token).ConfigureAwait(false))
                 {
                     await GatherAsync().ConfigureAwait(false);
                     var batch = TakeBatch();
-                    if (batch.RequestIds.Count > 0)
-                        await call.RequestStream.WriteAsync(batch).ConfigureAwait(false);
+                    if (batch.RequestIds.Count == 0)
+                        continue;
+                    await call.RequestStream.WriteAsync(batch).ConfigureAwait(false);
+                    MarkWritten(batch);
                 }
             }
             catch (Exception e) when (GrpcConnection.IsEndOfStream(e))
@@ -200,8 +209,9 @@ internal sealed class StoreConnection : IAsyncDisposable
 
         Fail(
             _isClosed ? Closed() : connection.Unreachable(failure ?? new IOException("the stream has ended")),
-            includingWaiting: !isConnected
+            includingWaiting: !_isStreaming
         );
+        _isStreaming = false;
     }
 
     /// <summary>
@@ -227,9 +237,16 @@ internal sealed class StoreConnection : IAsyncDisposable
         )
         {
             Interlocked.Decrement(ref _queued);
+            if (next.Attempt.IsNearlyOver)
+            {
+                next.Fail(
+                    new NodeUnreachableException(_address, "the request has waited too long to be sent", isBusy: true)
+                );
+                continue;
+            }
             if (!next.Delivery.TryMarkSent())
                 continue;
-            bytes += next.Request.CalculateSize();
+            bytes += next.Bytes;
             next.Id = ++_lastId;
             _unanswered.TryAdd(next.Id, next);
             if (next.IsDecided)
@@ -239,6 +256,16 @@ internal sealed class StoreConnection : IAsyncDisposable
         }
 
         return batch;
+    }
+
+    private void MarkWritten(BatchCommandsRequest batch)
+    {
+        var now = Time.GetTimestamp();
+        foreach (var id in batch.RequestIds)
+        {
+            if (_unanswered.TryGetValue(id, out var request))
+                request.MarkWritten(now);
+        }
     }
 
     /// <param name="end">Cancelled when no more answers can arrive.</param>

@@ -4,21 +4,45 @@ using TiKvActors.Protocol.Routing;
 namespace TiKvActors.Client.Transport;
 
 /// <summary>A request on the stream of a <see cref="StoreConnection"/>. Thread-safe.</summary>
+/// <param name="bytes">The size of the request.</param>
 /// <param name="pending">The limit that counts this request until its caller resumes.</param>
 internal sealed class StreamedRequest(
     IRegionRequest request,
+    int bytes,
     Delivery delivery,
+    CallAttempt attempt,
     PendingLimit pending,
     StoreConnection connection,
     ICallerQueue callers
 ) : QueuedResult<IRegionResponse>(callers)
 {
+    private long _writtenAt;
+
     public IRegionRequest Request => request;
+
+    public int Bytes => bytes;
 
     public Delivery Delivery => delivery;
 
+    public CallAttempt Attempt => attempt;
+
     /// <summary>The id of the request on the connection; 0 until it is sent.</summary>
     public ulong Id { get; set; }
+
+    /// <summary>Notes that the last byte of the request has passed the store's flow control.</summary>
+    public void MarkWritten(long timestamp) => Volatile.Write(ref _writtenAt, timestamp);
+
+    /// <summary>
+    /// Returns the time that counts against the attempt's timeout. Waiting for a turn on a working stream doesn't
+    /// count, but waiting for a connection does.
+    /// </summary>
+    public TimeSpan CountedTime()
+    {
+        var writtenAt = Volatile.Read(ref _writtenAt);
+        if (writtenAt != 0)
+            return connection.Time.GetElapsedTime(writtenAt);
+        return connection.IsStreaming ? TimeSpan.Zero : attempt.Timeout;
+    }
 
     public void GiveUp(CancellationToken token)
     {
