@@ -76,7 +76,11 @@ public sealed class SilenceTests(SilenceTests.Node node) : IClassFixture<Silence
                     new GrpcService(Tikv.Descriptor, binder =>
                         Tikv.BindService(
                             binder,
-                            new KvService(actors, new StoreCallRules(0, new Redirections(TimeProvider.System)))
+                            new KvService(
+                                actors,
+                                new StoreCallRules(0, new Redirections(TimeProvider.System)),
+                                new LargeBatches(1 << 20, TimeProvider.System)
+                            )
                         )
                     ),
                     new GrpcService(PD.Descriptor, binder =>

@@ -53,6 +53,7 @@ internal sealed class GrpcNode : IAsyncDisposable
     private readonly Func<ActorSystem> _system;
     private readonly GrpcNodeSettings _settings;
     private readonly StoreCallRules _rules;
+    private readonly LargeBatches _largeBatches;
     private readonly NodeAccess _access;
     private GrpcServer? _store;
     private Task _registration = Task.CompletedTask;
@@ -63,6 +64,7 @@ internal sealed class GrpcNode : IAsyncDisposable
         _system = system;
         _settings = settings;
         _access = access;
+        _largeBatches = new LargeBatches(settings.LargeBatchesBytes, TimeProvider.System);
         _rules = new StoreCallRules(settings.MaxResponseBytes, _redirections);
     }
 
@@ -205,7 +207,7 @@ internal sealed class GrpcNode : IAsyncDisposable
 
     private GrpcService[] StoreServices(NodeActors actors, NodeAccess? access)
     {
-        var service = new KvService(actors, _rules, access);
+        var service = new KvService(actors, _rules, _largeBatches, access);
         return
         [
             new GrpcService(TikvRpc.Descriptor, binder => TikvRpc.BindService(binder, service)),
@@ -300,6 +302,7 @@ internal sealed class GrpcNode : IAsyncDisposable
         await Task.WhenAll(_otherServers.Select(s => s.DisposeAsync().AsTask()).Append(CloseStoreAsync()))
             .ConfigureAwait(false);
         await Task.WhenAll(_registration, Serving).ConfigureAwait(false);
+        _largeBatches.Dispose();
     }
 
     private async Task CloseStoreAsync()

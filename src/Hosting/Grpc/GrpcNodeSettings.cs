@@ -46,6 +46,9 @@ internal sealed record GrpcNodeSettings(
     /// <summary>The value of <c>tikv.access.max-staleness</c>.</summary>
     public TimeSpan MaxGrantStaleness { get; private init; }
 
+    /// <summary>The value of <c>max-large-batches-size</c>.</summary>
+    public long LargeBatchesBytes { get; private init; }
+
     private string AdvertisedHost { get; init; } = "";
 
     private int? AdvertisedPdPort { get; init; }
@@ -69,7 +72,9 @@ internal sealed record GrpcNodeSettings(
             ? publicName
             : actorHost;
         var host = config.Text("host");
-        var receiving = config.Size("max-receiving-size", auto: ResourceBudget.From(system).ReceivingBytes);
+        var budget = ResourceBudget.From(system);
+        var largeBatches = Math.Min(budget.RequestBytes / 2, (8L << 20) * Environment.ProcessorCount);
+        var receiving = config.Size("max-receiving-size", auto: budget.ReceivingBytes);
         var access = new SettingsSection(system.WithFallback(Reference), "tikv.access");
         var staleness = access.Time("max-staleness");
         if (staleness < _minStaleness)
@@ -101,6 +106,7 @@ internal sealed record GrpcNodeSettings(
                 _ => host,
             },
             MaxGrantStaleness = staleness,
+            LargeBatchesBytes = config.Size("max-large-batches-size", auto: largeBatches),
             AdvertisedPdPort = Port("advertised-pd-port"),
             AdvertisedStorePort = Port("advertised-port"),
             AdvertisedStatusPort = Port("advertised-status-port"),

@@ -159,6 +159,9 @@ internal sealed class GrpcServer : IAsyncDisposable
     private static void Limit(KestrelServerLimits limits, GrpcSettings settings)
     {
         limits.Http2.MaxStreamsPerConnection = settings.MaxStreamsPerConnection;
+        // A stream that waits unread (LargeBatches) must leave room for other calls, such as a client's health checks.
+        // Kestrel renews a window only after half of it was read.
+        limits.Http2.InitialConnectionWindowSize = 5 * limits.Http2.InitialStreamWindowSize;
         limits.Http2.KeepAlivePingDelay = settings.KeepAliveTime;
         limits.Http2.KeepAlivePingTimeout = settings.KeepAliveTimeout;
         // Clients keep connections open without calls. Pings find those that are lost.

@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using System.Threading.Channels;
 using Akka.Actor;
 using Grpc.Core;
@@ -28,6 +29,7 @@ internal sealed class BatchStream
     )>(new UnboundedChannelOptions { SingleReader = true, SingleWriter = true });
     private readonly SemaphoreSlim _room = new(0);
     private readonly ResponseBacklog _backlog = new();
+    private readonly ConcurrentDictionary<ulong, IDisposable> _turns = new();
     private readonly MemoryAccount _memory;
     private readonly IActorRef _kv;
     private readonly IActorRef _actor;
@@ -51,6 +53,21 @@ internal sealed class BatchStream
             // This is how Akka refuses new actors once the system has begun to stop. It can't be asked beforehand.
             throw RpcErrors.Unavailable(Stopped);
         }
+    }
+
+    /// <summary>
+    /// Ends a turn of <see cref="LargeBatches"/> when the batch's largest request is answered. Call it before the batch
+    /// is submitted.
+    /// </summary>
+    public void EndWhenAnswered(BatchCommandsRequest batch, IDisposable turn)
+    {
+        var requests = batch
+            .RequestIds.Zip(batch.Requests, (id, request) => (Id: id, Bytes: request.CalculateSize()))
+            .ToList();
+        if (requests.Count == 0)
+            turn.Dispose();
+        else
+            _turns[requests.MaxBy(request => request.Bytes).Id] = turn;
     }
 
     /// <param name="refusals">The answers to further requests, which don't go to the gateway.</param>
@@ -104,6 +121,11 @@ internal sealed class BatchStream
 
     private void Enqueue(MeteredResponses responses)
     {
+        foreach (var id in responses.Batch.RequestIds)
+        {
+            _turns.TryRemove(id, out var turn);
+            turn?.Dispose();
+        }
         var bytes = _backlog.Add(responses.Batch, out var areReadsRefused);
         if (areReadsRefused)
         {

@@ -13,7 +13,12 @@ namespace TiKvActors.Hosting.Grpc.Services;
 /// <param name="access">
 /// Checks the requests in batches; <see cref="CallGuard"/> checks all others. Null: none are checked.
 /// </param>
-internal sealed class KvService(NodeActors actors, StoreCallRules rules, NodeAccess? access = null) : Tikv.TikvBase
+internal sealed class KvService(
+    NodeActors actors,
+    StoreCallRules rules,
+    LargeBatches largeBatches,
+    NodeAccess? access = null
+) : Tikv.TikvBase
 {
     /// <summary>
     /// A refusal is a hundred times as large as the smallest request, so a batch may cause only this many.
@@ -228,8 +233,13 @@ internal sealed class KvService(NodeActors actors, StoreCallRules rules, NodeAcc
     )
     {
         var caller = Callers.Of(context.GetHttpContext());
-        while (await requests.MoveNext(cancellation).ConfigureAwait(false))
+        var body = context.GetHttpContext().Request.BodyReader;
+        while (true)
         {
+            var turn = await largeBatches.WaitForTurnAsync(body, cancellation).ConfigureAwait(false);
+            var hasBatch = await requests.MoveNext(cancellation).ConfigureAwait(false);
+            if (!hasBatch)
+                break;
             var (batch, refusals) = Screen(caller, requests.Current);
             var left = CallTime.Of(context).Left;
             foreach (var request in batch.Requests)
@@ -238,6 +248,8 @@ internal sealed class KvService(NodeActors actors, StoreCallRules rules, NodeAcc
                     rules.Prepare(message, left);
             }
 
+            if (turn is not null)
+                stream.EndWhenAnswered(batch, turn);
             await stream.SubmitAsync(batch, cancellation, refusals).ConfigureAwait(false);
         }
 
