@@ -95,6 +95,7 @@ public sealed partial class DataEngine : IDataEngine
             databaseOptions,
             [.. families.Select(f => (ColumnFamilies.NameOf(f), Handle(f)))]
         );
+        Backlog = new EngineBacklog(path, Counters, settings);
         Space = new DataSpace(this, expiry);
         Pins = new PinnedSnapshots(this, options.Time);
     }
@@ -234,6 +235,11 @@ public sealed partial class DataEngine : IDataEngine
     internal RocksDb Db => _db;
 
     internal UseGate Gate => _gate;
+
+    internal EngineBacklog Backlog { get; }
+
+    /// <inheritdoc cref="CallWatch.Restart"/>
+    internal void RestartTimeouts() => _watch.Restart();
 
     /// <exception cref="ObjectDisposedException">The engine is closed. A batch can outlive it.</exception>
     internal ColumnFamilyHandle Handle(ColumnFamily family)

@@ -34,6 +34,13 @@ internal sealed class CallWatch : IDisposable
 
     public void End(long call) => _started.TryRemove(call, out _);
 
+    /// <summary>Lets the time of all running calls begin anew.</summary>
+    public void Restart()
+    {
+        foreach (var (call, started) in _started)
+            _started.TryUpdate(call, _time.GetTimestamp(), started);
+    }
+
     public void Dispose() => _timer.Dispose();
 
     private void CheckOldestCall()

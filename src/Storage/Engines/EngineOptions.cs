@@ -10,6 +10,11 @@ internal static class EngineOptions
 {
     public const int BlockBytes = 16 << 10;
 
+    // Where RocksDB begins to stall writes. That also holds up commits and Raft, so these are above RocksDB's defaults,
+    // and the store slows new data down well before (EngineBacklog).
+    public const int StallLevel0Files = 36;
+    public const long StallPendingBytes = 256L << 30;
+
     private const int TableFormatVersion = 5;
     private const int BytesPerSync = 1 << 20;
 
@@ -64,6 +69,10 @@ internal static class EngineOptions
             .SetTargetFileSizeBase((ulong)settings.TableFileBytes)
             .SetWriteBufferSize((ulong)settings.WriteBufferBytes)
             .SetMaxWriteBufferNumber(settings.MaxWriteBuffers)
+            .SetLevel0SlowdownWritesTrigger(StallLevel0Files)
+            .SetLevel0StopWritesTrigger(2 * StallLevel0Files)
+            .SetSoftPendingCompactionBytesLimit(StallPendingBytes)
+            .SetHardPendingCompactionBytesLimit(4 * StallPendingBytes)
             .SetLevelCompactionDynamicLevelBytes(true)
             .SetCompressionPerLevel(_compressionPerLevel, (ulong)_compressionPerLevel.Length);
 

@@ -16,6 +16,9 @@ internal sealed class GroupCommit : IDisposable
     // A batch keeps its memory for reuse unless it has grown beyond this size.
     private const long KeptBatchBytes = 8L << 20;
 
+    /// <summary>A write must end before the circuit breaker of Akka.Persistence gives it up.</summary>
+    private static readonly TimeSpan _maxExcusedTime = TimeSpan.FromSeconds(30);
+
     private readonly Action<WriteBatch> _commit;
     private readonly Action<JournalFailedException> _failed;
     private readonly TimeProvider _time;
@@ -29,6 +32,7 @@ internal sealed class GroupCommit : IDisposable
     private Batch? _spare;
     private Batch? _committing;
     private JournalFailedException? _failure;
+    private long _timeoutBegan;
     private bool _closing;
     private GroupCommitCounters _counters;
 
@@ -71,13 +75,25 @@ internal sealed class GroupCommit : IDisposable
         }
     }
 
-    /// <summary>How long the current write has taken so far; zero if there is none.</summary>
+    /// <summary>
+    /// How long the current write has taken so far, or since <see cref="RestartTimeout"/>; zero if there is none.
+    /// </summary>
     public TimeSpan Stall
     {
         get
         {
             lock (_gate)
-                return _committing is null ? TimeSpan.Zero : _time.GetElapsedTime(_committing.StartedAt);
+                return _committing is null ? TimeSpan.Zero : _time.GetElapsedTime(_timeoutBegan);
+        }
+    }
+
+    /// <summary>Lets the time of the current write begin anew, because it doesn't wait for a disk that hangs.</summary>
+    public void RestartTimeout()
+    {
+        lock (_gate)
+        {
+            if (_committing is not null && _time.GetElapsedTime(_committing.StartedAt) < _maxExcusedTime)
+                _timeoutBegan = _time.GetTimestamp();
         }
     }
 
@@ -193,6 +209,7 @@ internal sealed class GroupCommit : IDisposable
                 return null;
             _committing = _filling;
             _committing.StartedAt = _time.GetTimestamp();
+            _timeoutBegan = _committing.StartedAt;
             _filling = _spare ?? new Batch();
             _spare = null;
             return _committing;

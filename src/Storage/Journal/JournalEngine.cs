@@ -70,6 +70,7 @@ public sealed partial class JournalEngine
         }
         Files = new EngineFiles(_db, _gate, path, [_db.GetDefaultColumnFamily()]);
         Counters = new EngineCounters(_db, _gate, databaseOptions, [("default", _db.GetDefaultColumnFamily())]);
+        Backlog = new EngineBacklog(path, Counters, settings);
         ReplayChunkEvents = options.Settings.ReplayChunkEvents;
         _commits = new GroupCommit(
             $"journal {Path.GetFileName(Path.GetDirectoryName(path))}",
@@ -89,6 +90,8 @@ public sealed partial class JournalEngine
     internal RocksDb Db => _db;
 
     internal JournalHistory History { get; }
+
+    internal EngineBacklog Backlog { get; }
 
     /// <summary>
     /// Completes with the first write that fails or times out. From then on every write fails. The store has to close
@@ -161,6 +164,9 @@ public sealed partial class JournalEngine
     /// <inheritdoc cref="EngineFiles.Compact"/>
     public bool Compact(Func<bool> mustStop) =>
         Files.Compact(_db.GetDefaultColumnFamily(), Keys.JournalStart, Keys.JournalEnd, mustStop);
+
+    /// <inheritdoc cref="GroupCommit.RestartTimeout"/>
+    internal void RestartTimeout() => _commits.RestartTimeout();
 
     internal void WriteIdentity(StoreIdentity identity)
     {

@@ -50,6 +50,11 @@ public sealed record ResourceBudget(long MemoryBytes, long HeapBytes, long Table
     /// <summary>The log entries that leaders keep for followers that are behind.</summary>
     public long CachedLogBytes => HeapBytes / 16;
 
+    /// <summary>
+    /// The leaders' log entries that wait for the journal or an applier. Followers get twice as much.
+    /// </summary>
+    public long BacklogBytes => Math.Clamp(HeapBytes / 16, 64 * MiB, 256 * MiB);
+
     /// <summary>The pessimistic locks that leaders keep only in memory.</summary>
     public long LockBytes => Math.Min(HeapBytes / 32, 100 * MiB);
 
