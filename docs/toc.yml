@@ -51,6 +51,7 @@
   items:
     - href: internals/architecture.md
     - href: internals/performance.md
+    - href: internals/overload.md
     - href: internals/wire.md
     - href: internals/leases.md
     - href: internals/table-files.md

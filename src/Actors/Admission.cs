@@ -17,11 +17,14 @@ internal sealed class Admission(int limit, long byteLimit = long.MaxValue)
     /// <summary>The highest number of requests that were in flight at the same time.</summary>
     public int Peak => Volatile.Read(ref _peak);
 
-    public bool TryEnter(int bytes = 0)
+    /// <param name="leavesRoom">True if the request must leave the last eighth of both limits to others.</param>
+    public bool TryEnter(int bytes = 0, bool leavesRoom = false)
     {
+        var maxRequests = leavesRoom ? limit - (limit / 8) : limit;
+        var maxBytes = leavesRoom ? byteLimit - (byteLimit / 8) : byteLimit;
         var inFlight = Interlocked.Increment(ref _inFlight);
         var total = Interlocked.Add(ref _bytes, bytes);
-        if (inFlight > limit || (total > byteLimit && total != bytes))
+        if (inFlight > maxRequests || (total > maxBytes && total != bytes))
         {
             Leave(bytes);
             return false;

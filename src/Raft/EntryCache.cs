@@ -5,7 +5,7 @@ namespace TiKvActors.Raft;
 /// <summary>The newest entries of the log, without gaps, in a ring buffer that knows its size in bytes.</summary>
 internal sealed class EntryCache(ulong firstIndex)
 {
-    private Entry[] _ring = new Entry[16];
+    private Slot[] _ring = new Slot[16];
     private int _head;
 
     /// <summary>Index of the oldest entry held; one past the log's end if there is none.</summary>
@@ -17,7 +17,7 @@ internal sealed class EntryCache(ulong firstIndex)
 
     public ulong NextIndex => FirstIndex + (ulong)Count;
 
-    public Entry this[ulong index] => _ring[(_head + (int)(index - FirstIndex)) & (_ring.Length - 1)];
+    public Entry this[ulong index] => SlotOf(index).Entry;
 
     /// <summary>
     /// Returns the size with which an entry counts towards every limit: its payload and a fixed overhead.
@@ -32,7 +32,8 @@ internal sealed class EntryCache(ulong firstIndex)
         );
         if (Count == _ring.Length)
             Grow();
-        _ring[(_head + Count) & (_ring.Length - 1)] = entry;
+        var offset = _ring[_head].Offset + Bytes;
+        _ring[(_head + Count) & (_ring.Length - 1)] = new Slot(entry, offset);
         Count++;
         Bytes += SizeOf(entry);
     }
@@ -58,7 +59,7 @@ internal sealed class EntryCache(ulong firstIndex)
 
     public void Reset(ulong firstIndex)
     {
-        _ring = new Entry[16];
+        _ring = new Slot[16];
         _head = 0;
         Count = 0;
         Bytes = 0;
@@ -83,18 +84,31 @@ internal sealed class EntryCache(ulong firstIndex)
         return entries;
     }
 
+    /// <summary>Returns the size of the entries that are held after an index.</summary>
+    public long BytesAfter(ulong index)
+    {
+        if (index < FirstIndex)
+            return Bytes;
+        return index + 1 < NextIndex ? Bytes - (SlotOf(index + 1).Offset - _ring[_head].Offset) : 0;
+    }
+
+    private Slot SlotOf(ulong index) => _ring[(_head + (int)(index - FirstIndex)) & (_ring.Length - 1)];
+
     private void Forget(int slot)
     {
-        Bytes -= SizeOf(_ring[slot]);
-        _ring[slot] = null!;
+        Bytes -= SizeOf(_ring[slot].Entry);
+        _ring[slot] = default;
     }
 
     private void Grow()
     {
-        var larger = new Entry[_ring.Length * 2];
+        var larger = new Slot[_ring.Length * 2];
         for (var i = 0; i < Count; i++)
             larger[i] = _ring[(_head + i) & (_ring.Length - 1)];
         _ring = larger;
         _head = 0;
     }
+
+    /// <param name="Offset">The size of the earlier entries, counted from any origin.</param>
+    private readonly record struct Slot(Entry Entry, long Offset);
 }

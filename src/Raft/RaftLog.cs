@@ -71,6 +71,10 @@ internal sealed class RaftLog
 
     public long CachedBytes => _cache.Bytes;
 
+    /// <summary>The size of the entries in memory that are not durable, or committed and not handed out.</summary>
+    public long BacklogBytes =>
+        _cache.BytesAfter(HandedOut) - _cache.BytesAfter(Committed) + _cache.BytesAfter(Math.Max(Committed, _durable));
+
     public ulong? TermAt(ulong index)
     {
         if (index == TruncatedIndex)

@@ -125,6 +125,11 @@ public sealed partial class RaftNode
     /// <summary>Index of the last entry that compaction or a snapshot removed.</summary>
     public ulong TruncatedIndex => _log.TruncatedIndex;
 
+    /// <summary>
+    /// The size of the entries in memory that wait to be written or applied. It falls to 0 without any message.
+    /// </summary>
+    public long BacklogBytes => _log.BacklogBytes + _applyingBytes;
+
     /// <summary>The configuration as applied. A fresh copy.</summary>
     public ConfState ConfState => _group.ToConfState();
 

@@ -109,6 +109,14 @@ public sealed record PeerConfig
     /// </summary>
     public int MergeTimeoutTicks { get; init; } = 50;
 
+    /// <summary>How far the store is behind its writes. All peers of a store share it.</summary>
+    public StorePressure Pressure { get; init; } = new();
+
+    /// <summary>
+    /// How long a write may wait for a region or store that is behind. Well below the timeouts of clients.
+    /// </summary>
+    public TimeSpan MaxThrottleTime { get; init; } = TimeSpan.FromSeconds(1);
+
     /// <summary>How long a busy peer asks clients to wait before they try again.</summary>
     public TimeSpan BusyBackoff { get; init; } = TimeSpan.FromMilliseconds(50);
 

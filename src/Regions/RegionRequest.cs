@@ -40,6 +40,11 @@ public abstract class RegionRequest(Context context, TimeSpan deadline)
     /// </summary>
     public IReadOnlyDictionary<ByteString, LockRecord>? MemoryLocks { get; set; }
 
+    /// <summary>
+    /// The size of the data that the request may add. A store that is behind lets it wait, unless this is 0.
+    /// </summary>
+    public virtual int AddedBytes => 0;
+
     /// <returns>Null if every key that the request touches lies in the region, else <c>key_not_in_region</c>.</returns>
     public abstract Error? CheckKeys(Region region);
 
@@ -159,6 +164,8 @@ public abstract class WriteRequest(Context context, TimeSpan deadline) : RegionR
     /// True for the packed rows of an import. They need no latches, because the region is closed to all other writes.
     /// </summary>
     public virtual bool IsImport => false;
+
+    public override int AddedBytes => IsImport || Mutations.Any(m => m.Put is not null) ? Bytes : 0;
 
     public abstract void Succeed();
 

@@ -75,6 +75,22 @@ public class SimulationTests
         Assert.True(coverage["splits by size"] > 10, $"{coverage}");
     }
 
+    [Fact]
+    public void Simulation_of_overloaded_stores_finds_no_violation()
+    {
+        var level = SimLevel.Of("stores");
+        var coverage = new Coverage();
+        for (var seed = 1; seed <= Tier.Count(30, full: 500); seed++)
+        {
+            var result = level.Run(seed, "stores-overload", level.DefaultSteps, null);
+            coverage.Add(result.Coverage);
+            Assert.True(result.Failure is null, $"seed {seed}: {result.Failure}");
+        }
+
+        Assert.True(coverage["overload: leaders are full"] > 0, $"{coverage}");
+        Assert.True(coverage["overload: followers are full"] > 0, $"{coverage}");
+    }
+
     [Theory]
     [InlineData("stores")]
     [InlineData("merges")]

@@ -9,6 +9,7 @@ using TiKvActors.Protocol.Errors;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Tikvpb;
 using TiKvActors.Regions;
+using TiKvActors.Regions.Access;
 using TiKvActors.Regions.Monitoring.Requests;
 using TiKvActors.Regions.Peers;
 using TiKvActors.Regions.Transactions;
@@ -219,7 +220,7 @@ internal sealed class RequestGateway : UntypedActor
             }
 
             var bytes = message.CalculateSize();
-            if (!_admission.TryEnter(bytes))
+            if (!_admission.TryEnter(bytes, leavesRoom: PilesUp(message)))
             {
                 responder.Respond(Busy(message, $"this node already has {_admission.InFlight} requests in progress"));
                 return;
@@ -278,6 +279,18 @@ internal sealed class RequestGateway : UntypedActor
         if (services.ApiVersion != APIVersion.V1 || _firstWrites.Admit(message, request, scope, services))
             Submit(request);
     }
+
+    /// <summary>
+    /// Returns whether an overloaded store has many such requests. They must not crowd out gets, commits and deletions.
+    /// </summary>
+    private static bool PilesUp(IRegionRequest message) =>
+        StoreRequest.AddsData(message)
+        || message
+            is PessimisticLockRequest
+                or IScanRequest
+                or RawBatchScanRequest
+                or Protocol.IBulkRequest
+                or Protocol.Coprocessorpb.Request;
 
     private void Submit(RegionRequest request)
     {

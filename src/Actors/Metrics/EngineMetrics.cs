@@ -38,7 +38,7 @@ internal sealed class EngineMetrics(Func<StoreEngines?> engines)
         );
         metrics.Gauge(
             "tikv.engine.num_files_at_level",
-            "Table files. RocksDB slows writes down at 20 files in level 0",
+            "Table files. The store slows writes down above 18 files in level 0",
             () =>
                 Enumerable
                     .Range(0, Levels)

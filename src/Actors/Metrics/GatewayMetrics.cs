@@ -15,6 +15,11 @@ internal static class GatewayMetrics
         metrics.Gauge("tikv.gateway.response_bytes", "Memory of the responses that are being built or sent", () =>
             responses.Bytes
         );
+        metrics.Gauge(
+            "tikv.store.write_pressure",
+            "How far the store is behind its writes. Above 0 it slows new data down",
+            () => node()?.Services?.PeerConfig.Pressure.Level ?? 0
+        );
         metrics.Counter(
             "tikv.process.refused_connections",
             "Connections that the process refused because file descriptors were short",

@@ -281,6 +281,7 @@ internal sealed class TikvNode : UntypedActor, IWithTimers
             ),
             "disk"
         );
+        Start(BacklogWatch.Props(node), "backlog");
         Start(SpaceKeeper.Props(node, _settings.Disk, _extension.FreeSpace), "space");
         if (opened.MemberId is { } member)
             node.MetaGroup = Start(MetaGroup.Props(_settings, node, member, _extension.Address), "meta");

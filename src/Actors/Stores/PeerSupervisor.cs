@@ -177,7 +177,8 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
         counters.DamagedReplicas = 0;
         var reader = Reader.Props(clock, queues);
         var raft = _settings.Peer.Raft with { CachedLogShare = _cachedLog };
-        var peerConfig = (_settings.Peer with { StoreId = storeId, Raft = raft }).In(topology);
+        var pressure = new StorePressure(_settings.Budget.BacklogBytes);
+        var peerConfig = (_settings.Peer with { StoreId = storeId, Raft = raft, Pressure = pressure }).In(topology);
         _services = new StoreServices
         {
             StoreId = storeId,

@@ -70,6 +70,7 @@ public sealed class Peer
         OutgoingSnapshots = new OutgoingSnapshots(Replica, Raft, config);
         _sender = new RaftSender(Replica, Raft, OutgoingSnapshots, initial.Segments);
         Storage = new PeerStorage(Replica, Raft, _sender, initial);
+        Backlog = new PeerBacklog(Raft, config.Pressure);
         Validator = new RequestValidator(Replica, Raft);
         Requests = new PeerRequests(Replica, Raft, Validator, _sender, random);
         IncomingSnapshot = new IncomingSnapshot(Replica, Raft, Requests);
@@ -95,6 +96,8 @@ public sealed class Peer
 
     public OutgoingSnapshots OutgoingSnapshots { get; }
 
+    internal PeerBacklog Backlog { get; }
+
     internal PeerSplit Split { get; }
 
     internal PeerMerge Merge { get; }
@@ -119,7 +122,18 @@ public sealed class Peer
 
     // ---- requests and messages
 
-    public void Submit(RegionRequest request, TimeSpan now)
+    public void Submit(RegionRequest request, TimeSpan now) => Submit(request, now, wasThrottled: false);
+
+    /// <summary>
+    /// Submits the writes whose wait is over. They are checked again, because the region may have changed.
+    /// </summary>
+    private void ReleaseThrottled(TimeSpan now)
+    {
+        while (Requests.Throttle.TakeNext(now) is { } write)
+            Submit(write, now, wasThrottled: true);
+    }
+
+    private void Submit(RegionRequest request, TimeSpan now, bool wasThrottled)
     {
         if (PeerReads.IsStaleRead(request))
         {
@@ -149,7 +163,9 @@ public sealed class Peer
                 Requests.Reads.Submit(read);
                 break;
             case WriteRequest or LatchedRequest or MetaWriteRequest:
-                Requests.SubmitWrite(request);
+                var mayGoOn = wasThrottled || Requests.Throttle.Admit(request, now);
+                if (mayGoOn)
+                    Requests.SubmitWrite(request);
                 break;
             case SplitRequest split:
                 Split.Submit(split);
@@ -223,6 +239,8 @@ public sealed class Peer
             Removal.ResetLeaderSilence();
 
         _sender.Remember(message.FromPeer);
+        if (Backlog.MustDrop(message.Message))
+            return;
         if (message.Message.MsgType == MessageType.MsgSnapshot)
             IncomingSnapshot.OnAnnounced(message, now);
         else if (!Requests.Reads.TryStep(message.Message, now))
@@ -268,6 +286,7 @@ public sealed class Peer
         Requests.Held.Tick();
         Raft.Tick(now);
         Requests.Tick(now);
+        ReleaseThrottled(now);
         Removal.CheckLeaderSilence(IncomingSnapshot.IsPulling);
         Transfer.ContinueHandOver();
         if (IsLeader)
@@ -328,6 +347,7 @@ public sealed class Peer
             HandleReady(Raft.TakeReady(), now);
         IncomingSnapshot.ForgetIfUnused(couldPersist);
 
+        Backlog.Update();
         var output = Replica.TakeOutput();
         output.Transactions = Requests.Scheduler.TakeOutput();
         return output;
@@ -390,6 +410,7 @@ public sealed class Peer
     {
         Requests.Proposals.EnterStage(Storage.InFlight?.Entries ?? [], RequestStage.Commit);
         Storage.Persisted(sequenceNr);
+        Backlog.Update();
     }
 
     /// <summary>
@@ -413,6 +434,7 @@ public sealed class Peer
         Requests.Proposals.OnSnapshotInstalled();
         IncomingSnapshot.OnInstalled();
         Storage.Installed(sequenceNr);
+        Backlog.Update();
     }
 
     /// <summary>
@@ -435,6 +457,8 @@ public sealed class Peer
         Replica.AppliedIndex = appliedIndex;
         Raft.AdvanceApplied(appliedIndex);
         Requests.OnApplied(effects, locks, now);
+        Backlog.Update();
+        ReleaseThrottled(now);
     }
 
     private void TakeEffect(ApplyEffect effect)

@@ -29,6 +29,7 @@ public sealed class PeerRequests : IReplicatedRegion
         Scheduler = new TxnScheduler(this, replica.Config);
         Reads = new PeerReads(replica, raft, validator, Scheduler, sender, random);
         Proposals = new ProposalQueue(replica, raft, Scheduler);
+        Throttle = new WriteThrottle(replica, Proposals);
         Proposer = new Proposer(replica, raft, Scheduler, Proposals);
     }
 
@@ -40,17 +41,23 @@ public sealed class PeerRequests : IReplicatedRegion
 
     internal ProposalQueue Proposals { get; }
 
+    internal WriteThrottle Throttle { get; }
+
     internal Proposer Proposer { get; }
 
     public bool HasOutput => Proposer.OpenBatch.Count > 0 || Held.MustRelease || Reads.HasNew || Scheduler.HasOutput;
 
     public bool NeedsTicks =>
-        Reads.NeedsTicks || !Scheduler.IsIdle || (!_raft.IsLeader && !Proposals.IsEmpty) || !Held.IsEmpty;
+        Reads.NeedsTicks
+        || !Scheduler.IsIdle
+        || (!_raft.IsLeader && !Proposals.IsEmpty)
+        || !Held.IsEmpty
+        || !Throttle.IsEmpty;
 
     /// <summary>Accepts a valid request that may write, unless too many writes wait.</summary>
     public void SubmitWrite(RegionRequest request)
     {
-        if (Proposals.CheckLoad(RequestValidator.BytesOf(request)) is { } busy)
+        if (Proposals.CheckLoad(request) is { } busy)
         {
             _replica.Reply(request, busy);
             return;
@@ -159,6 +166,7 @@ public sealed class PeerRequests : IReplicatedRegion
         requests.AddRange(Scheduler.StepDown(Proposals.Requests.ToHashSet()));
         foreach (var write in requests.OfType<WriteRequest>())
             Proposals.RemovePending(write);
+        requests.AddRange(Throttle.TakeAll());
         return requests;
     }
 

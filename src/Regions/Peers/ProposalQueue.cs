@@ -42,15 +42,27 @@ internal sealed class ProposalQueue(Replica replica, RaftNode raft, TxnScheduler
     public long PendingWriteBytes => _pendingWriteBytes + scheduler.PendingBytes;
 
     /// <summary>Refuses a new write if too many writes or too many bytes of writes wait here.</summary>
-    public Error? CheckLoad(int bytes)
+    public Error? CheckLoad(RegionRequest write)
     {
-        if (PendingWrites >= replica.Config.MaxPendingRequests)
+        if (Exceeds(PendingWrites + 1, replica.Config.MaxPendingRequests, write))
             return replica.Busy($"{replica.RegionName} already has {PendingWrites} waiting writes");
-        // An empty queue accepts a write of any allowed size.
-        if (PendingWrites > 0 && PendingWriteBytes + bytes > replica.Config.MaxPendingBytes)
+        if (!HasRoomFor(write))
             return replica.Busy($"{replica.RegionName} already has {PendingWriteBytes} bytes of waiting writes");
         return null;
     }
+
+    /// <summary>
+    /// Returns whether the size of a write fits. An empty queue accepts any allowed size. Commits and rollbacks always
+    /// fit, because prewrites are counted late and may exceed the limit.
+    /// </summary>
+    public bool HasRoomFor(RegionRequest write) =>
+        PendingWrites == 0
+        || write is LatchedRequest { AddsData: false }
+        || !Exceeds(PendingWriteBytes + RequestValidator.BytesOf(write), replica.Config.MaxPendingBytes, write);
+
+    /// <summary>Keeps the last eighth of a limit for the requests that release locks or delete data.</summary>
+    private static bool Exceeds(long amount, long limit, RegionRequest write) =>
+        amount > limit || (amount > limit - (limit / 8) && RequestValidator.AddsData(write));
 
     public void AddPending(RegionRequest write)
     {

@@ -60,7 +60,7 @@ public sealed class RequestValidator(Replica replica, RaftNode raft)
     /// Returns whether the request needs disk space. Deletions free space in the end, so a full disk does not stop
     /// them.
     /// </summary>
-    private static bool AddsData(RegionRequest request) =>
+    public static bool AddsData(RegionRequest request) =>
         request switch
         {
             WriteRequest write => write.IsImport || write.Mutations.Any(m => m.Put is not null),

@@ -73,6 +73,12 @@ internal sealed class SizeWatch(SplitSettings settings)
             )
         );
 
+    /// <summary>
+    /// How far the region has outgrown a split that is due: from 0 at twice the split size to 1 at 1 GiB more.
+    /// </summary>
+    public double SplitPressure =>
+        IsSplitDue ? Math.Clamp((_size.Bytes - (2.0 * settings.Bytes)) / (1 << 30), 0, 1) : 0;
+
     /// <summary>Forgets the size: the peer has become the leader, or the region's range may have changed.</summary>
     public void Reset()
     {

@@ -16,6 +16,16 @@ public sealed class AdmissionTests
         Assert.Equal(3, admission.InFlight);
     }
 
+    [Theory]
+    [InlineData(8, 1_000)]
+    [InlineData(1_000, 80)]
+    public void Requests_that_pile_up_leave_room_for_others(int limit, int byteLimit)
+    {
+        var admission = new Admission(limit, byteLimit);
+        Assert.Equal(7, Enumerable.Range(0, 20).Count(_ => admission.TryEnter(10, leavesRoom: true)));
+        Assert.True(admission.TryEnter(10));
+    }
+
     [Fact]
     public void Request_of_any_size_is_admitted_when_it_is_the_only_one()
     {

@@ -138,7 +138,10 @@ public sealed class MemoryTests(ITestOutputHelper print)
                 })
         );
         Assert.Equal(["busy", "written"], outcomes.Distinct().Order());
-        Assert.Null((await store.RawPutAsync(put)).RegionError);
+        await Eventually.TrueAsync(
+            async () => (await store.RawPutAsync(put)).RegionError is null,
+            "the store has caught up"
+        );
         Assert.Contains("plans with 691 MiB of memory: 86 MiB for the block cache", server[0].Output);
         await AssertUnharmedAsync(server);
     }

@@ -111,7 +111,15 @@ public sealed class PeerRequestTests
         var large = Enumerable.Range(0, 2).Select(i => TestWrite.Put(leader, $"k{i}", new string('x', 600))).ToArray();
         cluster.HoldJournal(leader.StoreId);
         cluster.Submit(leader, large);
+        Assert.False(large[1].Outcome.IsSettled);
+        cluster.Tick(10);
         Assert.Equal(RegionErrorKind.ServerIsBusy, large[1].Outcome.Kind);
+
+        var again = TestWrite.Put(leader, "k", new string('x', 600));
+        cluster.Submit(leader, again);
+        cluster.ReleaseJournal(leader.StoreId);
+        cluster.Run();
+        Assert.True(again.Outcome is { IsSettled: true, Error: null });
     }
 
     [Fact]

@@ -36,6 +36,10 @@ internal sealed class TestWrite(Context context, TimeSpan deadline, params Reque
 {
     public Outcome Outcome { get; } = new();
 
+    public bool Imports { get; init; }
+
+    public override bool IsImport => Imports;
+
     public override IReadOnlyList<Request> Mutations => mutations;
 
     public override int Bytes => mutations.Sum(m => (m.Put?.Key.Length ?? 0) + (m.Put?.Value.Length ?? 0));

@@ -154,6 +154,10 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
         Ranges = new RegionRanges();
         Progress = new ReadProgressTable();
         Counters = new StoreCounters();
+        Cluster.PeerConfigs[Id] = Cluster.PeerConfigs[Id] with
+        {
+            Pressure = new StorePressure(Cluster.Profile.BacklogBytes),
+        };
         Ticks = new StoreTicks(Cluster.Settings.TickInterval);
         _mailbox = NewMailbox();
         _slow = NewMailbox(() => 10 * DiskSlowness);
@@ -391,6 +395,11 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
 
     private void Tick()
     {
+        var pressure = Cluster.PeerConfigs[Id].Pressure;
+        if (pressure.Level > 1)
+            World.Coverage.Count("overload: leaders are full");
+        if (pressure.AreFollowersFull)
+            World.Coverage.Count("overload: followers are full");
         var stall = World.Now < DiskStall.Until ? World.Now - DiskStall.From : TimeSpan.Zero;
         foreach (var to in Liveness.TakeDueHeartbeats(stall))
             Cluster.Network.SendRaft(this, to, []);

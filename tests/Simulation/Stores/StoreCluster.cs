@@ -89,6 +89,7 @@ internal sealed class StoreCluster
             IdleLogEntries = world.Pick<ulong>([1, 8]),
             UndeterminedAfterTicks = world.Pick([3, 30]),
             MaxReadAhead = Timeout / 10,
+            MaxThrottleTime = Timeout / 2,
             Split = profile.SplitBytes == 0 ? new SplitSettings() : new SplitSettings { Bytes = profile.SplitBytes },
             MergeTimeoutTicks = profile.MergeWeight > 0 ? world.Pick([3, 30, 30]) : 30,
         };

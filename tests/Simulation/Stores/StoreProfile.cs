@@ -40,6 +40,9 @@ internal sealed record StoreProfile
     /// <summary>Regions with more data than this split automatically; 0 turns that off.</summary>
     public int SplitBytes { get; init; }
 
+    /// <summary>The size of unapplied entries at which a store counts as overloaded.</summary>
+    public long BacklogBytes { get; init; } = long.MaxValue;
+
     /// <summary>Whether the run has an <see cref="ImportRun"/>.</summary>
     public bool HasImports { get; init; }
 
@@ -111,6 +114,14 @@ internal sealed record StoreProfile
             NeedsName = true,
             SplitBytes = 60,
             SplitWeight = 1,
+            GetShare = 0.2,
+        },
+        new()
+        {
+            Name = "stores-overload",
+            NeedsName = true,
+            BacklogBytes = 200,
+            TransactionPairs = 1,
             GetShare = 0.2,
         },
         new()

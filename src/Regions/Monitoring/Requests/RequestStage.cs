@@ -12,6 +12,9 @@ public enum RequestStage
     /// <summary>Waits for the end of an election or of a leadership transfer.</summary>
     LeaderWait,
 
+    /// <summary>Waits because its region or store is behind with earlier writes.</summary>
+    Throttle,
+
     /// <summary>Waits for other writes to its keys.</summary>
     Latch,
 
@@ -56,6 +59,7 @@ internal static class RequestStages
         "queue",
         "route",
         "leader_wait",
+        "throttle",
         "latch",
         "read_index",
         "apply_wait",

@@ -247,6 +247,7 @@ internal sealed class PeerDriver
             return;
         _isStopped = true;
         Peer.Liveness.StepDown();
+        Peer.Backlog.Stop();
         Peer.Requests.FailAll($"store {_context.Config.StoreId} stopped the peer before it could confirm the write");
         var left = Peer.TakeOutput(_context.Now);
         Deliver(left.Replies);
@@ -274,6 +275,7 @@ internal sealed class PeerDriver
                 var now = _context.Now;
                 Peer.Validator.DiskFull = submit.DiskFull;
                 Peer.Requests.Scheduler.TxnSafePoint = submit.TxnSafePoint;
+                Peer.Requests.Throttle.SplitPressure = _size.SplitPressure;
                 _splitChecker.CountRequests(submit.Requests);
                 foreach (var request in submit.Requests)
                     Peer.Submit(request, now);

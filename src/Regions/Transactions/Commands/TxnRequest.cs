@@ -30,6 +30,11 @@ public sealed class TxnRequest(IRegionRequest message, TxnCommand command, TimeS
 
     public override bool AddsData => message is PrewriteRequest or PessimisticLockRequest or FlashbackToVersionRequest;
 
+    public override int AddedBytes =>
+        message is PrewriteRequest prewrite
+            ? prewrite.Mutations.Sum(m => m.Op is Op.Put or Op.Insert ? m.Key.Length + m.Value.Length : 0)
+            : 0;
+
     public override bool ClientWillRetry =>
         _response
             is PessimisticLockResponse

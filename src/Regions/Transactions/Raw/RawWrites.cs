@@ -101,6 +101,8 @@ internal sealed class RawCompareAndSwap(RawCASRequest request, TimeSpan deadline
 
     public override bool MayConflictWithBlindWrites => true;
 
+    public override int AddedBytes => request.Delete ? 0 : request.Key.Length + request.Value.Length;
+
     public override void Decide(IDataSnapshot snapshot, Region region, MonotonicClock clock)
     {
         _now = clock.UnixMilliseconds;

@@ -1,0 +1,40 @@
+using Akka.Actor;
+using TiKvActors.Storage.Stores;
+
+namespace TiKvActors.Actors.Stores;
+
+/// <summary>
+/// Tells the store's peers how far the engines are behind, and keeps a write stall from counting as a failed disk. It
+/// has a thread of its own, because a stall may block all others.
+/// </summary>
+internal sealed class BacklogWatch(NodeState node) : UntypedActor, IWithTimers
+{
+    private sealed class Poll
+    {
+        public static readonly Poll Instance = new();
+    }
+
+    private static readonly TimeSpan _interval = TimeSpan.FromMilliseconds(200);
+
+    private readonly StoreBacklog _backlog = new(node.Engines);
+
+    public ITimerScheduler Timers { get; set; } = null!;
+
+    public static Props Props(NodeState node) =>
+        Akka.Actor.Props.Create(() => new BacklogWatch(node)).WithDispatcher("tikv.dispatchers.backlog");
+
+    protected override void PreStart() => Self.Tell(Poll.Instance);
+
+    protected override void OnReceive(object message)
+    {
+        if (message is not Poll)
+        {
+            Unhandled(message);
+            return;
+        }
+        var level = _backlog.Measure();
+        node.Services?.PeerConfig.Pressure.OfEngines = level;
+        _backlog.ExcuseStalledWrites();
+        Timers.StartSingleTimer("poll", Poll.Instance, _interval);
+    }
+}

@@ -1,0 +1,32 @@
+using TiKvActors.Protocol.Eraftpb;
+using TiKvActors.Raft;
+
+namespace TiKvActors.Regions.Peers;
+
+/// <summary>Counts a peer's entries that wait for the disk in the <see cref="StorePressure"/>.</summary>
+internal sealed class PeerBacklog(RaftNode raft, StorePressure store)
+{
+    private readonly TallyShare _asLeader = new(store.LeaderBacklog);
+    private readonly TallyShare _asFollower = new(store.FollowerBacklog);
+    private bool _isStopped;
+
+    /// <summary>
+    /// Returns whether a message must be dropped, because the store has no memory for more entries. The follower still
+    /// answers heartbeats, so its leader stays, and sends the entries again.
+    /// </summary>
+    public bool MustDrop(Message message) =>
+        message.MsgType == MessageType.MsgAppend && store.AreFollowersFull && message.Entries.Any(e => !e.Data.IsEmpty);
+
+    public void Update()
+    {
+        var bytes = _isStopped ? 0 : raft.BacklogBytes;
+        _asLeader.Set(raft.IsLeader ? bytes : 0);
+        _asFollower.Set(raft.IsLeader ? 0 : bytes);
+    }
+
+    public void Stop()
+    {
+        _isStopped = true;
+        Update();
+    }
+}

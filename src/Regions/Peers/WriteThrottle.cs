@@ -1,0 +1,105 @@
+using TiKvActors.Regions.Monitoring.Requests;
+
+namespace TiKvActors.Regions.Peers;
+
+/// <summary>
+/// Lets writes that add data wait, in the order of their arrival, while the region or its store is behind. A waiting
+/// write holds its sender back, whereas a refused one is sent again. So a write is refused only if it has waited too
+/// long. All other requests pass.
+/// </summary>
+internal sealed class WriteThrottle(Replica replica, ProposalQueue proposals)
+{
+    /// <summary>From this pressure on, the store leaves its remaining rate to the clients' own writes.</summary>
+    private const double RefusesImportsAt = 0.5;
+
+    /// <summary>Requests that have had no effect yet. The gateway limits their size.</summary>
+    private readonly Queue<Waiting> _waiting = new();
+
+    private WritePace? _splitPace;
+
+    /// <summary>How far the region has outgrown a split that is due, from 0 to 1.</summary>
+    public double SplitPressure { get; set; }
+
+    public bool IsEmpty => _waiting.Count == 0;
+
+    private StorePressure Store => replica.Config.Pressure;
+
+    /// <returns>True if the request may go on. Otherwise it waits here, or was refused.</returns>
+    public bool Admit(RegionRequest request, TimeSpan now)
+    {
+        var bytes = request.AddedBytes;
+        if (bytes == 0)
+            return true;
+        var isUnwantedImport = request is WriteRequest { IsImport: true } && Store.Level >= RefusesImportsAt;
+        if (isUnwantedImport || _waiting.Count >= replica.Config.MaxPendingRequests)
+        {
+            Refuse(request);
+            return false;
+        }
+
+        var pace = SlowestPace();
+        var position = pace?.Enqueue(bytes, now) ?? 0;
+        var write = new Waiting(request, pace, position, now + replica.Config.MaxThrottleTime);
+        if (IsEmpty && MayGoOn(write, now))
+            return true;
+        request.Timeline?.Enter(RequestStage.Throttle);
+        _waiting.Enqueue(write);
+        return false;
+    }
+
+    /// <summary>
+    /// Removes and returns the next write that may go on, if any. Refuses those that have waited too long.
+    /// </summary>
+    public RegionRequest? TakeNext(TimeSpan now)
+    {
+        while (_waiting.TryPeek(out var next))
+        {
+            if (MayGoOn(next, now))
+                return _waiting.Dequeue().Request;
+            if (now < next.Until)
+                break;
+            Refuse(Withdraw());
+        }
+        return null;
+    }
+
+    public List<RegionRequest> TakeAll()
+    {
+        var requests = new List<RegionRequest>();
+        while (!IsEmpty)
+            requests.Add(Withdraw());
+        return requests;
+    }
+
+    private RegionRequest Withdraw()
+    {
+        var write = _waiting.Dequeue();
+        write.Pace?.Refund(write.Request.AddedBytes);
+        return write.Request;
+    }
+
+    /// <returns>Null without pressure, so that the peers of a store that keeps up share no lock.</returns>
+    private WritePace? SlowestPace()
+    {
+        var ofStore = Store.Level;
+        if (SplitPressure > ofStore)
+            return _splitPace ??= new WritePace(() => SplitPressure);
+        return ofStore > 0 ? Store.Pace : null;
+    }
+
+    private bool MayGoOn(Waiting write, TimeSpan now) =>
+        proposals.HasRoomFor(write.Request) && (write.Pace is null || write.Pace.IsDue(write.Position, now));
+
+    private void Refuse(RegionRequest request) => replica.Reply(request, replica.Busy(Reason()));
+
+    private string Reason()
+    {
+        if (SplitPressure > Store.Level)
+            return $"{replica.RegionName} is too large, and waits for its split";
+        return Store.Level > 0
+            ? Store.Reason
+            : $"{replica.RegionName} already has {proposals.PendingWriteBytes} bytes of waiting writes";
+    }
+
+    private readonly record struct Waiting(RegionRequest Request, WritePace? Pace, double Position, TimeSpan Until);
+}

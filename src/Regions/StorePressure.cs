@@ -1,0 +1,51 @@
+namespace TiKvActors.Regions;
+
+/// <summary>
+/// How far a store is behind the writes that it has accepted. All of its peers share it. See
+/// docs/internals/overload.md. Thread-safe.
+/// </summary>
+public sealed class StorePressure
+{
+    private readonly double _backlogBytes;
+    private double _ofEngines;
+
+    /// <param name="backlogBytes">
+    /// The leaders' backlog at which the pressure is 1. Followers may have twice as much.
+    /// </param>
+    public StorePressure(long backlogBytes = long.MaxValue)
+    {
+        _backlogBytes = backlogBytes;
+        Pace = new WritePace(() => Level);
+    }
+
+    /// <summary>How far flushes and compactions are behind, from 0 to 1.</summary>
+    public double OfEngines
+    {
+        get => Volatile.Read(ref _ofEngines);
+        set => Volatile.Write(ref _ofEngines, value);
+    }
+
+    /// <summary>
+    /// 0 while the store keeps up. Only the leaders' backlog raises it above 1, where writes all but stop.
+    /// </summary>
+    public double Level => Math.Max(OfEngines, OfLeaders);
+
+    /// <summary>The bytes of the leaders' entries that wait for the journal or an applier.</summary>
+    internal Tally LeaderBacklog { get; } = new();
+
+    /// <summary>
+    /// The same for all other peers. They are counted apart, so that neither kind can starve the other.
+    /// </summary>
+    internal Tally FollowerBacklog { get; } = new();
+
+    public bool AreFollowersFull => FollowerBacklog.Value >= 2 * _backlogBytes;
+
+    internal WritePace Pace { get; }
+
+    internal string Reason =>
+        OfEngines >= OfLeaders
+            ? "the store's flushes or compactions are behind"
+            : "the store's journal or appliers are behind";
+
+    private double OfLeaders => (2 * LeaderBacklog.Value / _backlogBytes) - 1;
+}
