@@ -40,6 +40,9 @@ public sealed class StorePressure
 
     public bool AreFollowersFull => FollowerBacklog.Value >= 2 * _backlogBytes;
 
+    /// <summary>Whether the store leaves its remaining rate to the clients' own writes.</summary>
+    internal bool RefusesImports => Level >= 0.5;
+
     internal WritePace Pace { get; }
 
     internal string Reason =>

@@ -445,7 +445,10 @@ public sealed partial class RegionApplier(
         var files = RaftCommandCodec.FilesOf(entry)!;
         Cleared.Clear(entry.Index);
         batch.Ingest(StagingId.OfImport(Region.Id, files));
-        Written = Written with { Stored = Written.Stored + new RangeSize(files.RowBytes, files.Rows) };
+        // The range had no values, so these rows turn no others into garbage.
+        var stored = new RangeSize(files.RowBytes, files.Rows);
+        _tally.AddRows(stored, deletedRows: 0);
+        Written = Written with { Stored = Written.Stored + stored };
     }
 
     private void ApplySplit(ulong index, RaftCmdRequest command, IRegionBatch batch, List<ApplyEffect> effects)

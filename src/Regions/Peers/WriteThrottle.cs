@@ -9,9 +9,6 @@ namespace TiKvActors.Regions.Peers;
 /// </summary>
 internal sealed class WriteThrottle(Replica replica, ProposalQueue proposals)
 {
-    /// <summary>From this pressure on, the store leaves its remaining rate to the clients' own writes.</summary>
-    private const double RefusesImportsAt = 0.5;
-
     /// <summary>Requests that have had no effect yet. The gateway limits their size.</summary>
     private readonly Queue<Waiting> _waiting = new();
 
@@ -30,7 +27,7 @@ internal sealed class WriteThrottle(Replica replica, ProposalQueue proposals)
         var bytes = request.AddedBytes;
         if (bytes == 0)
             return true;
-        var isUnwantedImport = request is WriteRequest { IsImport: true } && Store.Level >= RefusesImportsAt;
+        var isUnwantedImport = request is WriteRequest { IsImport: true } && Store.RefusesImports;
         if (isUnwantedImport || _waiting.Count >= replica.Config.MaxPendingRequests)
         {
             Refuse(request);

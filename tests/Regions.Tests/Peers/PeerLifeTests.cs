@@ -341,10 +341,19 @@ public sealed class PeerLifeTests
     public void Snapshot_becomes_urgent_when_the_region_has_no_majority_without_it()
     {
         var (cluster, leader, behind) = PullingFollower();
-        Write(cluster, leader, 30);
+        Write(cluster, leader, 10);
         Assert.False(behind.HasExpeditedPull);
         cluster.CutOff(cluster.Replicas.Single(r => r != leader && r != behind).StoreId);
         cluster.Tick(25);
+        Assert.True(behind.HasExpeditedPull);
+    }
+
+    [Fact]
+    public void Snapshot_becomes_urgent_when_writes_outrun_it()
+    {
+        var (cluster, leader, behind) = PullingFollower();
+        Assert.False(behind.HasExpeditedPull);
+        Write(cluster, leader, 50);
         Assert.True(behind.HasExpeditedPull);
     }
 

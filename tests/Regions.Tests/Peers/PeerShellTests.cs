@@ -171,12 +171,12 @@ public sealed class PeerShellTests : IDisposable
     public void Leader_splits_its_region_at_the_keys_that_a_search_has_found()
     {
         Assert.Equal([false], _host.Measurements);
-        _host.Shell.Receive(new RegionMeasured(1, new RangeSize(100 << 20, 100), IsExact: false, []));
+        _host.Shell.Receive(new RegionMeasured(1, new RangeSize(300 << 20, 100), IsExact: false, []));
         Assert.Equal([false, true], _host.Measurements);
         _host.Shell.Receive(
             new RegionMeasured(
                 1,
-                new RangeSize(100 << 20, 100),
+                new RangeSize(300 << 20, 100),
                 IsExact: true,
                 [Requests.Bytes("h"), Requests.Bytes("p")]
             )
@@ -191,7 +191,7 @@ public sealed class PeerShellTests : IDisposable
     [InlineData(false)]
     public void Region_that_is_too_large_repeats_its_split(bool findsKeys)
     {
-        var size = new RangeSize(100 << 20, 100);
+        var size = new RangeSize(300 << 20, 100);
         var refusal = new AskBatchSplitResponse
         {
             Header = new ResponseHeader { Error = new Protocol.Pdpb.Error { Message = "PD is starting" } },
@@ -213,7 +213,7 @@ public sealed class PeerShellTests : IDisposable
     [Fact]
     public void Region_gets_ticks_after_a_late_measurement_until_it_finds_that_it_cannot_be_split()
     {
-        var size = new RangeSize(100 << 20, 1);
+        var size = new RangeSize(300 << 20, 1);
         _host.TickFor(TimeSpan.FromSeconds(5));
         Assert.True(_host.IsIdle);
         _host.Shell.Receive(new RegionMeasured(1, size, IsExact: false, []));

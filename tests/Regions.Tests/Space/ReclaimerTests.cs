@@ -71,7 +71,7 @@ public sealed class ReclaimerTests : IDisposable, IReclaimerHost
         Put(Rows / 2, Rows);
         RunRounds();
         Assert.Equal(0, _compactions);
-        Assert.InRange(DiskBytes, AllBytes, AllBytes + Little);
+        AssertDiskBytes(AllBytes, AllBytes + Little);
 
         if (how == "range")
             DeleteRange(0, Rows / 2);
@@ -83,7 +83,7 @@ public sealed class ReclaimerTests : IDisposable, IReclaimerHost
             Expiry = Expiry with { Before = Now + 70_000 };
         RunRounds();
         Assert.Equal(1, _compactions);
-        Assert.InRange(DiskBytes, AllBytes / 2, (AllBytes / 2) + Little);
+        AssertDiskBytes(AllBytes / 2, (AllBytes / 2) + Little);
         Assert.InRange(_sizes[1].Bytes, AllBytes / 2, (AllBytes / 2) + Little);
     }
 
@@ -95,7 +95,7 @@ public sealed class ReclaimerTests : IDisposable, IReclaimerHost
         RunRounds();
         Delete(Enumerable.Range(0, 5));
         RunRounds();
-        Assert.InRange(DiskBytes, 0, Little);
+        AssertDiskBytes(0, Little);
     }
 
     [Fact]
@@ -107,7 +107,7 @@ public sealed class ReclaimerTests : IDisposable, IReclaimerHost
         Regions = [Regions[0]];
         DeleteRange(300, Rows);
         RunRounds();
-        Assert.InRange(DiskBytes, AllBytes / 2, (AllBytes / 2) + Little);
+        AssertDiskBytes(AllBytes / 2, (AllBytes / 2) + Little);
     }
 
     [Fact]
@@ -124,7 +124,7 @@ public sealed class ReclaimerTests : IDisposable, IReclaimerHost
             DeleteRange(i, i + 6);
         RunRounds();
         Assert.Equal(1, _compactions);
-        Assert.InRange(DiskBytes, AllBytes / 2, (AllBytes / 2) + Little);
+        AssertDiskBytes(AllBytes / 2, (AllBytes / 2) + Little);
     }
 
     [Theory]
@@ -143,7 +143,7 @@ public sealed class ReclaimerTests : IDisposable, IReclaimerHost
             Expiry = Expiry with { Before = Now + 70_000 };
         Restart();
         RunRounds();
-        Assert.InRange(DiskBytes, 0, Little);
+        AssertDiskBytes(0, Little);
     }
 
     [Fact]
@@ -188,7 +188,7 @@ public sealed class ReclaimerTests : IDisposable, IReclaimerHost
         }
 
         RunRounds();
-        Assert.InRange(DiskBytes, 0, Little);
+        AssertDiskBytes(0, Little);
     }
 
     [Fact]
@@ -201,7 +201,7 @@ public sealed class ReclaimerTests : IDisposable, IReclaimerHost
         Assert.Equal(0, _compactions);
         _freeBytes = () => ReserveBytes - 1;
         RunRounds();
-        Assert.InRange(DiskBytes, 0, (2 * AllBytes * 9 / 10) + Little);
+        AssertDiskBytes(0, (2 * AllBytes * 9 / 10) + Little);
     }
 
     [Fact]
@@ -214,7 +214,7 @@ public sealed class ReclaimerTests : IDisposable, IReclaimerHost
         Assert.Contains("too little free space", Assert.Throws<StorageException>(() => RunRounds()).Message);
         _freeBytes = () => ReserveBytes / 2;
         RunRounds(8);
-        Assert.InRange(DiskBytes, 0, Little);
+        AssertDiskBytes(0, Little);
     }
 
     [Fact]
@@ -246,7 +246,7 @@ public sealed class ReclaimerTests : IDisposable, IReclaimerHost
         Assert.Equal((0, 0), (_compactions, journal.Files.LogBytes));
         await (isPurged ? journal.PurgeAsync("log") : journal.DeleteEventsToAsync("log", Rows - 1));
         RunRounds(4);
-        Assert.InRange(DiskBytes, 0, Little);
+        AssertDiskBytes(0, Little);
         Assert.Equal(
             (1, isPurged ? 0 : Rows),
             (journal.ReadHighestSequenceNr("other"), journal.ReadHighestSequenceNr("log"))
@@ -302,7 +302,7 @@ public sealed class ReclaimerTests : IDisposable, IReclaimerHost
         RunRounds();
         Delete(Enumerable.Range(0, Rows / 10));
         _reclaimer.CompactEverything().ForEach(step => step.Run());
-        Assert.InRange(DiskBytes, 0, (AllBytes * 9 / 10) + Little);
+        AssertDiskBytes(0, (AllBytes * 9 / 10) + Little);
         Assert.Equal(DiskBytes, _reclaimer.UsedBytes);
         RunRounds();
         Assert.Equal(Rows * 9 / 10, _sizes[1].Rows);
@@ -337,6 +337,13 @@ public sealed class ReclaimerTests : IDisposable, IReclaimerHost
     {
         _changes.Add(1, changes);
         _applied.Tally.AddRows(changes.Stored, changes.DeletedRows);
+    }
+
+    /// <summary>RocksDB deletes old files in the background, after a flush or a compaction has returned.</summary>
+    private void AssertDiskBytes(long low, long high)
+    {
+        SpinWait.SpinUntil(() => DiskBytes <= high, TimeSpan.FromSeconds(10));
+        Assert.InRange(DiskBytes, low, high);
     }
 
     private void RunRounds(int rounds = 3)

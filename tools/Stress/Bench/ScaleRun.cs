@@ -151,7 +151,7 @@ internal sealed class ScaleRun(
             throw new CommandException(ExitCode.Failed, $"the cluster has {row} rows instead of {_rows}");
     }
 
-    private void Check(int row, ReadOnlySpan<byte> key, ReadOnlySpan<byte> value)
+    private void Check(int row, byte[] key, ReadOnlySpan<byte> value)
     {
         if (!key.SequenceEqual(KeyOf(row)) || !value.SequenceEqual(ValueOf(row)))
             throw new CommandException(ExitCode.Failed, $"row {row} is missing, or differs from what was written");

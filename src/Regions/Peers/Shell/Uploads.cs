@@ -93,6 +93,8 @@ internal sealed class Uploads(PeerContext context, Peer peer, EntryFiles entryFi
     {
         if (request.Part.Number != (upload?.NextPart ?? 0) || upload?.Request is not null)
             return Lost($"part {request.Part.Number} is out of turn");
+        if (context.Config.Pressure.RefusesImports)
+            return peer.Replica.Busy(context.Config.Pressure.Reason);
         if (upload is null)
             return _uploads.Count < MaxUploads ? null : peer.Replica.Busy($"{context.Name} has too many uploads");
         var isSame =
