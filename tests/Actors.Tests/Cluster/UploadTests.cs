@@ -27,7 +27,10 @@ public sealed class UploadTests
         cluster.Node(3).Start();
 
         await cluster.AllReplicasAreEqualAsync();
-        Assert.Equal(isDamaged ? 1 : 0, cluster.Node(3).Tikv.Counters.Raft.SnapshotsInstalled.Value);
+        await Eventually.TrueAsync(
+            () => cluster.Node(3).Tikv.Counters.Raft.SnapshotsInstalled.Value == (isDamaged ? 1 : 0),
+            "it has installed a snapshot only if that was necessary"
+        );
         Assert.Equal("b", await cluster.Client.GetAsync("b"));
     }
 

@@ -174,7 +174,7 @@ internal sealed class ScaleRun(
         var id = (await client.Admin.Stores.ListAsync(cancellation))
             .Single(store => store.Address == lost.StoreAddress)
             .Id;
-        await client.Admin.Stores.RemoveAsync(id, physicallyDestroyed: true, cancellationToken: cancellation);
+        await client.Admin.Stores.RemoveAsync(id, cancellationToken: cancellation);
         var onStore = new RegionFilter { StoreId = id, Limit = 1 };
         while ((await client.Admin.Regions.ListAsync(onStore, cancellation)).Regions.Count > 0)
             await Task.Delay(TimeSpan.FromMilliseconds(200), cancellation);
