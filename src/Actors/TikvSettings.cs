@@ -174,7 +174,7 @@ public sealed partial record TikvSettings
                 config.Switch("link.compress")
             ),
             Peer = ReadPeer(region, raft, tick) with { LockMemory = new MemoryQuota(budget.LockBytes) },
-            Snapshot = ReadSnapshots(config.Section("snapshot")),
+            Snapshot = ReadSnapshots(config),
             RequestMonitor = new RequestMonitorSettings(
                 config.TimeOrZero("monitoring.slow-threshold"),
                 Ratio(config, "monitoring.trace-sample-ratio")
@@ -306,14 +306,14 @@ public sealed partial record TikvSettings
             ScanTimePerSecond = region.PositiveTime("split-scan-time"),
         };
 
-    private static SnapshotSettings ReadSnapshots(SettingsSection snapshot)
+    private static SnapshotSettings ReadSnapshots(SettingsSection config)
     {
-        var maxRate = snapshot.Size("max-rate", min: 0);
+        var maxRate = config.Size("snapshot.max-rate", min: 0);
         return new SnapshotSettings(
-            snapshot.CountByCores("max-receiving", coresForEach: 4, min: 2),
-            snapshot.PositiveTime("chunk-timeout"),
+            config.CountByCores("snapshot.max-receiving", coresForEach: 4, min: 2),
+            config.PositiveTime("snapshot.chunk-timeout"),
             MaxRate: maxRate == 0 ? int.MaxValue : maxRate,
-            MinRate: snapshot.Size("min-rate", auto: Environment.ProcessorCount * (2L << 20))
+            MinRate: config.Size("snapshot.min-rate", auto: Environment.ProcessorCount * (2L << 20))
         );
     }
 

@@ -1,4 +1,3 @@
-using TiKvActors.Protocol;
 using TiKvActors.Protocol.Eraftpb;
 using TiKvActors.Protocol.Errorpb;
 using TiKvActors.Protocol.Errors;

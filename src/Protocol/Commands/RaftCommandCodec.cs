@@ -1,5 +1,6 @@
 using Google.Protobuf;
 using TiKvActors.Protocol.RaftCmdpb;
+using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Protocol.Serialization;
 
 namespace TiKvActors.Protocol.Commands;

@@ -1,4 +1,3 @@
-using TiKvActors.Protocol;
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Storage.Data;
 using TiKvActors.Storage.Mvcc;

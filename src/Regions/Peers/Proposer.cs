@@ -1,7 +1,7 @@
 using Google.Protobuf;
-using TiKvActors.Protocol;
 using TiKvActors.Protocol.Commands;
 using TiKvActors.Protocol.RaftCmdpb;
+using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Raft;
 using TiKvActors.Regions.Monitoring.Requests;
 using TiKvActors.Regions.Scheduler;

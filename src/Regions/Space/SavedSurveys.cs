@@ -1,5 +1,5 @@
-using TiKvActors.Protocol;
 using TiKvActors.Protocol.Metapb;
+using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Regions.Apply;
 using TiKvActors.Storage.Data;
 

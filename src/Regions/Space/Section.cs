@@ -1,5 +1,5 @@
 using Google.Protobuf;
-using TiKvActors.Protocol;
+using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Storage.Data;
 
 namespace TiKvActors.Regions.Space;

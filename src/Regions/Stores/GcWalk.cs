@@ -1,6 +1,6 @@
 using Google.Protobuf;
-using TiKvActors.Protocol;
 using TiKvActors.Protocol.Kvrpcpb;
+using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Regions.Peers;
 
 namespace TiKvActors.Regions.Stores;

@@ -1,4 +1,4 @@
-using TiKvActors.Protocol;
+using TiKvActors.Protocol.RaftServerpb;
 
 namespace TiKvActors.Storage.Tables;
 

@@ -1,5 +1,5 @@
 using System.IO.Hashing;
-using TiKvActors.Protocol;
+using TiKvActors.Protocol.RaftServerpb;
 
 namespace TiKvActors.Storage.Tables;
 

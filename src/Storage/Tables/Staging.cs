@@ -1,6 +1,6 @@
 using System.IO.Hashing;
 using Google.Protobuf;
-using TiKvActors.Protocol;
+using TiKvActors.Protocol.RaftServerpb;
 
 namespace TiKvActors.Storage.Tables;
 

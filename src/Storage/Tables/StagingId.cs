@@ -1,4 +1,5 @@
 using TiKvActors.Protocol;
+using TiKvActors.Protocol.RaftServerpb;
 
 namespace TiKvActors.Storage.Tables;
 

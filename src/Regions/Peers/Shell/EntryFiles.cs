@@ -1,10 +1,9 @@
-using TiKvActors.Protocol;
 using TiKvActors.Protocol.Commands;
 using TiKvActors.Protocol.Eraftpb;
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Storage;
 using TiKvActors.Storage.Tables;
-using State = TiKvActors.Protocol.StagingMessage.Types.State;
+using State = TiKvActors.Protocol.RaftServerpb.StagingMessage.Types.State;
 
 namespace TiKvActors.Regions.Peers.Shell;
 

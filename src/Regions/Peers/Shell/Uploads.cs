@@ -1,11 +1,11 @@
-using TiKvActors.Protocol;
 using TiKvActors.Protocol.Errorpb;
 using TiKvActors.Protocol.Errors;
+using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Raft;
 using TiKvActors.Storage;
 using TiKvActors.Storage.Stores;
 using TiKvActors.Storage.Tables;
-using State = TiKvActors.Protocol.StagingMessage.Types.State;
+using State = TiKvActors.Protocol.RaftServerpb.StagingMessage.Types.State;
 
 namespace TiKvActors.Regions.Peers.Shell;
 
