@@ -21,6 +21,7 @@
 - name: Operating
   items:
     - href: operating/production.md
+    - href: operating/sizing.md
     - href: operating/kubernetes.md
     - href: operating/configuration.md
     - href: operating/tls.md
