@@ -494,7 +494,7 @@ internal sealed class LargeCluster
                 ),
             },
         };
-        // A region is split at 96 MiB into halves.
+        // The simulated regions have the sizes that a split-size of 96 MiB gives.
         var size = (uint)_random.Next(48 << 20, 96 << 20);
         foreach (var store in placed)
             _sizes[store] += size;

@@ -433,7 +433,7 @@ public sealed partial class RegionApplier(
 
     private void ApplyIngestion(Entry entry, RaftCmdRequest command, IRegionBatch batch, List<ApplyEffect> effects)
     {
-        // With the same version, the region still has the range of the files, and is still closed by their import.
+        // A split or the end of the import raises the region's version. The applier then refuses the files.
         if (command.Header.RegionEpoch.Version != Region.RegionEpoch.Version)
         {
             effects.Add(

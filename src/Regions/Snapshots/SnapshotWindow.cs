@@ -14,7 +14,10 @@ public sealed class SnapshotWindow(TimeSpan roundTrip, long bytesPerSecond)
     /// </summary>
     private readonly TimeSpan _slowAnswer = TimeSpan.FromMilliseconds(Math.Min(roundTrip.TotalMilliseconds, 300) + 150);
 
-    /// <summary>With two chunks, both stores work at once. The factor allows for their pauses and their work.</summary>
+    /// <summary>
+    /// The most chunks under way. Two let the sender read one while the receiver writes another. A long link gets
+    /// three round trips' worth more, because the stores also pause and work between chunks.
+    /// </summary>
     private readonly int _maxSize = (int)
         Math.Min(2 + 3 * roundTrip.TotalSeconds * bytesPerSecond / UsualChunkBytes, SnapshotPull.MaxWindow);
 

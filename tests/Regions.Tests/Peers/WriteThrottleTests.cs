@@ -7,7 +7,7 @@ public sealed class WriteThrottleTests
 {
     private const int BacklogBytes = 8 << 20;
 
-    /// <summary>With its key, this is slightly more than one tick allows at a pressure of 1.</summary>
+    /// <summary>A put of this value is slightly larger than what a store at pressure 1 accepts in a tick.</summary>
     private static readonly string _value = new('v', 105_000);
 
     private readonly PeerCluster _cluster = new(3, c => c with { Pressure = new StorePressure(BacklogBytes) });

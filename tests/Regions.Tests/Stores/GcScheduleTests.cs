@@ -75,7 +75,7 @@ public sealed class GcScheduleTests
         Assert.Equal(0, _reads);
     }
 
-    /// <summary>In this model, a walk takes a whole interval between two safe points.</summary>
+    /// <summary>The test lets each region's collection last until the safe point advances again.</summary>
     [Fact]
     public void Pace_rises_until_it_matches_the_writes_and_falls_when_they_end()
     {

@@ -241,7 +241,7 @@ internal sealed class Uploads(PeerContext context, Peer peer, EntryFiles entryFi
         /// <summary>Null until all parts are written.</summary>
         public ImportedFiles? Files { get; set; }
 
-        /// <summary>By the follower's id.</summary>
+        /// <summary>Whether each follower that has answered has staged the files, by peer id.</summary>
         public Dictionary<ulong, State> Answers { get; } = [];
     }
 }
