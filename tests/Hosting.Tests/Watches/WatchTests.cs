@@ -32,9 +32,11 @@ public sealed class WatchTests(SharedPlayground cluster) : RowTestBase
         await CommitAsync(client, ("k10", large));
         await CommitAsync(client, ("k1", null));
 
+        // An immediate watch keeps the order of each key's changes, but not the order between keys.
+        await watch.CatchUpAsync(client);
         Assert.Equal(
-            [$"Put k1 {large}", $"Put k1 was {large}", $"Put k10 {large}", "Delete k1 was "],
-            await watch.CatchUpAsync(client)
+            [$"Put k1 {large}", $"Put k1 was {large}", "Delete k1 was ", $"Put k10 {large}"],
+            watch.Changes.OrderBy(change => change.Key.ToString(), StringComparer.Ordinal).Select(TestWatch.TextOf)
         );
         Assert.Equal(["Put k1", "Delete k1"], await key.CatchUpAsync(client));
     }
