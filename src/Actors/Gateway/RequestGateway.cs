@@ -213,7 +213,7 @@ internal sealed class RequestGateway : UntypedActor
 
         if (!isAdmitted)
         {
-            if (HeapWatch.OfProcess.IsNearlyFull())
+            if (HeapWatch.OfProcess.IsNearlyFull() && !StoreRequest.FinishesTransaction(message))
             {
                 responder.Respond(Busy(message, HeapWatch.OfProcess.Description));
                 return;
