@@ -6,7 +6,7 @@ namespace TiKvActors.Actors.Dispatchers;
 /// The work that waits for the threads of <see cref="SharedThreads"/>. Decides what runs next, and whether more threads
 /// have to run. Knows no threads and no clock; times are in milliseconds. Not thread-safe.
 /// </summary>
-/// <param name="maxThreads">The number of threads that are useful if none of them is blocked.</param>
+/// <param name="maxThreads">The number of threads that are useful if all work is short.</param>
 internal sealed class SharedWork(int maxThreads)
 {
     /// <summary>The number of times that other work may overtake work that gathers.</summary>
@@ -38,8 +38,10 @@ internal sealed class SharedWork(int maxThreads)
     {
         (gathers ? _gathering : _immediate).Enqueue(run);
         var pause = now - _lastProgress;
-        var isMuch = _immediate.Count + _gathering.Count > MaxWaiting * running || pause >= LongWorkMilliseconds;
-        if (running > 0 && (running >= maxThreads || !isMuch) && pause < BlockedMilliseconds)
+        var isMuch = _immediate.Count + _gathering.Count > MaxWaiting * running && running < maxThreads;
+        // Long work, such as copying large messages, must share its cores with the gets and heartbeats behind it.
+        var isLong = pause >= LongWorkMilliseconds && running < 2 * maxThreads;
+        if (!isMuch && !isLong && pause < BlockedMilliseconds)
             return false;
         _lastProgress = now;
         return true;

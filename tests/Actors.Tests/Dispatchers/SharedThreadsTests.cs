@@ -38,12 +38,14 @@ public sealed class SharedThreadsTests
     }
 
     [Fact]
-    public void More_threads_than_useful_run_only_if_all_are_blocked()
+    public void More_threads_than_useful_run_only_if_all_have_long_work_or_are_blocked()
     {
-        _work.Take(1000);
+        _work.Take(990);
         for (var i = 0; i < 100; i++)
-            Assert.False(_work.Add(new Named($"{i}"), gathers: false, running: 3, now: 1999));
-        Assert.True(_work.Add(new Named("last"), gathers: false, running: 3, now: 2000));
+            Assert.False(_work.Add(new Named($"{i}"), gathers: false, running: 3, now: 999));
+        Assert.True(_work.Add(new Named("behind long work"), gathers: false, running: 3, now: 1000));
+        Assert.False(_work.Add(new Named("at the limit"), gathers: false, running: 6, now: 1999));
+        Assert.True(_work.Add(new Named("last"), gathers: false, running: 6, now: 2000));
     }
 
     [Fact]
@@ -68,7 +70,7 @@ public sealed class SharedThreadsTests
         );
         var dispatcher = system.Dispatchers.Lookup("shared");
         using var release = new ManualResetEventSlim();
-        for (var i = 0; i < Environment.ProcessorCount + 2; i++)
+        for (var i = 0; i < (2 * Environment.ProcessorCount) + 2; i++)
             dispatcher.Schedule(release.Wait);
         // Each attempt stands for a message that arrives later.
         var isDone = false;
