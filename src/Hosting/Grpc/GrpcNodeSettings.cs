@@ -73,7 +73,7 @@ internal sealed record GrpcNodeSettings(
             : actorHost;
         var host = config.Text("host");
         var budget = ResourceBudget.From(system);
-        var largeBatches = Math.Min(budget.RequestBytes / 2, (8L << 20) * Environment.ProcessorCount);
+        var largeBatches = Math.Min(budget.RequestBytes / 2, (4L << 20) * Environment.ProcessorCount);
         var receiving = config.Size("max-receiving-size", auto: budget.ReceivingBytes);
         var access = new SettingsSection(system.WithFallback(Reference), "tikv.access");
         var staleness = access.Time("max-staleness");
