@@ -79,7 +79,7 @@ public sealed class SilenceTests(SilenceTests.Node node) : IClassFixture<Silence
                             new KvService(
                                 actors,
                                 new StoreCallRules(0, new Redirections(TimeProvider.System)),
-                                new LargeBatches(1 << 20, TimeProvider.System)
+                                new LargeMessages(1 << 20, TimeProvider.System)
                             )
                         )
                     ),

@@ -198,6 +198,9 @@ public sealed class TikvExtension : IExtension
     /// <summary>The memory of the responses that are being built or sent (tikv.gateway.max-responses-size).</summary>
     public MemoryQuota ResponseMemory { get; }
 
+    /// <summary>The limit of all requests in progress (tikv.gateway.max-requests-size).</summary>
+    public long MaxRequestsBytes => Settings.Gateway.MaxRequestsBytes;
+
     /// <summary>The failure after which the engines are closed; null if they are open, or have not failed.</summary>
     internal string? WhyClosed { get; set; }
 

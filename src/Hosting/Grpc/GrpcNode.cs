@@ -53,7 +53,8 @@ internal sealed class GrpcNode : IAsyncDisposable
     private readonly Func<ActorSystem> _system;
     private readonly GrpcNodeSettings _settings;
     private readonly StoreCallRules _rules;
-    private readonly LargeBatches _largeBatches;
+    private readonly LargeMessages _largeBatches;
+    private readonly LargeMessages _largeCalls;
     private readonly NodeAccess _access;
     private GrpcServer? _store;
     private Task _registration = Task.CompletedTask;
@@ -64,7 +65,8 @@ internal sealed class GrpcNode : IAsyncDisposable
         _system = system;
         _settings = settings;
         _access = access;
-        _largeBatches = new LargeBatches(settings.LargeBatchesBytes, TimeProvider.System);
+        _largeBatches = new LargeMessages(settings.LargeBatchesBytes, TimeProvider.System);
+        _largeCalls = new LargeMessages(Tikv.Get(system()).MaxRequestsBytes, TimeProvider.System);
         _rules = new StoreCallRules(settings.MaxResponseBytes, _redirections);
     }
 
@@ -303,6 +305,7 @@ internal sealed class GrpcNode : IAsyncDisposable
             .ConfigureAwait(false);
         await Task.WhenAll(_registration, Serving).ConfigureAwait(false);
         _largeBatches.Dispose();
+        _largeCalls.Dispose();
     }
 
     private async Task CloseStoreAsync()
@@ -327,6 +330,7 @@ internal sealed class GrpcNode : IAsyncDisposable
             {
                 Port = port,
                 Access = _access,
+                LargeCalls = _largeCalls,
             },
             services,
             isServing,

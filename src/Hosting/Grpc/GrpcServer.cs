@@ -9,6 +9,7 @@ using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Microsoft.Extensions.Logging;
 using TiKvActors.Hosting.Grpc.Guards;
+using TiKvActors.Hosting.Grpc.Services;
 using TiKvActors.Hosting.Grpc.Web;
 using TiKvActors.Storage.Resources;
 
@@ -67,6 +68,8 @@ internal sealed class GrpcServer : IAsyncDisposable
         builder.Listen(settings.Host, settings.Port, hostKey, portKey, options => configure(endpoint = options));
         Add(builder.Services, settings, services, isServing);
         var web = builder.Build();
+        if (settings.LargeCalls is { } turns)
+            web.Use(new UnaryAdmission(services.Select(s => s.Descriptor), turns).ServeAsync);
         web.Use(serve => context => MeteredBody.ServeAsync(context, serve, settings.ReceiveMemory));
         web.Use(serve => context => ServeUntilSentAsync(context, serve));
         var guard = settings.Access is { } access ? new CallGuard(access) : null;
@@ -159,7 +162,7 @@ internal sealed class GrpcServer : IAsyncDisposable
     private static void Limit(KestrelServerLimits limits, GrpcSettings settings)
     {
         limits.Http2.MaxStreamsPerConnection = settings.MaxStreamsPerConnection;
-        // A stream that waits unread (LargeBatches) must leave room for other calls, such as a client's health checks.
+        // A stream that waits unread (LargeMessages) must leave room for other calls, such as a client's health checks.
         // Kestrel renews a window only after half of it was read.
         limits.Http2.InitialConnectionWindowSize = 5 * limits.Http2.InitialStreamWindowSize;
         limits.Http2.KeepAlivePingDelay = settings.KeepAliveTime;

@@ -1,4 +1,5 @@
 using TiKvActors.Hosting.Grpc.Guards;
+using TiKvActors.Hosting.Grpc.Services;
 using TiKvActors.Hosting.Grpc.Web;
 using TiKvActors.Storage.Resources;
 
@@ -35,4 +36,7 @@ internal sealed record GrpcSettings(string Host, int Port)
 
     /// <summary>The access control of the node; null for a port that only the node's own process can reach.</summary>
     internal NodeAccess? Access { get; init; }
+
+    /// <summary>Limits the large unary requests to regions; null for no limit.</summary>
+    internal LargeMessages? LargeCalls { get; init; }
 }

@@ -56,8 +56,8 @@ internal sealed class BatchStream
     }
 
     /// <summary>
-    /// Ends a turn of <see cref="LargeBatches"/> when the batch's largest request is answered. Call it before the batch
-    /// is submitted.
+    /// Ends a turn of <see cref="LargeMessages"/> when the batch's largest request is answered. Call it before the
+    /// batch is submitted.
     /// </summary>
     public void EndWhenAnswered(BatchCommandsRequest batch, IDisposable turn)
     {

@@ -16,7 +16,7 @@ namespace TiKvActors.Hosting.Grpc.Services;
 internal sealed class KvService(
     NodeActors actors,
     StoreCallRules rules,
-    LargeBatches largeBatches,
+    LargeMessages largeBatches,
     NodeAccess? access = null
 ) : Tikv.TikvBase
 {

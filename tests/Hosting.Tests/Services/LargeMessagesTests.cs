@@ -9,7 +9,7 @@ using TiKvActors.Protocol.Tikvpb;
 
 namespace TiKvActors.Hosting.Tests.Services;
 
-public sealed class LargeBatchesTests
+public sealed class LargeMessagesTests
 {
     private const int MiB = 1 << 20;
     private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(60);
@@ -19,7 +19,7 @@ public sealed class LargeBatchesTests
     [Fact]
     public async Task Large_messages_wait_in_the_order_of_their_arrival_while_small_ones_pass()
     {
-        using var batches = new LargeBatches(4 * MiB, _time);
+        using var batches = new LargeMessages(4 * MiB, _time);
         var first = await AnnounceAsync(batches, 3 * MiB);
         var second = AnnounceAsync(batches, 100 * MiB);
         var third = AnnounceAsync(batches, MiB);
@@ -35,11 +35,11 @@ public sealed class LargeBatchesTests
     [Fact]
     public async Task Sender_that_never_sends_its_message_loses_its_turn()
     {
-        using var batches = new LargeBatches(MiB, _time);
+        using var batches = new LargeMessages(MiB, _time);
         await AnnounceAsync(batches, MiB);
         var next = AnnounceAsync(batches, MiB);
         Assert.False(next.IsCompleted);
-        _time.RunFor(LargeBatches.MaxTurn);
+        _time.RunFor(LargeMessages.MaxTurn);
         Assert.NotNull(await next);
     }
 
@@ -78,7 +78,7 @@ public sealed class LargeBatchesTests
         }
     }
 
-    private static async Task<IDisposable?> AnnounceAsync(LargeBatches batches, int bytes)
+    private static async Task<IDisposable?> AnnounceAsync(LargeMessages batches, int bytes)
     {
         var header = new byte[5];
         BinaryPrimitives.WriteInt32BigEndian(header.AsSpan(1), bytes);

@@ -6,12 +6,11 @@ using System.Threading.RateLimiting;
 namespace TiKvActors.Hosting.Grpc.Services;
 
 /// <summary>
-/// Lets the large messages of all <c>BatchCommands</c> streams take turns, in the order of their arrival. A message
-/// waits unread, so HTTP/2's flow control holds its sender back. Receiving and refusing it would cost much of what
+/// Lets large gRPC messages take turns before they are read. Receiving and refusing one would cost much of what
 /// executing it does, and the client would send it again. Thread-safe.
 /// </summary>
 /// <param name="limitBytes">The total size of the messages that have a turn. A larger message goes alone.</param>
-internal sealed class LargeBatches(long limitBytes, TimeProvider time) : IDisposable
+internal sealed class LargeMessages(long limitBytes, TimeProvider time) : IDisposable
 {
     /// <summary>
     /// A turn ends by itself after this time, so that a slow sender or a region without a majority can't hold up all
@@ -19,10 +18,10 @@ internal sealed class LargeBatches(long limitBytes, TimeProvider time) : IDispos
     /// </summary>
     public static readonly TimeSpan MaxTurn = TimeSpan.FromSeconds(2);
 
-    private const int LargeBytes = 256 << 10;
-
     /// <summary>A gRPC message begins with a flag and its length.</summary>
-    private const int HeaderBytes = 5;
+    public const int HeaderBytes = 5;
+
+    private const int LargeBytes = 256 << 10;
 
     /// <summary>The limiter counts in 32 bits, also for its queue.</summary>
     private const int PermitBytes = 1 << 10;
@@ -36,26 +35,48 @@ internal sealed class LargeBatches(long limitBytes, TimeProvider time) : IDispos
         }
     );
 
-    /// <summary>Waits until the next message of a stream may be read.</summary>
-    /// <returns>The turn, to be disposed of when the message is answered. Null if the message needs none.</returns>
-    public async ValueTask<IDisposable?> WaitForTurnAsync(PipeReader body, CancellationToken cancellation)
+    /// <summary>Returns the length of the next message, which stays unread; 0 at the end of the stream.</summary>
+    public static async ValueTask<uint> PeekLengthAsync(PipeReader body, CancellationToken cancellation)
     {
         var read = await body.ReadAtLeastAsync(HeaderBytes, cancellation).ConfigureAwait(false);
         var buffer = read.Buffer;
         var length = LengthOf(buffer);
         // The header's last byte stays unexamined, so that the next read doesn't wait for more.
         body.AdvanceTo(buffer.Start, buffer.GetPosition(Math.Min(buffer.Length, HeaderBytes - 1)));
+        return length;
+    }
+
+    /// <summary>
+    /// Waits until the next message of a stream may be read, in the order of arrival. Meanwhile HTTP/2's flow control
+    /// holds its sender back.
+    /// </summary>
+    /// <returns>The turn, to be disposed of when the message is answered. Null if the message needs none.</returns>
+    public async ValueTask<IDisposable?> WaitForTurnAsync(PipeReader body, CancellationToken cancellation)
+    {
+        var length = await PeekLengthAsync(body, cancellation).ConfigureAwait(false);
         if (length < LargeBytes)
             return null;
         var permits = PermitsFor(Math.Min(length, limitBytes));
         return new Turn(await _limiter.AcquireAsync(permits, cancellation).ConfigureAwait(false), time);
     }
 
+    /// <summary>Returns whether a message may be read at once.</summary>
+    /// <param name="turn">To be disposed of when the message is answered. Null if the message needs none.</param>
+    public bool TryTakeTurn(uint length, out IDisposable? turn)
+    {
+        turn = null;
+        if (length < LargeBytes)
+            return true;
+        var lease = _limiter.AttemptAcquire(PermitsFor(Math.Min(length, limitBytes)));
+        if (lease.IsAcquired)
+            turn = new Turn(lease, time);
+        return lease.IsAcquired;
+    }
+
     public void Dispose() => _limiter.Dispose();
 
     private static int PermitsFor(long bytes) => (int)Math.Clamp(bytes / PermitBytes, 1, int.MaxValue);
 
-    /// <returns>0 at the end of the stream.</returns>
     private static uint LengthOf(ReadOnlySequence<byte> message)
     {
         if (message.Length < HeaderBytes)

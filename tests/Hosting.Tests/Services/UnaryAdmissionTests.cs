@@ -1,0 +1,64 @@
+using Google.Protobuf;
+using Grpc.Core;
+using TiKvActors.Hosting.Grpc;
+using TiKvActors.Hosting.Grpc.Services;
+using TiKvActors.Protocol.Kvrpcpb;
+using TikvRpc = TiKvActors.Protocol.Tikvpb.Tikv;
+
+namespace TiKvActors.Hosting.Tests.Services;
+
+public sealed class UnaryAdmissionTests
+{
+    /// <summary>More than the window of a stream, so the client is still sending when it is refused.</summary>
+    private const int LargeBytes = 3 << 20;
+
+    [Fact]
+    public async Task Large_call_is_busy_until_the_earlier_one_is_answered_while_small_ones_pass()
+    {
+        using var turns = new LargeMessages(LargeBytes, new VirtualTime());
+        var store = new SlowStore();
+        await using var server = await GrpcServer.StartAsync(
+            new GrpcSettings("127.0.0.1", 0) { LargeCalls = turns },
+            [new GrpcService(TikvRpc.Descriptor, binder => TikvRpc.BindService(binder, store))],
+            _ => Task.FromResult(true),
+            endpoints: null,
+            (_, _) => { },
+            "host",
+            "port"
+        );
+        using var channel = ServerCluster.ChannelTo($"127.0.0.1:{server.Port}");
+        var client = new TikvRpc.TikvClient(channel);
+
+        var first = PutAsync(LargeBytes);
+        await Task.WhenAny(first, store.Received.Task);
+        // Together these exceed the window of the connection.
+        for (var i = 0; i < 20; i++)
+            Assert.NotNull((await PutAsync(LargeBytes)).RegionError?.ServerIsBusy);
+        Assert.Null((await PutAsync(100)).RegionError);
+
+        store.MayAnswer.SetResult();
+        Assert.Null((await first).RegionError);
+        Assert.Null((await PutAsync(LargeBytes)).RegionError);
+
+        async Task<RawPutResponse> PutAsync(int bytes) =>
+            await client.RawPutAsync(
+                new() { Value = ByteString.CopyFrom(new byte[bytes]) },
+                deadline: DateTime.UtcNow.AddMinutes(1)
+            );
+    }
+
+    private sealed class SlowStore : TikvRpc.TikvBase
+    {
+        public TaskCompletionSource Received { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
+
+        public TaskCompletionSource MayAnswer { get; } = new();
+
+        public override async Task<RawPutResponse> RawPut(RawPutRequest request, ServerCallContext context)
+        {
+            Received.TrySetResult();
+            if (request.Value.Length == LargeBytes)
+                await MayAnswer.Task;
+            return new RawPutResponse();
+        }
+    }
+}
