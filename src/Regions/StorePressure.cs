@@ -8,6 +8,7 @@ public sealed class StorePressure
 {
     private readonly double _backlogBytes;
     private double _ofEngines;
+    private double _ofGarbage;
 
     /// <param name="backlogBytes">
     /// The leaders' backlog at which the pressure is 1. Followers may have twice as much.
@@ -25,10 +26,17 @@ public sealed class StorePressure
         set => Volatile.Write(ref _ofEngines, value);
     }
 
+    /// <summary>How far garbage collection is behind, from 0 to 1.</summary>
+    public double OfGarbage
+    {
+        get => Volatile.Read(ref _ofGarbage);
+        set => Volatile.Write(ref _ofGarbage, value);
+    }
+
     /// <summary>
     /// 0 while the store keeps up. Only the leaders' backlog raises it above 1, where writes all but stop.
     /// </summary>
-    public double Level => Math.Max(OfEngines, OfLeaders);
+    public double Level => Math.Max(OfGarbage, Math.Max(OfEngines, OfLeaders));
 
     /// <summary>The bytes of the leaders' entries that wait for the journal or an applier.</summary>
     internal Tally LeaderBacklog { get; } = new();
@@ -45,10 +53,17 @@ public sealed class StorePressure
 
     internal WritePace Pace { get; }
 
-    internal string Reason =>
-        OfEngines >= OfLeaders
-            ? "the store's flushes or compactions are behind"
-            : "the store's journal or appliers are behind";
+    internal string Reason
+    {
+        get
+        {
+            if (OfGarbage > Math.Max(OfEngines, OfLeaders))
+                return "the store's garbage collection is behind";
+            return OfEngines >= OfLeaders
+                ? "the store's flushes or compactions are behind"
+                : "the store's journal or appliers are behind";
+        }
+    }
 
     private double OfLeaders => (2 * LeaderBacklog.Value / _backlogBytes) - 1;
 }

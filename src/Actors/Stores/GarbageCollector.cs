@@ -84,6 +84,8 @@ internal sealed class GarbageCollector : UntypedActor, IWithTimers
                 Unhandled(message);
                 break;
         }
+
+        _services.PeerConfig.Pressure.OfGarbage = _schedule.Pressure;
     }
 
     private RaftApplyState? ReadState(ulong regionId)

@@ -35,9 +35,15 @@ public sealed class GcSchedule(Leaderships leaderships, Func<ulong, RaftApplySta
     private long _backlog;
 
     private int _extraWalks;
+    private int _pressureTenths;
 
     /// <summary>Whether garbage has accumulated at the normal pace. The walks should not pause then.</summary>
     public bool IsBehind => _extraWalks > 0;
+
+    /// <summary>How much the store must slow its writers down: see <see cref="StorePressure.OfGarbage"/>.</summary>
+    public double Pressure => HasFinished ? 0 : _pressureTenths / 10.0;
+
+    private bool HasFinished => _due.Count + _walks.Count == 0;
 
     private int WalkLimit => minWalks + _extraWalks;
 
@@ -49,17 +55,16 @@ public sealed class GcSchedule(Leaderships leaderships, Func<ulong, RaftApplySta
         if (now == _listedAt && !_mustListAgain)
             return;
         var hasAdvanced = safePoint > _listedAt.SafePoint;
-        var hasFinished = _due.Count + _walks.Count == 0;
+        var hasFinished = HasFinished;
         _listedAt = now;
         var backlog = ListDue(safePoint, isDiskFull);
         if (!hasAdvanced)
             return;
 
-        // Pages wait in the same queues as the clients' writes. So more walks get a larger share of the store.
         if (hasFinished)
-            _extraWalks /= 2;
+            Relax();
         else if (backlog >= _backlog)
-            _extraWalks = Math.Min(4 * WalkLimit, MaxWalks) - minWalks;
+            CatchUp(hasGrown: backlog > _backlog);
         _backlog = backlog;
     }
 
@@ -85,6 +90,23 @@ public sealed class GcSchedule(Leaderships leaderships, Func<ulong, RaftApplySta
     {
         _walks.Remove(walk.RegionId);
         _mustListAgain |= !walk.IsComplete || walk.SafePoint < _listedAt.SafePoint;
+    }
+
+    private void CatchUp(bool hasGrown)
+    {
+        // Pages wait in the same queues as the clients' writes. So more walks get a larger share of the store.
+        if (WalkLimit < MaxWalks)
+            _extraWalks = Math.Min(4 * WalkLimit, MaxWalks) - minWalks;
+        else if (hasGrown)
+            _pressureTenths = Math.Min(_pressureTenths + 2, 10);
+    }
+
+    private void Relax()
+    {
+        if (_pressureTenths > 0)
+            _pressureTenths--;
+        else
+            _extraWalks /= 2;
     }
 
     /// <returns>The estimated garbage of the regions that are due, in records.</returns>

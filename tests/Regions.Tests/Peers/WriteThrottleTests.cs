@@ -74,6 +74,16 @@ public sealed class WriteThrottleTests
     }
 
     [Fact]
+    public void Store_whose_garbage_collection_is_behind_slows_its_writes_down()
+    {
+        Pressure.OfGarbage = 1;
+        var puts = Put(20);
+        _cluster.Tick(10);
+        Assert.True(IsWritten(puts[0]));
+        Assert.Contains("garbage", puts[^1].Outcome.Error!.ServerIsBusy.Reason);
+    }
+
+    [Fact]
     public void Waiting_writes_have_no_effect_when_the_leader_steps_down()
     {
         Pressure.OfEngines = 1;

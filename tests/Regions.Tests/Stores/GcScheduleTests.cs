@@ -108,6 +108,33 @@ public sealed class GcScheduleTests
         Assert.False(_schedule.IsBehind);
     }
 
+    /// <summary>Clients would fill 64 regions in a run, but the store can collect only 4.</summary>
+    [Fact]
+    public void Writers_are_slowed_down_while_more_walks_do_not_help()
+    {
+        var regions = 0ul;
+        var waiting = new List<int>();
+        for (var run = 0; run < 30; run++)
+        {
+            var written = 64 >> (int)Math.Round(10 * _schedule.Pressure);
+            for (var i = 0; i < written; i++)
+                Lead(++regions, Large, versions: Large);
+            for (var i = 0; i < 4; i++)
+                Complete(Begin(20 + run)!);
+            waiting.Add(_states.Values.Count(state => state.Tally.Versions > 0));
+            if (run == 4)
+                Assert.Equal(0, _schedule.Pressure);
+        }
+
+        Assert.Equal(waiting[10], waiting[^1]);
+        Assert.Equal(0.4, _schedule.Pressure);
+
+        // The pressure ends with the garbage, even if the safe point never advances again.
+        for (var walk = _schedule.BeginWalk(); walk is not null; walk = _schedule.BeginWalk())
+            Complete(walk);
+        Assert.Equal(0, _schedule.Pressure);
+    }
+
     private static ulong At(int minute) => (ulong)TimestampLayout.Compose(minute * 60_000L, 0);
 
     private RaftApplyState ReadState(ulong regionId)
