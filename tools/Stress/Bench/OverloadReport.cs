@@ -24,6 +24,7 @@ internal sealed class OverloadReport(IReadOnlyList<OverloadStep> steps)
                 "undetermined",
                 "elections",
                 "peak MiB",
+                "get p50 ms",
                 "get p99 ms",
             ],
             steps.Select(step =>
@@ -33,19 +34,20 @@ internal sealed class OverloadReport(IReadOnlyList<OverloadStep> steps)
                     Offered(step),
                     Invariant($"{step.Load.PerSecond:N1}"),
                     Invariant($"{step.Load.PerSecond / BestRateOf(step.Kind):0%}"),
-                    Invariant(
-                        $"{step.Load.Errors.Concat(step.Gets.Errors).Sum(e => e.Value) - step.Load.Undetermined}"
-                    ),
+                    Invariant($"{step.Load.Errors.Sum(e => e.Value) + step.Gets.Errors - step.Load.Undetermined}"),
                     Invariant($"{step.Load.Undetermined}"),
                     Invariant($"{step.Elections}"),
                     Invariant($"{step.PeakMemoryBytes >> 20}"),
-                    Invariant($"{step.Gets.Latencies.Percentile(0.99).TotalMilliseconds:0.0}"),
+                    Invariant($"{step.Gets.Median.TotalMilliseconds:0.0}"),
+                    Invariant($"{step.Gets.P99.TotalMilliseconds:0.0}"),
                 }
             )
         );
 
     public static string Offered(OverloadStep step) =>
-        step.Load.Options.Rate is { } rate ? Invariant($"{rate:N0}") : "closed loop";
+        step.Load.Options.Rate is { } rate
+            ? Invariant($"{rate:N0}")
+            : Invariant($"{step.Load.Options.Clients} callers");
 
     /// <summary>Returns an SVG image with a panel of completed against offered load for each kind.</summary>
     public string Chart()

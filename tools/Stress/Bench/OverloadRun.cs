@@ -13,14 +13,14 @@ namespace TiKvActors.Stress.Bench;
 internal sealed record OverloadStep(
     OverloadKind Kind,
     LoadResult Load,
-    LoadResult Gets,
+    GetProbe.Result Gets,
     int Elections,
     long PeakMemoryBytes
 );
 
 /// <summary>
-/// Runs one kind of <c>tkv bench overload</c> on a new cluster. A closed loop finds the rate that saturates the
-/// cluster. Open loops then offer multiples of it.
+/// Runs one kind of <c>tkv bench overload</c> on a new cluster. Closed loops with few and with many callers find the
+/// rate that saturates the cluster. Open loops then offer multiples of the best rate so far.
 /// </summary>
 /// <param name="connections">The number of client objects, each with connections of its own.</param>
 /// <param name="messages">Receives the warnings of the nodes. Called on any thread.</param>
@@ -32,8 +32,8 @@ internal sealed class OverloadRun(
     Action<string> messages
 )
 {
-    /// <summary>An open loop has this many times the clients of the closed one, so that requests can pile up.</summary>
-    private const int OpenLoopClientFactor = 16;
+    /// <summary>Later steps have this many times the callers of the first, so that requests can pile up.</summary>
+    private const int CallerFactor = 16;
 
     private static readonly double[] _multiples = [0.5, 1, 2, 4];
 
@@ -72,7 +72,7 @@ internal sealed class OverloadRun(
         CancellationToken cancellation
     )
     {
-        await clients[0].Raw.PutAsync(LoadGenerator.EndKey, new byte[100], null, cancellation);
+        using var probe = new GetProbe(cluster.Endpoints, messages);
         var operations = new List<LoadGenerator.Operation>();
         foreach (var client in clients)
             operations.Add(await kind.PrepareAsync(client, cancellation));
@@ -88,32 +88,26 @@ internal sealed class OverloadRun(
             Keys = kind.Keys,
             ValueBytes = kind.ValueBytes,
         };
-        var saturation = await StepAsync(closedLoop with { Warmup = warmup });
+        var crowded = closedLoop with { Clients = kind.Clients * CallerFactor };
+        var bestRate = 0.0;
+        // The probe must have started before the load does.
+        await probe.MeasureAsync(closedLoop with { Duration = TimeSpan.FromSeconds(1) }, cancellation);
+        await StepAsync(closedLoop with { Warmup = warmup });
+        await StepAsync(crowded);
         foreach (var multiple in _multiples)
-        {
-            var rate = (int)Math.Max(1, Math.Round(multiple * saturation.PerSecond));
-            await StepAsync(closedLoop with { Rate = rate, Clients = kind.Clients * OpenLoopClientFactor });
-        }
+            await StepAsync(crowded with { Rate = (int)Math.Max(1, Math.Ceiling(multiple * bestRate)) });
 
-        async Task<LoadResult> StepAsync(LoadOptions options)
+        async Task StepAsync(LoadOptions options)
         {
             var began = DateTimeOffset.UtcNow;
-            var results = await Task.WhenAll(
-                LoadGenerator.RunAsync(options, mix, null, cancellation),
-                RunGetsAsync(clients[0], options, cancellation)
-            );
+            var reading = probe.MeasureAsync(options, cancellation);
+            var load = await LoadGenerator.RunAsync(options, mix, null, cancellation);
+            var gets = await reading;
             var memory = cluster.Nodes.Max(PeakMemoryOf);
             var elections = await CountElectionsAsync(clients[0], began, cancellation);
-            done(new OverloadStep(kind, results[0], results[1], elections, memory));
-            return results[0];
+            done(new OverloadStep(kind, load, gets, elections, memory));
+            bestRate = Math.Max(bestRate, load.PerSecond);
         }
-    }
-
-    private static Task<LoadResult> RunGetsAsync(TikvClient client, LoadOptions load, CancellationToken cancellation)
-    {
-        var options = load with { Clients = 4, Rate = 50, ValueBytes = 0 };
-        var mix = LoadGenerator.Only((_, _, token) => client.Raw.GetAsync(LoadGenerator.EndKey, token));
-        return LoadGenerator.RunAsync(options, mix, null, cancellation);
     }
 
     /// <summary>Counts the new leaders. Nodes record no event for the first leader after a split.</summary>

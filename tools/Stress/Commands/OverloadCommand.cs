@@ -32,7 +32,7 @@ internal static class OverloadCommand
 
             For each kind of load, starts nodes with 1.5 GiB each in a temporary directory, and finds the rate that
             saturates them. Then it offers half of that rate, and one, two and four times as much, from up to 16 times
-            as many callers. Point reads run beside each step.
+            as many callers. Another process measures point reads.
 
             Example: ./tkv bench overload large --seconds 5 --chart overload.svg
             """

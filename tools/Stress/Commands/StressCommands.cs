@@ -1,5 +1,6 @@
 using System.CommandLine;
 using System.CommandLine.Help;
+using TiKvActors.Stress.Bench;
 
 namespace TiKvActors.Stress.Commands;
 
@@ -25,5 +26,6 @@ internal static class StressCommands
                 WatchBenchCommand.Create(),
             },
             CheckCommand.CreateClient(),
+            GetProbe.CreateCommand(),
         };
 }
