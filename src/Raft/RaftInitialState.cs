@@ -34,4 +34,10 @@ public sealed record RaftInitialState
     /// that it acknowledged a leader's lease, so it stays silent for one election timeout.
     /// </summary>
     public bool NeverRan { get; init; }
+
+    /// <summary>
+    /// The ticks by which the last leader may campaign before the other peers, unless a request needs a leader. If
+    /// thousands of groups start at once, rival campaigns would delay each other, and be repeated.
+    /// </summary>
+    public int HeadStartTicks { get; init; }
 }

@@ -23,7 +23,7 @@ public sealed partial class RaftNode
 
     /// <summary>
     /// Ticks since the leader was heard, a vote was granted or a campaign began; on the leader, since the last quorum
-    /// check.
+    /// check. Negative during the last leader's head start.
     /// </summary>
     private int _electionElapsed;
 
@@ -132,6 +132,14 @@ public sealed partial class RaftNode
         _mayHurryAt = now;
         ResetElectionTimer();
         _electionElapsed = _config.TimeoutTicks - FirstCampaignTicks;
+    }
+
+    /// <summary>Delays the first campaign, unless this peer has voted for itself, and so has probably led.</summary>
+    private void YieldToLastLeader(int ticks)
+    {
+        _mayHurryAt = _silentUntil;
+        if (_vote != Id)
+            _electionElapsed = -_random.Next(ticks / 2, ticks);
     }
 
     private void AskForHeartbeat(ulong leader) =>

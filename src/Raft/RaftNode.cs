@@ -99,6 +99,8 @@ public sealed partial class RaftNode
         // campaigns early.
         if (initial.NeverRan && _group.Voters is [var first, ..] && first == Id)
             _electionTimeout = Math.Min(_electionTimeout, FirstCampaignTicks);
+        if (initial.HeadStartTicks > 0)
+            YieldToLastLeader(initial.HeadStartTicks);
     }
 
     public ulong Id => _config.Id;

@@ -21,4 +21,7 @@ public sealed record StoreSettings(
     public TimeSpan SafeTsInterval { get; init; } = TimeSpan.FromSeconds(1);
 
     public TimeSpan ApplyGatherTime { get; init; } = TimeSpan.FromMilliseconds(50);
+
+    /// <summary>The number of elections that take about half of a tick's CPU time.</summary>
+    public int ElectionsPerTick { get; init; } = 64;
 }

@@ -54,12 +54,12 @@ internal sealed class TestPeer
     public List<ulong> DroppedReads { get; } = [];
 
     /// <summary>Restarts the peer and its store with only what is durable.</summary>
-    public void Restart()
+    public void Restart(int headStartTicks = 0)
     {
         WriteInFlight = null;
         _applied.Clear();
         _group.BeginEpochs(Config.Id);
-        Node = Create();
+        Node = Create(headStartTicks);
     }
 
     public Ready Process()
@@ -144,7 +144,7 @@ internal sealed class TestPeer
         _confState = metadata.ConfState;
     }
 
-    private RaftNode Create() =>
+    private RaftNode Create(int headStartTicks = 0) =>
         new(
             Config,
             new RaftInitialState
@@ -156,6 +156,7 @@ internal sealed class TestPeer
                 TruncatedTerm = _truncatedTerm,
                 Entries = [.. _journal],
                 NeverRan = !_hasWritten,
+                HeadStartTicks = headStartTicks,
             },
             Liveness,
             new Random((int)Config.Id),

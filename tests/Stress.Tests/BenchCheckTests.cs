@@ -232,8 +232,9 @@ public class BenchCheckTests
         var (exitCode, output, error) = await RunAsync("bench", "regions", "--regions", "20", "--idle", "1", "--json");
         Assert.True(exitCode == 0, error);
         var steps = JsonDocument.Parse(output).RootElement.GetProperty("steps").EnumerateArray().ToList();
-        Assert.Equal(8, steps.Count);
-        Assert.All(steps, step => Assert.True(step.GetProperty("memoryBytes").GetInt64() > 0, output));
+        Assert.Equal(9, steps.Count);
+        // Only the stop of all stores leaves no process.
+        Assert.Equal(2, steps.IndexOf(Assert.Single(steps, step => step.GetProperty("memoryBytes").GetInt64() == 0)));
     }
 
     /// <summary>The clients have the default deadlines, and no call may fail.</summary>

@@ -42,11 +42,6 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
     /// </summary>
     private static readonly TimeSpan _probeInterval = TimeSpan.FromSeconds(3);
 
-    /// <summary>
-    /// How many peers learn of a lost store in one tick. Their elections take about half of a tick's CPU time.
-    /// </summary>
-    private static readonly int _maxPeersToTell = 32 * Environment.ProcessorCount;
-
     private static readonly int _workersOfEachKind = Math.Max(1, Environment.ProcessorCount / 4);
 
     private readonly SnapshotPulls<IActorRef, IActorRef> _pulls;
@@ -353,7 +348,7 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
             return;
         foreach (var peer in _services.Router.PeersToTick)
             peer.Tell(PeerMessage.Tick.Instance);
-        foreach (var regionId in _services.Liveness.Tick(now, _maxPeersToTell))
+        foreach (var regionId in _services.Liveness.Tick(now, _settings.Store.ElectionsPerTick))
             _peers.Find(regionId)?.Tell(PeerMessage.Tick.Instance);
         foreach (var peer in _services.HangWatch.Tick())
             Depose(peer);

@@ -60,6 +60,7 @@ public sealed class Peer
                 TruncatedTerm = initial.TruncatedTerm,
                 Entries = initial.Entries,
                 NeverRan = initial.NeverRan,
+                HeadStartTicks = initial.HeadStartTicks,
             },
             Liveness,
             random,

@@ -30,4 +30,7 @@ public sealed record PeerInitialState
 
     /// <summary>True if nothing was ever persisted under this peer's id.</summary>
     public bool NeverRan { get; init; }
+
+    /// <inheritdoc cref="Raft.RaftInitialState.HeadStartTicks"/>
+    public int HeadStartTicks { get; init; }
 }

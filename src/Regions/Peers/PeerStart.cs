@@ -22,6 +22,9 @@ public sealed record PeerStart(
 {
     /// <summary>The region's folders of imports in staging/.</summary>
     public IEnumerable<StagingId> ImportedFiles { get; init; } = [];
+
+    /// <inheritdoc cref="Raft.RaftInitialState.HeadStartTicks"/>
+    public int HeadStartTicks { get; init; }
 }
 
 /// <summary>Stops a peer that cannot go on. After a pause, its store starts a new incarnation.</summary>

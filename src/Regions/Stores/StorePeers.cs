@@ -108,8 +108,9 @@ public sealed class StorePeers<TPeer>(
             _tombstones[id] = region;
         foreach (var (id, preparedAt) in states.Merged)
             _merged[id] = preparedAt;
+        var headStart = states.Peers.Count / settings.ElectionsPerTick;
         foreach (var start in states.Peers)
-            Start(start);
+            Start(start with { HeadStartTicks = headStart });
     }
 
     /// <summary>

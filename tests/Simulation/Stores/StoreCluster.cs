@@ -53,6 +53,7 @@ internal sealed class StoreCluster
         )
         {
             SafeTsInterval = Timeout / 2,
+            ElectionsPerTick = 1,
             ApplyGatherTime = Timeout * world.Pick([0, 0.02, 0.3]),
         };
         ApplyBatchBytes = Settings.ApplyBatchBytes;

@@ -67,11 +67,12 @@ internal sealed class ManyRegionsRun(int regions, TimeSpan idleTime, Action<Regi
             () => Task.Delay(idleTime, cancellation),
             reads: false
         );
-        await StepAsync("restart of all stores", async () =>
-        {
-            await Task.WhenAll(cluster.Nodes.Select(n => n.StopAsync()));
-            await Task.WhenAll(cluster.Nodes.Select(n => n.StartAsync()));
-        });
+        await StepAsync(
+            "stop of all stores",
+            () => Task.WhenAll(cluster.Nodes.Select(n => n.StopAsync())),
+            reads: false
+        );
+        await StepAsync("start of all stores", () => Task.WhenAll(cluster.Nodes.Select(n => n.StartAsync())));
         foreach (var node in cluster.Nodes)
         {
             await StepAsync($"restart of store {node.Number}", async () =>

@@ -87,6 +87,7 @@ public sealed class RecoveredLog(ulong appliedIndex = 0)
             Segments = _segments,
             LastSequenceNr = lastSequenceNr,
             NeverRan = NeverRan,
+            HeadStartTicks = start.HeadStartTicks,
         };
     }
 
