@@ -159,6 +159,7 @@ public sealed partial record TikvSettings
             {
                 Labels = ReadLabels(config),
                 SafeTsInterval = store.PositiveTime("safe-ts-interval"),
+                ElectionsPerTick = 32 * Environment.ProcessorCount,
                 ApplyGatherTime = store.TimeOrZero("apply-gather-time"),
             },
             LockCheckInterval = config.PositiveTime("gc.lock-check-interval"),
@@ -189,6 +190,7 @@ public sealed partial record TikvSettings
                 config.PositiveTime("gateway.attempt-timeout")
             )
             {
+                Shards = config.CountByCores("gateway.shards", coresForEach: 4, min: 1),
                 MaxResponsesBytes = config.Size("gateway.max-responses-size", auto: budget.ResponseBytes),
             },
             Meta = meta,
@@ -474,4 +476,7 @@ internal sealed record GatewaySettings(
 {
     /// <summary>The limit of all responses that are being built or sent.</summary>
     public long MaxResponsesBytes { get; init; }
+
+    /// <summary>The number of gateways.</summary>
+    public int Shards { get; init; } = 1;
 }

@@ -21,7 +21,8 @@ namespace TiKvActors.Actors.Gateway;
 /// The entry point for client requests, at <c>/user/tikv/kv</c>. If the context of a request names a region, the
 /// gateway sends it to this store's peer of that region. Otherwise it routes the request to the regions of its keys, on
 /// any store. Requests for the same region that arrive at the same time are sent to the peer in one message, whether
-/// they came in a batch or not. Each request is answered as soon as it is done.
+/// they came in a batch or not. Each request is answered as soon as it is done. A node with many cores has further
+/// gateways for its gRPC and in-process clients.
 /// </summary>
 internal sealed class RequestGateway : UntypedActor
 {
@@ -35,6 +36,7 @@ internal sealed class RequestGateway : UntypedActor
 
     private readonly TikvSettings _settings;
     private readonly NodeState _node;
+    private readonly bool _isFirst;
     private readonly RequestFactory _factory;
     private readonly Admission _admission;
     private readonly Admission _routed;
@@ -51,10 +53,11 @@ internal sealed class RequestGateway : UntypedActor
     private readonly ActorSelection _pd;
     private RequestRouter? _router;
 
-    public RequestGateway(TikvSettings settings, NodeState node)
+    public RequestGateway(TikvSettings settings, NodeState node, bool isFirst)
     {
         _settings = settings;
         _node = node;
+        _isFirst = isFirst;
         _factory = new RequestFactory(node.Clock, node.PdTime, () => node.Services?.Engines.Data.Pins);
         _admission = node.Requests;
         _routed = node.RoutedRequests;
@@ -63,11 +66,18 @@ internal sealed class RequestGateway : UntypedActor
         _pd = Context.ActorSelection(NodePaths.Pd(Context.System, settings.PdEndpoint));
     }
 
-    public static Props Props(TikvSettings settings, NodeState node) =>
-        Akka.Actor.Props.Create(() => new RequestGateway(settings, node)).WithDispatcher("tikv.dispatchers.store");
+    /// <param name="isFirst">
+    /// True for the one gateway that also answers the requests that stopped peers have left.
+    /// </param>
+    public static Props Props(TikvSettings settings, NodeState node, bool isFirst) =>
+        Akka
+            .Actor.Props.Create(() => new RequestGateway(settings, node, isFirst))
+            .WithDispatcher("tikv.dispatchers.store");
 
     protected override void PreStart()
     {
+        if (!_isFirst)
+            return;
         Context.System.EventStream.Subscribe(Self, typeof(DeadLetter));
         _node.Gateway = Self;
     }

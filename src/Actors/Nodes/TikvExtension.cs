@@ -228,6 +228,9 @@ public sealed class TikvExtension : IExtension
     /// </summary>
     public IActorRef? Gateway => Node?.Gateway;
 
+    /// <summary>Returns one of the gateways, always the same for a key; null while <see cref="Gateway"/> is.</summary>
+    public IActorRef? GatewayFor(ulong key) => Node is { Gateway: not null } node ? node.Gateways?.Of(key) : null;
+
     /// <summary>The receiver of <see cref="FeedMessage"/>s; null while the store doesn't serve.</summary>
     public IActorRef? Feeds => Node?.Feeds;
 

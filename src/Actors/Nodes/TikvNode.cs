@@ -7,6 +7,7 @@ using TiKvActors.Actors.Heat;
 using TiKvActors.Actors.Membership;
 using TiKvActors.Actors.Meta;
 using TiKvActors.Actors.Placement;
+using TiKvActors.Actors.Regions;
 using TiKvActors.Actors.Stores;
 using TiKvActors.Protocol;
 using TiKvActors.Regions;
@@ -293,11 +294,19 @@ internal sealed class TikvNode : UntypedActor, IWithTimers
 
         if (_settings.StoreEnabled)
             Start(Store.Props(_settings, node, _extension.Address, _extension.Clients), "store");
-        Start(RequestGateway.Props(_settings, node), "kv");
+        node.Gateways = StartGateways(node);
         Timers.StartPeriodicTimer("evidence", SaveEvidence.Instance, _evidenceInterval);
         _extension.Node = node;
         _extension.WhyClosed = null;
         _extension.Engines = opened.Engines;
+    }
+
+    private RegionShards<IActorRef> StartGateways(NodeState node)
+    {
+        List<IActorRef> gateways = [Start(RequestGateway.Props(_settings, node, isFirst: true), "kv")];
+        for (var i = 2; i <= _settings.Gateway.Shards; i++)
+            gateways.Add(Start(RequestGateway.Props(_settings, node, isFirst: false), $"kv-{i}"));
+        return new(gateways);
     }
 
     private IActorRef Start(Props props, string name)

@@ -85,6 +85,9 @@ internal sealed class NodeState(
         set => _gateway = value;
     }
 
+    /// <summary><see cref="Gateway"/> and those that share its work. They stop together.</summary>
+    public RegionShards<IActorRef>? Gateways { get; set; }
+
     /// <summary>The <see cref="FeedServer"/>; null while it isn't running.</summary>
     public IActorRef? Feeds { get; set; }
 

@@ -182,7 +182,7 @@ internal sealed class KvService(
         ServerCallContext context
     )
     {
-        var stream = new BatchStream(actors.System, actors.Kv, MemoryOf(context));
+        var stream = new BatchStream(actors.System, actors.AnyGateway(), MemoryOf(context));
         try
         {
             await Duplex
@@ -206,7 +206,9 @@ internal sealed class KvService(
         var time = CallTime.Of(context);
         rules.Prepare(request, time.Left);
         var metered = new MeteredRequest(request, MemoryOf(context));
-        var response = await NodeActors.AskAsync<TResponse>(actors.Kv, metered, time).ConfigureAwait(false);
+        var response = await NodeActors
+            .AskAsync<TResponse>(actors.GatewayFor(request), metered, time)
+            .ConfigureAwait(false);
         rules.Inspect(response);
         return response;
     }

@@ -41,6 +41,7 @@ internal sealed class LocalStore(
     )
     {
         var gateway = CurrentGateway();
+        var shard = actors.GatewayFor(request);
         var bytes = request.ToByteArray();
         if (bytes.Length > maxRequestBytes)
             throw RpcErrors.Of(
@@ -58,8 +59,8 @@ internal sealed class LocalStore(
         {
             if (end.IsCancellationRequested || !mayBeSent())
                 throw new OperationCanceledException(cancellationToken);
-            var response = await gateway
-                .Actor.Ask<IRegionResponse>(new MeteredRequest(copy, memory), Timeout.InfiniteTimeSpan, end.Token)
+            var response = await shard
+                .Ask<IRegionResponse>(new MeteredRequest(copy, memory), Timeout.InfiniteTimeSpan, end.Token)
                 .ConfigureAwait(false);
             rules.Inspect(response);
             return (IRegionResponse)response.Descriptor.Parser.ParseFrom(response.ToByteArray());

@@ -2,6 +2,7 @@ using Akka.Actor;
 using Grpc.Core;
 using TiKvActors.Actors.Nodes;
 using TiKvActors.Protocol.Errors;
+using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Pdpb;
 
 namespace TiKvActors.Hosting.Grpc.Services;
@@ -33,6 +34,14 @@ internal sealed class NodeActors(Func<ActorSystem> system)
     /// <summary><c>/user/tikv/store/feeds</c>.</summary>
     /// <exception cref="RpcException">UNAVAILABLE: the store is closed.</exception>
     public IActorRef Feeds => OfStore(Node.Feeds);
+
+    /// <summary>Returns the gateway for a request, so that those for one region can travel on together.</summary>
+    /// <exception cref="RpcException">UNAVAILABLE: the store is closed.</exception>
+    public IActorRef GatewayFor(IRegionRequest request) => OfStore(Node.GatewayFor(request.Context?.RegionId ?? 0));
+
+    /// <summary>Returns a gateway for a new stream of requests.</summary>
+    /// <exception cref="RpcException">UNAVAILABLE: the store is closed.</exception>
+    public IActorRef AnyGateway() => OfStore(Node.GatewayFor((ulong)Random.Shared.Next()));
 
     /// <summary>An actor of this node, <c>/user/tikv/{name}</c>.</summary>
     public ICanTell Local(string name) => System.ActorSelection($"/user/tikv/{name}");
