@@ -93,7 +93,13 @@ public sealed class PdState
     )
     {
         _config = config;
-        _cluster = new ClusterInfo(config.InitialStores, Founding.ModeOf(config), config.ClientUrl);
+        _cluster = new ClusterInfo(
+            config.InitialStores,
+            Founding.ModeOf(config),
+            config.ClientUrl,
+            config.SplitBytes,
+            config.SplitRows
+        );
         _incarnations = new Incarnations(self, config.Address);
         Timeline = new TimelineTable(_incarnations);
         _ids = new IdAllocator(config.IdWindow);

@@ -31,7 +31,8 @@ public sealed class RangeTests
     [Theory]
     [InlineData(1, 1, "")]
     [InlineData(1, 55 << 20, "df")]
-    [InlineData(400_000, 1, "e")]
+    [InlineData(300_000, 1, "e")]
+    [InlineData(1, 100 << 20, "cdefg")]
     [InlineData(1, 1 << 30, "cdefg")]
     public void Split_keys_divide_the_samples_within_the_range_by_size_and_by_count(
         long keys,
@@ -42,7 +43,11 @@ public sealed class RangeTests
         var samples = "hagbfced".Select(key => new SizeSample(Bytes($"{key}"), keys, bytes));
         Assert.Equal(
             expected,
-            string.Concat(RegionSpreader.ChooseSplitKeys(Range("b", "h"), samples).Select(key => key.ToStringUtf8()))
+            string.Concat(
+                RegionSpreader
+                    .ChooseSplitKeys(Range("b", "h"), samples, new(1_100_000, 110 << 20))
+                    .Select(key => key.ToStringUtf8())
+            )
         );
     }
 
@@ -52,7 +57,11 @@ public sealed class RangeTests
         string[] keys = ["a", new('b', RequestLimits.MaxKeyBytes + 1), "c"];
         Assert.Equal(
             [Bytes("c")],
-            RegionSpreader.ChooseSplitKeys(Range("", ""), keys.Select(k => new SizeSample(Bytes(k), 1, 1 << 30)))
+            RegionSpreader.ChooseSplitKeys(
+                Range("", ""),
+                keys.Select(k => new SizeSample(Bytes(k), 1, 1 << 30)),
+                new(1, 1)
+            )
         );
     }
 }

@@ -11,7 +11,13 @@ namespace TiKvActors.Placement.Identity;
 /// </summary>
 /// <param name="initialMode">The API mode that the cluster gets when it is founded.</param>
 /// <param name="clientUrl">The URL of this node's PD port for clients; empty if it has none.</param>
-public sealed class ClusterInfo(int initialStores, APIVersion initialMode, string clientUrl)
+public sealed class ClusterInfo(
+    int initialStores,
+    APIVersion initialMode,
+    string clientUrl,
+    long splitBytes,
+    long splitRows
+)
 {
     /// <summary>The event that founded the cluster; null before that.</summary>
     public ClusterIdentityDecided? Identity { get; set; }
@@ -52,6 +58,8 @@ public sealed class ClusterInfo(int initialStores, APIVersion initialMode, strin
         answer.Bootstrapped = IsBootstrapped;
         answer.KeyKind = KeyKind;
         answer.LeaderUrl = clientUrl;
+        answer.SplitBytes = splitBytes;
+        answer.SplitRows = splitRows;
     }
 
     internal void GetBootstrapped(IsBootstrappedRequest request, PdCall<IsBootstrappedResponse> call)

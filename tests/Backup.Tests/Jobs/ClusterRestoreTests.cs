@@ -143,6 +143,20 @@ public sealed class ClusterRestoreTests : BackupTestBase
         await Assert.ThrowsAsync<SnapshotTooOldException>(() => client.Backups.FlashbackAsync("", "", old));
     }
 
+    [Fact]
+    public async Task Bulk_load_follows_the_split_size_of_the_cluster()
+    {
+        await using var cluster = await PlaygroundProcess.StartAsync(
+            "--ephemeral --stores 1 --set tikv.region.split-size=1MiB"
+        );
+        var rows = Enumerable.Range(0, 20).Select(i => new RawKeyValue($"k{i:00}", new string('v', 100_000)));
+        var notices = new List<string>();
+
+        await cluster.Client.Imports.LoadAsync(rows.ToAsyncEnumerable(), new() { OnNotice = notices.Add });
+
+        Assert.StartsWith("splitting and scattering 5 regions", notices[0]);
+    }
+
     private static ByteString Bytes(string text) => ByteString.CopyFromUtf8(text);
 
     private static Task PutAsync(TikvClient client, string family) =>

@@ -24,7 +24,8 @@ internal sealed class BulkClient
     /// </summary>
     private const int TimeoutFactor = 3;
 
-    private const int RegionsAtATime = 8;
+    public const int RegionsAtATime = 8;
+
     private const int LocksPerPage = 256;
 
     private readonly TikvClient _client;

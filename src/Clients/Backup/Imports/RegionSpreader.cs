@@ -15,21 +15,22 @@ namespace TiKvActors.Backup.Imports;
 /// </summary>
 internal sealed class RegionSpreader(BulkClient cluster, Action<string>? notice)
 {
-    // Somewhat less than half of the defaults of tikv.region.split-size and split-keys. Rows are larger in a store.
-    private const long RegionBytes = 110 << 20;
-    private const long RegionKeyCount = 1_100_000;
-
     private static readonly TimeSpan _pollInterval = TimeSpan.FromMilliseconds(50);
 
     /// <summary>Returns the keys at which new regions should begin, in ascending order.</summary>
-    public static IEnumerable<ByteString> ChooseSplitKeys(RowRange range, IEnumerable<SizeSample> samples)
+    public static IEnumerable<ByteString> ChooseSplitKeys(
+        RowRange range,
+        IEnumerable<SizeSample> samples,
+        RegionSize size
+    )
     {
         var keys = 0L;
         var bytes = 0L;
         var inside = samples.Where(sample => RegionKeys.Contains(range.Start.Span, range.End.Span, sample.Key.Span));
         foreach (var sample in inside.OrderBy(sample => sample.Key, ByteStringOrder.Instance))
         {
-            if ((keys >= RegionKeyCount || bytes >= RegionBytes) && RequestLimits.CheckKey(sample.Key.Span) is null)
+            var fits = keys + sample.Keys <= size.Keys && bytes + sample.Bytes <= size.Bytes;
+            if (keys > 0 && !fits && RequestLimits.CheckKey(sample.Key.Span) is null)
             {
                 yield return sample.Key;
                 keys = 0;
@@ -43,9 +44,10 @@ internal sealed class RegionSpreader(BulkClient cluster, Action<string>? notice)
 
     public async Task RunAsync(ImportPlan plan, CancellationToken cancellation)
     {
+        var size = await RegionSize.OfAsync(cluster, cancellation);
         foreach (var range in plan.Ranges.DistinctBy(range => range.Start))
         {
-            if (ChooseSplitKeys(range, plan.Samples).Distinct().ToList() is not { Count: > 0 } keys)
+            if (ChooseSplitKeys(range, plan.Samples, size).Distinct().ToList() is not { Count: > 0 } keys)
                 continue;
             notice?.Invoke($"splitting and scattering {keys.Count + 1} regions for the {range}");
             await cluster.SplitAsync(range, keys, cancellation);
@@ -69,8 +71,12 @@ internal sealed class RegionSpreader(BulkClient cluster, Action<string>? notice)
             "have no leader",
             cancellation
         );
-        foreach (var region in regions)
-            await cluster.Admin.Scheduling.ScatterRegionAsync(region.Region.Id, cancellation);
+        await Concurrently.ForEachAsync(
+            regions.ToAsyncEnumerable(),
+            BulkClient.RegionsAtATime,
+            (region, token) => cluster.Admin.Scheduling.ScatterRegionAsync(region.Region.Id, token),
+            cancellation
+        );
         await WaitAsync(range, all => all.Count(r => r.Operator is not null), "are still moving", cancellation);
     }
 

@@ -35,6 +35,9 @@ internal sealed class RowSorter : IDisposable
         _file = TemporaryFile.Create(folder);
     }
 
+    /// <summary>Makes the <see cref="Samples"/> finer than the size of a run does.</summary>
+    public long MaxSampleBytes { get; init; } = long.MaxValue;
+
     /// <summary>The smallest and the greatest key in the runs; null before the first run.</summary>
     public (byte[] First, byte[] Last)? Bounds { get; private set; }
 
@@ -65,13 +68,14 @@ internal sealed class RowSorter : IDisposable
         var start = _file.Position;
         var block = new ArrayBufferWriter<byte>();
         var firstSample = _samples.Count;
+        var sampleBytes = Math.Min(_runBytes / SamplesPerRun, MaxSampleBytes);
         for (var i = 0; i < entries.Length; i++)
         {
             var row = new PackedRow(rows.Span[entries[i].Row..]);
             var isLast = i + 1 == entries.Length;
             if (!isLast && row.Key.SequenceEqual(entries[i + 1].KeyIn(rows)))
                 continue;
-            if (_samples.Count == firstSample || _samples[^1].Bytes >= _runBytes / SamplesPerRun)
+            if (_samples.Count == firstSample || _samples[^1].Bytes >= sampleBytes)
                 _samples.Add(new SizeSample(ByteString.CopyFrom(row.Key), 0, 0));
             _samples[^1] = new SizeSample(
                 _samples[^1].Key,

@@ -20,6 +20,8 @@ internal sealed class BulkLoadJob(BulkClient cluster, BulkLoadOptions options)
     /// <summary>The bounds of the range become borders of regions, which are kept short.</summary>
     private const int MaxBoundBytes = 1024;
 
+    private const int MinSamplesPerRegion = 16;
+
     private readonly KeySpace _keys = options.Transactional ? cluster.Connection.TxnKeys : cluster.Connection.Keys;
     private readonly ImportJob _import = new(cluster, options);
     private readonly XxHash128 _source = new();
@@ -28,7 +30,8 @@ internal sealed class BulkLoadJob(BulkClient cluster, BulkLoadOptions options)
     public async Task<long> RunAsync(IAsyncEnumerable<RawKeyValue> rows, CancellationToken cancellation)
     {
         var folder = options.TemporaryFolder ?? Path.GetTempPath();
-        using var sorter = Sorting(folder, () => new RowSorter(folder));
+        var sampleBytes = (await RegionSize.OfAsync(cluster, cancellation)).Bytes / MinSamplesPerRegion;
+        using var sorter = Sorting(folder, () => new RowSorter(folder) { MaxSampleBytes = sampleBytes });
         var meter = new TransferMeter(options.Progress, "sort", totalBytes: 0);
         var now = (await cluster.ClockAsync(cancellation)).Time;
         var count = 0L;
