@@ -8,9 +8,9 @@ using TiKvActors.Client;
 namespace TiKvActors.Backup;
 
 /// <summary>
-/// Backs up a cluster of TiKvActors, and restores it. The rows pass through the calling process. A call takes as long
-/// as its data needs; it fails with a <see cref="TikvException"/> if one request makes no progress for three times
-/// <see cref="TikvClientOptions.CallTimeout"/>. Thread-safe.
+/// Backs up a cluster of TiKvActors, and restores it. The nodes move the rows if they can
+/// (<see cref="TransferRoute"/>). A call takes as long as its data needs; it fails with a <see cref="TikvException"/>
+/// if one request makes no progress for three times <see cref="TikvClientOptions.CallTimeout"/>. Thread-safe.
 /// </summary>
 /// <example>
 /// <code>

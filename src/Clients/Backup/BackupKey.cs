@@ -22,6 +22,12 @@ public sealed class BackupKey
                 ? key.ToArray()
                 : throw new InvalidRequestException($"an encryption key has {KeyBytes} bytes, not {key.Length}");
 
+    /// <summary>The file in which nodes look for their copy of the key; empty if there is none.</summary>
+    internal string SourceFile { get; private init; } = "";
+
+    /// <summary>The variable in which nodes look for their copy of the key; empty if there is none.</summary>
+    internal string SourceVariable { get; private init; } = "";
+
     /// <summary>Reads a key from a file of 64 hexadecimal digits.</summary>
     /// <exception cref="InvalidRequestException">The file cannot be read, or has something else.</exception>
     public static BackupKey FromFile(string path)
@@ -31,7 +37,11 @@ public sealed class BackupKey
         {
             using var file = File.OpenText(path);
             var text = new char[1024];
-            return Parse(text.AsSpan(0, file.ReadBlock(text)), $"the key file {path}");
+            var key = Parse(text.AsSpan(0, file.ReadBlock(text)), $"the key file {path}");
+            var full = Path.GetFullPath(path);
+            // A node must not open a pipe, or a name such as /dev/stdin, which means something else in each process.
+            var isPlainFile = file.BaseStream.CanSeek && full.Split('/') is not ["", "dev" or "proc", ..];
+            return new BackupKey(key) { SourceFile = isPlainFile ? full : "" };
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException or ArgumentException)
         {
@@ -45,10 +55,18 @@ public sealed class BackupKey
     {
         RefuseKeyAsName(variable);
         return Environment.GetEnvironmentVariable(variable) is { } text
-            ? Parse(text, $"the environment variable {variable}")
+            ? new BackupKey(Parse(text, $"the environment variable {variable}")) { SourceVariable = variable }
             : throw new InvalidRequestException(
                 $"the environment variable {variable}, which should have the encryption key, is not set"
             );
+    }
+
+    /// <returns>Null if both names are empty.</returns>
+    internal static BackupKey? FromSource(string file, string variable)
+    {
+        if (file.Length > 0)
+            return FromFile(file);
+        return variable.Length > 0 ? FromEnvironment(variable) : null;
     }
 
     /// <returns>A random nonce, the ciphertext and the tag.</returns>
@@ -84,9 +102,9 @@ public sealed class BackupKey
         return plain;
     }
 
-    private static BackupKey Parse(ReadOnlySpan<char> text, string origin) =>
+    private static byte[] Parse(ReadOnlySpan<char> text, string origin) =>
         IsKey(text.Trim())
-            ? new BackupKey(Convert.FromHexString(text.Trim()))
+            ? Convert.FromHexString(text.Trim())
             : throw new InvalidRequestException(
                 $"{origin} must have 64 hexadecimal digits, as 'openssl rand -hex 32' prints them"
             );

@@ -13,8 +13,14 @@ namespace TiKvActors.Backup;
 public sealed class BackupLocation : IDisposable
 {
     private readonly IBackupStorage _storage;
+    private readonly string? _address;
 
-    internal BackupLocation(IBackupStorage storage) => _storage = storage;
+    /// <param name="address">The text with which a node can open the location.</param>
+    internal BackupLocation(IBackupStorage storage, string? address = null)
+    {
+        _storage = storage;
+        _address = address;
+    }
 
     /// <summary>Opens a location without accessing it.</summary>
     /// <param name="location">
@@ -26,13 +32,13 @@ public sealed class BackupLocation : IDisposable
     {
         ArgumentNullException.ThrowIfNull(location);
         if (location.StartsWith("s3:", StringComparison.OrdinalIgnoreCase))
-            return new BackupLocation(new S3Storage(location));
+            return new BackupLocation(new S3Storage(location), location);
         return
             string.IsNullOrWhiteSpace(location)
             || location.Contains("://", StringComparison.Ordinal)
             || location.Contains('\0')
             ? throw new InvalidRequestException("a location is a folder, or s3://BUCKET/PREFIX")
-            : new BackupLocation(new FolderStorage(Path.GetFullPath(location)));
+            : new BackupLocation(new FolderStorage(Path.GetFullPath(location)), Path.GetFullPath(location));
     }
 
     /// <summary>Lists the backups, the oldest one first. Those that are damaged come before all others.</summary>
@@ -179,7 +185,7 @@ public sealed class BackupLocation : IDisposable
     internal BackupFiles FilesOf(string name, BackupKey? key)
     {
         if (BackupFiles.IsName(name))
-            return new(_storage, name, key);
+            return new(_storage, name, key) { Location = _address };
         if (LogFiles.IsName(name))
             throw new InvalidRequestException($"{name} is a log, not a full backup: it needs a time to restore to");
         throw new InvalidRequestException(

@@ -10,7 +10,7 @@ internal sealed class TransferMeter(
     string step,
     long totalBytes,
     long bytesPerSecond = 0
-)
+) : ITransferMeter
 {
     private const int MaxBatchBytes = 1 << 20;
 
@@ -20,9 +20,6 @@ internal sealed class TransferMeter(
     private long _keys;
     private long _bytes;
 
-    /// <summary>
-    /// The size of one request or response. At a low rate it is small, so that other requests wait only briefly.
-    /// </summary>
     public int BatchBytes { get; } =
         bytesPerSecond == 0 ? MaxBatchBytes : (int)Math.Clamp(bytesPerSecond / 64, 1 << 10, MaxBatchBytes);
 
@@ -32,12 +29,15 @@ internal sealed class TransferMeter(
             progress?.Report(new TransferProgress(step, _keys += keys, _bytes += bytes, totalBytes));
     }
 
-    /// <summary>
-    /// Adds to the progress, and waits as long as the rate demands. Time that was not used is not saved for later.
-    /// </summary>
     public Task AddAndPaceAsync(long keys, long bytes, CancellationToken cancellation)
     {
         Add(keys, bytes);
+        return PaceAsync(bytes, cancellation);
+    }
+
+    /// <summary>Waits as long as the rate demands. Time that was not used is not saved for later.</summary>
+    public Task PaceAsync(long bytes, CancellationToken cancellation)
+    {
         if (bytesPerSecond == 0)
             return Task.CompletedTask;
         // A batch waits only for the bytes before it.

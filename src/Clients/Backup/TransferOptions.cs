@@ -16,6 +16,21 @@ public enum KeyKinds
     All = Raw | Transactional,
 }
 
+/// <summary>The way that the rows of a backup or restore take between the stores and the location.</summary>
+public enum TransferRoute
+{
+    /// <summary>
+    /// The nodes that have the location and the encryption key move the rows. If none has, the caller does.
+    /// </summary>
+    Auto,
+
+    /// <summary>Like <see cref="Auto"/>, but the call fails at its start unless all running stores have them.</summary>
+    Nodes,
+
+    /// <summary>The rows pass through the calling process, and no node learns of the location.</summary>
+    Client,
+}
+
 /// <summary>How far one step of a backup, restore or bulk load has come.</summary>
 /// <param name="Step">What is being done, in a word or two.</param>
 /// <param name="Keys">The keys that this call has processed in the step.</param>
@@ -30,7 +45,9 @@ public abstract record TransferOptions
 {
     /// <summary>
     /// Limits the size of the keys and values that are moved in a second; 0 for no limit. By default, a backup reads
-    /// <see cref="BackupOptions.DefaultBytesPerSecondPerStore"/> for each store, and nothing else is limited.
+    /// <see cref="BackupOptions.DefaultBytesPerSecondPerStore"/> for each store or, if that is more,
+    /// <see cref="BackupOptions.DefaultBytesPerSecondPerCore"/> for each core of the nodes that write it. Nothing else
+    /// is limited.
     /// </summary>
     /// <exception cref="ArgumentOutOfRangeException">The value is neither 0 nor at least 1024.</exception>
     public long? BytesPerSecond
@@ -54,6 +71,12 @@ public sealed record BackupOptions : TransferOptions
 {
     /// <summary>The default of <see cref="TransferOptions.BytesPerSecond"/>, for each store of the cluster.</summary>
     public const long DefaultBytesPerSecondPerStore = 8 << 20;
+
+    /// <summary>The same for each core of the nodes that write the backup, if that is more.</summary>
+    public const long DefaultBytesPerSecondPerCore = 4 << 20;
+
+    /// <summary>Chooses who writes the data files.</summary>
+    public TransferRoute Route { get; init; }
 
     /// <summary>1 to 100 letters, digits, hyphens, underscores and dots. By default, the time in UTC.</summary>
     public string? Name { get; init; }
@@ -83,6 +106,9 @@ public sealed record RestoreOptions : TransferOptions
 {
     /// <summary>The name of the backup. By default, the newest complete one.</summary>
     public string? Name { get; init; }
+
+    /// <summary>Chooses who reads the data files. A comparison always reads them in the calling process.</summary>
+    public TransferRoute Route { get; init; }
 
     /// <summary>The name of the only keyspace to take from the backup.</summary>
     public string? Keyspace { get; init; }

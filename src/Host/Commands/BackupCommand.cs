@@ -61,13 +61,18 @@ internal sealed class BackupCommand
             _flags.Into,
             _flags.Only,
             settings,
+            _flags.Via,
             _flags.Rate,
             _flags.KeyFile,
             _flags.KeyVariable,
         };
         return WithAction(WithCommonOptions(command), async (parsed, location, display, cancellation) =>
         {
-            var options = _flags.ReadRestoreOptions(parsed, display) with { WithSettings = parsed.GetValue(settings) };
+            var options = _flags.ReadRestoreOptions(parsed, display) with
+            {
+                WithSettings = parsed.GetValue(settings),
+                Route = _flags.ReadRoute(parsed),
+            };
             await using var client = await _common.ConnectAsync(parsed, cancellation);
             var watch = Stopwatch.StartNew();
             options = await _flags.WithTimeAsync(options, parsed, client, cancellation);
@@ -125,6 +130,7 @@ internal sealed class BackupCommand
             start,
             end,
             _flags.Only,
+            _flags.Via,
             _flags.Rate,
             _flags.KeyFile,
             _flags.KeyVariable,
@@ -138,6 +144,7 @@ internal sealed class BackupCommand
                 Start = _keys.Parse(parsed, start.Name, parsed.GetValue(start) ?? ""),
                 End = _keys.Parse(parsed, end.Name, parsed.GetValue(end) ?? ""),
                 Kinds = _flags.ReadKinds(parsed),
+                Route = _flags.ReadRoute(parsed),
                 Key = _flags.ReadKey(parsed),
                 BytesPerSecond = _flags.ReadRate(parsed),
                 Progress = display,

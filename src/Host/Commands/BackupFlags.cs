@@ -40,10 +40,19 @@ internal sealed class BackupFlags
         {
             Description =
                 "Size of the keys and values to move in a second, such as 50MiB, or 'unlimited' "
-                + $"(default: {BackupOptions.DefaultBytesPerSecondPerStore >> 20}MiB for each store when backing up, "
+                + $"(default when backing up: {BackupOptions.DefaultBytesPerSecondPerCore >> 20}MiB for each core "
+                + $"of the nodes, at least {BackupOptions.DefaultBytesPerSecondPerStore >> 20}MiB for each store; "
                 + "otherwise unlimited)",
             HelpName = "SIZE",
         };
+
+    public Option<string?> Via { get; } =
+        new Option<string?>("--via")
+        {
+            Description =
+                "Who moves the data: all nodes in parallel, or this command "
+                + "(default: auto, the nodes that have the location and the key, or else this command)",
+        }.AcceptOnlyFromAmong("auto", "nodes", "client");
 
     public Option<string?> Keyspace { get; } =
         new("--keyspace") { Description = "Only this keyspace (default: all)", HelpName = "NAME" };
@@ -122,6 +131,9 @@ internal sealed class BackupFlags
                 $"--rate {text}: must be 'unlimited', or 1KiB or more, such as 50MiB"
             ),
         };
+
+    public TransferRoute ReadRoute(ParseResult parsed) =>
+        Enum.Parse<TransferRoute>(parsed.GetValue(Via) ?? "auto", ignoreCase: true);
 
     public KeyKinds ReadKinds(ParseResult parsed) =>
         parsed.GetValue(Only) switch

@@ -6,6 +6,7 @@ using Grpc.Core;
 using Microsoft.AspNetCore.Routing;
 using TiKvActors.Actors;
 using TiKvActors.Actors.Nodes;
+using TiKvActors.Client;
 using TiKvActors.Hosting.Grpc.Endpoints;
 using TiKvActors.Hosting.Grpc.Endpoints.Pd;
 using TiKvActors.Hosting.Grpc.Guards;
@@ -56,17 +57,27 @@ internal sealed class GrpcNode : IAsyncDisposable
     private readonly LargeMessages _largeBatches;
     private readonly LargeMessages _largeCalls;
     private readonly NodeAccess _access;
+
+    /// <summary>The client for pieces of backups and restores.</summary>
+    private readonly Lazy<TikvClient> _client;
     private GrpcServer? _store;
     private Task _registration = Task.CompletedTask;
     private Task? _closed;
 
-    private GrpcNode(Func<ActorSystem> system, GrpcNodeSettings settings, NodeAccess access)
+    private GrpcNode(
+        Func<ActorSystem> system,
+        GrpcNodeSettings settings,
+        NodeAccess access,
+        Func<TikvClient> createClient
+    )
     {
         _system = system;
         _settings = settings;
         _access = access;
         _largeBatches = new LargeMessages(settings.LargeBatchesBytes, TimeProvider.System);
         _largeCalls = new LargeMessages(Tikv.Get(system()).MaxRequestsBytes, TimeProvider.System);
+        // This mode doesn't remember a failure, such as a certificate that is being replaced.
+        _client = new Lazy<TikvClient>(createClient, LazyThreadSafetyMode.PublicationOnly);
         _rules = new StoreCallRules(settings.MaxResponseBytes, _redirections);
     }
 
@@ -94,10 +105,11 @@ internal sealed class GrpcNode : IAsyncDisposable
     public static async Task<GrpcNode> StartAsync(
         Func<ActorSystem> system,
         GrpcNodeSettings settings,
-        NodeAccess access
+        NodeAccess access,
+        Func<TikvClient> createClient
     )
     {
-        var node = new GrpcNode(system, settings, access);
+        var node = new GrpcNode(system, settings, access, createClient);
         try
         {
             await node.OpenPortsAsync().ConfigureAwait(false);
@@ -164,10 +176,14 @@ internal sealed class GrpcNode : IAsyncDisposable
         var isServer = actors.Node.KeepsData;
         if (hasStore)
         {
+            var worker = new BackupWorkerService(actors, _client);
             _store = await ListenAsync(
                     _settings.StorePort,
                     "tikv.grpc.port",
-                    StoreServices(actors, _access),
+                    [
+                        .. StoreServices(actors, _access),
+                        new(BackupWorker.Descriptor, binder => BackupWorker.BindService(binder, worker)),
+                    ],
                     _ => Task.FromResult(actors is { WhyClosed: null, Node.Health: not null }),
                     endpoints: null
                 )
@@ -306,6 +322,8 @@ internal sealed class GrpcNode : IAsyncDisposable
         await Task.WhenAll(_registration, Serving).ConfigureAwait(false);
         _largeBatches.Dispose();
         _largeCalls.Dispose();
+        if (_client.IsValueCreated)
+            await _client.Value.DisposeAsync().ConfigureAwait(false);
     }
 
     private async Task CloseStoreAsync()

@@ -31,7 +31,7 @@ internal sealed class NodeBackupClient(Func<TikvClient> createClient) : IBackupC
         {
             Name = name,
             Keyspace = spec.Keyspace.Length > 0 ? spec.Keyspace : null,
-            Key = ReadKey(spec.KeyFile, spec.KeyVariable),
+            Key = BackupKey.FromSource(spec.KeyFile, spec.KeyVariable),
             BytesPerSecond = spec.HasBytesPerSecond ? spec.BytesPerSecond : null,
             Progress = new ProgressRelay(report),
         };
@@ -51,7 +51,7 @@ internal sealed class NodeBackupClient(Func<TikvClient> createClient) : IBackupC
 
     public async Task RunFeedAsync(FeedRecord feed, Action<FeedProgress> report, CancellationToken cancellationToken)
     {
-        var key = ReadKey(feed.Spec.KeyFile, feed.Spec.KeyVariable);
+        var key = BackupKey.FromSource(feed.Spec.KeyFile, feed.Spec.KeyVariable);
         using var location = BackupLocation.Open(feed.Spec.Location);
         var client = createClient();
         await using (client.ConfigureAwait(false))
@@ -65,15 +65,6 @@ internal sealed class NodeBackupClient(Func<TikvClient> createClient) : IBackupC
         var client = createClient();
         await using (client.ConfigureAwait(false))
             await client.Imports.FinishAsync(import, cancellationToken).ConfigureAwait(false);
-    }
-
-    private static BackupKey? ReadKey(string file, string variable)
-    {
-        if (file.Length > 0)
-            return BackupKey.FromFile(file);
-        if (variable.Length > 0)
-            return BackupKey.FromEnvironment(variable);
-        return null;
     }
 
     private static StoredBackup Describe(BackupInfo backup) =>

@@ -171,7 +171,7 @@ internal sealed class TikvHost : IAsyncDisposable
         // the cluster.
         _clients = await Task
             .Factory.StartNew(
-                () => GrpcNode.StartAsync(() => _system, _plan.Grpc, Access),
+                () => GrpcNode.StartAsync(() => _system, _plan.Grpc, Access, () => CreateClient(keyspace: null)),
                 CancellationToken.None,
                 TaskCreationOptions.LongRunning,
                 TaskScheduler.Default

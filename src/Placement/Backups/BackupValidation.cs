@@ -4,9 +4,10 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Placement.Backups;
 
 /// <summary>
-/// Checks a new schedule or feed. A refusal never repeats the location or the key's source, which may contain a secret.
+/// Checks a new schedule or feed, or the backup that a job asks a node to use. A refusal never repeats the location or
+/// the key's source, which may contain a secret.
 /// </summary>
-internal static partial class BackupValidation
+public static partial class BackupValidation
 {
     private const int MaxBytes = 4096;
     private const long MaxKeepMillis = 36_500 * TimeSpan.MillisecondsPerDay;
@@ -36,6 +37,13 @@ internal static partial class BackupValidation
         if (spec is not { KeepMillis: >= 10_000 and <= MaxKeepMillis, MaxGcLagMillis: >= 0 and <= MaxKeepMillis })
             return "the retention must be from 10 seconds to 100 years, and the limit of the lag from 0 to 100 years";
         return WhyInvalidLocation(spec.Location) ?? WhyInvalidKey(spec.KeyFile, spec.KeyVariable);
+    }
+
+    public static string? WhyInvalid(BackupAddress backup)
+    {
+        if (backup.CalculateSize() > MaxBytes)
+            return $"the address of a backup may have at most {MaxBytes} bytes";
+        return WhyInvalidLocation(backup.Location) ?? WhyInvalidKey(backup.KeyFile, backup.KeyVariable);
     }
 
     private static string? WhyInvalidLocation(string location)

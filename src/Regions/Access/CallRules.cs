@@ -86,6 +86,8 @@ public static class CallRules
                     "GetClusterReport",
                     "GetHeatMap"
                 ),
+                .. Rules(_change, "tikvactors.BackupWorker", "ProbeLocation"),
+                .. Rules(_admin, "tikvactors.BackupWorker", "RunPiece"),
                 .. Rules(_admin, Pd, "AllocID"),
                 .. Rules(_admin, Administration, "VerifyRegion", "AdvanceImport"),
                 .. Rules(_admin, "tikvpb.Tikv", "CheckLeader"),

@@ -61,6 +61,9 @@ public sealed record ResourceBudget(long MemoryBytes, long HeapBytes, long Table
     /// <summary>The writes of open transaction sessions.</summary>
     public long SessionBytes => Math.Min(HeapBytes / 8, 512 * MiB);
 
+    /// <summary>The rows of one backup or restore that the node moves for a client.</summary>
+    public long BackupBytes => HeapBytes / 8;
+
     /// <summary>Returns the budget of a node in a process.</summary>
     /// <param name="share">The fraction of the process's resources that belongs to the node.</param>
     /// <param name="memoryBytes">The node's memory; null for its share of the process's memory.</param>

@@ -14,7 +14,7 @@ public sealed class UnfinishedImportTests(SharedPlayground cluster) : BackupTest
     public async Task Backup_has_the_keys_around_imports_that_began_before_it_or_while_it_ran()
     {
         var (name, client) = await cluster.CreateKeyspaceAsync();
-        // The backup reads four regions at a time, so it has not reached the last ones when it is held.
+        // A client reads four regions at a time, so it has not reached the last ones when it is held.
         List<(string Key, string Value)> rows = [.. "abcdez".Select(key => ($"{key}", "1"))];
         await client.Admin.Regions.SplitAsync(["b", "c", "d", "e", "f"], Protocol.KeyKind.Raw);
         await client.Raw.BatchPutAsync(rows.ConvertAll(row => new RawKeyValue(row.Key, row.Value)));
@@ -27,6 +27,7 @@ public sealed class UnfinishedImportTests(SharedPlayground cluster) : BackupTest
             {
                 Name = "b",
                 Keyspace = name,
+                Route = TransferRoute.Client,
                 Progress = Between(() => BeginLoadAsync(client, isTransactional: false)),
             }
         );
@@ -123,7 +124,12 @@ public sealed class UnfinishedImportTests(SharedPlayground cluster) : BackupTest
         await CommitAsync(client, ("k", null));
         Assert.Empty(await ScanTransactionalAsync(client));
 
-        var running = new ImportJob(bulk, new BulkLoadOptions()).RunAsync(await PlanAsync(client, name), default);
+        using var workers = new Workers(bulk, TransferRoute.Client, notice: null);
+        var running = new ImportJob(bulk, new BulkLoadOptions()).RunAsync(
+            await PlanAsync(client, name),
+            workers,
+            default
+        );
 
         Assert.Contains("has just written", (await Assert.ThrowsAsync<TargetNotEmptyException>(() => running)).Message);
     }

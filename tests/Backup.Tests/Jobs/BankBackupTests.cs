@@ -135,6 +135,7 @@ public sealed class BankBackupTests(ITestOutputHelper print) : BackupTestBase
         );
 
         var restarts = 0;
+        var notices = new List<string>();
         var restart = Between(async () =>
         {
             await cluster[0].KillAsync();
@@ -147,10 +148,12 @@ public sealed class BankBackupTests(ITestOutputHelper print) : BackupTestBase
             Kinds = KeyKinds.Transactional,
             BytesPerSecond = SmallPages,
             Progress = restart,
+            OnNotice = notices.Add,
         };
         await client.Backups.RestoreAsync(Location, options);
 
         Assert.Equal(1, restarts);
+        Assert.Contains(notices, notice => notice.Contains("takes over a piece"));
         Assert.Empty(await client.Imports.ListAsync());
         Assert.Equal(Rows, await ScanAsync(client.Raw));
         return await ScanTransactionalAsync(client);

@@ -40,7 +40,7 @@ public sealed class BackupDiskTests
         await location.VerifyAsync();
         await client.Raw.DeleteRangeAsync("k", "l");
 
-        var slow = RunAsync($"restore \"{location}\" --rate 4KiB --timeout 8", succeeds: false);
+        var slow = RunAsync($"restore \"{location}\" --via client --rate 4KiB --timeout 8", succeeds: false);
         await Eventually.TrueAsync(
             async () => slow.IsCompleted || await client.Imports.ListAsync() is [{ State: "writing" }],
             "the restore writes"
@@ -52,7 +52,8 @@ public sealed class BackupDiskTests
         Assert.Contains("resuming", await RunAsync($"restore \"{location}\"", succeeds: true));
         Assert.Equal(checksum, await client.Raw.ChecksumAsync("", ""));
 
-        string Create() => $"backup create \"{location}\" b";
+        // Only the command sees the faults of the location.
+        string Create() => $"backup create \"{location}\" b --via client";
 
         async Task<string> RunAsync(string arguments, bool succeeds)
         {

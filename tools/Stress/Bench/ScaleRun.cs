@@ -68,12 +68,18 @@ internal sealed class ScaleRun(
                 await BulkStepAsync(cluster, "replace a node", () => RemoveAsync(client, cluster.Nodes[2]));
                 await BulkStepAsync(cluster, "compare replicas", () => CompareReplicasAsync(cluster));
                 await BulkStepAsync(cluster, "back up", () =>
-                    client.Backups.CreateAsync(backups, new() { BytesPerSecond = 0 }, cancellation)
+                    client.Backups.CreateAsync(
+                        backups,
+                        new() { BytesPerSecond = 0, Route = TransferRoute.Nodes },
+                        cancellation
+                    )
                 );
             });
             await UseClusterAsync(data, async (cluster, client) =>
             {
-                await BulkStepAsync(cluster, "restore", () => client.Backups.RestoreAsync(backups, null, cancellation));
+                await BulkStepAsync(cluster, "restore", () =>
+                    client.Backups.RestoreAsync(backups, new() { Route = TransferRoute.Nodes }, cancellation)
+                );
                 await BulkStepAsync(cluster, "scan and check again", () => CheckAllAsync(client));
             });
         }

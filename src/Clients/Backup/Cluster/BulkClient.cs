@@ -36,6 +36,9 @@ internal sealed class BulkClient
 
     public LockResolver Locks => _client.TxnCluster.Locks;
 
+    /// <summary>How long a request may go without progress.</summary>
+    public TimeSpan Timeout => TimeoutFactor * Connection.Environment.Options.CallTimeout;
+
     public AdminApi Admin => _client.Admin;
 
     public APIVersion ApiVersion => Connection.Keys.ApiVersion;
@@ -59,13 +62,7 @@ internal sealed class BulkClient
         );
 
     public Call Start(string what, CancellationToken cancellation) =>
-        new(
-            new Operation(what),
-            CallKind.Read,
-            TimeoutFactor * Connection.Environment.Options.CallTimeout,
-            Connection.Environment,
-            cancellation
-        );
+        new(new Operation(what), CallKind.Read, Timeout, Connection.Environment, cancellation);
 
     public RegionRouter RouterOf(RowRange range) =>
         range.Kind == KeyKind.Raw ? Connection.Router : Connection.TxnRouter;

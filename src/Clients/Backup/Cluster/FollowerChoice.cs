@@ -8,12 +8,13 @@ namespace TiKvActors.Backup.Cluster;
 /// Chooses a follower, and stays with its store, which may have pinned a snapshot. If that store keeps failing, goes on
 /// to the leader. Serves one request at a time.
 /// </summary>
-internal sealed class FollowerChoice(Func<double> random) : IReplicaChoice
+/// <param name="ownStoreId">The store in this process, whose replica comes first even if it leads; or 0.</param>
+internal sealed class FollowerChoice(Func<double> random, ulong ownStoreId) : IReplicaChoice
 {
     /// <summary>Enough for the errors of a split or an election, which another store would return, too.</summary>
     private const int MaxFailures = 3;
 
-    private ulong _storeId;
+    private ulong _storeId = ownStoreId;
     private int _failures;
 
     public Peer Choose(CachedRegion region, Context context, StoreTable stores)

@@ -8,14 +8,14 @@ namespace TiKvActors.Backup.Cluster;
 
 /// <summary>Reads the rows of a range page by page, and resolves the locks in its way. Not thread-safe.</summary>
 /// <param name="template">The fields that all requests have in common.</param>
-/// <param name="isForBackup">
-/// If true, reads from followers, and reads the raw pages of each region from one snapshot.
+/// <param name="followers">
+/// Chooses the replicas for a backup, which also reads the raw pages of each region from one snapshot.
 /// </param>
 internal sealed class RowReader(
     BulkClient cluster,
     RowRange range,
     ExportRowsRequest template,
-    bool isForBackup = false
+    FollowerChoice? followers = null
 )
 {
     /// <summary>
@@ -24,9 +24,6 @@ internal sealed class RowReader(
     private static readonly TimeSpan _expiryMargin = TimeSpan.FromMinutes(2);
 
     private readonly PassedLocks _passed = new();
-    private readonly FollowerChoice? _followers = isForBackup
-        ? new FollowerChoice(cluster.Connection.Environment.NextRandom)
-        : null;
     private ulong _snapshotId;
     private bool _continues;
 
@@ -79,7 +76,7 @@ internal sealed class RowReader(
         while (true)
         {
             var page = await SendAsync(call, router, rest);
-            _followers?.Answered();
+            followers?.Answered();
             if (page.Error is { } error)
                 throw KeyErrors.ToException(error, call, cluster.Connection.TxnKeys);
             if (page.Locks.Count > 0)
@@ -97,7 +94,7 @@ internal sealed class RowReader(
     }
 
     private Task<ExportRowsResponse> SendAsync(Call call, RegionRouter router, RowRange rest) =>
-        router.SendAsync<ExportRowsResponse>(call, rest.Start, () => NewRequest(router, rest), _followers);
+        router.SendAsync<ExportRowsResponse>(call, rest.Start, () => NewRequest(router, rest), followers);
 
     private ExportRowsRequest NewRequest(RegionRouter router, RowRange rest)
     {
@@ -109,7 +106,7 @@ internal sealed class RowReader(
             EndKey = rest.End,
         };
         _passed.AddTo(request.Context);
-        if (!isForBackup || rest.Kind != KeyKind.Raw)
+        if (followers is null || rest.Kind != KeyKind.Raw)
             return request;
         // Each attempt at a first page has an id of its own, because an attempt without an answer may have pinned
         // another snapshot.

@@ -36,6 +36,13 @@ internal sealed partial class BackupFiles(IBackupStorage storage, string name, B
 
     public string Name => name;
 
+    public BackupKey? Key => key;
+
+    /// <summary>The text with which a node can open the location; null if there is none.</summary>
+    public string? Location { get; init; }
+
+    public static bool IsDataFile(string name) => DataFileName().IsMatch(name);
+
     public static bool IsName(string name) => BackupName().IsMatch(name);
 
     public override string ToString() => storage.Describe(Name);
@@ -212,6 +219,21 @@ internal sealed partial class BackupFiles(IBackupStorage storage, string name, B
         await storage.DeleteAsync(PathOf(ManifestFile), cancellation);
         await DeleteExceptAsync([], cancellation);
         return true;
+    }
+
+    /// <summary>Treats a file that a node has written for the job like one that this object has written.</summary>
+    public void Adopt(DataFile file)
+    {
+        _written.Enqueue(file.Name);
+        _unlisted[file.Name] = true;
+    }
+
+    /// <summary>Writes a tiny data file. Whoever can read it has the same location and the same key.</summary>
+    public Task<DataFile> WriteProbeAsync(CancellationToken cancellation)
+    {
+        var rows = new ArrayBufferWriter<byte>();
+        PackedRow.Write(rows, "probe"u8, [], livesUntil: 0);
+        return WriteRowsAsync(rows.WrittenMemory, RowSum.Of(rows.WrittenSpan), cancellation);
     }
 
     /// <param name="sum">The sum that the stores have computed. A restore compares it with the rows.</param>

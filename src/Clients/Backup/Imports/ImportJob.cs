@@ -43,7 +43,7 @@ internal sealed class ImportJob(BulkClient cluster, TransferOptions options)
         return null;
     }
 
-    public async Task RunAsync(ImportPlan plan, CancellationToken cancellation)
+    public async Task RunAsync(ImportPlan plan, Workers workers, CancellationToken cancellation)
     {
         if (plan.Ranges.Count == 0)
             return;
@@ -66,7 +66,7 @@ internal sealed class ImportJob(BulkClient cluster, TransferOptions options)
             {
                 if (import.DonePieces == 0)
                     await new RegionSpreader(cluster, options.OnNotice).RunAsync(plan, cancellation);
-                await FillAsync(import, plan, cancellation);
+                await FillAsync(import, plan, workers, cancellation);
                 import = await AdvanceAsync(
                     new AdvanceImportRequest { Id = import.Id, State = ImportState.Committed },
                     cancellation
@@ -209,10 +209,10 @@ internal sealed class ImportJob(BulkClient cluster, TransferOptions options)
         Concurrently.ForEachAsync(
             plan.Pieces.ToAsyncEnumerable(),
             BackupFiles.Parallelism,
-            async (read, token) =>
+            async (source, token) =>
             {
-                var piece = await read(token);
-                if (!await IsStoredAsync(piece, importId: 0, token))
+                var piece = await source.ReadAsync(token);
+                if (!await PieceWriter.IsStoredAsync(cluster, piece, importId: 0, token))
                 {
                     throw new JobEndedException(
                         $"an earlier run has committed import {import.Id}, but the {piece.Range} differ from its rows "
@@ -226,12 +226,12 @@ internal sealed class ImportJob(BulkClient cluster, TransferOptions options)
     /// <summary>
     /// Writes all pieces. If a store is removed meanwhile, as by an unsafe recovery, checks them again.
     /// </summary>
-    private async Task FillAsync(Import import, ImportPlan plan, CancellationToken cancellation)
+    private async Task FillAsync(Import import, ImportPlan plan, Workers workers, CancellationToken cancellation)
     {
         while (true)
         {
             var stores = await ListStoresAsync();
-            await WriteAllAsync(import, plan, cancellation);
+            await WriteAllAsync(import, plan, workers, cancellation);
             if (stores.IsSubsetOf(await ListStoresAsync()))
                 return;
             import = await AdvanceAsync(
@@ -244,13 +244,7 @@ internal sealed class ImportJob(BulkClient cluster, TransferOptions options)
             [.. (await cluster.Admin.Stores.ListAsync(cancellation)).Select(store => (store.Id, store.State))];
     }
 
-    private async Task<bool> IsStoredAsync(Piece piece, ulong importId, CancellationToken cancellation)
-    {
-        var (expected, found) = await RowReader.CompareAsync(cluster, piece.Range, piece.Rows, importId, cancellation);
-        return expected == found;
-    }
-
-    private async Task WriteAllAsync(Import import, ImportPlan plan, CancellationToken cancellation)
+    private async Task WriteAllAsync(Import import, ImportPlan plan, Workers workers, CancellationToken cancellation)
     {
         var meter = new TransferMeter(options.Progress, "write", (long)import.TotalBytes, options.BytesPerSecond ?? 0);
         var done = new AdvanceImportRequest
@@ -259,41 +253,29 @@ internal sealed class ImportJob(BulkClient cluster, TransferOptions options)
             State = ImportState.Writing,
             CommitTs = import.CommitTs,
         };
-        // The sizes of the pieces that are done while an earlier one is not.
-        var ahead = new Dictionary<int, long>();
-        var uploadBytes = UploadBytes(import);
+        // The groups that are done while an earlier one is not, by their first pieces.
+        var ahead = new Dictionary<ulong, (int Pieces, long Bytes)>();
+        var uploadBytes = UploadBytes(import, workers);
         // Pieces are somewhat larger than their rows, and their last rows should not get a file of their own.
-        var writer = new RowWriter(cluster, import, meter, 2 * uploadBytes);
-        var groups = plan.Pieces.Index().Chunk((int)Math.Max(1, uploadBytes / BackupFiles.FileBytes));
+        var maxUploadBytes = 2 * uploadBytes;
+        var writer = new PieceWriter(cluster, import, meter, maxUploadBytes);
+        var groupLength = (int)Math.Max(1, uploadBytes / BackupFiles.FileBytes);
         await Concurrently.ForEachAsync(
-            groups.ToAsyncEnumerable(),
-            BackupFiles.Parallelism,
+            plan.Pieces.Chunk(groupLength).Index().ToAsyncEnumerable(),
+            workers.Parallelism,
             async (group, token) =>
             {
-                var missing = new List<Piece>();
-                var sizes = new Dictionary<int, long>();
-                foreach (var (index, read) in group)
-                {
-                    var piece = await read(token);
-                    sizes[index] = RowSum.Of(piece.Rows.Span).Bytes;
-                    // The regions may have lost a piece since PD recorded it.
-                    if ((ulong)index < import.DonePieces && await IsStoredAsync(piece, import.Id, token))
-                        meter.Add(0, sizes[index]);
-                    else
-                        missing.Add(piece);
-                }
-
-                await writer.WriteAsync(missing, token);
-                foreach (var piece in missing)
-                    await VerifyAsync(import, piece, token);
-
+                var first = group.Index * groupLength;
+                var bytes = await WriteAsync(group.Item, Math.Max(0, (int)import.DonePieces - first), token);
                 AdvanceImportRequest progress;
                 lock (ahead)
                 {
-                    foreach (var (index, bytes) in sizes)
-                        ahead.Add(index, bytes);
-                    for (; ahead.Remove((int)done.DonePieces, out var size); done.DonePieces++)
-                        done.DoneBytes += (ulong)size;
+                    ahead.Add((ulong)first, (group.Item.Length, bytes));
+                    while (ahead.Remove(done.DonePieces, out var next))
+                    {
+                        done.DonePieces += (ulong)next.Pieces;
+                        done.DoneBytes += (ulong)next.Bytes;
+                    }
                     progress = done.Clone();
                 }
 
@@ -301,28 +283,40 @@ internal sealed class ImportJob(BulkClient cluster, TransferOptions options)
             },
             cancellation
         );
+
+        async Task<long> WriteAsync(PieceSource[] group, int donePieces, CancellationToken token)
+        {
+            if (group[group.Length / 2].Stored is { } middle)
+            {
+                var restore = new PieceOrder.Types.Restore
+                {
+                    Parts = { group.Select(piece => piece.Stored) },
+                    ImportId = import.Id,
+                    CommitTs = import.CommitTs,
+                    DoneParts = donePieces,
+                    MaxUploadBytes = maxUploadBytes,
+                };
+                var result = await workers.TryOnNodeAsync(
+                    new PieceOrder { Restore = restore },
+                    middle.ToRange(),
+                    meter,
+                    token
+                );
+                if (result is not null)
+                    return restore.Parts.Sum(part => part.File.RowBytes);
+            }
+
+            return await workers.RunHereAsync(() => writer.WriteAsync(group, donePieces, token), token);
+        }
     }
 
     /// <summary>Returns how many bytes of rows each worker keeps in memory, to send them as one upload.</summary>
-    private long UploadBytes(Import import)
+    private long UploadBytes(Import import, Workers workers)
     {
-        var ofAllWorkers = Math.Min((long)import.TotalBytes, GC.GetGCMemoryInfo().TotalAvailableMemoryBytes / 4);
-        var bytes = Math.Clamp(ofAllWorkers / BackupFiles.Parallelism, BackupFiles.FileBytes, MaxUploadBytes);
+        var share = Math.Min((long)import.TotalBytes / BackupFiles.Parallelism, workers.PieceBytes);
+        var bytes = Math.Clamp(share, BackupFiles.FileBytes, MaxUploadBytes);
         // An upload goes at full speed, and the pause comes after it.
         return options.BytesPerSecond is > 0 and var rate ? Math.Min(bytes, rate / BackupFiles.Parallelism) : bytes;
-    }
-
-    /// <summary>Checks that the cluster has exactly the rows of a piece.</summary>
-    private async Task VerifyAsync(Import import, Piece piece, CancellationToken cancellation)
-    {
-        var range = piece.Range;
-        var (expected, found) = await RowReader.CompareAsync(cluster, range, piece.Rows, import.Id, cancellation);
-        if (expected != found)
-            throw new BackupException(
-                $"the {range} from {KeyText.Brief(range.UserKeyOf(range.Start).Span)} on differ from what was "
-                    + $"written: {found.Keys} keys with checksum {found.Checksum:x16}, "
-                    + $"instead of {expected.Keys} with {expected.Checksum:x16}"
-            );
     }
 
     private async Task<Import> AdvanceAsync(AdvanceImportRequest request, CancellationToken cancellation) =>

@@ -1,10 +1,23 @@
 using Google.Protobuf;
+using TiKvActors.Backup.Cluster;
 using TiKvActors.Backup.Format;
+using TiKvActors.Protocol;
 
 namespace TiKvActors.Backup.Imports;
 
 /// <summary>All rows of a range, packed and in key order. It is small enough for memory.</summary>
 internal sealed record Piece(RowRange Range, ReadOnlyMemory<byte> Rows);
+
+/// <summary>A piece that may not be in memory yet.</summary>
+/// <param name="Stored">The piece's range and file; null if it has no file.</param>
+internal sealed record PieceSource(Func<CancellationToken, Task<Piece>> ReadAsync, BackupPart? Stored = null)
+{
+    public static PieceSource Of(RowRange range, IRowFiles files, DataFile file) =>
+        new(
+            async cancellation => new Piece(range, await files.ReadRowsAsync(file, cancellation)),
+            range.ToMessage(file)
+        );
+}
 
 /// <summary>Stands for some rows that begin at a request key.</summary>
 internal readonly record struct SizeSample(ByteString Key, long Keys, long Bytes);
@@ -13,11 +26,11 @@ internal readonly record struct SizeSample(ByteString Key, long Keys, long Bytes
 /// <param name="Source">Is the same exactly for plans with the same pieces.</param>
 /// <param name="Ranges">The ranges that must be empty, and are closed.</param>
 /// <param name="Samples">Describe all rows, in any order.</param>
-/// <param name="Pieces">The pieces in a fixed order, each as a function that reads it.</param>
+/// <param name="Pieces">The pieces in a fixed order.</param>
 internal sealed record ImportPlan(
     string Description,
     string Source,
     IReadOnlyList<RowRange> Ranges,
     IReadOnlyList<SizeSample> Samples,
-    IEnumerable<Func<CancellationToken, Task<Piece>>> Pieces
+    IEnumerable<PieceSource> Pieces
 );

@@ -14,7 +14,7 @@ namespace TiKvActors.Backup.Imports;
 /// through the Raft log. Thread-safe.
 /// </summary>
 /// <param name="maxUploadBytes">The most packed rows in one upload.</param>
-internal sealed class RowWriter(BulkClient cluster, Import import, TransferMeter meter, long maxUploadBytes)
+internal sealed class RowWriter(BulkClient cluster, Import import, ITransferMeter meter, long maxUploadBytes)
 {
     /// <summary>Fewer rows are not worth a table file.</summary>
     private const int MinUploadBytes = 1 << 20;

@@ -1,11 +1,8 @@
-using System.Buffers;
-using System.Collections.Concurrent;
 using TiKvActors.Backup.Cluster;
 using TiKvActors.Backup.Format;
 using TiKvActors.Backup.Imports;
 using TiKvActors.Client;
 using TiKvActors.Protocol;
-using TiKvActors.Protocol.Rows;
 
 namespace TiKvActors.Backup.Jobs;
 
@@ -14,27 +11,13 @@ namespace TiKvActors.Backup.Jobs;
 /// </summary>
 internal sealed class BackupJob(BulkClient cluster, BackupFiles files, BackupOptions options)
 {
-    /// <summary>How often a region is begun again because its store has lost the pinned snapshot.</summary>
-    private const int MaxRestarts = 20;
-
     /// <summary>How long an interrupted backup holds garbage collection back.</summary>
     private static readonly TimeSpan _barrierTtl = TimeSpan.FromMinutes(5);
-
-    private readonly ConcurrentQueue<ArrayBufferWriter<byte>> _buffers = [];
-
-    /// <summary>Versions that the backup needs were erased.</summary>
-    private sealed class ErasedException(RowRange range)
-        : BackupException(
-            $"a range of {range} was deleted with all its versions (KvDeleteRange) after the backup began, "
-                + "so the backup was discarded"
-        );
 
     public async Task<BackupInfo> RunAsync(CancellationToken cancellation)
     {
         var (summary, content) = await BeginAsync(cancellation);
         var progress = new BackupProgress(cluster, files, summary, content);
-        var meter = await CreateMeterAsync(content, cancellation);
-        meter.Add(0, summary.Bytes);
         var barrier = BarrierOf(summary, content);
         // A raw key is left out only if it has expired by the cluster's clock and by this machine's, whichever store
         // reads it.
@@ -76,13 +59,17 @@ internal sealed class BackupJob(BulkClient cluster, BackupFiles files, BackupOpt
 
         async Task CopyAllAsync(CancellationToken stop)
         {
+            using var workers = new Workers(cluster, options.Route, options.OnNotice);
+            await workers.ProbeForWritingAsync(files, stop);
+            var meter = await CreateMeterAsync(content, workers, stop);
+            meter.Add(0, summary.Bytes);
             var met = new HashSet<ulong>();
             while (true)
             {
                 try
                 {
                     await LeaveOutImportsAsync(progress, stop);
-                    await CopyGapsAsync(progress, aliveAt, meter, stop);
+                    await CopyGapsAsync(workers, progress, aliveAt, meter, stop);
                     return;
                 }
                 catch (ServerErrorException e) when (e.ClosedBy is { } closedBy && !met.Contains(closedBy))
@@ -114,6 +101,7 @@ internal sealed class BackupJob(BulkClient cluster, BackupFiles files, BackupOpt
     }
 
     private Task CopyGapsAsync(
+        Workers workers,
         BackupProgress progress,
         long aliveAt,
         TransferMeter meter,
@@ -126,32 +114,39 @@ internal sealed class BackupJob(BulkClient cluster, BackupFiles files, BackupOpt
             .SelectMany(section =>
                 cluster.DivideAsync(section.Gaps(), cancellation).Select(range => (Section: section, Range: range))
             );
+        var copier = new RegionCopier(cluster, files, summary.Timestamp, aliveAt, meter);
         return Concurrently.ForEachAsync(
             regions,
-            BackupFiles.Parallelism,
+            workers.Parallelism,
             async (next, token) =>
             {
-                var restarts = 0;
                 for (var rest = next.Range; rest is not null; )
                 {
-                    if (await TryCopyRegionAsync(rest, summary.Timestamp, aliveAt, meter, token) is { } parts)
-                    {
-                        await progress.AddAsync(next.Section, parts, cancellation);
-                        rest = rest.After(parts[^1].End);
-                        restarts = 0;
-                    }
-                    else
-                    {
-                        restarts++;
-                        if (restarts == MaxRestarts)
-                            throw new BackupException(
-                                $"no store could keep a snapshot of a region of {rest} until it was read"
-                            );
-                    }
+                    var parts = await CopyAsync(rest, token);
+                    await progress.AddAsync(next.Section, parts, cancellation);
+                    rest = rest.After(parts[^1].End);
                 }
             },
             cancellation
         );
+
+        async Task<List<Part>> CopyAsync(RowRange range, CancellationToken token)
+        {
+            var copy = new PieceOrder.Types.Copy
+            {
+                Range = range.ToMessage(),
+                Version = summary.Timestamp,
+                AliveAt = aliveAt,
+                Probe = workers.Probe,
+            };
+            var result = await workers.TryOnNodeAsync(new PieceOrder { Copy = copy }, range, meter, token);
+            if (result is null)
+                return await workers.RunHereAsync(() => copier.CopyAsync(range, token), token);
+            var parts = result.Parts.Select(part => part.ToPart()).ToList();
+            foreach (var file in parts.Select(part => part.File).OfType<DataFile>())
+                files.Adopt(file);
+            return parts;
+        }
     }
 
     /// <summary>
@@ -203,10 +198,14 @@ internal sealed class BackupJob(BulkClient cluster, BackupFiles files, BackupOpt
     {
         if (!await TrySetBarrierAsync(summary, content, cancellation))
             return "garbage collection has passed its timestamp";
+        // A damaged file fails the probe, too, and that must not end the job.
+        var route = options.Route == TransferRoute.Nodes ? TransferRoute.Auto : options.Route;
+        using var workers = new Workers(cluster, route, notice: null);
+        await workers.ProbeForReadingAsync(files, content.AllFiles(), cancellation);
         try
         {
             await Concurrently.KeepAliveAsync(
-                stop => files.VerifyAsync([.. content.AllFiles()], options.Progress, stop),
+                stop => workers.VerifyAsync(files, [.. content.AllFiles()], options.Progress, stop),
                 VersionHold.RenewalInterval,
                 () => TrySetBarrierAsync(summary, content, cancellation),
                 cancellation
@@ -228,7 +227,7 @@ internal sealed class BackupJob(BulkClient cluster, BackupFiles files, BackupOpt
             ? new VersionHold(cluster, $"backup-{summary.Timestamp}", summary.Timestamp, _barrierTtl)
             : null;
 
-    private async Task<TransferMeter> CreateMeterAsync(Content content, CancellationToken cancellation)
+    private async Task<TransferMeter> CreateMeterAsync(Content content, Workers workers, CancellationToken cancellation)
     {
         var sizes = new Dictionary<ulong, long>();
         foreach (var section in content.Sections)
@@ -237,59 +236,12 @@ internal sealed class BackupJob(BulkClient cluster, BackupFiles files, BackupOpt
                 sizes[region.Region.Id] = (long)(region.Statistics?.ApproximateSize ?? 0);
         }
 
+        var stores = await cluster.Admin.Stores.ListAsync(cancellation);
         var rate = options.BytesPerSecond
-            ?? BackupOptions.DefaultBytesPerSecondPerStore * (await cluster.Admin.Stores.ListAsync(cancellation)).Count;
+            ?? Math.Max(
+                BackupOptions.DefaultBytesPerSecondPerStore * stores.Count,
+                BackupOptions.DefaultBytesPerSecondPerCore * workers.Cores
+            );
         return new TransferMeter(options.Progress, "back up", sizes.Values.Sum(), rate);
-    }
-
-    /// <summary>Writes the rows from the beginning of a range to the end of its first region.</summary>
-    /// <returns>
-    /// Null if the store has lost its snapshot. The files that were written until then are deleted at the end.
-    /// </returns>
-    private async Task<List<Part>?> TryCopyRegionAsync(
-        RowRange range,
-        ulong timestamp,
-        long aliveAt,
-        TransferMeter meter,
-        CancellationToken cancellation
-    )
-    {
-        var template = new ExportRowsRequest
-        {
-            Version = timestamp,
-            AliveAt = aliveAt,
-            PageBytes = (uint)meter.BatchBytes,
-        };
-        var reader = new RowReader(cluster, range, template, isForBackup: true);
-        var rows = _buffers.TryDequeue(out var used) ? used : new ArrayBufferWriter<byte>();
-        var parts = new List<Part>();
-        var ofFile = default(RowSum);
-        var ofRegion = default(RowSum);
-        ExportRowsResponse page;
-        do
-        {
-            page = await reader.ReadAsync(cancellation);
-            if (page.SnapshotLost)
-            {
-                meter.Add(-ofRegion.Keys, -ofRegion.Bytes);
-                return null;
-            }
-
-            if (page.ErasedAt > timestamp)
-                throw new ErasedException(range);
-            rows.Write(page.Rows.Span);
-            ofFile += RowSum.Of(page);
-            ofRegion += RowSum.Of(page);
-            await meter.AddAndPaceAsync((long)page.RowCount, (long)page.RowBytes, cancellation);
-            if (page.HasMore && rows.WrittenCount < BackupFiles.FileBytes)
-                continue;
-            var file =
-                rows.WrittenCount == 0 ? null : await files.WriteRowsAsync(rows.WrittenMemory, ofFile, cancellation);
-            parts.Add(new Part(parts.LastOrDefault()?.End ?? range.Start, page.EndKey, file));
-            rows.ResetWrittenCount();
-            ofFile = default;
-        } while (page.HasMore);
-        _buffers.Enqueue(rows);
-        return parts;
     }
 }

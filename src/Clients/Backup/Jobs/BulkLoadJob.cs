@@ -59,10 +59,10 @@ internal sealed class BulkLoadJob(BulkClient cluster, BulkLoadOptions options)
             $"{range.Kind} {Convert.ToHexStringLower(_source.GetCurrentHash())}",
             range.InAllFamilies(),
             [.. sorter.Samples.Select(sample => sample with { Key = range.RequestKeyOf(sample.Key.Span) })],
-            Divide(range, sorter.Merge())
-                .Select<Piece, Func<CancellationToken, Task<Piece>>>(piece => _ => Task.FromResult(piece))
+            Divide(range, sorter.Merge()).Select(piece => new PieceSource(_ => Task.FromResult(piece)))
         );
-        await _import.RunAsync(plan, cancellation);
+        using var workers = new Workers(cluster, TransferRoute.Client, notice: null);
+        await _import.RunAsync(plan, workers, cancellation);
         return count;
     }
 

@@ -110,7 +110,10 @@ internal sealed class RestoreJob
         var source = Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(string.Join('\n', names))));
         var existing = _sections.Select(s => FindPlaceOf(s.Range)).OfType<RowRange>().ToList();
         var resumed = await job.CheckTargetAsync(source, existing, cancellation);
-        await _files.VerifyAsync(
+        using var workers = new Workers(_cluster, _options.Route, _options.OnNotice);
+        await workers.ProbeForReadingAsync(_files, parts.Select(part => part.File), cancellation);
+        await workers.VerifyAsync(
+            _files,
             [.. parts.Skip((int)(resumed?.DonePieces ?? 0)).Select(p => p.File)],
             _options.Progress,
             cancellation
@@ -136,11 +139,9 @@ internal sealed class RestoreJob
                     part.File.Rows.Bytes
                 )),
             ],
-            parts.ConvertAll<Func<CancellationToken, Task<Piece>>>(part =>
-                token => ReadAsync(part.Range, part.File, token)
-            )
+            parts.Select(part => PieceSource.Of(PlaceOf(part.Range), _files, part.File))
         );
-        await job.RunAsync(plan, cancellation);
+        await job.RunAsync(plan, workers, cancellation);
         return new RestoreResult(
             _manifest.ToInfo(_files.Name),
             [.. _sections.Select(s => PlaceOf(s.Range).ToSection(s.Sum()))]

@@ -121,7 +121,7 @@ internal sealed class PendingImports(BulkClient cluster, WatchedKeys keys)
             cluster,
             range,
             new ExportRowsRequest { Version = timestamp, PageBytes = PageBytes },
-            isForBackup: true
+            new FollowerChoice(cluster.Connection.Environment.NextRandom, ownStoreId: 0)
         );
         while (reader.Rest is not null)
         {

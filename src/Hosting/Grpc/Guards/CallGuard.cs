@@ -48,9 +48,10 @@ internal sealed class CallGuard(NodeAccess access)
             }
             finally
             {
-                // PD refuses a backup that has credentials in its location, or a key in place of the key's source.
+                // A backup is refused if it has credentials in its location, or a key in place of the key's source.
                 var mayHaveSecret =
-                    request is CreateFeedRequest or AddBackupScheduleRequest && outcome is not (Done or Unknown);
+                    request is CreateFeedRequest or AddBackupScheduleRequest or LocationProbe
+                    && outcome is not (Done or Unknown);
                 access.Audit.RecordChange(caller, ActionOf(method), mayHaveSecret ? null : request.ToString(), outcome);
             }
         };

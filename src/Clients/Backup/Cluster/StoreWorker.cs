@@ -1,0 +1,82 @@
+using TiKvActors.Client.Transport;
+using TiKvActors.Protocol;
+
+namespace TiKvActors.Backup.Cluster;
+
+/// <summary>A store whose node runs pieces of a job. Thread-safe.</summary>
+internal sealed class StoreWorker : IDisposable
+{
+    /// <summary>The rows of a data file, and the file itself.</summary>
+    private const long MinPieceBytes = 24 << 20;
+
+    /// <summary>How long a store gets no pieces after one has failed.</summary>
+    private const long PauseMillis = 30_000;
+
+    private readonly WorkerConnection _connection;
+    private readonly SemaphoreSlim _slots;
+    private long _pausedUntil;
+
+    public StoreWorker(ulong storeId, WorkerConnection connection, WorkerOffer offer)
+    {
+        StoreId = storeId;
+        Cores = offer.Cores;
+        // Most cores stay free for clients, and for the requests that the pieces make.
+        Slots = (int)Math.Max(2, Math.Min(offer.Cores / 4, offer.MemoryBytes / MinPieceBytes));
+        PieceBytes = offer.MemoryBytes / Slots;
+        _connection = connection;
+        _slots = new SemaphoreSlim(Slots);
+    }
+
+    public ulong StoreId { get; }
+
+    public int Cores { get; }
+
+    /// <summary>The number of pieces that run at a time.</summary>
+    public int Slots { get; }
+
+    /// <summary>The memory for the rows of one piece.</summary>
+    public long PieceBytes { get; }
+
+    public bool IsPaused => Environment.TickCount64 < Volatile.Read(ref _pausedUntil);
+
+    /// <returns>Null if the store was paused while the piece waited for its turn.</returns>
+    /// <exception cref="NodeUnreachableException">The piece has failed. Its progress is taken back.</exception>
+    public async Task<PieceResult?> RunAsync(
+        PieceOrder order,
+        TransferMeter meter,
+        TimeSpan timeout,
+        CancellationToken cancellation
+    )
+    {
+        var keys = 0L;
+        var bytes = 0L;
+        await _slots.WaitAsync(cancellation);
+        try
+        {
+            return IsPaused ? null : await _connection.RunAsync(order, TakeAsync, timeout, cancellation);
+        }
+        catch (NodeUnreachableException)
+        {
+            Volatile.Write(ref _pausedUntil, Environment.TickCount64 + PauseMillis);
+            meter.Add(-keys, -bytes);
+            throw;
+        }
+        finally
+        {
+            _slots.Release();
+        }
+
+        async Task TakeAsync(PieceReport report)
+        {
+            // This may be a socket's I/O thread, which the receiver of the progress must not block.
+            await Task.Yield();
+            keys += report.Keys;
+            bytes += report.Bytes;
+            meter.Add(report.Keys, report.Bytes);
+            if (report.Result is null)
+                await meter.PaceAsync(report.PacedBytes, cancellation);
+        }
+    }
+
+    public void Dispose() => _slots.Dispose();
+}

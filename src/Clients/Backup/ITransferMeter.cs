@@ -1,0 +1,15 @@
+namespace TiKvActors.Backup;
+
+/// <summary>Takes the progress of a piece of work, and sets its pace.</summary>
+internal interface ITransferMeter
+{
+    /// <summary>
+    /// The size of one request or response. At a low rate it is small, so that other requests wait only briefly.
+    /// </summary>
+    int BatchBytes { get; }
+
+    void Add(long keys, long bytes);
+
+    /// <summary>Adds to the progress, and waits as long as the rate demands.</summary>
+    Task AddAndPaceAsync(long keys, long bytes, CancellationToken cancellation);
+}

@@ -1,0 +1,79 @@
+using TiKvActors.Backup.Cluster;
+using TiKvActors.Backup.Format;
+using TiKvActors.Backup.Imports;
+using TiKvActors.Protocol;
+
+namespace TiKvActors.Backup.Jobs;
+
+/// <summary>Runs one piece of a job on a store's node, with the code that the job would run itself.</summary>
+/// <param name="report">Sends progress to the job, and returns when the piece may go on.</param>
+internal sealed class PieceRunner(
+    BulkClient cluster,
+    BackupFiles files,
+    ulong storeId,
+    PieceOrder order,
+    Func<PieceReport, CancellationToken, Task> report
+) : ITransferMeter
+{
+    private PieceReport _next = new();
+
+    public int BatchBytes => order.BatchBytes;
+
+    /// <returns>The last report.</returns>
+    public async Task<PieceReport> RunAsync(CancellationToken cancellation)
+    {
+        var result = new PieceResult();
+        if (order.Copy is { } copy)
+            result.Parts.AddRange(await CopyAsync(copy, cancellation));
+        else if (order.Restore is { } restore)
+            await RestoreAsync(restore, cancellation);
+        else
+            await files.ReadRowsAsync(order.Check.ToFile(), cancellation);
+        _next.Result = result;
+        return _next;
+    }
+
+    public void Add(long keys, long bytes)
+    {
+        _next.Keys += keys;
+        _next.Bytes += bytes;
+    }
+
+    public async Task AddAndPaceAsync(long keys, long bytes, CancellationToken cancellation)
+    {
+        Add(keys, bytes);
+        _next.PacedBytes = bytes;
+        await report(_next, cancellation);
+        _next = new PieceReport();
+    }
+
+    private async Task<List<BackupPart>> CopyAsync(PieceOrder.Types.Copy copy, CancellationToken cancellation)
+    {
+        // The folder may be unmounted, or the backup deleted, before or during the copy.
+        var probe = copy.Probe.ToFile();
+        await files.ReadRowsAsync(probe, cancellation);
+        try
+        {
+            var copier = new RegionCopier(cluster, files, copy.Version, copy.AliveAt, this, storeId);
+            var parts = await copier.CopyAsync(copy.Range.ToRange(), cancellation);
+            await files.ReadRowsAsync(probe, cancellation);
+            return parts.ConvertAll(part => part.ToMessage());
+        }
+        catch
+        {
+            await files.DeleteUnlistedAsync();
+            throw;
+        }
+    }
+
+    private async Task RestoreAsync(PieceOrder.Types.Restore restore, CancellationToken cancellation)
+    {
+        var import = new Import { Id = restore.ImportId, CommitTs = restore.CommitTs };
+        var pieces = restore.Parts.Select(part => PieceSource.Of(part.ToRange(), files, part.File.ToFile()));
+        await new PieceWriter(cluster, import, this, restore.MaxUploadBytes).WriteAsync(
+            pieces,
+            restore.DoneParts,
+            cancellation
+        );
+    }
+}
