@@ -60,7 +60,11 @@ internal sealed class RegionCache
                 if (IsNewer(known, region))
                     return false;
             }
-            _byStart = Replace(_byStart, first, count, region);
+            // Most regions that are loaded were known before. They need no copy of the array.
+            if (count == 1 && _byStart[first].Start == region.Start && _byStart[first].End == region.End)
+                Volatile.Write(ref _byStart[first], region);
+            else
+                _byStart = Replace(_byStart, first, count, region);
             (first, count) = Overlapping(_doubted, region);
             if (count > 0)
                 _doubted = Replace(_doubted, first, count);
