@@ -168,6 +168,7 @@ internal sealed partial class Store
             KeysRead = (ulong)since.ReadRows,
             Interval = new TimeInterval { StartTimestamp = _loadReportedAt, EndTimestamp = now },
             SlowScore = (ulong)_services.SlowScore,
+            MaxReceivingSnapCount = (uint)_settings.Snapshot.MaxReceiving,
             DamagedRegionsId = { _damaged.RegionIds },
             DamagedPeersId = { _damaged.PeerIds },
             Damage = engines.Data.Damage ?? _damaged.FirstDamage ?? "",

@@ -143,13 +143,13 @@ internal sealed class ClusterView(
     // ---- Whether a store can get peers and leaders
 
     /// <summary>Returns why the store can't get a new peer in order to balance the cluster; empty if it can.</summary>
-    public string WhyCannotAddPeer(ulong storeId, Region region, ulong size, long window = StoreLimits.Window)
+    public string WhyCannotAddPeer(ulong storeId, Region region, ulong size, bool isBalancing = false)
     {
         if (region.Peers.Any(p => p.StoreId == storeId))
             return "it has a peer of the region";
         if (WhyTakesNoPeers(storeId) is { Length: > 0 } why)
             return why;
-        return WhyThrottled(storeId, size, window);
+        return WhyThrottled(storeId, size, isBalancing);
     }
 
     /// <summary>
@@ -169,10 +169,11 @@ internal sealed class ClusterView(
     }
 
     /// <summary>Returns why the store has to wait for its next new peer; empty if it doesn't have to.</summary>
-    public string WhyThrottled(ulong storeId, ulong size, long window = StoreLimits.Window)
+    public string WhyThrottled(ulong storeId, ulong size, bool isBalancing = false)
     {
         if (!limits.Allows(storeId, LimitOf(storeId), size, now))
             return $"store {storeId} gets only {LimitOf(storeId):0.##} new peers a minute";
+        var window = StoreLimits.WindowOf(stores.StatsOf(storeId), isBalancing);
         if (StoreLimits.CostOf(size) > 0 && limits.IncomingBytes(storeId) >= window)
             return $"store {storeId} is still receiving other peers";
         return "";

@@ -1,5 +1,6 @@
 using TiKvActors.Placement.Tables;
 using TiKvActors.Protocol.Common;
+using TiKvActors.Protocol.Pdpb;
 
 namespace TiKvActors.Placement.Operators;
 
@@ -10,17 +11,27 @@ namespace TiKvActors.Placement.Operators;
 /// </summary>
 internal sealed class StoreLimits
 {
-    /// <summary>A store gets no further peer while this many bytes are on their way to it.</summary>
-    public const long Window = 2L << 30;
+    /// <summary>The bytes that may be on their way for each snapshot that a store can receive at a time.</summary>
+    private const long BytesPerReceiver = 256 << 20;
 
-    /// <summary>Balancing fills only this much of the <see cref="Window"/>, so that repairs find room.</summary>
-    public const long BalanceWindow = 512 << 20;
+    /// <summary>The number of such snapshots for a store that has not reported it.</summary>
+    private const uint DefaultReceivers = 2;
 
     /// <summary>A region below this size in bytes counts as a fifth of a peer.</summary>
     private const ulong SmallRegion = 20 << 20;
 
     private readonly Dictionary<ulong, TokenBucket> _stores = [];
     private readonly Dictionary<ulong, List<(RegionOperator Operator, long Bytes)>> _incoming = [];
+
+    /// <summary>
+    /// Returns the incoming bytes at which a store gets no further peer. Balancing only keeps its receivers busy.
+    /// Repairs may add as much again, so they always find room, and wait for about one transfer.
+    /// </summary>
+    public static long WindowOf(StoreStats? stats, bool isBalancing)
+    {
+        var receivers = stats is { MaxReceivingSnapCount: > 0 } ? stats.MaxReceivingSnapCount : DefaultReceivers;
+        return receivers * BytesPerReceiver * (isBalancing ? 1 : 2);
+    }
 
     /// <summary>Returns the size of the store's new peers whose operators have neither ended nor got stuck.</summary>
     public long IncomingBytes(ulong storeId)
@@ -47,8 +58,8 @@ internal sealed class StoreLimits
         var storeId = adding.CountedStore;
         BucketOf(storeId).Take(perMinute, now, cost);
         _incoming.TryAdd(storeId, []);
-        // Even a small snapshot takes its time.
-        _incoming[storeId].Add((adding, (long)Math.Clamp(regionSize, SmallRegion, Window)));
+        // Even a small snapshot takes its time, and even a large one takes only one receiver.
+        _incoming[storeId].Add((adding, (long)Math.Clamp(regionSize, SmallRegion, BytesPerReceiver)));
     }
 
     private TokenBucket BucketOf(ulong storeId)

@@ -108,7 +108,7 @@ internal sealed class BalanceRegion : IScheduler
         var waits = false;
         foreach (var target in targets)
         {
-            if (view.WhyThrottled(target.Id, size, StoreLimits.BalanceWindow).Length == 0)
+            if (view.WhyThrottled(target.Id, size, isBalancing: true).Length == 0)
                 open.Add(target);
             else
                 waits |= target.Score < view.MeanRegionScore;
@@ -141,10 +141,7 @@ internal sealed class BalanceRegion : IScheduler
     /// <summary>Returns why the region's peer can't move from one store to another; empty if it can.</summary>
     public static string WhyCannotMove(ClusterView view, RegionInfo info, ulong source, ulong target)
     {
-        if (
-            view.WhyCannotAddPeer(target, info.Region, info.BalancedSize, StoreLimits.BalanceWindow) is
-            { Length: > 0 } why
-        )
+        if (view.WhyCannotAddPeer(target, info.Region, info.BalancedSize, isBalancing: true) is { Length: > 0 } why)
             return why;
         var (fit, others) = view.RoleOf(info, source);
         if (fit.WhyNoRoom(target, others) is { Length: > 0 } forbidden)

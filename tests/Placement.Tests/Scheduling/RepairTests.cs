@@ -7,11 +7,13 @@ namespace TiKvActors.Placement.Tests.Scheduling;
 public sealed class RepairTests
 {
     [Theory]
-    [InlineData(true, 256, 8)]
-    [InlineData(true, 64, 32)]
-    [InlineData(false, 256, 2)]
-    [InlineData(false, 64, 8)]
-    public void Store_gets_only_so_many_bytes_at_a_time(bool isRepair, int mebibytes, int operators)
+    [InlineData(true, 0, 256, 4)]
+    [InlineData(true, 2, 64, 16)]
+    [InlineData(true, 8, 256, 16)]
+    [InlineData(false, 2, 256, 2)]
+    [InlineData(false, 2, 64, 8)]
+    [InlineData(false, 8, 256, 8)]
+    public void Store_gets_only_so_many_bytes_at_a_time(bool isRepair, int receivers, int mebibytes, int operators)
     {
         var cluster = new SimulatedCluster(
             $"store 1\nstore 2\nstore 3\nregion 1 2 3 size={mebibytes} times=80",
@@ -20,6 +22,7 @@ public sealed class RepairTests
         );
         cluster.LosesSteps = true;
         cluster.StartStore(4);
+        cluster.Set(4, new StoreStats { StoreId = 4, MaxReceivingSnapCount = (uint)receivers });
         if (isRepair)
             cluster.Ask<RemoveStoreResponse>(new RemoveStoreRequest { Header = cluster.Header, StoreId = 3 });
         cluster.Run(TimeSpan.FromMinutes(1));
