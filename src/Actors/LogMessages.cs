@@ -157,6 +157,15 @@ internal static class LogMessages
             freeMebibytes
         );
 
+    /// <remarks>See docs/operating/configuration.md#file-descriptors.</remarks>
+    public static void TooManyTableFiles(this ILoggingAdapter log, int files, int limit) =>
+        log.Warning(
+            "TKA123 Reads are slow, because the store has {Files} table files and may keep only {Limit} open. "
+                + "Raise the limit of open files (ulimit -n), and check tikv.storage.data.max-open-files",
+            files,
+            limit
+        );
+
     public static void LeadersMoved(this ILoggingAdapter log, string component, int regionCount) =>
         log.Info(
             "TKA114 Before stopping, {Component} transferred its leaderships to other nodes; "

@@ -245,6 +245,18 @@ public sealed class DataEngineTests : IDisposable
     }
 
     [Fact]
+    public void Table_files_of_all_column_families_are_counted()
+    {
+        var data = _store.Engines.Data;
+        data.Files.Flush();
+        var before = data.Counters.CountTableFiles();
+        Write(batch => batch.Put(ColumnFamily.Lock, "a"u8, "1"u8));
+        Write(batch => batch.Put(ColumnFamily.Write, "a"u8, "1"u8));
+        data.Files.Flush();
+        Assert.Equal(before + 2, data.Counters.CountTableFiles());
+    }
+
+    [Fact]
     public void Sync_reaches_the_disk_only_if_something_was_written_since_the_last_one()
     {
         var data = _store.Engines.Data;

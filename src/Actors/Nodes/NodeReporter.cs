@@ -132,6 +132,8 @@ internal sealed class NodeReporter(ActorSystem system, TikvExtension tikv, Round
             MemoryLimitBytes = (ulong)limits.MemoryBytes,
             OpenFiles = (uint)FileDescriptors.CountOpen(),
             OpenFilesLimit = limits.Descriptors == int.MaxValue ? 0 : (uint)limits.Descriptors,
+            TableFiles = (uint)tikv.Disk.TableFiles,
+            OpenTableFilesLimit = (uint)(tikv.Engines?.Data.MaxOpenTableFiles ?? 0),
             Cores = (uint)Environment.ProcessorCount,
             ProcessId = (ulong)Environment.ProcessId,
         };

@@ -11,6 +11,7 @@ internal sealed class DiskState
     private long _capacity;
     private long _available;
     private long _used;
+    private int _tableFiles;
 
     /// <summary>The reason why no more data may be written, for people; null if there is enough space.</summary>
     public string? Full
@@ -39,6 +40,13 @@ internal sealed class DiskState
         get => Volatile.Read(ref _used);
         set => Volatile.Write(ref _used, value);
     }
+
+    /// <summary>The number of the data engine's table files.</summary>
+    public int TableFiles
+    {
+        get => Volatile.Read(ref _tableFiles);
+        set => Volatile.Write(ref _tableFiles, value);
+    }
 }
 
 /// <summary>
@@ -59,6 +67,7 @@ internal sealed class DiskWatch : UntypedActor, IWithTimers
     private readonly DiskState _state;
     private readonly ILoggingAdapter _log = LiveLog.Of(Context);
     private bool _isFreeSpaceUnknown;
+    private bool _hasWarnedOfTableFiles;
 
     public DiskWatch(
         string directory,
@@ -103,8 +112,18 @@ internal sealed class DiskWatch : UntypedActor, IWithTimers
             Unhandled(message);
     }
 
+    private void CountTableFiles()
+    {
+        _state.TableFiles = _engines.Data.Counters.CountTableFiles();
+        if (_state.TableFiles <= _engines.Data.MaxOpenTableFiles || _hasWarnedOfTableFiles)
+            return;
+        _hasWarnedOfTableFiles = true;
+        _log.TooManyTableFiles(_state.TableFiles, _engines.Data.MaxOpenTableFiles);
+    }
+
     private void Measure()
     {
+        CountTableFiles();
         _state.Used = _engines.UsedBytes;
         long free;
         try

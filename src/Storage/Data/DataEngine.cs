@@ -38,6 +38,7 @@ public sealed partial class DataEngine : IDataEngine
         _failPoints = options.FailPoints;
         _gate = new UseGate($"data engine {path}");
         var settings = options.Settings.Data;
+        MaxOpenTableFiles = EngineOptions.MaxOpenTableFiles(settings);
         Staging = new Staging(
             new StagingDisk(stagingFolder, this, settings),
             _failPoints,
@@ -103,6 +104,9 @@ public sealed partial class DataEngine : IDataEngine
     public Staging Staging { get; }
 
     public EngineFiles Files { get; }
+
+    /// <summary>With more table files than this, reads have to reopen files, which is slow.</summary>
+    public int MaxOpenTableFiles { get; }
 
     public EngineCounters Counters { get; }
 

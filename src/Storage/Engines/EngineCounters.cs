@@ -50,6 +50,17 @@ public sealed class EngineCounters
             );
     }
 
+    /// <summary>Returns the number of table files; 0 if the engine is closing or closed.</summary>
+    public int CountTableFiles()
+    {
+        const int levels = 7;
+        return (int)
+            Enumerable
+                .Range(0, levels)
+                .SelectMany(level => ReadProperty($"rocksdb.num-files-at-level{level}"))
+                .Sum(family => family.Value);
+    }
+
     /// <summary>Returns the bytes in the table files and write buffers of each column family.</summary>
     /// <returns>Empty if the engine is closing or closed.</returns>
     public IEnumerable<(string Name, double Value)> ReadSizes() =>

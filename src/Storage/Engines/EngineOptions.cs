@@ -63,6 +63,12 @@ internal static class EngineOptions
             .SetInfoLogLevel(InfoLogLevel.Fatal)
             .SkipStatsUpdateOnOpen(true);
 
+    /// <summary>
+    /// Returns how many table files stay open. RocksDB raises a limit to 20, and keeps 10 for other files.
+    /// </summary>
+    public static int MaxOpenTableFiles(EngineSettings settings) =>
+        settings.MaxOpenFiles < 0 ? int.MaxValue : Math.Max(settings.MaxOpenFiles, 20) - 10;
+
     public static ColumnFamilyOptions Family(EngineSettings settings, SharedBlockCache cache) =>
         new ColumnFamilyOptions()
             .SetBlockBasedTableFactory(Table(settings).SetBlockCache(cache.Cache))

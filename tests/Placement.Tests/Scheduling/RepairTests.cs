@@ -1,5 +1,6 @@
 using TiKvActors.Placement.Tables;
 using TiKvActors.Protocol;
+using TiKvActors.Protocol.Pdpb;
 
 namespace TiKvActors.Placement.Tests.Scheduling;
 

@@ -50,6 +50,15 @@ internal static class ResourceChecks
             $"raise the limit of open files to 65536, or find the program that holds the connections ({Relieve})"
         ),
         new(
+            Checks.Descriptors,
+            "descriptors for table files, so reads are slow",
+            r => r.OpenTableFilesLimit > 0 && r.TableFiles > r.OpenTableFilesLimit,
+            r => (double)r.OpenTableFilesLimit / r.TableFiles,
+            r => $"only {r.OpenTableFilesLimit} of {r.TableFiles} stay open",
+            "raise the limit of open files, and check tikv.storage.data.max-open-files "
+                + "(docs/operating/configuration.md#file-descriptors)"
+        ),
+        new(
             Checks.Memory,
             "memory",
             r => r.MemoryLimitBytes > 0 && r.MemoryBytes > r.MemoryLimitBytes / 10 * 9,
@@ -73,7 +82,7 @@ internal static class ResourceChecks
                 remedy: ""
             );
             finding.RelatedChecks.AddRange(
-                _resources.Where(r => troubled.Exists(n => IsShort(n, r))).Select(r => r.Check)
+                _resources.Where(r => troubled.Exists(n => IsShort(n, r))).Select(r => r.Check).Distinct()
             );
             yield return finding.Quoting(troubled.SelectMany(n => n.Problems));
         }

@@ -295,6 +295,23 @@ public class ClusterDiagnosisTests
     }
 
     [Fact]
+    public void Store_with_more_table_files_than_stay_open_is_named()
+    {
+        foreach (var node in _report.Nodes)
+        {
+            node.Resources.OpenTableFilesLimit = 200;
+            node.Resources.TableFiles = 200;
+        }
+
+        _report.Nodes[1].Resources.TableFiles = 201;
+        Assert.EndsWith(
+            "reads are slow: only 200 of 201 stay open.",
+            Single(Severity.Warning, "descriptors").Problem,
+            StringComparison.Ordinal
+        );
+    }
+
+    [Fact]
     public void Keyspace_near_its_size_limit_is_named()
     {
         KeyspaceLimit[] limits =
