@@ -13,12 +13,13 @@ public static class ClusterDiagnosis
     {
         var outage = new Outage(report, layout);
         var answered = report.Nodes.Where(n => n.Error.Length == 0).ToList();
+        var inspected = answered.FindAll(n => !outage.Explains(n));
         Finding?[] findings =
         [
             .. AvailabilityChecks.Run(report, outage),
             .. RegionChecks.Run(report, outage),
             .. RedundancyChecks.Run(report, layout, outage),
-            .. ResourceChecks.Run([.. answered.Where(n => !outage.Explains(n))]),
+            .. ResourceChecks.Run(inspected),
             .. KeyspaceChecks.Run(report),
             AgreementChecks.Clocks(answered),
             AgreementChecks.Timestamps(report.Timeline?.Lead ?? 0),
@@ -31,7 +32,12 @@ public static class ClusterDiagnosis
         report.Checks.AddRange(Checks.All);
         if (report.PdError.Length > 0)
             report.SkippedChecks.AddRange([Checks.Regions, Checks.Redundancy, Checks.Backups]);
-        if (answered.TrueForAll(n => n.Settings.Count == 0))
+        // A check that has not seen every node can find a problem, but can't rule one out.
+        if (inspected.Count < report.Nodes.Count)
+            report.SkippedChecks.AddRange([Checks.Disks, Checks.Descriptors, Checks.Memory]);
+        if (answered.Count < report.Nodes.Count)
+            report.SkippedChecks.AddRange([Checks.Clocks, Checks.Versions, Checks.Settings]);
+        else if (answered.TrueForAll(n => n.Settings.Count == 0))
             report.SkippedChecks.Add(Checks.Settings);
     }
 }

@@ -129,6 +129,17 @@ public class ClusterDiagnosisTests
     }
 
     [Fact]
+    public void Checks_of_all_nodes_are_incomplete_while_a_node_does_not_answer()
+    {
+        Kill(4);
+        Diagnose();
+        Assert.Equal(
+            ["clocks", "descriptors", "disks", "memory", "settings", "versions"],
+            _report.SkippedChecks.Order()
+        );
+    }
+
+    [Fact]
     public void Lost_majority_of_PD_is_one_finding_with_the_regions_that_were_last_known()
     {
         Kill(1, 2);
