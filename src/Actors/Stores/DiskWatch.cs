@@ -1,5 +1,6 @@
 using Akka.Actor;
 using Akka.Event;
+using TiKvActors.Storage.Resources;
 using TiKvActors.Storage.Stores;
 
 namespace TiKvActors.Actors.Stores;

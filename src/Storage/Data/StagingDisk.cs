@@ -2,6 +2,7 @@ using System.Buffers;
 using RocksDbSharp;
 using TiKvActors.Protocol.Common;
 using TiKvActors.Storage.Engines;
+using TiKvActors.Storage.Resources;
 using TiKvActors.Storage.Tables;
 
 namespace TiKvActors.Storage.Data;
@@ -72,7 +73,7 @@ internal sealed class StagingDisk(string root, DataEngine engine, EngineSettings
     public ITableWriter CreateTable(StagingId folder, string name, ColumnFamily family)
     {
         // PD moves regions away from a full store. Their snapshots must not use up its reserve.
-        var fullBytes = Math.Min(settings.TableFileBytes, new DriveInfo(root).AvailableFreeSpace / 64);
+        var fullBytes = Math.Min(settings.TableFileBytes, DiskSpace.FreeBytes(root) / 64);
         var writer = EngineOptions.NewTableWriter(settings);
         try
         {

@@ -1,6 +1,6 @@
 using System.Globalization;
 
-namespace TiKvActors.Storage.Stores;
+namespace TiKvActors.Storage.Resources;
 
 /// <summary>The free space on the disk that holds a directory.</summary>
 public static class DiskSpace
