@@ -27,6 +27,7 @@ internal sealed class SnapshotReceiver : UntypedActor, IWithTimers
     private readonly StoreServices _services;
     private readonly RaftMessage _announcement;
     private readonly IActorRef _peer;
+    private readonly bool _startsUrgent;
     private readonly ActorSelection _source;
     private readonly ILoggingAdapter _log = LiveLog.Of(Context);
     private readonly SnapshotWindow _window;
@@ -35,7 +36,13 @@ internal sealed class SnapshotReceiver : UntypedActor, IWithTimers
     /// <summary>The number of requests that wait for the rate limit.</summary>
     private int _paused;
 
-    public SnapshotReceiver(StoreServices services, RaftMessage announcement, IActorRef peer, string address)
+    public SnapshotReceiver(
+        StoreServices services,
+        RaftMessage announcement,
+        IActorRef peer,
+        string address,
+        bool isUrgent
+    )
     {
         _window = new SnapshotWindow(
             services.Topology.RoundTripTo(SnapshotPull.SourceOf(announcement)),
@@ -44,22 +51,32 @@ internal sealed class SnapshotReceiver : UntypedActor, IWithTimers
         _services = services;
         _announcement = announcement;
         _peer = peer;
+        _startsUrgent = isUrgent;
         _source = Context.ActorSelection(NodePaths.UserActor(Context.System, address, services.ActorName));
     }
 
     public ITimerScheduler Timers { get; set; } = null!;
 
-    public static Props Props(StoreServices services, RaftMessage announcement, IActorRef peer, string address) =>
+    public static Props Props(
+        StoreServices services,
+        RaftMessage announcement,
+        IActorRef peer,
+        string address,
+        bool isUrgent
+    ) =>
         Akka
-            .Actor.Props.Create(() => new SnapshotReceiver(services, announcement, peer, address))
+            .Actor.Props.Create(() => new SnapshotReceiver(services, announcement, peer, address, isUrgent))
             .WithDispatcher("tikv.dispatchers.slow");
 
     protected override void PreStart()
     {
-        _pull = new SnapshotPull(_services.Engines.Data, _services.ClusterId, _services.StoreId, _announcement);
+        _pull = new SnapshotPull(_services.Engines.Data, _services.ClusterId, _services.StoreId, _announcement)
+        {
+            IsUrgent = _startsUrgent,
+        };
         Context.SetReceiveTimeout(_services.Settings.Snapshot.ChunkTimeout / 2);
         // The last chunks of earlier snapshots may have used up the rate.
-        AskAfter(_services.ReceiveRate.Add(0, _services.Clock.Now));
+        AskAfter(_pull.IsUrgent ? TimeSpan.Zero : _services.ReceiveRate.Add(0, _services.Clock.Now));
     }
 
     protected override void PostStop() => _pull?.Dispose();

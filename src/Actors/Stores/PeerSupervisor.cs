@@ -536,9 +536,7 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
     private IActorRef StartReceiver(IActorRef peer, RaftMessage announcement, bool isUrgent)
     {
         var address = _services.Addresses[SnapshotPull.SourceOf(announcement)];
-        var receiver = Context.ActorOf(SnapshotReceiver.Props(_services, announcement, peer, address));
-        if (isUrgent)
-            receiver.Tell(SnapshotReceiver.Expedite.Instance);
+        var receiver = Context.ActorOf(SnapshotReceiver.Props(_services, announcement, peer, address, isUrgent));
         return Context.Watch(receiver);
     }
 

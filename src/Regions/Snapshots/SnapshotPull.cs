@@ -45,8 +45,6 @@ public sealed class SnapshotPull : IDisposable
             IsImport = imported is not null,
         };
         _staged = new FileReceiver(engine.Staging, StagingId.Of(_key));
-        // A client waits for an import, and limits its rate.
-        IsUrgent = _key.IsImport;
     }
 
     public ulong RegionId => _key.RegionId;

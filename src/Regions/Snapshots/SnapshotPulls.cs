@@ -40,6 +40,7 @@ public sealed class SnapshotPulls<TPeer, TReceiver>(
     public void Pull(TPeer peer, RaftMessage announcement, TimeSpan now)
     {
         if (_byRegion.ContainsKey(announcement.RegionId))
+        {
             fail(
                 peer,
                 new PeerMessage.SnapshotPullFailed(
@@ -47,7 +48,12 @@ public sealed class SnapshotPulls<TPeer, TReceiver>(
                     "an earlier transfer of a snapshot of the region has not ended yet"
                 )
             );
-        else if (!HasRoomFor(peer))
+            return;
+        }
+
+        if (announcement.SnapshotIsUrgent)
+            _urgent.Add(peer);
+        if (!HasRoomFor(peer))
             _waiting.Add((peer, announcement, now));
         else
             _byRegion.Add(

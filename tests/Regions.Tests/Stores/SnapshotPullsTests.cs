@@ -82,6 +82,15 @@ public sealed class SnapshotPullsTests
     }
 
     [Fact]
+    public void Pull_that_is_announced_as_urgent_starts_as_urgent()
+    {
+        _pulls.Pull("a", Of(1), _now);
+        _pulls.Pull("b", Of(2), _now);
+        _pulls.Pull("c", new RaftMessage { RegionId = 3, SnapshotIsUrgent = true }, _now);
+        Assert.Equal(["for a", "for b", "urgent for c"], _started);
+    }
+
+    [Fact]
     public void Cancelled_pull_fails_at_once_if_it_waits_and_otherwise_when_its_receiver_has_ended()
     {
         foreach (var peer in "abc")

@@ -157,8 +157,9 @@ internal sealed class EntryFiles(PeerContext context, Peer peer, IPeerWorkers wo
         if (_pull is not null || _deletions > 0 || peer.IncomingSnapshot.IsPulling)
             return;
         _pull = NewMessage(from, peer.Self, files, State.Wanted);
+        // A client waits for an import, and limits its rate.
+        _pull.SnapshotIsUrgent = true;
         transport.TellStore(new StoreMessage.PullSnapshot(_pull));
-        transport.TellStore(StoreMessage.ExpeditePull.Instance);
     }
 
     private void EndPull(RaftMessage pull)
