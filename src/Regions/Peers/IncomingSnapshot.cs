@@ -16,7 +16,7 @@ internal sealed class IncomingSnapshot(Replica replica, RaftNode raft, PeerReque
     private bool _snapshotStepped;
     private bool _isSnapshotUnused;
 
-    /// <summary>The announcement of a newer leader, which waits until the pull from an earlier one has ended.</summary>
+    /// <summary>A newer announcement, which waits until the current pull has ended.</summary>
     private RaftMessage? _nextPull;
 
     public bool IsPulling => _pulling is not null;
@@ -43,6 +43,12 @@ internal sealed class IncomingSnapshot(Replica replica, RaftNode raft, PeerReque
             // timeout. So would one from a delegate that the leader has given up.
             _nextPull = message;
             replica.Out.CancelPull = true;
+        }
+        else if (message.Message.Term == (_nextPull ?? _pulling).Message.Term && !ReferenceEquals(message, _pulling))
+        {
+            // The sender has renewed an offer that expired in the store's queue. If the earlier pull fails when its
+            // turn comes, this one follows at once.
+            _nextPull = message;
         }
     }
 

@@ -358,6 +358,22 @@ public sealed class PeerLifeTests
     }
 
     [Fact]
+    public void Follower_pulls_a_renewed_offer_as_soon_as_the_expired_one_fails()
+    {
+        var (cluster, leader, behind) = PullingFollower();
+        leader.Peer.OutgoingSnapshots.Report(behind.Peer.Self.Id, delivered: false);
+        Write(cluster, leader, 10);
+        Assert.True(behind.Peer.IncomingSnapshot.PullFailed(Assert.Single(behind.HeldPulls)));
+        cluster.Run();
+
+        Assert.Equal(2, behind.HeldPulls.Count);
+        Assert.Equal(
+            leader.Peer.Raft.Followers.Max(f => f.PendingSnapshotIndex),
+            behind.HeldPulls[1].Message.Snapshot.Metadata.Index
+        );
+    }
+
+    [Fact]
     public void Follower_gives_up_the_snapshot_of_a_lost_leader_for_that_of_the_next_one()
     {
         var (cluster, leader, behind) = PullingFollower();
