@@ -50,6 +50,9 @@ public sealed record PeerConfig
     /// </summary>
     public long CatchUpLogLimitBytes { get; init; } = 1L << 30;
 
+    /// <summary>Limits the logs of all peers of the store together.</summary>
+    public LogSpace LogSpace { get; init; } = new(() => long.MaxValue);
+
     /// <summary>How often the leader looks at a small log that has more than <see cref="IdleLogEntries"/>.</summary>
     public TimeSpan IdleCompactionInterval { get; init; } = TimeSpan.FromSeconds(10);
 

@@ -173,7 +173,17 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
         var reader = Reader.Props(clock, queues);
         var raft = _settings.Peer.Raft with { CachedLogShare = _cachedLog };
         var pressure = new StorePressure(_settings.Budget.BacklogBytes);
-        var peerConfig = (_settings.Peer with { StoreId = storeId, Raft = raft, Pressure = pressure }).In(topology);
+        var disk = _node.Disk;
+        var logSpace = new LogSpace(() => disk.Capacity > 0 ? disk.Available : long.MaxValue);
+        var peerConfig = (
+            _settings.Peer with
+            {
+                StoreId = storeId,
+                Raft = raft,
+                Pressure = pressure,
+                LogSpace = logSpace,
+            }
+        ).In(topology);
         _services = new StoreServices
         {
             StoreId = storeId,

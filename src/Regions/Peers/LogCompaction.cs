@@ -58,7 +58,8 @@ internal sealed class LogCompaction(Replica replica, RaftNode raft, LogSegments 
     /// <summary>
     /// Proposes a compaction if the log is large. Entries that all followers have are compacted as soon as there are
     /// enough of them to be worth a command. Beyond a limit, entries that followers still need are compacted too, until
-    /// half of the limit is left. The limit is higher for a follower that is catching up.
+    /// half of the limit is left. The limit is higher for a follower that is catching up, while the store has the
+    /// space.
     /// </summary>
     /// <param name="minEntries">
     /// If not null, a small log is compacted as well, if that removes more than this many entries.
@@ -81,9 +82,10 @@ internal sealed class LogCompaction(Replica replica, RaftNode raft, LogSegments 
                 follower.State == ReplicationState.Snapshot
                 || follower.PendingSnapshotIndex != 0
                 || follower.SilentChecks < 2;
-            var limit = isCatchingUp
-                ? Math.Max(replica.Config.LogLimitBytes, replica.Config.CatchUpLogLimitBytes)
-                : replica.Config.LogLimitBytes;
+            var limit =
+                isCatchingUp && !replica.Config.LogSpace.IsExhausted
+                    ? Math.Max(replica.Config.LogLimitBytes, replica.Config.CatchUpLogLimitBytes)
+                    : replica.Config.LogLimitBytes;
             // The follower may be unable to install its snapshot, because that would skip a merge.
             var has = merge.MustKeepLog
                 ? follower.MatchIndex

@@ -71,7 +71,7 @@ public sealed class Peer
         OutgoingSnapshots = new OutgoingSnapshots(Replica, Raft, config);
         _sender = new RaftSender(Replica, Raft, OutgoingSnapshots, initial.Segments);
         Storage = new PeerStorage(Replica, Raft, _sender, initial);
-        Backlog = new PeerBacklog(Raft, config.Pressure);
+        Backlog = new PeerBacklog(Raft, config.Pressure, Storage.Segments, config.LogSpace);
         Validator = new RequestValidator(Replica, Raft);
         Requests = new PeerRequests(Replica, Raft, Validator, _sender, random);
         IncomingSnapshot = new IncomingSnapshot(Replica, Raft, Requests);

@@ -3,9 +3,13 @@ using TiKvActors.Raft;
 
 namespace TiKvActors.Regions.Peers;
 
-/// <summary>Counts a peer's entries that wait for the disk in the <see cref="StorePressure"/>.</summary>
-internal sealed class PeerBacklog(RaftNode raft, StorePressure store)
+/// <summary>
+/// Counts a peer's entries that wait for the disk in the <see cref="StorePressure"/>, and its whole log in the
+/// <see cref="LogSpace"/>.
+/// </summary>
+internal sealed class PeerBacklog(RaftNode raft, StorePressure store, LogSegments log, LogSpace logSpace)
 {
+    private readonly TallyShare _logBytes = new(logSpace.UsedBytes);
     private readonly TallyShare _asLeader = new(store.LeaderBacklog);
     private readonly TallyShare _asFollower = new(store.FollowerBacklog);
     private bool _isStopped;
@@ -22,6 +26,7 @@ internal sealed class PeerBacklog(RaftNode raft, StorePressure store)
         var bytes = _isStopped ? 0 : raft.BacklogBytes;
         _asLeader.Set(raft.IsLeader ? bytes : 0);
         _asFollower.Set(raft.IsLeader ? 0 : bytes);
+        _logBytes.Set(_isStopped ? 0 : log.TotalBytes);
     }
 
     public void Stop()

@@ -391,6 +391,17 @@ public sealed class PeerLifeTests
         Assert.Equal((next.Peer.Raft.LastIndex, 1), (behind.Peer.Replica.AppliedIndex, next.SnapshotsMade));
     }
 
+    [Theory]
+    [InlineData(0, true)]
+    [InlineData(990_000, false)]
+    public void Log_is_kept_for_a_snapshot_only_while_all_logs_of_the_store_have_space(long otherLogBytes, bool isKept)
+    {
+        var (cluster, leader, behind) = PullingFollower(availableBytes: 1_000_000);
+        leader.Peer.Replica.Config.LogSpace.UsedBytes.Add(otherLogBytes);
+        Write(cluster, leader, 100);
+        Assert.Equal(isKept, leader.Peer.Raft.TruncatedIndex <= behind.HeldPulls[0].Message.Snapshot.Metadata.Index);
+    }
+
     [Fact]
     public void Log_kept_for_a_follower_that_receives_a_snapshot_is_bounded()
     {
@@ -580,7 +591,9 @@ public sealed class PeerLifeTests
     /// Returns a follower that was cut off until the leader had compacted the log, and that has begun to receive a
     /// snapshot.
     /// </summary>
-    private static (PeerCluster Cluster, PeerCluster.Replica Leader, PeerCluster.Replica Behind) PullingFollower()
+    private static (PeerCluster Cluster, PeerCluster.Replica Leader, PeerCluster.Replica Behind) PullingFollower(
+        long availableBytes = long.MaxValue
+    )
     {
         var cluster = new PeerCluster(3, c =>
             c with
@@ -588,6 +601,7 @@ public sealed class PeerLifeTests
                 LogCompactionThresholdBytes = 2_000,
                 LogLimitBytes = 8_000,
                 CatchUpLogLimitBytes = 80_000,
+                LogSpace = new LogSpace(() => availableBytes),
             }
         );
         var leader = cluster.Elect();

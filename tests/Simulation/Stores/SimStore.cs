@@ -157,6 +157,8 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
         Cluster.PeerConfigs[Id] = Cluster.PeerConfigs[Id] with
         {
             Pressure = new StorePressure(Cluster.Profile.BacklogBytes),
+            // Every third store is short of space.
+            LogSpace = new LogSpace(() => Id % 3 == 0 ? 8000 : long.MaxValue),
         };
         Ticks = new StoreTicks(Cluster.Settings.TickInterval);
         _mailbox = NewMailbox();
