@@ -4,7 +4,6 @@ using TiKvActors.Raft;
 using TiKvActors.Regions.Meta;
 using TiKvActors.Storage;
 using TiKvActors.Storage.Data;
-using TiKvActors.Storage.Tables;
 using Region = TiKvActors.Protocol.Metapb.Region;
 
 namespace TiKvActors.Regions.Apply;
@@ -37,13 +36,6 @@ internal sealed class EngineBatch : IRegionBatch, IDisposable
         Writes.DeleteRange(Family(cf), startKey.Span, endKey.Span);
 
     public void DeleteData(Region region) => Writes.DeleteData(region);
-
-    public void Ingest(StagingId files)
-    {
-        // Ingested rows survive a power failure. Earlier entries must not be applied again over them.
-        _engine.Sync();
-        _engine.Staging.Ingest(files);
-    }
 
     public void PutRegionState(RegionLocalState state)
     {

@@ -2,7 +2,6 @@ using Google.Protobuf;
 using TiKvActors.Protocol.Metapb;
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Regions.Meta;
-using TiKvActors.Storage.Tables;
 
 namespace TiKvActors.Regions.Apply;
 
@@ -19,12 +18,6 @@ internal interface IRegionBatch
 
     /// <summary>Deletes the region's rows in all column families.</summary>
     void DeleteData(Region region);
-
-    /// <summary>
-    /// Ingests files at once, outside of the batch, which must have nothing of their region yet. A crash before the
-    /// batch is durable only repeats this.
-    /// </summary>
-    void Ingest(StagingId files);
 
     void PutRegionState(RegionLocalState state);
 

@@ -12,7 +12,6 @@ using TiKvActors.Regions.Meta;
 using TiKvActors.Storage;
 using TiKvActors.Storage.Data;
 using TiKvActors.Storage.Mvcc;
-using TiKvActors.Storage.Tables;
 
 namespace TiKvActors.Regions.Apply;
 
@@ -37,7 +36,6 @@ public sealed partial class RegionApplier(
     private readonly NewLocks _newLocks = new();
     private RaftTruncatedState _truncated = truncated;
     private bool _hasPutLocks;
-    private ulong _writtenIndex = appliedIndex;
     private (ulong AppliedIndex, RaftTruncatedState Truncated, RegionTally Tally) _before;
 
     /// <summary>It is read from the engine when the first entries are applied.</summary>
@@ -80,7 +78,7 @@ public sealed partial class RegionApplier(
     /// Applies the entries; the caller then calls <see cref="WriteApplied"/> into the same batch. Stops after an entry
     /// with the effect <see cref="ApplyEffect.HashWanted"/>, so that the caller can write the rows as they are at that
     /// entry. Stops before an entry that erases versions while there are <see cref="Unpublished"/> commands, whose
-    /// watchers need these versions. Stops before an entry that ingests files while earlier entries are not written.
+    /// watchers need these versions.
     /// </summary>
     /// <param name="effects">Effects are added here, in order.</param>
     internal void Apply(IReadOnlyList<Entry> entries, IRegionBatch batch, List<ApplyEffect> effects)
@@ -101,8 +99,6 @@ public sealed partial class RegionApplier(
                 ? RaftCommandCodec.Decode(entry.Data.Span)
                 : null;
             if (Unpublished is [_, ..] && command is { Requests: [{ DeleteRange: not null }, ..] })
-                return;
-            if (command?.AdminRequest?.CmdType == AdminCmdType.IngestFiles && _writtenIndex < AppliedIndex)
                 return;
             Apply(entry, command, batch, effects);
             AppliedIndex = entry.Index;
@@ -127,7 +123,6 @@ public sealed partial class RegionApplier(
     /// </summary>
     internal void WriteApplied(IRegionBatch batch)
     {
-        _writtenIndex = AppliedIndex;
         _newLocks.MoveTo(batch, _lockFamily);
         _newLocks.Mark();
         batch.PutApplyState(
@@ -355,7 +350,7 @@ public sealed partial class RegionApplier(
                 ApplyFence(entry.Index, command, batch, effects);
                 return;
             case AdminCmdType.IngestFiles when Region.Id != MetaRegion.Id:
-                ApplyIngestion(entry, command, batch, effects);
+                ApplyIngestion(entry, command, effects);
                 return;
             case AdminCmdType.PrepareMerge when Region.Id != MetaRegion.Id:
                 PrepareMerge(entry.Index, command, batch, effects);
@@ -431,10 +426,14 @@ public sealed partial class RegionApplier(
         effects.Add(new ApplyEffect.Fenced(index, Region));
     }
 
-    private void ApplyIngestion(Entry entry, RaftCmdRequest command, IRegionBatch batch, List<ApplyEffect> effects)
+    /// <summary>Returns whether a split or the end of the import has overtaken a command that ingests files.</summary>
+    internal static bool RefusesFiles(Region region, RaftCmdRequest command) =>
+        command.Header.RegionEpoch.Version != region.RegionEpoch.Version;
+
+    /// <summary>Counts the rows of an entry's files, which the peer has had ingested already.</summary>
+    private void ApplyIngestion(Entry entry, RaftCmdRequest command, List<ApplyEffect> effects)
     {
-        // A split or the end of the import raises the region's version. The applier then refuses the files.
-        if (command.Header.RegionEpoch.Version != Region.RegionEpoch.Version)
+        if (RefusesFiles(Region, command))
         {
             effects.Add(
                 new ApplyEffect.Refused(entry.Index, RegionErrors.EpochNotMatch(command.Header.RegionEpoch, [Region]))
@@ -444,7 +443,6 @@ public sealed partial class RegionApplier(
 
         var files = RaftCommandCodec.FilesOf(entry)!;
         Cleared.Clear(entry.Index);
-        batch.Ingest(StagingId.OfImport(Region.Id, files));
         // The range had no values, so these rows turn no others into garbage.
         var stored = new RangeSize(files.RowBytes, files.Rows);
         _tally.AddRows(stored, deletedRows: 0);

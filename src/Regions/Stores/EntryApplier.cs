@@ -114,8 +114,6 @@ public sealed class EntryApplier<TPeer>(
             WriteBatchOf(region);
             if (region.HasFailed)
                 return;
-            if (wanted is not null)
-                hash?.Invoke(region.Peer, wanted);
             entries = [.. entries.SkipWhile(e => e.Index <= region.Applier.AppliedIndex)];
         }
 
@@ -268,6 +266,9 @@ public sealed class EntryApplier<TPeer>(
                 changes?.Publish(applier.Region, region.WrittenIndex, applier.AppliedIndex, applier.Unpublished!);
                 applier.Unpublished!.Clear();
                 region.WrittenIndex = applier.AppliedIndex;
+                // Pin the rows before the peer is told, because it may then have files ingested.
+                if (region.Effects is [.., ApplyEffect.HashWanted wanted])
+                    hash?.Invoke(region.Peer, wanted);
                 tell(
                     region.Peer,
                     new PeerMessage.Applied(applier.AppliedIndex, region.Effects, applier.LockCount, applier.Written)

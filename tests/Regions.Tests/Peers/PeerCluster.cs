@@ -16,7 +16,6 @@ using TiKvActors.Regions.Scheduler;
 using TiKvActors.Regions.Tests.Liveness;
 using TiKvActors.Regions.Tests.Meta;
 using TiKvActors.Storage.Mvcc;
-using TiKvActors.Storage.Tables;
 using PeerMachine = TiKvActors.Regions.Peers.Peer;
 using Region = TiKvActors.Protocol.Metapb.Region;
 
@@ -574,8 +573,6 @@ internal sealed class MemoryStore : IRegionBatch
         )
             Data.Remove(key);
     }
-
-    public void Ingest(StagingId files) => throw new NotSupportedException();
 
     public void DeleteData(Region region) => DeleteRange("", region.StartKey, region.EndKey);
 

@@ -83,8 +83,6 @@ internal sealed class StoreChecker(StoreCluster cluster)
     {
         foreach (var entry in entries)
         {
-            if (RaftCommandCodec.FilesOf(entry) is not null)
-                _ingestions.Add((peer.RegionId, entry.Index));
             var facts = (entry.Term, Fingerprint.Of(entry, 0));
             if (!_committed.TryAdd((peer.RegionId, entry.Index), facts))
             {
@@ -139,6 +137,8 @@ internal sealed class StoreChecker(StoreCluster cluster)
     /// <summary>Checks that a peer votes only once in a term, even after restarts.</summary>
     public void ObservePersisted(SimPeer peer, JournalDisk.Log log, RaftAdvanced advanced)
     {
+        foreach (var entry in advanced.Entries.Where(e => RaftCommandCodec.FilesOf(e) is not null))
+            _ingestions.Add((peer.RegionId, entry.Index));
         if (log.HardState is not { } before)
             return;
         var now = advanced.HardState;

@@ -15,8 +15,8 @@ public interface IPeerWorkers
     void Read(IReadOnlyList<ReadTask> reads, IReadOnlyList<DecisionTask> decisions);
 
     /// <summary>
-    /// Runs an installation or a destruction. The store runs one such job at a time. Then the result of the work, or
-    /// <see cref="JobFailed"/>.
+    /// Runs an ingestion, an installation or a destruction. The store runs one such job at a time. Then the result of
+    /// the work, or <see cref="JobFailed"/>.
     /// </summary>
     void RunSlow(string what, Func<object> work);
 

@@ -68,6 +68,7 @@ internal sealed class PeerDriver
         );
         Truncator = new LogTruncator(context, peer.Storage, journal, workers);
         Files = new EntryFiles(context, peer, workers, transport);
+        Ingestions = new Ingestions(context, peer.Replica, applier, workers);
         Uploads = new Uploads(context, peer, Files, workers);
     }
 
@@ -84,6 +85,8 @@ internal sealed class PeerDriver
     public LogTruncator Truncator { get; }
 
     public EntryFiles Files { get; }
+
+    public Ingestions Ingestions { get; }
 
     public Uploads Uploads { get; }
 
@@ -153,7 +156,7 @@ internal sealed class PeerDriver
         if (output.Apply.Count > 0 || output.AwaitsApplication)
         {
             _context.FailPoints.Hit(RegionFailPoints.BeforeApply);
-            _applier.Apply(output.Apply, output.AwaitsApplication);
+            Ingestions.Apply(output.Apply, output.AwaitsApplication);
         }
 
         if (output.Reads.Count > 0 || output.Decisions.Count > 0)
@@ -296,6 +299,9 @@ internal sealed class PeerDriver
             case PeerMessage.Applied applied:
                 OnApplied(applied);
                 break;
+            case Ingestions.Ingested:
+                Ingestions.OnIngested();
+                break;
             case PeerMessage.Tick:
                 OnTick();
                 break;
@@ -310,6 +316,9 @@ internal sealed class PeerDriver
                 break;
             case PeerMessage.GiveUp last:
                 Peer.Removal.GiveUp(last.Epoch);
+                break;
+            case PeerMessage.Resolve when Ingestions.HoldsEntries:
+                // The applier would answer without the committed entries that it lacks.
                 break;
             case PeerMessage.Resolve resolve:
                 if (Peer.Requests.Reads.Resolve(resolve.Timestamp) is { } bound)
@@ -436,6 +445,7 @@ internal sealed class PeerDriver
         foreach (var effect in applied.Effects)
             OnEffect(effect);
         Snapshots.OfferSnapshots();
+        Ingestions.BeginIfDue();
     }
 
     private void OnEffect(ApplyEffect effect)

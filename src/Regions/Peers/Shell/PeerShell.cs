@@ -395,6 +395,7 @@ public sealed class PeerShell(
         context.Events.SnapshotInstalling(context.RegionId, context.PeerId, at.Index, at.Term);
         _installer = new SnapshotInstaller(context, journal, workers, install.Record, install.Region);
         _phase = Phase.Installing;
+        Driver.Ingestions.Clear();
         Driver.Uploads.AbortAll();
         applier.Unregister();
     }
@@ -433,7 +434,7 @@ public sealed class PeerShell(
             case PeerMessage.Decided or PeerMessage.ReadFailed or PeerMessage.LogEntriesRead or PeerMessage.ApplyFailed:
             case PeerMessage.SnapshotMade or PeerMessage.SnapshotDelivered or PeerMessage.SnapshotPullFailed:
             case LogTruncator.DataSynced or MergeJobs.MergeStored or RegionMeasured or RegionToVerify:
-            case PeerMessage.SubmitInternal or PeerMessage.Tick or RaftMessage:
+            case Ingestions.Ingested or PeerMessage.SubmitInternal or PeerMessage.Tick or RaftMessage:
                 // Answers that the installation has made obsolete, and messages that Raft repeats.
                 return true;
             default:
