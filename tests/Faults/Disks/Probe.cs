@@ -10,7 +10,8 @@ namespace TiKvActors.Faults.Disks;
 /// prints "done" and waits to be killed. Steps: <c>file NAME TEXT</c> (writes and syncs a file), <c>durable-file NAME
 /// TEXT</c> (writes it with <c>DurableFile</c>), <c>append NAME TEXT</c> (without a sync), <c>rename OLD NEW</c>,
 /// <c>delete NAME</c>, <c>names</c> (syncs the directory), <c>row KEY</c> (writes to a store's data engine without a
-/// sync), <c>sync-rows</c>, <c>endless-rows</c> (runs <see cref="RowWriter"/>, and is never done).
+/// sync), <c>sync-rows</c>, <c>endless-rows</c> (runs <see cref="RowWriter"/>, and is never done),
+/// <c>import N</c> and <c>snapshot N</c> (run <see cref="IngestionSteps"/> up to the N-th fail point).
 /// </summary>
 internal static class Probe
 {
@@ -51,6 +52,11 @@ internal static class Probe
                     break;
                 case "sync-rows":
                     engines!.Data.Sync();
+                    break;
+                case "import" or "snapshot":
+                    engines ??= StoreEngines.Open(Path.Combine(root, "store"));
+                    var isSnapshot = steps[i] == "snapshot";
+                    IngestionSteps.Run(engines.Data, isSnapshot, int.Parse(steps[++i], CultureInfo.InvariantCulture));
                     break;
                 case "endless-rows":
                     RowWriter.Run(root);
