@@ -29,10 +29,10 @@ internal sealed class ActiveScheduler(Scheduler description, IScheduler algorith
     public void RecordWait(string why) => Finding = why;
 
     /// <summary>Records a run. A scheduler that has nothing to do runs less often.</summary>
-    public void RecordRun(string finding, bool foundSomething, TimeSpan now)
+    public void RecordRun(string finding, bool hasWork, TimeSpan now)
     {
         Finding = finding;
-        _pause = foundSomething
+        _pause = hasWork
             ? TimeSpan.Zero
             : TimeSpan.FromTicks(Math.Clamp(_pause.Ticks * 2, _shortestPause.Ticks, _longestPause.Ticks));
         DueAt = now + _pause;

@@ -114,7 +114,9 @@ internal sealed class Coordinator(
             controller.Begin(goal, events, now);
         }
 
-        scheduler.RecordRun(finding, begun > 0, now);
+        // A scheduler that waits for its own moves must not pause, or the stores would be idle when these end.
+        var isMoving = scheduler.Algorithm is BalanceRegion && operators.Count(OperatorLimit.Region) > 0;
+        scheduler.RecordRun(finding, begun > 0 || isMoving, now);
     }
 
     private static (string Setting, int Limit) LimitOf(OperatorLimit limit, SchedulingConfig config) =>

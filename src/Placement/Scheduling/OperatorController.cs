@@ -82,7 +82,8 @@ public sealed class OperatorController(
     /// <summary>
     /// Decides a region's next step without waiting for a heartbeat. <see cref="TakePushes"/> returns it.
     /// </summary>
-    internal void PushNextStep(RegionInfo info, List<IMessage> events, TimeSpan now)
+    /// <returns>False if there is no step now.</returns>
+    internal bool PushNextStep(RegionInfo info, List<IMessage> events, TimeSpan now)
     {
         var running = operators.Find(info.Region.Id);
         var seenAt = running?.SeenAt;
@@ -94,6 +95,7 @@ public sealed class OperatorController(
             running!.SeenAt = seen;
         if (step is not null)
             _unsent.Add((info.Leader!.StoreId, step));
+        return step is not null;
     }
 
     /// <summary>

@@ -27,6 +27,9 @@ internal sealed class Patrol(
     private ByteString _nextKey = ByteString.Empty;
 
     private TimeSpan? _roundBegan;
+
+    /// <summary>The regions of this round whose step had to wait while other regions were being repaired.</summary>
+    private readonly Queue<ulong> _waiting = [];
     private int _incompleteInRound;
     private List<(StoreCondition Condition, bool HasJustReturned)> _conditions = [];
 
@@ -51,12 +54,14 @@ internal sealed class Patrol(
     {
         var view = views.Cached(now);
         WatchStores(view);
+        ResumeWaiting(view, events);
         if (_nextKey.IsEmpty)
         {
             if (now - _roundBegan < _interval)
                 return;
             _roundBegan = now;
             _incompleteInRound = 0;
+            _waiting.Clear();
             views.ForgetWellPlaced();
             merges.ForgetExpired(view);
         }
@@ -71,15 +76,11 @@ internal sealed class Patrol(
                 _incompleteInRound++;
             }
 
-            if (
-                info.Leader is null
-                || !view.Stores.IsAlive(info.Leader.StoreId, now)
-                || view.Operators.Find(info.Region.Id) is not null
-            )
+            if (!CanBeginOperator(info, view))
                 continue;
             var mayMerge = mergesRegions && view.Operators.Count(OperatorLimit.Merge) < view.Config.MergeScheduleLimit;
             if (controller.NeedsStep(info, view))
-                controller.PushNextStep(info, events, now);
+                PushStep(info, view, events);
             else if (mayMerge && merges.Check(info, view).Goal is { } goal)
                 controller.Begin(goal, events, now);
         }
@@ -87,6 +88,34 @@ internal sealed class Patrol(
         if (_nextKey.IsEmpty)
             IncompleteRegions = _incompleteInRound;
     }
+
+    /// <summary>Begins further repairs as soon as others have made room, instead of in the next round.</summary>
+    private void ResumeWaiting(ClusterView view, List<IMessage> events)
+    {
+        for (var left = Math.Min(_waiting.Count, SliceSize); left > 0; left--)
+        {
+            var info = view.Regions.Find(_waiting.Dequeue());
+            if (info is null || !CanBeginOperator(info, view) || !controller.NeedsStep(info, view))
+                continue;
+            var isSent = PushStep(info, view, events);
+            if (!isSent)
+                return;
+        }
+    }
+
+    /// <returns>False if the step has to wait.</returns>
+    private bool PushStep(RegionInfo info, ClusterView view, List<IMessage> events)
+    {
+        var isSent = controller.PushNextStep(info, events, view.Now);
+        if (!isSent && view.Operators.Count(OperatorLimit.Replica) > 0)
+            _waiting.Enqueue(info.Region.Id);
+        return isSent;
+    }
+
+    private static bool CanBeginOperator(RegionInfo info, ClusterView view) =>
+        info.Leader is { } leader
+        && view.Stores.IsAlive(leader.StoreId, view.Now)
+        && view.Operators.Find(info.Region.Id) is null;
 
     /// <summary>Notices stores that have gone down or come back. No event tells of that.</summary>
     private void WatchStores(ClusterView view)

@@ -35,6 +35,15 @@ public sealed class RepairTests
     }
 
     [Fact]
+    public void Waiting_repairs_begin_without_a_heartbeat_when_others_have_ended()
+    {
+        var cluster = new SimulatedCluster("store 1\nstore 2\nstore 3\nstore 4\nregion 1 2 3 size=256 times=20");
+        cluster.Ask<RemoveStoreResponse>(new RemoveStoreRequest { Header = cluster.Header, StoreId = 3 });
+        cluster.Run(TimeSpan.FromSeconds(6));
+        Assert.Equal("1:20 2:20 4:20", cluster.Peers);
+    }
+
+    [Fact]
     public void Store_gets_only_so_many_new_peers_in_a_minute()
     {
         var cluster = new SimulatedCluster(
