@@ -52,6 +52,7 @@ internal sealed class ClusterView(
     private double? _meanLeaderScore;
     private double? _meanRegionScore;
     private double? _meanPeerSize;
+    private double? _meanQuietWrites;
 
     public StoreTable Stores => stores;
 
@@ -111,6 +112,19 @@ internal sealed class ClusterView(
     /// The mean <see cref="RegionScore"/> of the stores that are up. Stores with the weight 0 don't count.
     /// </summary>
     public double MeanRegionScore => _meanRegionScore ??= Mean(id => RegionScore(id));
+
+    /// <summary>
+    /// Returns the store's load of writes, with that of the quiet regions that balancing has yet to bring or take.
+    /// </summary>
+    public double ExpectedWrites(ulong storeId)
+    {
+        var writes = regions.On(storeId).Writes;
+        if (operators.Count(OperatorLimit.Region) == 0 || MeanRegionScore == 0 || ShareOf(storeId) == 0)
+            return writes;
+        _meanQuietWrites ??= Mean(id => regions.On(id).QuietWrites);
+        var missingPart = 1 - (RegionScore(storeId) / MeanRegionScore);
+        return Math.Max(0, writes + (missingPart * _meanQuietWrites.Value));
+    }
 
     private double Mean(Func<ulong, double> score) =>
         UpStores.Select(score).Where(s => s < HighestScore).DefaultIfEmpty(0).Average();

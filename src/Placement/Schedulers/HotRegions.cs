@@ -75,14 +75,18 @@ internal sealed class HotRegions(bool areReads) : IScheduler
         return
             !mustLeave
             && load >= RegionTable.SmallestLoad
-            && LoadOf(view, target, areReads) + load > LoadOf(view, source, areReads) * (1 + Tolerance / 2)
+            && LoadOf(view, target, areReads) + load > LoadOf(view, source, areReads)
             ? $"the region has many {(areReads ? "reads" : "writes")}, "
                 + $"and the store would be busier than store {source}"
             : "";
     }
 
+    /// <summary>
+    /// Returns a store's load. By its present writes, a store that is being filled would get so many busy regions that
+    /// some would have to return.
+    /// </summary>
     private static double LoadOf(ClusterView view, ulong storeId, bool areReads) =>
-        areReads ? view.Regions.On(storeId).Reads : view.Regions.On(storeId).Writes;
+        areReads ? view.Regions.On(storeId).Reads : view.ExpectedWrites(storeId);
 
     private double LoadOf(ClusterView view, ulong storeId) => LoadOf(view, storeId, areReads);
 

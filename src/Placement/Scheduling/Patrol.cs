@@ -2,6 +2,7 @@ using Google.Protobuf;
 using TiKvActors.Placement.Checkers;
 using TiKvActors.Placement.Operators;
 using TiKvActors.Placement.Rules;
+using TiKvActors.Placement.Tables;
 using TiKvActors.Protocol;
 
 namespace TiKvActors.Placement.Scheduling;

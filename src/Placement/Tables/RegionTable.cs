@@ -91,6 +91,9 @@ internal sealed class StoreLoad
 
     /// <summary>The sum of <see cref="RegionInfo.WriteLoad"/> of all regions with a peer on the store.</summary>
     public double Writes { get; set; }
+
+    /// <summary>The part of <see cref="Writes"/> of the regions that are not busy.</summary>
+    public double QuietWrites { get; set; }
 }
 
 /// <summary>
@@ -377,6 +380,8 @@ public sealed class RegionTable
             var store = On(peer.StoreId);
             store.Size += sign * (long)info.BalancedSize;
             store.Writes += sign * info.WriteLoad;
+            if (!info.IsBusy)
+                store.QuietWrites += sign * info.WriteLoad;
         }
 
         if (info.Leader is { } leader)

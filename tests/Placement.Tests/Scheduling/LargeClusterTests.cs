@@ -31,7 +31,7 @@ public sealed class LargeClusterTests
         Assert.InRange(cluster.PeerMoves.All - peers.All, 0, 1.02 * 3 * Regions / 2);
         Assert.InRange(cluster.LeaderMoves.All - leaders.All, 0, 1.1 * Regions / 2);
         // Busy regions may return to a store whose load has become lower.
-        Assert.InRange(cluster.PeerMoves.Back - peers.Back + cluster.LeaderMoves.Back - leaders.Back, 0, Regions / 200);
+        Assert.InRange(cluster.PeerMoves.Back - peers.Back + cluster.LeaderMoves.Back - leaders.Back, 0, 10);
 
         peers = cluster.PeerMoves;
         leaders = cluster.LeaderMoves;
