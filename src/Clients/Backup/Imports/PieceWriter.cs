@@ -35,11 +35,16 @@ internal sealed class PieceWriter(BulkClient cluster, Import import, ITransferMe
                 meter.Add(0, bytes);
             else
                 missing.Add(piece);
+            await meter.KeepAliveAsync(cancellation);
         }
 
         await new RowWriter(cluster, import, meter, maxUploadBytes).WriteAsync(missing, cancellation);
         foreach (var piece in missing)
+        {
             await VerifyAsync(piece, cancellation);
+            await meter.KeepAliveAsync(cancellation);
+        }
+
         return total;
     }
 

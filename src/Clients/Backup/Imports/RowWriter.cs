@@ -99,6 +99,7 @@ internal sealed class RowWriter(BulkClient cluster, Import import, ITransferMete
             if (response is not null)
             {
                 accepted++;
+                await meter.KeepAliveAsync(call.Cancellation);
                 call = Start(range, call.Cancellation);
             }
             else if (!call.FailedOnBusyStore)

@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using TiKvActors.Backup.Cluster;
 using TiKvActors.Backup.Format;
 using TiKvActors.Backup.Imports;
@@ -15,7 +16,10 @@ internal sealed class PieceRunner(
     Func<PieceReport, CancellationToken, Task> report
 ) : ITransferMeter
 {
+    private static readonly TimeSpan _keepAliveInterval = TimeSpan.FromSeconds(1);
+
     private PieceReport _next = new();
+    private long _reportedAt = Stopwatch.GetTimestamp();
 
     public int BatchBytes => order.BatchBytes;
 
@@ -45,7 +49,13 @@ internal sealed class PieceRunner(
         _next.PacedBytes = bytes;
         await report(_next, cancellation);
         _next = new PieceReport();
+        _reportedAt = Stopwatch.GetTimestamp();
     }
+
+    public Task KeepAliveAsync(CancellationToken cancellation) =>
+        Stopwatch.GetElapsedTime(_reportedAt) < _keepAliveInterval
+            ? Task.CompletedTask
+            : AddAndPaceAsync(0, 0, cancellation);
 
     private async Task<List<BackupPart>> CopyAsync(PieceOrder.Types.Copy copy, CancellationToken cancellation)
     {
