@@ -49,7 +49,7 @@ public sealed class StorePressure
     public bool AreFollowersFull => FollowerBacklog.Value >= 2 * _backlogBytes;
 
     /// <summary>Whether the store leaves its remaining rate to the clients' own writes.</summary>
-    internal bool RefusesImports => Level >= 0.5;
+    internal bool RefusesImports => Math.Max(OfEngines, OfLeaders) >= 0.5;
 
     internal WritePace Pace { get; }
 
