@@ -69,7 +69,7 @@ internal sealed class GrpcServer : IAsyncDisposable
         Add(builder.Services, settings, services, isServing);
         var web = builder.Build();
         if (settings.LargeCalls is { } turns)
-            web.Use(new UnaryAdmission(services.Select(s => s.Descriptor), turns).ServeAsync);
+            web.Use(new UnaryAdmission(services.Select(s => s.Descriptor), turns, settings.Access).ServeAsync);
         web.Use(serve => context => MeteredBody.ServeAsync(context, serve, settings.ReceiveMemory));
         web.Use(serve => context => ServeUntilSentAsync(context, serve));
         var guard = settings.Access is { } access ? new CallGuard(access) : null;

@@ -3,8 +3,10 @@ using System.Collections.Frozen;
 using Google.Protobuf;
 using Google.Protobuf.Reflection;
 using Microsoft.AspNetCore.Http;
+using TiKvActors.Hosting.Grpc.Guards;
 using TiKvActors.Protocol.Errors;
 using TiKvActors.Protocol.Kvrpcpb;
+using TiKvActors.Regions.Access;
 
 namespace TiKvActors.Hosting.Grpc.Services;
 
@@ -13,7 +15,7 @@ namespace TiKvActors.Hosting.Grpc.Services;
 /// in progress. Such a call can't wait unread, because a few of them would fill the window of their connection.
 /// Thread-safe.
 /// </summary>
-internal sealed class UnaryAdmission(IEnumerable<ServiceDescriptor> services, LargeMessages turns)
+internal sealed class UnaryAdmission(IEnumerable<ServiceDescriptor> services, LargeMessages turns, NodeAccess? access)
 {
     private static readonly TimeSpan _backoff = TimeSpan.FromMilliseconds(100);
 
@@ -25,9 +27,15 @@ internal sealed class UnaryAdmission(IEnumerable<ServiceDescriptor> services, La
         .ToFrozenDictionary(method => $"/{method.Service.FullName}/{method.Name}", RefusalOf);
 
     public Task ServeAsync(HttpContext context, RequestDelegate serve) =>
-        context.Response.SupportsTrailers() && _refusals.TryGetValue(context.Request.Path.Value ?? "", out var refusal)
+        context.Response.SupportsTrailers()
+        && _refusals.TryGetValue(context.Request.Path.Value ?? "", out var refusal)
+        && MayTakeTurn(context)
             ? ServeOrRefuseAsync(context, serve, refusal)
             : serve(context);
+
+    /// <summary>A caller without grants will be denied, and must not hold the turns of others until then.</summary>
+    private bool MayTakeTurn(HttpContext context) =>
+        access?.Rules.Authorize(Callers.Of(context), new Permission(Level.User)) is null;
 
     private async Task ServeOrRefuseAsync(HttpContext context, RequestDelegate serve, byte[] refusal)
     {
