@@ -202,9 +202,11 @@ public sealed class BackupScheduleTests(ITestOutputHelper print) : IDisposable
         await using var client = await TikvClient.ConnectAsync(cluster.Endpoints);
         using var location = BackupLocation.Open(_folder.Path);
         await FillAsync(client);
-        await client.Backups.CreateAsync(location);
+        // The node moves no data, so it must not load the backup library before it ends the import.
+        await client.Backups.CreateAsync(location, new() { Route = TransferRoute.Client });
         await using var restore = new TkvProcess(
-            $"restore \"{_folder.Path}\" --keyspace DEFAULT --into copy --rate 1KiB --endpoint {cluster.Endpoints}"
+            $"restore \"{_folder.Path}\" --keyspace DEFAULT --into copy --rate 1KiB --via client "
+                + $"--endpoint {cluster.Endpoints}"
         );
         using var channel = ServerCluster.ChannelTo(cluster.PdOf(0));
         var (pd, header) = await ConnectAsync(channel);
