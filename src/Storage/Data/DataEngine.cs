@@ -105,7 +105,7 @@ public sealed partial class DataEngine : IDataEngine
 
     public EngineFiles Files { get; }
 
-    /// <summary>With more table files than this, reads have to reopen files, which is slow.</summary>
+    /// <summary>The number of table files that the engine may keep open. Reads must reopen any others.</summary>
     public int MaxOpenTableFiles { get; }
 
     public EngineCounters Counters { get; }

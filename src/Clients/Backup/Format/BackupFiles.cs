@@ -228,7 +228,7 @@ internal sealed partial class BackupFiles(IBackupStorage storage, string name, B
         _unlisted[file.Name] = true;
     }
 
-    /// <summary>Writes a tiny data file. Whoever can read it has the same location and the same key.</summary>
+    /// <summary>Writes a tiny data file, which a process reads to prove that it shares location and key.</summary>
     public Task<DataFile> WriteProbeAsync(CancellationToken cancellation)
     {
         var rows = new ArrayBufferWriter<byte>();
