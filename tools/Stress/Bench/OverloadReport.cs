@@ -34,12 +34,12 @@ internal sealed class OverloadReport(IReadOnlyList<OverloadStep> steps)
                     Offered(step),
                     Invariant($"{step.Load.PerSecond:N1}"),
                     Invariant($"{step.Load.PerSecond / BestRateOf(step.Kind):0%}"),
-                    Invariant($"{step.Load.Errors.Sum(e => e.Value) + step.Gets.Errors - step.Load.Undetermined}"),
+                    Invariant($"{step.Load.Errors.Sum(e => e.Value) + step.Reads.Errors - step.Load.Undetermined}"),
                     Invariant($"{step.Load.Undetermined}"),
                     Invariant($"{step.Elections}"),
                     Invariant($"{step.PeakMemoryBytes >> 20}"),
-                    Invariant($"{step.Gets.Median.TotalMilliseconds:0.0}"),
-                    Invariant($"{step.Gets.P99.TotalMilliseconds:0.0}"),
+                    Invariant($"{step.Reads.GetMedian.TotalMilliseconds:0.0}"),
+                    Invariant($"{step.Reads.GetP99.TotalMilliseconds:0.0}"),
                 }
             )
         );

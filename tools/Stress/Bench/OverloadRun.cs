@@ -8,12 +8,12 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Stress.Bench;
 
 /// <summary>One step of <c>tkv bench overload</c>.</summary>
-/// <param name="Gets">The point reads that ran beside the load.</param>
+/// <param name="Reads">The point reads that ran beside the load.</param>
 /// <param name="PeakMemoryBytes">The highest resident memory of a node, in this step or an earlier one.</param>
 internal sealed record OverloadStep(
     OverloadKind Kind,
     LoadResult Load,
-    GetProbe.Result Gets,
+    ReadProbe.Result Reads,
     int Elections,
     long PeakMemoryBytes
 );
@@ -72,7 +72,7 @@ internal sealed class OverloadRun(
         CancellationToken cancellation
     )
     {
-        using var probe = new GetProbe(cluster.Endpoints, messages);
+        using var probe = await ReadProbe.StartAsync(cluster.Endpoints, messages, cancellation);
         var operations = new List<LoadGenerator.Operation>();
         foreach (var client in clients)
             operations.Add(await kind.PrepareAsync(client, cancellation));
@@ -90,8 +90,6 @@ internal sealed class OverloadRun(
         };
         var crowded = closedLoop with { Clients = kind.Clients * CallerFactor };
         var bestRate = 0.0;
-        // The probe must have started before the load does.
-        await probe.MeasureAsync(closedLoop with { Duration = TimeSpan.FromSeconds(1) }, cancellation);
         await StepAsync(closedLoop with { Warmup = warmup });
         await StepAsync(crowded);
         foreach (var multiple in _multiples)
@@ -100,12 +98,13 @@ internal sealed class OverloadRun(
         async Task StepAsync(LoadOptions options)
         {
             var began = DateTimeOffset.UtcNow;
-            var reading = probe.MeasureAsync(options, cancellation);
-            var load = await LoadGenerator.RunAsync(options, mix, null, cancellation);
-            var gets = await reading;
+            var running = LoadGenerator.RunAsync(options, mix, null, cancellation);
+            await Task.Delay(options.Warmup, cancellation);
+            var reads = await probe.MeasureAsync(running, cancellation);
+            var load = await running;
             var memory = cluster.Nodes.Max(PeakMemoryOf);
             var elections = await CountElectionsAsync(clients[0], began, cancellation);
-            done(new OverloadStep(kind, load, gets, elections, memory));
+            done(new OverloadStep(kind, load, reads, elections, memory));
             bestRate = Math.Max(bestRate, load.PerSecond);
         }
     }

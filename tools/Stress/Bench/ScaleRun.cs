@@ -12,13 +12,15 @@ namespace TiKvActors.Stress.Bench;
 /// <param name="Amount">The work that was done, in <paramref name="Unit"/>.</param>
 /// <param name="Cpu">The CPU time of all nodes.</param>
 /// <param name="MemoryBytes">The resident memory of the largest node afterwards.</param>
+/// <param name="Reads">The reads of one other key that ran beside the step.</param>
 internal sealed record ScaleStep(
     string Name,
     double Amount,
     string Unit,
     TimeSpan Time,
     TimeSpan Cpu,
-    long MemoryBytes
+    long MemoryBytes,
+    ReadProbe.Result Reads
 );
 
 /// <summary>
@@ -46,6 +48,9 @@ internal sealed class ScaleRun(
     private readonly int _rows = (int)Math.Min(megabytes * 1_000_000L / (KeyBytes + valueBytes), int.MaxValue);
     private readonly HashSet<int> _overwritten = [];
 
+    /// <summary>The probe of the cluster that is in use.</summary>
+    private ReadProbe? _probe;
+
     public async Task RunAsync()
     {
         var directory = Directory.CreateTempSubdirectory("tkv-scale-");
@@ -67,13 +72,16 @@ internal sealed class ScaleRun(
                 await StartAsync(cluster.Nodes[3]);
                 await BulkStepAsync(cluster, "replace a node", () => RemoveAsync(client, cluster.Nodes[2]));
                 await BulkStepAsync(cluster, "compare replicas", () => CompareReplicasAsync(cluster));
-                await BulkStepAsync(cluster, "back up", () =>
-                    client.Backups.CreateAsync(
+                await BulkStepAsync(cluster, "back up", () => client.Backups.CreateAsync(
                         backups,
-                        new() { BytesPerSecond = 0, Route = TransferRoute.Nodes },
+                        new()
+                        {
+                            Kinds = KeyKinds.Transactional,
+                            BytesPerSecond = 0,
+                            Route = TransferRoute.Nodes,
+                        },
                         cancellation
-                    )
-                );
+                    ));
             });
             await UseClusterAsync(data, async (cluster, client) =>
             {
@@ -103,6 +111,8 @@ internal sealed class ScaleRun(
             await Task.WhenAll(cluster.Nodes.Take(3).Select(StartAsync));
             await cluster.ServesAsync(cancellation);
             await using var client = await cluster.ConnectAsync(_options, cancellation);
+            using var probe = await ReadProbe.StartAsync(cluster.Endpoints, messages, cancellation);
+            _probe = probe;
             await steps(cluster, client);
         }
         finally
@@ -199,9 +209,9 @@ internal sealed class ScaleRun(
     {
         var before = cluster.ReadUsage();
         var watch = Stopwatch.StartNew();
-        await run();
+        var reads = await _probe!.MeasureAsync(run(), cancellation);
         var after = cluster.ReadUsage();
-        done(new ScaleStep(name, amount, unit, watch.Elapsed, after.CpuSince(before), after.MemoryBytes.Max()));
+        done(new ScaleStep(name, amount, unit, watch.Elapsed, after.CpuSince(before), after.MemoryBytes.Max(), reads));
     }
 
     private IEnumerable<int> RandomRows() => Enumerable.Range(0, Requests).Select(_ => Random.Shared.Next(_rows));

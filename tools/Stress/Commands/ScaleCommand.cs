@@ -24,7 +24,7 @@ internal static class ScaleCommand
 
             Starts three nodes with 1.5 GiB each in a temporary directory, which needs five times the size of the data. It loads,
             overwrites and reads them, restarts a node, replaces one, backs up, and restores into a new cluster. It fails if a row
-            is wrong, or if the checksums of replicas differ.
+            is wrong, or if the checksums of replicas differ. Another process measures gets and timestamps beside each step.
 
             Example: ./tkv bench scale --megabytes 8000
             """
@@ -48,7 +48,10 @@ internal static class ScaleCommand
                     output.Message,
                     cancellation
                 ).RunAsync();
-                output.Table(["step", "seconds", "rate", "CPU of the nodes", "largest node"], steps.Select(Cells));
+                output.Table(
+                    ["step", "seconds", "rate", "CPU of the nodes", "largest node", "get p99", "timestamp p99"],
+                    steps.Select(Cells)
+                );
                 output.Flush();
                 return ExitCode.Done;
 
@@ -70,5 +73,7 @@ internal static class ScaleCommand
             FormattableString.Invariant($"{step.Amount / step.Time.TotalSeconds:N1} {step.Unit}/s"),
             FormattableString.Invariant($"{step.Cpu.TotalMilliseconds / step.Amount:N2} ms/{step.Unit}"),
             FormattableString.Invariant($"{step.MemoryBytes / 1e6:N0} MB"),
+            FormattableString.Invariant($"{step.Reads.GetP99.TotalMilliseconds:N0} ms"),
+            FormattableString.Invariant($"{step.Reads.TimestampP99.TotalMilliseconds:N0} ms"),
         ];
 }

@@ -26,6 +26,6 @@ internal static class StressCommands
                 WatchBenchCommand.Create(),
             },
             CheckCommand.CreateClient(),
-            GetProbe.CreateCommand(),
+            ReadProbe.CreateCommand(),
         };
 }
