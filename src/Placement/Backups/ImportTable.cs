@@ -16,7 +16,7 @@ internal sealed class ImportTable
     private const int MaxBytes = 1 << 20;
 
     /// <summary>
-    /// How long a client has to end its import once that is decided, and how often PD tries afterwards.
+    /// How long a decided import may go without a keepalive, and how often PD tries to end it afterwards.
     /// </summary>
     private const long FinishMillis = 10_000;
 
@@ -98,7 +98,8 @@ internal sealed class ImportTable
                 changed.CommitTs = request.CommitTs;
                 changed.HadNoHistory = request.HadNoHistory;
                 break;
-            case (ImportState.Closing, ImportState.Closing):
+            // A keepalive of the client that closes or opens the regions.
+            case (not ImportState.Writing, _) when request.State == import.State:
                 changed.ChangedAt = call.Wall;
                 break;
             case (ImportState.Writing, ImportState.Writing or ImportState.Committed):

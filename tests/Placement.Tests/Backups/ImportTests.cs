@@ -92,6 +92,20 @@ public sealed class ImportTests
         Assert.Empty(OrdersAfter(10));
     }
 
+    [Theory]
+    [InlineData(Committed)]
+    [InlineData(Aborted)]
+    public void PD_leaves_a_decided_import_to_a_client_that_sends_keepalives(ImportState decision)
+    {
+        Begin(1, "a", "b");
+        Advance(Writing);
+        Advance(decision);
+        Assert.Empty(OrdersAfter(9));
+        var order = new FinishImport(Advance(decision).Import);
+        Assert.Empty(OrdersAfter(9));
+        Assert.Equal([order], OrdersAfter(1));
+    }
+
     [Fact]
     public void PD_ends_a_closing_import_that_sends_no_keepalive()
     {

@@ -19,8 +19,6 @@ internal sealed class ImportJob(BulkClient cluster, TransferOptions options)
     /// <summary>The rows for one table file.</summary>
     private const long MaxUploadBytes = 64 << 20;
 
-    private static readonly TimeSpan _keepaliveInterval = TimeSpan.FromSeconds(5);
-
     private readonly ImportRecords _records = new(cluster);
 
     /// <summary>Checks that the ranges are empty, or are those of an interrupted import from the same source.</summary>
@@ -113,7 +111,7 @@ internal sealed class ImportJob(BulkClient cluster, TransferOptions options)
                     // A client may have written since the first check.
                     writing.HadNoHistory = await CheckEmptyAsync(plan.Ranges, import.Id, stop);
                 },
-                _keepaliveInterval,
+                ImportRecords.KeepaliveInterval,
                 () => AdvanceAsync(keepalive, cancellation),
                 cancellation
             );

@@ -10,6 +10,9 @@ namespace TiKvActors.Backup.Imports;
 /// </summary>
 internal sealed class ImportRecords(BulkClient cluster)
 {
+    /// <summary>How often a client that closes or opens regions keeps PD from taking its import over.</summary>
+    public static readonly TimeSpan KeepaliveInterval = TimeSpan.FromSeconds(3);
+
     public async Task<IReadOnlyList<Import>> ListAsync(CancellationToken cancellation) =>
         (
             await cluster.AskPdAsync<ListImportsResponse>(
@@ -110,7 +113,13 @@ internal sealed class ImportRecords(BulkClient cluster)
             { State: ImportState.Aborted } => Fence.Types.Change.Discard,
             _ => throw new InvalidOperationException($"import {import.Id} is neither committed nor aborted"),
         };
-        await FenceAsync(import, change, cancellation);
+        var keepalive = new AdvanceImportRequest { Id = import.Id, State = import.State };
+        await Concurrently.KeepAliveAsync(
+            stop => FenceAsync(import, change, stop),
+            KeepaliveInterval,
+            () => AdvanceAsync(keepalive, cancellation),
+            cancellation
+        );
         await cluster.AskPdAsync<ImportResponse>(
             $"ending import {import.Id}",
             () => new EndImportRequest { Id = import.Id },
