@@ -34,8 +34,9 @@ internal sealed record PdRandom(Func<ulong> ClusterId, Func<ByteString> Incarnat
 }
 
 /// <summary>
-/// The actor around <see cref="PdState"/>. It sends an answer once the answer's events are durable. It persists events
-/// in the meta group. Once a newer incarnation has started, the older one can't persist events any more, and stops.
+/// The actor around <see cref="PdState"/>. It sends an answer once the answer's events are durable, unless they
+/// only record a leader's report. It persists events in the meta group. Once a newer incarnation has started, the older
+/// one can't persist events any more, and stops.
 /// <code>
 ///   Starting (IncarnationStarted is on its way) ──► Serving
 ///        └───────────────── Release ───────────────────┴──► Releasing
@@ -120,10 +121,10 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
     private bool _isReleasing;
 
     /// <summary>
-    /// The number of the last event applied to <see cref="_state"/>. <c>LastSequenceNr</c> also counts events that are
+    /// The number of the last event that is durable and applied. <c>LastSequenceNr</c> also counts events that are
     /// still being persisted.
     /// </summary>
-    private long _appliedSequenceNr;
+    private long _durableSequenceNr;
     private long _nextSnapshot;
 
     /// <summary>A time at which all recovered events were already in the journal.</summary>
@@ -189,7 +190,7 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
                 _state.Apply(@event);
                 break;
             case RecoveryCompleted:
-                _appliedSequenceNr = LastSequenceNr;
+                _durableSequenceNr = LastSequenceNr;
                 _storedBy = _group.PdJournal.StoredBy(LastSequenceNr);
                 ScheduleSnapshot();
                 if (!_state.IsFounded)
@@ -344,7 +345,19 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
                 .ActorSelection(NodePaths.UserActor(Context.System, address, NodePaths.StoreName))
                 .Tell(new StoreStatisticsRequest(), Self);
         var sender = Sender;
-        PersistThen(decision.Events, () =>
+        // A snapshot needs a moment at which all events are durable.
+        var isSnapshotDue = LastSequenceNr >= _nextSnapshot;
+        if (decision.IsReport && !isSnapshotDue)
+        {
+            PersistInBackground(decision.Events);
+            Complete();
+        }
+        else
+        {
+            PersistThen(decision.Events, Complete);
+        }
+
+        void Complete()
         {
             if (decision.Events.Count > 0)
                 _state.ApplyPendingHeartbeats();
@@ -353,7 +366,7 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
             PushOperatorSteps();
             if (decision.Events.OfType<StoreTableChanged>().Any())
                 Warn();
-        });
+        }
     }
 
     private void CallStores(IReadOnlyList<StoreCall> calls)
@@ -383,6 +396,17 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
             then();
             SaveSnapshotIfDue();
         });
+    }
+
+    /// <summary>
+    /// Applies events at once. Other commands don't wait until they are durable, so the reports of thousands of regions
+    /// share their writes, and don't delay timestamps.
+    /// </summary>
+    private void PersistInBackground(IReadOnlyList<IMessage> events)
+    {
+        foreach (var @event in events)
+            _state.Apply(@event);
+        PersistAllAsync(events, _ => _durableSequenceNr++);
     }
 
     /// <summary>Sends regions' steps to the stores that lead them.</summary>
@@ -426,10 +450,10 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
     }
 
     // Akka.Persistence labels a snapshot with the last sequence number, even if that event is still being persisted. So
-    // save a snapshot only when all events are applied.
+    // save a snapshot only when all events are durable.
     private void SaveSnapshotIfDue()
     {
-        if (_appliedSequenceNr < _nextSnapshot || _appliedSequenceNr < LastSequenceNr)
+        if (_durableSequenceNr < _nextSnapshot || _durableSequenceNr < LastSequenceNr)
             return;
         SaveSnapshot(_state.ToSnapshot());
         ScheduleSnapshot();
@@ -439,13 +463,13 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
     {
         // A snapshot contains all regions.
         var interval = Math.Max(_settings.SnapshotInterval, _state.Regions.Count / 10);
-        _nextSnapshot = (_appliedSequenceNr / interval + 1) * interval;
+        _nextSnapshot = (_durableSequenceNr / interval + 1) * interval;
     }
 
     private void Apply(IMessage @event)
     {
         _state.Apply(@event);
-        _appliedSequenceNr++;
+        _durableSequenceNr++;
         if (@event is ClusterBootstrapped bootstrapped)
             _log.ClusterBootstrapped(
                 bootstrapped.FirstRegion.Id,

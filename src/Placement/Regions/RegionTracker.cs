@@ -24,7 +24,7 @@ internal sealed class RegionTracker(
     private const int MaxSplitIds = 1 << 18;
 
     /// <summary>
-    /// Heartbeats whose region change isn't durable yet. Their leaders and sizes are taken over once it is.
+    /// Heartbeats whose region change isn't applied yet. Their leaders and sizes are taken over once it is.
     /// </summary>
     private readonly Dictionary<ulong, RegionHeartbeatRequest> _pending = [];
 
@@ -84,7 +84,7 @@ internal sealed class RegionTracker(
             return;
         _pending[region.Id] = request;
         if (changed || replaced.Count > 0)
-            call.Events.Add(new RegionTableChanged { Regions = { region }, RemovedRegionIds = { replaced } });
+            call.AddReport(new RegionTableChanged { Regions = { region }, RemovedRegionIds = { replaced } });
         var known = regions.Find(region.Id) ?? new RegionInfo(region, leader, request.Term);
         var reported = known with { Region = region, Leader = leader, Pending = request.PendingPeers };
         controller.WriteNextStep(reported, answer, call.Events, call.Now);
@@ -198,7 +198,7 @@ internal sealed class RegionTracker(
         // event.
         change.RemovedRegionIds.AddRange(overlapped.Except(change.Regions.Select(r => r.Id)));
         if (change.Regions.Count > 0)
-            call.Events.Add(change);
+            call.AddReport(change);
     }
 
     /// <summary>

@@ -7,6 +7,8 @@ namespace TiKvActors.Placement.Requests;
 /// <param name="header">The header of the response.</param>
 internal abstract class PdCall(ResponseHeader header, TimeSpan now, long wall)
 {
+    private int _reports;
+
     /// <summary>The monotonic time at which the request arrived.</summary>
     public TimeSpan Now => now;
 
@@ -28,6 +30,16 @@ internal abstract class PdCall(ResponseHeader header, TimeSpan now, long wall)
     public Action<TimeSpan>? Continuation { get; set; }
 
     public bool HasFailed => header.Error is not null;
+
+    /// <inheritdoc cref="PdDecision.IsReport"/>
+    protected bool IsReport => _reports > 0 && _reports == Events.Count;
+
+    /// <summary>Adds an event that only records what a leader has reported.</summary>
+    public void AddReport(IMessage @event)
+    {
+        Events.Add(@event);
+        _reports++;
+    }
 
     /// <summary>Puts an error into the header of the response.</summary>
     public void Fail(ErrorType type, string message) => header.Error = new Error { Type = type, Message = message };
@@ -51,7 +63,12 @@ internal sealed class PdCall<TResponse> : PdCall
     public PdDecision ToDecision()
     {
         if (Continuation is not { } continuation)
-            return new PdDecision(Response, Events) { StoreToProbe = StoreToProbe, Calls = StoreCalls };
+            return new PdDecision(Response, Events)
+            {
+                StoreToProbe = StoreToProbe,
+                Calls = StoreCalls,
+                IsReport = IsReport,
+            };
         Continuation = null;
         return PdDecision.Continue(later =>
         {

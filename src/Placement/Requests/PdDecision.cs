@@ -20,6 +20,12 @@ public readonly record struct PdDecision(IMessage Answer, IReadOnlyList<IMessage
     /// <summary>The messages that PD sends to stores once the events are durable.</summary>
     public IReadOnlyList<StoreCall> Calls { get; init; } = [];
 
+    /// <summary>
+    /// Whether the events only record what leaders have reported. PD may apply them and answer before they are durable:
+    /// they are true anyway, and leaders report again to a new incarnation.
+    /// </summary>
+    public bool IsReport { get; init; }
+
     public static PdDecision Reply(IMessage answer) => new(answer, []);
 
     public static PdDecision Continue(Func<TimeSpan, PdDecision> continuation) =>

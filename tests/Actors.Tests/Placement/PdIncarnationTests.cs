@@ -92,6 +92,51 @@ public sealed class PdIncarnationTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task Reports_of_regions_do_not_wait_for_the_journal_and_still_become_durable()
+    {
+        var first = _group.Nodes[0].StartPd();
+        var header = new RequestHeader { ClusterId = await first.ClusterIdAsync() };
+        for (var store = 1ul; store <= 3; store++)
+            await first.RegisterAsync(header.ClusterId, store);
+        var bootstrap = await first.AskPdAsync<IsBootstrappedResponse>(new IsBootstrappedRequest { Header = header });
+        var region = bootstrap.FirstRegion.Clone();
+        // Every tenth event makes a snapshot due, and the report that finds it due waits for the journal.
+        while (await _group.Nodes[0].LastPdEventAsync() % 10 > 5)
+            await first.AllocateIdAsync(header.ClusterId);
+
+        var journal = new TaskCompletionSource();
+        RefusingJournal.Hold(_group.Nodes[0].System, journal.Task);
+        await ReportChangeAsync();
+        await ReportChangeAsync();
+        Assert.Equal(region, await RegionAsync(first));
+        journal.SetResult();
+
+        for (var i = 0; i < 35; i++)
+            await ReportChangeAsync();
+        await Eventually.TrueAsync(
+            async () => (await _group.Nodes[0].PdEventsAsync()).Count < 20,
+            "reports alone make PD save snapshots"
+        );
+        // This answer comes after all earlier events are durable.
+        await first.AllocateIdAsync(header.ClusterId);
+        await _group.Nodes[0].StopAsync();
+        Assert.Equal(region, await RegionAsync(_group.Nodes[1].StartPd()));
+
+        Task ReportChangeAsync()
+        {
+            region.RegionEpoch.Version++;
+            var report = new ReportBatchSplitRequest { Header = header, Regions = { region.Clone() } };
+            return first.AskPdAsync<ReportBatchSplitResponse>(report);
+        }
+
+        async Task<Protocol.Metapb.Region> RegionAsync(IActorRef pd)
+        {
+            var request = new GetRegionByIDRequest { Header = header, RegionId = region.Id };
+            return (await pd.AskPdAsync<GetRegionResponse>(request)).Region;
+        }
+    }
+
+    [Fact]
     [Trait("Tier", "Full")]
     public async Task Question_about_thousands_of_regions_is_answered()
     {

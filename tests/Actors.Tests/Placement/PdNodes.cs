@@ -97,6 +97,16 @@ internal static class PdNodes
             "PD begins"
         );
 
+    /// <summary>Reads from a member the sequence number of PD's last event.</summary>
+    public static async Task<long> LastPdEventAsync(this TestNode node)
+    {
+        var read = new MetaQuery.Types.ReadHighestSequenceNr { PersistenceId = PdSettings.PersistenceId };
+        var answer = await MetaClient
+            .Get(node.System)
+            .QueryAsync(PdSettings.PersistenceId, new MetaQuery { ReadHighestSequenceNr = read });
+        return answer.HighestSequenceNr;
+    }
+
     /// <summary>Reads from a member the events that PD has persisted in the meta group.</summary>
     public static async Task<List<IMessage>> PdEventsAsync(this TestNode node)
     {

@@ -7,10 +7,12 @@ using TiKvActors.Actors.Meta;
 
 namespace TiKvActors.Actors.Tests.Placement;
 
-/// <summary>The replicated journal, which refuses a write when a test says so.</summary>
+/// <summary>The replicated journal, which refuses or holds back writes when a test says so.</summary>
 internal sealed class RefusingJournal(Config config) : ReplicatedJournal(config)
 {
     private static readonly ConditionalWeakTable<ActorSystem, StrongBox<bool>> _refusals = [];
+
+    private static readonly ConditionalWeakTable<ActorSystem, Task> _holds = [];
 
     private readonly ActorSystem _system = Context.System;
 
@@ -18,17 +20,20 @@ internal sealed class RefusingJournal(Config config) : ReplicatedJournal(config)
     public static void RefuseNext(ActorSystem system, bool rejects) =>
         _refusals.Add(system, new StrongBox<bool>(rejects));
 
-    protected override Task<IImmutableList<Exception>?> WriteMessagesAsync(
+    /// <summary>Makes writes wait until a task has completed.</summary>
+    public static void Hold(ActorSystem system, Task until) => _holds.AddOrUpdate(system, until);
+
+    protected override async Task<IImmutableList<Exception>?> WriteMessagesAsync(
         IEnumerable<AtomicWrite> messages,
         CancellationToken cancellationToken
     )
     {
+        if (_holds.TryGetValue(_system, out var until))
+            await until;
         if (!_refusals.TryGetValue(_system, out var rejects))
-            return base.WriteMessagesAsync(messages, cancellationToken);
+            return await base.WriteMessagesAsync(messages, cancellationToken);
         _refusals.Remove(_system);
         var cause = new InvalidOperationException("the test refuses this write");
-        return rejects.Value
-            ? Task.FromResult<IImmutableList<Exception>?>([.. messages.Select(_ => cause)])
-            : Task.FromException<IImmutableList<Exception>?>(cause);
+        return rejects.Value ? [.. messages.Select(_ => cause)] : throw cause;
     }
 }
