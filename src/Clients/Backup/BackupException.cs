@@ -17,3 +17,10 @@ public sealed class TargetNotEmptyException(string message) : BackupException(me
 
 /// <summary>A job has failed, and there is nothing left to resume.</summary>
 internal sealed class JobEndedException(string message) : BackupException(message);
+
+/// <summary>A job with the route <see cref="TransferRoute.Nodes"/> was refused before it moved any data.</summary>
+internal sealed class RouteRefusedException(string problem)
+    : BackupException(
+        $"the nodes cannot move the data: {problem}. To let it pass through this client, "
+            + "choose the route Auto or Client (tkv: --via auto or --via client)"
+    );

@@ -62,7 +62,7 @@ public sealed class RouteTests(SharedPlayground cluster) : BackupTestBase
         using var unshared = new BackupLocation(new FolderStorage($"{Location}"), ofNodes.FullName);
         var options = new BackupOptions { Name = "b", Keyspace = name };
 
-        var refusal = await Assert.ThrowsAsync<BackupException>(() =>
+        var refusal = await Assert.ThrowsAsync<RouteRefusedException>(() =>
             client.Backups.CreateAsync(unshared, options with { Route = TransferRoute.Nodes })
         );
         await client.Backups.CreateAsync(unshared, options with { OnNotice = _notices.Add });
@@ -71,6 +71,67 @@ public sealed class RouteTests(SharedPlayground cluster) : BackupTestBase
         Assert.Contains(_notices, notice => notice.Contains("through this client"));
         Assert.Empty(ofNodes.GetFileSystemInfos());
         Assert.Equal(2 * Rows.Count, (await Location.VerifyAsync()).Keys);
+    }
+
+    [Theory]
+    [InlineData(KeyKinds.All)]
+    [InlineData(KeyKinds.Raw)]
+    public async Task Refused_backup_leaves_nothing_and_names_the_other_routes(KeyKinds kinds)
+    {
+        var (name, client) = await cluster.CreateKeyspaceAsync();
+        using var unshared = new BackupLocation(new FolderStorage($"{Location}"), $"{Location}-nodes");
+        var before = await client.Admin.GetTimestampAsync();
+        var options = new BackupOptions
+        {
+            Keyspace = name,
+            Kinds = kinds,
+            Route = TransferRoute.Nodes,
+            OnNotice = _notices.Add,
+        };
+
+        var refusal = await Assert.ThrowsAnyAsync<BackupException>(() => client.Backups.CreateAsync(unshared, options));
+
+        Assert.Empty(Directory.GetFileSystemEntries($"{Location}"));
+        Assert.DoesNotContain((await client.Admin.Gc.GetStateAsync()).Barriers, barrier => barrier.BarrierTs > before);
+        Assert.Contains("--via auto or --via client", refusal.Message);
+        Assert.Empty(_notices);
+    }
+
+    [Fact]
+    public async Task Refused_backup_keeps_the_unfinished_one_that_it_was_to_resume()
+    {
+        var (name, client) = await cluster.CreateKeyspaceAsync();
+        await FillAsync(client);
+        using var unshared = new BackupLocation(new FolderStorage($"{Location}"), $"{Location}-nodes");
+        var options = new BackupOptions { Name = "b", Keyspace = name };
+        await InterruptAsync(
+            (progress, stop) => client.Backups.CreateAsync(unshared, options with { Progress = progress }, stop)
+        );
+
+        await Assert.ThrowsAsync<RouteRefusedException>(() =>
+            client.Backups.CreateAsync(unshared, options with { Route = TransferRoute.Nodes })
+        );
+        await client.Backups.CreateAsync(unshared, options with { OnNotice = _notices.Add });
+
+        Assert.Contains(_notices, notice => notice.Contains("resuming"));
+    }
+
+    [Fact]
+    public async Task Refused_restore_changes_nothing_and_names_the_other_routes()
+    {
+        var (name, client) = await cluster.CreateKeyspaceAsync();
+        await FillAsync(client);
+        await client.Backups.CreateAsync(Location, new() { Keyspace = name });
+        using var unshared = new BackupLocation(new FolderStorage($"{Location}"), $"{Location}-nodes");
+        var before = await client.Admin.GetTimestampAsync();
+
+        var refusal = await Assert.ThrowsAnyAsync<BackupException>(() =>
+            client.Backups.RestoreAsync(unshared, new() { IntoKeyspace = $"{name}-copy", Route = TransferRoute.Nodes })
+        );
+
+        Assert.Null(await client.Admin.Keyspaces.GetAsync($"{name}-copy"));
+        Assert.DoesNotContain(await client.Imports.ListAsync(), import => import.Id > before);
+        Assert.Contains("--via auto or --via client", refusal.Message);
     }
 
     [Fact]

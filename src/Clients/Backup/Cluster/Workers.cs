@@ -216,7 +216,7 @@ internal sealed class Workers(BulkClient cluster, TransferRoute route, Action<st
     private void Conclude(string? problem)
     {
         if (problem is not null && route == TransferRoute.Nodes)
-            throw new BackupException($"the nodes cannot move the data: {problem}");
+            throw new RouteRefusedException(problem);
         var stores = _stores.Count == 1 ? "1 store" : $"{_stores.Count} stores";
         var way = _stores.IsEmpty
             ? "the data passes through this client"

@@ -16,7 +16,7 @@ internal sealed class BackupJob(BulkClient cluster, BackupFiles files, BackupOpt
 
     public async Task<BackupInfo> RunAsync(CancellationToken cancellation)
     {
-        var (summary, content) = await BeginAsync(cancellation);
+        var (summary, content, isResumed) = await BeginAsync(cancellation);
         var progress = new BackupProgress(cluster, files, summary, content);
         var barrier = BarrierOf(summary, content);
         // A raw key is left out only if it has expired by the cluster's clock and by this machine's, whichever store
@@ -34,9 +34,9 @@ internal sealed class BackupJob(BulkClient cluster, BackupFiles files, BackupOpt
             await files.WriteManifestAsync(summary, content, cancellation);
             return new Manifest(summary, content, options.Key is not null).ToInfo(files.Name);
         }
-        catch (ErasedException)
+        catch (BackupException e) when (e is ErasedException || (e is RouteRefusedException && !isResumed))
         {
-            await barrier!.DeleteAsync(cancellation);
+            await (barrier?.DeleteAsync(cancellation) ?? Task.CompletedTask);
             await files.CheckUnfinishedAsync(cancellation);
             await files.DeleteAsync(cancellation);
             throw;
@@ -152,7 +152,7 @@ internal sealed class BackupJob(BulkClient cluster, BackupFiles files, BackupOpt
     /// <summary>
     /// Returns the manifest of the unfinished backup if it can be resumed, or else a new one. Sets its barrier.
     /// </summary>
-    private async Task<(Summary Summary, Content Content)> BeginAsync(CancellationToken cancellation)
+    private async Task<(Summary Summary, Content Content, bool IsResumed)> BeginAsync(CancellationToken cancellation)
     {
         var found = await files.FindManifestAsync(cancellation);
         if (found is { IsComplete: true })
@@ -179,7 +179,7 @@ internal sealed class BackupJob(BulkClient cluster, BackupFiles files, BackupOpt
                 obstacle is null ? $"resuming backup {files}" : $"beginning backup {files} again: {obstacle}"
             );
             if (obstacle is null)
-                return (found.Summary, earlier);
+                return (found.Summary, earlier, IsResumed: true);
         }
 
         await files.WriteProgressAsync(summary, content, cancellation);
@@ -189,7 +189,7 @@ internal sealed class BackupJob(BulkClient cluster, BackupFiles files, BackupOpt
             );
         if (found is not null)
             await files.DeleteRowsAsync(files.ContentOf(found), cancellation);
-        return (summary, content);
+        return (summary, content, IsResumed: false);
     }
 
     /// <summary>Sets the barrier of an unfinished backup, and checks its files.</summary>
