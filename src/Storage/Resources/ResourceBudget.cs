@@ -61,7 +61,7 @@ public sealed record ResourceBudget(long MemoryBytes, long HeapBytes, long Table
     /// <summary>The writes of open transaction sessions.</summary>
     public long SessionBytes => Math.Min(HeapBytes / 8, 512 * MiB);
 
-    /// <summary>The rows of one backup or restore that the node moves for a client.</summary>
+    /// <summary>The rows that the node moves for all backups and restores together.</summary>
     public long BackupBytes => HeapBytes / 8;
 
     /// <summary>Returns the budget of a node in a process.</summary>

@@ -163,6 +163,54 @@ public sealed class RouteTests(SharedPlayground cluster) : BackupTestBase
     }
 
     [Fact]
+    public async Task Piece_waits_for_the_memory_that_another_job_uses_on_its_node()
+    {
+        var (name, client) = await cluster.CreateKeyspaceAsync();
+        await FillAsync(client, KeyKinds.Raw);
+        var stores = await client.Admin.Stores.ListAsync();
+        var huge = new PieceOrder
+        {
+            Backup = new BackupAddress
+            {
+                ClusterId = client.Admin.ClusterId,
+                Location = $"{Location}",
+                Name = "other",
+            },
+            Check = new BackupFile { Name = DataFile, RowBytes = 1L << 40 },
+        };
+        var waited = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        var checks = Task.CompletedTask;
+
+        await client.Backups.CreateAsync(
+            Location,
+            new()
+            {
+                Keyspace = name,
+                Kinds = KeyKinds.Raw,
+                Progress = Between(CheckOnAllStoresAsync),
+            }
+        );
+
+        await checks;
+        Assert.True(waited.Task.IsCompleted);
+
+        Task CheckOnAllStoresAsync()
+        {
+            checks = Task.WhenAll(stores.Select(store => CheckAsync(store.Address)));
+            return Task.WhenAny(waited.Task, checks);
+        }
+
+        async Task CheckAsync(string address)
+        {
+            using var connection = new WorkerConnection(new TikvClientOptions(), address);
+            var failure = await Assert.ThrowsAsync<NodeUnreachableException>(() =>
+                connection.RunAsync(huge, _ => Task.FromResult(waited.TrySetResult()), TimeSpan.FromMinutes(1), default)
+            );
+            Assert.Contains("is missing", failure.Message);
+        }
+    }
+
+    [Fact]
     public async Task Nodes_with_another_key_do_not_take_part()
     {
         var (name, client) = await cluster.CreateKeyspaceAsync();

@@ -7,7 +7,7 @@ namespace TiKvActors.Backup.Cluster;
 internal sealed class StoreWorker : IDisposable
 {
     /// <summary>The rows of a data file, and the file itself.</summary>
-    private const long MinPieceBytes = 24 << 20;
+    public const long MinPieceBytes = 24 << 20;
 
     /// <summary>How long a store gets no pieces after one has failed.</summary>
     private const long PauseMillis = 30_000;

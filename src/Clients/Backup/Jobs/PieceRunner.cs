@@ -16,7 +16,7 @@ internal sealed class PieceRunner(
     Func<PieceReport, CancellationToken, Task> report
 ) : ITransferMeter
 {
-    private static readonly TimeSpan _keepAliveInterval = TimeSpan.FromSeconds(1);
+    public static readonly TimeSpan KeepAliveInterval = TimeSpan.FromSeconds(1);
 
     private PieceReport _next = new();
     private long _reportedAt = Stopwatch.GetTimestamp();
@@ -53,7 +53,7 @@ internal sealed class PieceRunner(
     }
 
     public Task KeepAliveAsync(CancellationToken cancellation) =>
-        Stopwatch.GetElapsedTime(_reportedAt) < _keepAliveInterval
+        Stopwatch.GetElapsedTime(_reportedAt) < KeepAliveInterval
             ? Task.CompletedTask
             : AddAndPaceAsync(0, 0, cancellation);
 

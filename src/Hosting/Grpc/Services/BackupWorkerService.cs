@@ -15,6 +15,8 @@ namespace TiKvActors.Hosting.Grpc.Services;
 /// </summary>
 internal sealed class BackupWorkerService(NodeActors actors, Lazy<TikvClient> client) : BackupWorker.BackupWorkerBase
 {
+    private readonly PieceMemory _memory = new(actors.Node.Settings.Budget.BackupBytes);
+
     public override Task<WorkerOffer> ProbeLocation(LocationProbe request, ServerCallContext context) =>
         UseAsync(request.Backup, async (files, _) =>
         {
@@ -24,7 +26,7 @@ internal sealed class BackupWorkerService(NodeActors actors, Lazy<TikvClient> cl
             {
                 Written = written?.ToMessage(),
                 Cores = Environment.ProcessorCount,
-                MemoryBytes = actors.Node.Settings.Budget.BackupBytes,
+                MemoryBytes = _memory.LimitBytes,
             };
         });
 
@@ -36,16 +38,22 @@ internal sealed class BackupWorkerService(NodeActors actors, Lazy<TikvClient> cl
     {
         var cancellation = context.CancellationToken;
         var order = await ReadAsync(cancellation);
-        var last = await UseAsync(order.Backup, (files, storeId) =>
-            BulkClient.RunAsync(
-                client.Value,
-                cluster => new PieceRunner(cluster, files, storeId, order, ReportAsync).RunAsync(cancellation),
-                cancellation
-            )
-        );
+        var last = await UseAsync(order.Backup, RunAsync);
         await responseStream.WriteAsync(last, CancellationToken.None);
         // The job ends its stream first, so that its last write cannot fail.
         await requestStream.MoveNext(cancellation);
+
+        async Task<PieceReport> RunAsync(BackupFiles files, ulong storeId)
+        {
+            using var memory = await _memory.TakeAsync(order, KeepAliveAsync, cancellation);
+            return await BulkClient.RunAsync(
+                client.Value,
+                cluster => new PieceRunner(cluster, files, storeId, order, ReportAsync).RunAsync(cancellation),
+                cancellation
+            );
+        }
+
+        Task KeepAliveAsync() => ReportAsync(new PieceReport(), cancellation);
 
         async Task ReportAsync(PieceReport report, CancellationToken token)
         {
