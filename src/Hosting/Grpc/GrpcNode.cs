@@ -176,7 +176,7 @@ internal sealed class GrpcNode : IAsyncDisposable
         var isServer = actors.Node.KeepsData;
         if (hasStore)
         {
-            var worker = new BackupWorkerService(actors, _client);
+            var worker = new BackupWorkerService(actors, _client, new PieceAudit(_access.Audit));
             _store = await ListenAsync(
                     _settings.StorePort,
                     "tikv.grpc.port",

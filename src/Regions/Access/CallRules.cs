@@ -87,6 +87,7 @@ public static class CallRules
                     "GetHeatMap"
                 ),
                 .. Rules(_change, "tikvactors.BackupWorker", "ProbeLocation"),
+                // PieceAudit records these calls.
                 .. Rules(_admin, "tikvactors.BackupWorker", "RunPiece"),
                 .. Rules(_admin, Pd, "AllocID"),
                 .. Rules(_admin, Administration, "VerifyRegion", "AdvanceImport"),

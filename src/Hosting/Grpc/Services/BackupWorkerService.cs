@@ -4,6 +4,7 @@ using TiKvActors.Backup.Cluster;
 using TiKvActors.Backup.Format;
 using TiKvActors.Backup.Jobs;
 using TiKvActors.Client;
+using TiKvActors.Hosting.Grpc.Guards;
 using TiKvActors.Placement.Backups;
 using TiKvActors.Protocol;
 
@@ -13,7 +14,8 @@ namespace TiKvActors.Hosting.Grpc.Services;
 /// Serves <c>tikvactors.BackupWorker</c>. It accepts the locations and keys that a backup schedule may have, and uses
 /// the node's own credentials.
 /// </summary>
-internal sealed class BackupWorkerService(NodeActors actors, Lazy<TikvClient> client) : BackupWorker.BackupWorkerBase
+internal sealed class BackupWorkerService(NodeActors actors, Lazy<TikvClient> client, PieceAudit audit)
+    : BackupWorker.BackupWorkerBase
 {
     private readonly PieceMemory _memory = new(actors.Node.Settings.Budget.BackupBytes);
 
@@ -45,6 +47,7 @@ internal sealed class BackupWorkerService(NodeActors actors, Lazy<TikvClient> cl
 
         async Task<PieceReport> RunAsync(BackupFiles files, ulong storeId)
         {
+            audit.Record(Callers.Of(context.GetHttpContext()), order);
             using var memory = await _memory.TakeAsync(order, KeepAliveAsync, cancellation);
             return await BulkClient.RunAsync(
                 client.Value,
