@@ -11,7 +11,7 @@ internal interface ITransferMeter
     void Add(long keys, long bytes);
 
     /// <summary>Notes a step that adds no progress, so that a job in another process keeps waiting.</summary>
-    Task KeepAliveAsync(CancellationToken cancellation) => Task.CompletedTask;
+    Task KeepAliveAsync(CancellationToken cancellation);
 
     /// <summary>Adds to the progress, and waits as long as the rate demands.</summary>
     Task AddAndPaceAsync(long keys, long bytes, CancellationToken cancellation);

@@ -29,6 +29,9 @@ internal sealed class TransferMeter(
             progress?.Report(new TransferProgress(step, _keys += keys, _bytes += bytes, totalBytes));
     }
 
+    /// <summary>Does nothing, because the job runs in this process.</summary>
+    public Task KeepAliveAsync(CancellationToken cancellation) => Task.CompletedTask;
+
     public Task AddAndPaceAsync(long keys, long bytes, CancellationToken cancellation)
     {
         Add(keys, bytes);

@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using TiKvActors.Backup.Cluster;
 using TiKvActors.Backup.Format;
 using TiKvActors.Backup.Imports;
@@ -13,13 +12,14 @@ internal sealed class PieceRunner(
     BackupFiles files,
     ulong storeId,
     PieceOrder order,
-    Func<PieceReport, CancellationToken, Task> report
+    Func<PieceReport, CancellationToken, Task> report,
+    TimeProvider time
 ) : ITransferMeter
 {
     public static readonly TimeSpan KeepAliveInterval = TimeSpan.FromSeconds(1);
 
     private PieceReport _next = new();
-    private long _reportedAt = Stopwatch.GetTimestamp();
+    private long _reportedAt = time.GetTimestamp();
 
     public int BatchBytes => order.BatchBytes;
 
@@ -49,13 +49,11 @@ internal sealed class PieceRunner(
         _next.PacedBytes = bytes;
         await report(_next, cancellation);
         _next = new PieceReport();
-        _reportedAt = Stopwatch.GetTimestamp();
+        _reportedAt = time.GetTimestamp();
     }
 
     public Task KeepAliveAsync(CancellationToken cancellation) =>
-        Stopwatch.GetElapsedTime(_reportedAt) < KeepAliveInterval
-            ? Task.CompletedTask
-            : AddAndPaceAsync(0, 0, cancellation);
+        time.GetElapsedTime(_reportedAt) < KeepAliveInterval ? Task.CompletedTask : AddAndPaceAsync(0, 0, cancellation);
 
     private async Task<List<BackupPart>> CopyAsync(PieceOrder.Types.Copy copy, CancellationToken cancellation)
     {

@@ -51,7 +51,10 @@ internal sealed class BackupWorkerService(NodeActors actors, Lazy<TikvClient> cl
             using var memory = await _memory.TakeAsync(order, KeepAliveAsync, cancellation);
             return await BulkClient.RunAsync(
                 client.Value,
-                cluster => new PieceRunner(cluster, files, storeId, order, ReportAsync).RunAsync(cancellation),
+                cluster =>
+                    new PieceRunner(cluster, files, storeId, order, ReportAsync, TimeProvider.System).RunAsync(
+                        cancellation
+                    ),
                 cancellation
             );
         }
