@@ -1,8 +1,14 @@
+using System.Buffers.Binary;
 using Google.Protobuf;
 using Grpc.Core;
+using Microsoft.AspNetCore.Http;
+using Microsoft.AspNetCore.Http.Features;
 using TiKvActors.Hosting.Grpc;
+using TiKvActors.Hosting.Grpc.Guards;
 using TiKvActors.Hosting.Grpc.Services;
+using TiKvActors.Protocol;
 using TiKvActors.Protocol.Kvrpcpb;
+using TiKvActors.Regions.Access;
 using TikvRpc = TiKvActors.Protocol.Tikvpb.Tikv;
 
 namespace TiKvActors.Hosting.Tests.Services;
@@ -45,6 +51,45 @@ public sealed class UnaryAdmissionTests
                 new() { Value = ByteString.CopyFrom(new byte[bytes]) },
                 deadline: DateTime.UtcNow.AddMinutes(1)
             );
+    }
+
+    [Theory]
+    [InlineData("shop", true)]
+    [InlineData("stranger", false)]
+    public async Task Large_call_takes_a_turn_only_if_its_caller_has_a_grant(string user, bool takesTurn)
+    {
+        using var turns = new LargeMessages(LargeBytes, new VirtualTime());
+        await using var access = new NodeAccess(
+            () => throw new InvalidOperationException("the test has no actor system"),
+            directory: "",
+            hasTls: true,
+            TimeSpan.FromHours(1)
+        );
+        var grant = new Grant { User = "shop", Privilege = Grant.Types.Privilege.Write };
+        access.Learn(new AccessPolicy { IsEnabled = true, Grants = { grant } });
+        var header = new byte[LargeMessages.HeaderBytes];
+        BinaryPrimitives.WriteInt32BigEndian(header.AsSpan(1), LargeBytes);
+        var call = new DefaultHttpContext();
+        call.Request.Path = "/tikvpb.Tikv/RawPut";
+        call.Request.Body = new MemoryStream(header);
+        call.Features.Set(new Caller(CallerKind.User, user));
+        call.Features.Set<IHttpResponseTrailersFeature>(new ResponseTrailers());
+        bool? isTurnTaken = null;
+
+        await new UnaryAdmission([TikvRpc.Descriptor], turns, access).ServeAsync(call, ServeAsync);
+
+        Assert.Equal(takesTurn, isTurnTaken);
+
+        Task ServeAsync(HttpContext context)
+        {
+            isTurnTaken = !turns.TryTakeTurn(LargeBytes, out _);
+            return Task.CompletedTask;
+        }
+    }
+
+    private sealed class ResponseTrailers : IHttpResponseTrailersFeature
+    {
+        public IHeaderDictionary Trailers { get; set; } = new HeaderDictionary();
     }
 
     private sealed class SlowStore : TikvRpc.TikvBase
