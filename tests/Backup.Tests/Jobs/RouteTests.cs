@@ -163,6 +163,28 @@ public sealed class RouteTests(SharedPlayground cluster) : BackupTestBase
     }
 
     [Fact]
+    public async Task Backup_ends_by_deleting_the_files_of_a_node_that_died_during_a_piece()
+    {
+        var (name, client) = await cluster.CreateKeyspaceAsync();
+        await FillAsync(client, KeyKinds.Raw);
+        string[] abandoned = [$"{Location}/b/{DataFile}", $"{Location}/b/{DataFile}.{Guid.NewGuid():N}.tmp"];
+        var abandon = Between(() => Task.WhenAll(abandoned.Select(file => File.WriteAllTextAsync(file, "rows"))));
+
+        await client.Backups.CreateAsync(
+            Location,
+            new()
+            {
+                Name = "b",
+                Keyspace = name,
+                Progress = abandon,
+            }
+        );
+
+        Assert.DoesNotContain(abandoned, File.Exists);
+        Assert.Equal(Rows.Count, (await Location.VerifyAsync()).Keys);
+    }
+
+    [Fact]
     public async Task Piece_waits_for_the_memory_that_another_job_uses_on_its_node()
     {
         var (name, client) = await cluster.CreateKeyspaceAsync();
