@@ -132,13 +132,14 @@ internal sealed class GarbageCollector : UntypedActor, IWithTimers
 
         var now = _services.Clock.Now;
         var request = walk.NextPage();
+        var command = new CollectGarbage(request, request.StartKey, _schedule.PageRecords);
         var responder = new PageResponder(Self, walk, now);
         var scope = new RequestScope(responder, _services.ApiVersion, int.MaxValue, new RegionLog(_log));
         peer.Tell(
             new PeerMessage.SubmitInternal(context =>
             {
                 request.Context = context;
-                return new TxnRequest(request, new CollectGarbage(request), now + _pageTimeout, scope);
+                return new TxnRequest(request, command, now + _pageTimeout, scope);
             })
         );
         Timers.StartSingleTimer(walk, new PageLost(walk), 2 * _pageTimeout);

@@ -1,6 +1,7 @@
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Regions.Apply;
+using TiKvActors.Regions.Transactions.Commands;
 
 namespace TiKvActors.Regions.Stores;
 
@@ -19,6 +20,8 @@ public sealed class GcSchedule(Leaderships leaderships, Func<ulong, RaftApplySta
     private const int FewRows = 10_000;
 
     private const int MaxWalks = 256;
+
+    private const int LargePage = 16 * CollectGarbage.SmallPage;
 
     /// <summary>Any garbage is collected once the safe point has passed it by this much.</summary>
     private static readonly TimeSpan _maxDelay = TimeSpan.FromDays(1);
@@ -39,6 +42,12 @@ public sealed class GcSchedule(Leaderships leaderships, Func<ulong, RaftApplySta
 
     /// <summary>Whether garbage has accumulated at the normal pace. The walks should not pause then.</summary>
     public bool IsBehind => _extraWalks > 0;
+
+    /// <summary>
+    /// The number of records that a page removes. A region has only one walk, and each page waits for a round of Raft.
+    /// So only large pages keep up with a single busy region.
+    /// </summary>
+    public int PageRecords => IsBehind ? LargePage : CollectGarbage.SmallPage;
 
     /// <summary>How much the store must slow its writers down: see <see cref="StorePressure.OfGarbage"/>.</summary>
     public double Pressure => HasFinished ? 0 : _pressureTenths / 10.0;

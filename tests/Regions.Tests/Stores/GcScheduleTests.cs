@@ -99,6 +99,21 @@ public sealed class GcScheduleTests
     }
 
     [Fact]
+    public void Pages_grow_while_the_walk_of_one_busy_region_does_not_end()
+    {
+        Lead(1, Large, versions: Large);
+        var walk = Begin(20)!;
+        var normal = _schedule.PageRecords;
+        _schedule.Update(At(21), isDiskFull: false);
+        Assert.InRange(_schedule.PageRecords, 10 * normal, 100 * normal);
+
+        Complete(walk);
+        for (var run = 22; run < 25; run++)
+            _schedule.Update(At(run), isDiskFull: false);
+        Assert.Equal(normal, _schedule.PageRecords);
+    }
+
+    [Fact]
     public void Pace_stays_low_while_a_backlog_shrinks()
     {
         for (var id = 1ul; id <= 10; id++)

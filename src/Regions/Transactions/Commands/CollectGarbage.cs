@@ -13,14 +13,17 @@ namespace TiKvActors.Regions.Transactions.Commands;
 /// write, and one of them may be its rollback record.
 /// </summary>
 /// <param name="from">The region key at which the search begins.</param>
-public sealed class CollectGarbage(GCRequest request, ByteString from) : TxnCommand
+/// <param name="pageRecords">The number of records after which a search ends its page.</param>
+public sealed class CollectGarbage(GCRequest request, ByteString from, int pageRecords) : TxnCommand
 {
-    private const int RecordsPerStep = 512;
+    /// <summary>The records of a page that clients hardly notice, although they wait for its latches.</summary>
+    public const int SmallPage = 512;
+
     private const int KeysScannedPerStep = 10_000;
     private const int BytesPerStep = 256 * 1024;
 
     public CollectGarbage(GCRequest request)
-        : this(request, request.StartKey) { }
+        : this(request, request.StartKey, SmallPage) { }
 
     public override IReadOnlyList<ByteString> Keys => [];
 
@@ -33,7 +36,7 @@ public sealed class CollectGarbage(GCRequest request, ByteString from) : TxnComm
             KeyRanges.MaxStart(from, region.StartKey),
             region.EndKey,
             request.SafePoint,
-            RecordsPerStep,
+            pageRecords,
             KeysScannedPerStep,
             out var remaining
         );
@@ -49,7 +52,7 @@ public sealed class CollectGarbage(GCRequest request, ByteString from) : TxnComm
             return new TxnDecision.Answer(page, writes);
         return page.ResumeKey.IsEmpty
             ? new TxnDecision.Answer(new GCResponse(), writes)
-            : new TxnDecision.Next(new CollectGarbage(request, page.ResumeKey), writes);
+            : new TxnDecision.Next(new CollectGarbage(request, page.ResumeKey, SmallPage), writes);
     }
 
     /// <param name="page">The result of the page's earlier steps.</param>
