@@ -339,11 +339,21 @@ public sealed class ReclaimerTests : IDisposable, IReclaimerHost
         _applied.Tally.AddRows(changes.Stored, changes.DeletedRows);
     }
 
-    /// <summary>RocksDB deletes old files in the background, after a flush or a compaction has returned.</summary>
+    /// <summary>
+    /// RocksDB deletes old files in the background, after a flush or a compaction has returned. It may also begin a
+    /// compaction of its own at any time, so a second measurement can be higher again.
+    /// </summary>
     private void AssertDiskBytes(long low, long high)
     {
-        SpinWait.SpinUntil(() => DiskBytes <= high, TimeSpan.FromSeconds(10));
-        Assert.InRange(DiskBytes, low, high);
+        var bytes = 0L;
+        SpinWait.SpinUntil(IsInRange, TimeSpan.FromSeconds(10));
+        Assert.InRange(bytes, low, high);
+
+        bool IsInRange()
+        {
+            bytes = DiskBytes;
+            return bytes >= low && bytes <= high;
+        }
     }
 
     private void RunRounds(int rounds = 3)
