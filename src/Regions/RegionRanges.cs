@@ -84,6 +84,21 @@ public sealed class RegionRanges
         }
     }
 
+    /// <summary>
+    /// Records a new version of a region that has kept its range, as after an import or a merge that was rolled back.
+    /// </summary>
+    public void UpdateVersion(Region region)
+    {
+        lock (_gate)
+        {
+            var owned = _owned.GetValueOrDefault(region.Id);
+            if (owned?.StartKey != region.StartKey || owned.EndKey != region.EndKey)
+                return;
+            _owned[region.Id] = region;
+            _ownedCopy = null;
+        }
+    }
+
     /// <summary>Gives the new regions of a split their ranges, if the split has not been recorded here yet.</summary>
     /// <param name="left">The parent region as the split left it; null if it is not known.</param>
     /// <param name="merged">Regions that were merged into the parent.</param>

@@ -436,9 +436,12 @@ internal sealed class PeerDriver
     {
         var version = Peer.Region.RegionEpoch.Version;
         Peer.Applied(applied.AppliedIndex, applied.Effects, applied.Locks, _context.Now);
-        // The region was split or merged, or the answer to a measurement that is under way will be ignored.
         if (Peer.Region.RegionEpoch.Version != version)
+        {
+            // The region was split or merged, or the answer to a measurement that is under way will be ignored.
             _size.Reset();
+            _context.Ranges.UpdateVersion(Peer.Region);
+        }
         _splitChecker.CountWritten(applied.Written);
         _gauges.UpdateLeadership(_size);
         _splitChecker.MeasureIfDue();
