@@ -13,6 +13,7 @@ using TiKvActors.Regions.Access;
 using TiKvActors.Regions.Monitoring.Requests;
 using TiKvActors.Regions.Peers;
 using TiKvActors.Regions.Transactions;
+using TiKvActors.Regions.Transactions.Raw;
 using TiKvActors.Storage.Resources;
 
 namespace TiKvActors.Actors.Gateway;
@@ -240,7 +241,8 @@ internal sealed class RequestGateway : UntypedActor
         }
 
         var context = message.Context;
-        if (context is null or { RegionId: 0 })
+        var isPlain = PlainRequests.IsPlain(message, services.ApiVersion);
+        if (isPlain || context is null or { RegionId: 0 })
         {
             if (!_routed.TryEnter())
             {
@@ -263,10 +265,15 @@ internal sealed class RequestGateway : UntypedActor
             return;
         }
 
+        if (isPlain)
+        {
+            RoutePlain(message, scope, services, watched?.Timeline);
+            return;
+        }
+
         if (context is null or { RegionId: 0 })
         {
-            _router ??= NewRouter(services);
-            Route(message, scope, _router, watched?.Timeline);
+            Route(message, scope, services, watched?.Timeline, repeatsWrites: false);
             return;
         }
 
@@ -363,11 +370,37 @@ internal sealed class RequestGateway : UntypedActor
             _settings.Gateway.DefaultDeadline
         );
 
+    /// <summary>Routes the request of a raw client without a keyspace to the keyspace DEFAULT.</summary>
+    private void RoutePlain(
+        IRegionRequest message,
+        RequestScope scope,
+        StoreServices services,
+        RequestTimeline? timeline
+    )
+    {
+        var region = services.Counters.Leaderships.Find(message.Context!.RegionId);
+        if (PlainRequests.CheckRegion(message.Context, region) is { } error)
+        {
+            scope.Responder.Respond(RequestScope.Fail(message, error));
+            return;
+        }
+
+        var responder = new PlainResponder(scope.Responder, RequestRouter.IsWrite(message));
+        var translated = PlainRequests.Translate(message, region);
+        Route(translated, scope with { Responder = responder }, services, timeline, repeatsWrites: true);
+    }
+
     /// <summary>
     /// Routes a request that names no region. Its parts are sent through this gateway, too, so it is awaited outside of
     /// the actor. The result comes back as a <see cref="Routed"/> message.
     /// </summary>
-    private void Route(IRegionRequest message, RequestScope scope, RequestRouter router, RequestTimeline? timeline)
+    private void Route(
+        IRegionRequest message,
+        RequestScope scope,
+        StoreServices services,
+        RequestTimeline? timeline,
+        bool repeatsWrites
+    )
     {
         if (RequestFactory.Check(message, scope.Mode) is { } refusal)
         {
@@ -376,8 +409,15 @@ internal sealed class RequestGateway : UntypedActor
         }
 
         timeline?.Enter(RequestStage.Route);
-        router
-            .RouteAsync(message, scope.MaxResponseBytes, scope.TryReserveRow, timeline?.Trace?.TraceParent)
+        _router ??= NewRouter(services);
+        _router
+            .RouteAsync(
+                message,
+                scope.MaxResponseBytes,
+                scope.TryReserveRow,
+                timeline?.Trace?.TraceParent,
+                repeatsWrites
+            )
             .PipeTo(
                 Self,
                 success: response => new Routed(scope, response),

@@ -56,17 +56,21 @@ internal sealed class RequestRouter(ActorTransport transport, APIVersion mode, T
     /// <param name="traceParent">
     /// The request's span on this node, which becomes the parent of its parts. Null if it has none.
     /// </param>
+    /// <param name="repeatsWrites">
+    /// Whether a put or a deletion is sent again if its answer is lost, as clients do. Otherwise its outcome is unknown.
+    /// </param>
     public async Task<IMessage> RouteAsync(
         IRegionRequest request,
         int maxResponseBytes,
         Func<int, bool>? tryReserveRow = null,
-        string? traceParent = null
+        string? traceParent = null,
+        bool repeatsWrites = false
     )
     {
         var asked = request.Context?.MaxExecutionDurationMs ?? 0;
         var call = new Call(
             new Operation(request.Descriptor.Name),
-            IsWrite(request) ? CallKind.ConditionalWrite : CallKind.Read,
+            KindOf(request, repeatsWrites),
             asked == 0 ? defaultDeadline : TimeSpan.FromMilliseconds(Math.Min(asked, uint.MaxValue)),
             transport.Environment,
             CancellationToken.None
@@ -108,6 +112,13 @@ internal sealed class RequestRouter(ActorTransport transport, APIVersion mode, T
                 or RawDeleteRangeRequest
                 or SplitRegionRequest
                 or UnsafeDestroyRangeRequest;
+
+    private static CallKind KindOf(IRegionRequest request, bool repeatsWrites)
+    {
+        if (!IsWrite(request))
+            return CallKind.Read;
+        return repeatsWrites && request is not RawCASRequest ? CallKind.IdempotentWrite : CallKind.ConditionalWrite;
+    }
 
     private async Task<IMessage> RouteAsync(RoutedCall call, IRegionRequest request, int maxResponseBytes) =>
         request switch
@@ -361,6 +372,7 @@ internal sealed class RequestRouter(ActorTransport transport, APIVersion mode, T
                         {
                             new Protocol.Kvrpcpb.KeyRange { StartKey = start, EndKey = end },
                         },
+                        WithoutPrefix = request.WithoutPrefix,
                     },
                 part =>
                 {

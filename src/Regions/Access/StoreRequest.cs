@@ -1,10 +1,12 @@
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Kvrpcpb;
+using TiKvActors.Regions.Transactions.Raw;
 
 namespace TiKvActors.Regions.Access;
 
 /// <summary>
-/// What a request to a region needs. The keyspace comes from its keys, never from its context, which may be forged.
+/// What a request to a region needs. The keyspace comes from its keys, never from the id in its context, which may
+/// be forged.
 /// </summary>
 /// <param name="Keys">Null unless the level is <see cref="Level.Read"/> or <see cref="Level.Write"/>.</param>
 public readonly record struct StoreRequest(Level Level, KeyspaceFinder? Keys = null)
@@ -12,7 +14,9 @@ public readonly record struct StoreRequest(Level Level, KeyspaceFinder? Keys = n
     /// <returns>A level that admits only nodes if the request is not classified.</returns>
     public static StoreRequest Of(IRegionRequest request, bool hasKeyspaces)
     {
-        var keys = new KeyspaceFinder(hasKeyspaces);
+        // All keys of a plain request are in the keyspace DEFAULT, whatever they begin with.
+        var hasPrefixes = hasKeyspaces && !PlainRequests.IsPlain(request, APIVersion.V2);
+        var keys = new KeyspaceFinder(hasPrefixes);
         return request switch
         {
             RawGetRequest m => Read(keys.Key(m.Key)),

@@ -72,12 +72,12 @@ public sealed class RequestTests(ThreeNodes shared)
                 )
             ).Error
         );
-        var v1 = new RawGetRequest
+        var v3 = new RawGetRequest
         {
             Key = Key("k"),
-            Context = new Context { ApiVersion = APIVersion.V1 },
+            Context = new Context { ApiVersion = APIVersion.V3 },
         };
-        Assert.Contains("API mode v1", (await Client.AskAsync<RawGetResponse>(_cluster.Node(1), v1))!.Error);
+        Assert.Contains("API mode v3", (await Client.AskAsync<RawGetResponse>(_cluster.Node(1), v3))!.Error);
         var foreign = new RawGetRequest
         {
             Key = Key("k"),

@@ -124,6 +124,52 @@ public sealed class TenantTests(SecuredCluster cluster)
         );
     }
 
+    /// <summary>Such a request is for the keyspace DEFAULT, even if its key looks like one of the tenant's.</summary>
+    [Theory]
+    [InlineData(null)]
+    [InlineData(APIVersion.V1)]
+    [InlineData(APIVersion.V1Ttl)]
+    public async Task Raw_request_without_a_keyspace_needs_a_grant_for_the_default_one(APIVersion? mode)
+    {
+        var put = new RawPutRequest
+        {
+            Context = mode is null ? null : new Context { ApiVersion = mode.Value },
+            Key = Key('r', 1, "plain"),
+            Value = _value,
+        };
+
+        var refused = await new Tikv.TikvClient(cluster.Channel("shop", Ports.Store)).RawPutAsync(put);
+        var accepted = await new Tikv.TikvClient(cluster.Channel("admin", Ports.Store)).RawPutAsync(put);
+
+        Assert.Contains("user shop may not write to keyspace DEFAULT", refused.Error);
+        Assert.Equal(new RawPutResponse(), accepted);
+        Assert.Equal(_value.ToByteArray(), await cluster.Admin.Raw.GetAsync(put.Key.ToByteArray()));
+        await cluster.Admin.Raw.DeleteAsync(put.Key.ToByteArray());
+    }
+
+    /// <summary>An import raises the version of its regions, and a request without keys is checked by its region.</summary>
+    [Fact]
+    [Trait("Tier", "Full")]
+    public async Task Tenant_can_resolve_locks_after_an_import()
+    {
+        await using var own = await StartAsync("--stores 1");
+        using var folder = new TemporaryDirectory();
+        var file = Path.Combine(folder.Path, "rows.tsv");
+        await File.WriteAllTextAsync(file, "a\t1\nz\t2\n");
+        await own.RunAsync("admin", 0, $"txn import {file} --keyspace shop --mode bulk");
+        var store = new Tikv.TikvClient(own.Channel("shop", Ports.Store));
+
+        await Eventually.TrueAsync(
+            async () =>
+            {
+                var context = await own.ContextAsync(Key('x', 1, "k"));
+                var response = await store.KvResolveLockAsync(new() { Context = context, StartVersion = 1 });
+                return response.Equals(new ResolveLockResponse());
+            },
+            "the store accepts the request"
+        );
+    }
+
     [Fact]
     public async Task Tenant_cannot_end_the_locks_of_another_one()
     {

@@ -215,8 +215,10 @@ internal sealed class NodeAccess : IAsyncDisposable
     /// <returns>The response that the caller gets; null if the request goes on to the store.</returns>
     internal IRegionResponse? Screen(Caller caller, IRegionRequest request)
     {
+        // The context decides how the store reads the keys, so the guard must see the one that the store will get.
+        request.Context ??= new Context();
         // Metrics and the slow log leave out the nodes' own requests, which never come this way.
-        request.Context?.Sender = RequestSender.Client;
+        request.Context.Sender = RequestSender.Client;
         var arrivedAt = _time.GetTimestamp();
         var (answer, denial) = _store.Check(Rules, caller, request, _time.GetElapsedTime(_origin, arrivedAt));
         if (denial is not null)

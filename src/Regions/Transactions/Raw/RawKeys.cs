@@ -12,7 +12,7 @@ namespace TiKvActors.Regions.Transactions.Raw;
 /// </summary>
 internal static class RawKeys
 {
-    private const int PrefixBytes = 4;
+    public const int PrefixBytes = 4;
 
     // The maximum length of a range bound, without its prefix. It is one byte longer than a key, because a scan
     // continues from the successor of the last key that it found.
@@ -32,8 +32,8 @@ internal static class RawKeys
             {
                 APIVersion.V1 or APIVersion.V1Ttl when cluster == APIVersion.V2 =>
                     "set context.api_version to V2 and begin keys with 'r' and the keyspace's three bytes. "
-                        + "A client without keyspaces needs a cluster that was created with tikv.pd.api-version = v1 "
-                        + "or v1ttl (--api v1)",
+                        + "Without a keyspace, this request needs a cluster that was created with "
+                        + "tikv.pd.api-version = v1 or v1ttl (--api v1)",
                 APIVersion.V1Ttl =>
                     "TTLs need a cluster that was created with tikv.pd.api-version = v1ttl (--api v1ttl)",
                 APIVersion.V2 =>
@@ -97,7 +97,8 @@ internal static class RawKeys
     public static string? CheckFamily(string cf, APIVersion mode)
     {
         if (mode == APIVersion.V2 && cf.Length > 0)
-            return $"column family \"{cf}\" is not allowed: in API mode v2 a raw request must not name one";
+            return $"column family \"{cf}\" is not allowed: in API mode v2 a raw request must not name one. "
+                + "Column families need a cluster that was created with tikv.pd.api-version = v1 (--api v1)";
         return ColumnFamilies.TryParse(cf, out _)
             ? null
             : $"column family \"{cf}\" is unknown: raw data is in default, lock or write";

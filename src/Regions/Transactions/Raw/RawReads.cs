@@ -300,6 +300,7 @@ internal sealed class RawChecksum(RawChecksumRequest request, TimeSpan deadline,
     public override void Execute(IDataSnapshot snapshot, Region region, MonotonicClock clock)
     {
         var sum = new RangeChecksum();
+        var skippedBytes = request.WithoutPrefix && Mode == APIVersion.V2 ? RawKeys.PrefixBytes : 0;
         foreach (var range in request.Ranges)
         {
             var scan = new RowScan(
@@ -314,7 +315,7 @@ internal sealed class RawChecksum(RawChecksumRequest request, TimeSpan deadline,
                 Deadline,
                 clock
             );
-            scan.Sum(ref sum);
+            scan.Sum(ref sum, skippedBytes);
             if (scan.IsExpired)
             {
                 Fail(RegionErrors.DeadlineExceeded());

@@ -111,7 +111,8 @@ internal sealed class RowScan(
         }
     }
 
-    public void Sum(ref RangeChecksum sum)
+    /// <param name="skippedBytes">The number of bytes at the start of each key that don't count.</param>
+    public void Sum(ref RangeChecksum sum, int skippedBytes)
     {
         using var cursor = Open();
         var now = clock.UnixMilliseconds;
@@ -121,7 +122,7 @@ internal sealed class RowScan(
                 return;
             var value = RawValue.Decode(mode, cursor.Key, cursor.Value);
             if (!value.IsExpiredAt(now))
-                sum.Add(RequestKey(cursor.Key).Span, value.UserValue);
+                sum.Add(RequestKey(cursor.Key).Span[skippedBytes..], value.UserValue);
         }
     }
 

@@ -1,0 +1,61 @@
+using Google.Protobuf;
+using TiKvActors.Protocol.Errors;
+using TiKvActors.Protocol.Keys;
+using TiKvActors.Protocol.Kvrpcpb;
+
+namespace TiKvActors.Regions.Transactions.Raw;
+
+/// <summary>Translates the response to one of the <see cref="PlainRequests"/> back for its client.</summary>
+/// <param name="isWrite">Whether the request changes keys.</param>
+public sealed class PlainResponder(IResponder inner, bool isWrite) : IResponder
+{
+    private static readonly RawKeySpace _keys = new(APIVersion.V2, KeyspaceId.Default);
+
+    public void Respond(IMessage response)
+    {
+        var answer = (IRegionResponse)response;
+        if (answer.RegionError is { } error)
+            TranslateError(answer, error);
+        else if (answer is IPairsResponse pairs)
+            TranslatePairs(pairs);
+        inner.Respond(answer);
+    }
+
+    public bool TryReserve(long bytes) => inner.TryReserve(bytes);
+
+    private void TranslateError(IRegionResponse response, Protocol.Errorpb.Error error)
+    {
+        // Clients repeat a request after any region error, but a write may have had an effect. The node has already
+        // tried again as long as that was safe.
+        if (isWrite)
+        {
+            response.RegionError = null!;
+            response.WithError(error.Message);
+        }
+        // The details of other errors are about a region that the client has not asked.
+        else if (error.ServerIsBusy is null)
+        {
+            response.RegionError = RegionErrors.Other(error.Message);
+        }
+    }
+
+    private static void TranslatePairs(IPairsResponse response)
+    {
+        // Clients take a pair with an error for a row.
+        if (response.Rows.FirstOrDefault(pair => pair.Error is { Abort.Length: > 0 }) is { } refused)
+        {
+            response.Rows.Clear();
+            response.RegionError = RegionErrors.Other(refused.Error.Abort);
+            return;
+        }
+
+        foreach (var pair in response.Rows)
+            pair.Key = PlainKey(pair.Key);
+        if (response is RawScanResponse { ResumeKey.IsEmpty: false } scan)
+            scan.ResumeKey = PlainKey(scan.ResumeKey);
+    }
+
+    /// <returns>An empty key for the end of the keyspace.</returns>
+    private static ByteString PlainKey(ByteString requestKey) =>
+        _keys.Contains(requestKey) ? UnsafeByteOperations.UnsafeWrap(_keys.ToUserKey(requestKey)) : ByteString.Empty;
+}
