@@ -1,9 +1,11 @@
+using System.Reflection;
 using Google.Protobuf;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Regions.Coprocessor.Expressions;
 using TiKvActors.Regions.Coprocessor.Jobs;
 using TiKvActors.Regions.Coprocessor.Tipb;
 using TiKvActors.Regions.Coprocessor.Types;
+using Xunit.Sdk;
 
 namespace TiKvActors.Regions.Tests.Coprocessor;
 
@@ -29,11 +31,12 @@ public sealed class ReplayTests
     }
 
     [Fact]
-    public void Every_implemented_signature_is_in_a_recorded_request()
+    public void Every_implemented_signature_is_in_a_recorded_request_or_a_theory()
     {
         var recorded = _recorded.SelectMany(request => RecordedRequest.FeaturesOf(request.Plan));
-        var missing = string.Join(' ', Functions.Implemented.Select(signature => $"{signature}").Except(recorded));
-        Assert.True(missing.Length == 0, $"no recorded request has {missing}");
+        var untested = Functions.Implemented.Except(SignaturesInTheories()).Select(signature => $"{signature}");
+        var missing = string.Join(' ', untested.Except(recorded));
+        Assert.True(missing.Length == 0, $"no recorded request and no theory has {missing}");
     }
 
     [Fact]
@@ -60,6 +63,13 @@ public sealed class ReplayTests
         ByteString Damage(ReadOnlySpan<byte> bytes) =>
             ByteString.CopyFrom(new Mutations(random, [bytes.ToArray()]).Next());
     }
+
+    private static IEnumerable<ScalarFuncSig> SignaturesInTheories() =>
+        typeof(ReplayTests)
+            .Assembly.DefinedTypes.Where(type => type.Namespace == typeof(ReplayTests).Namespace)
+            .SelectMany(type => type.DeclaredMethods)
+            .SelectMany(method => method.GetCustomAttributes<DataAttribute>().SelectMany(data => data.GetData(method)))
+            .SelectMany(row => row.OfType<ScalarFuncSig>());
 
     private static AnalyzeReq AnalysisOf(Executor scan) =>
         scan.TblScan is { } table
