@@ -19,6 +19,9 @@ internal sealed record RecordedRequest(string Sql, byte[] Plan, byte[][] Pairs, 
         "tests/Regions.Tests/Coprocessor/recorded.json.br"
     );
 
+    /// <summary>The time at which all recorded requests run.</summary>
+    public static DateTimeOffset Now { get; } = new(2025, 12, 31, 23, 30, 15, 987, TimeSpan.Zero);
+
     public static List<RecordedRequest> Load()
     {
         using var stream = new BrotliStream(File.OpenRead(_file), CompressionMode.Decompress);
@@ -57,11 +60,16 @@ internal sealed record RecordedRequest(string Sql, byte[] Plan, byte[][] Pairs, 
             )
             .Distinct();
 
-    public ByteString Run(long type = Job.DagType)
+    /// <summary>Returns whether the result is another one on another day, so that a replay can't check it.</summary>
+    public bool DependsOnClock() => Run() != Run(Job.DagType, Now.AddDays(400));
+
+    public ByteString Run(long type = Job.DagType) => Run(type, Now);
+
+    private ByteString Run(long type, DateTimeOffset now)
     {
         try
         {
-            var job = Job.Create(type, ByteString.CopyFrom(Plan), seed: 1);
+            var job = Job.Create(type, ByteString.CopyFrom(Plan), seed: 1, now);
             _ = (job.IsDescending ? Enumerable.Reverse(Pairs) : Pairs)
                 .Select(pair => KvPair.Parser.ParseFrom(pair))
                 .All(pair => job.Add(pair.Key.Memory, pair.Value.Memory));

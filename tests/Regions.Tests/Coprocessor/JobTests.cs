@@ -27,9 +27,7 @@ public sealed class JobTests
             Assert.Throws<RefusalException>(() => Filter(ScalarFuncSig.Sin, depth: 1)).Message
         );
         var script = TidbSetup.Script();
-        Assert.All(["'sin'", "'date_add'", "'cast.caststringastime'", "'minus.plusvectorfloat32'"], name =>
-            Assert.Contains(name, script)
-        );
+        Assert.All(["'sin'", "'minus.plusvectorfloat32'"], name => Assert.Contains(name, script));
         Assert.All(["'cast'", "'cast.castintasreal'", "'like", "'eq'", "'count'"], name =>
             Assert.DoesNotContain(name, script)
         );

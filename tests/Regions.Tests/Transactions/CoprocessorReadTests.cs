@@ -5,6 +5,7 @@ using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Metapb;
 using TiKvActors.Regions.Coprocessor.Jobs;
 using TiKvActors.Regions.Coprocessor.Tipb;
+using TiKvActors.Regions.Coprocessor.Types;
 using TiKvActors.Regions.Peers;
 using TiKvActors.Regions.Scheduler;
 using TiKvActors.Regions.Stores;
@@ -120,6 +121,26 @@ public sealed class CoprocessorReadTests : IResponder, IDisposable
         Assert.Equal([10, 39], new[] { 9, 10, 39, 40 }.Where(id => read.Covers(RegionKey(id))));
     }
 
+    [Fact]
+    public void Plan_gets_the_time_of_the_store()
+    {
+        var sysdate = new Expr
+        {
+            Tp = ExprType.ScalarFunc,
+            Sig = ScalarFuncSig.SysDateWithoutFsp,
+            FieldType = new() { Tp = (int)ColumnType.DateTime },
+        };
+        var request = Scan(isDescending: false, (0, 1));
+        var plan = DAGRequest.Parser.ParseFrom(request.Data);
+        plan.Executors.Add(new Executor { Projection = new() { Exprs = { sysdate } } });
+        request.Data = plan.ToByteString();
+
+        var row = SelectResponse.Parser.ParseFrom(Answer(request).Data).Chunks[0].RowsData;
+
+        var time = SqlTime.Unpack(new ByteReader(row.Memory[1..]).ReadBigEndian(), SqlType.Of(sysdate.FieldType));
+        Assert.Equal("2025-12-31 23:30:15", time.ToString());
+    }
+
     private static string Key(int id) => $"{Table}{id:00000000}";
 
     private static ByteString RegionKey(int id) => ByteString.CopyFrom(MvccRows.Key(Key(id)));
@@ -188,5 +209,7 @@ public sealed class CoprocessorReadTests : IResponder, IDisposable
         public override long TimestampFrequency => 1000;
 
         public override long GetTimestamp() => _now += StepMillis;
+
+        public override DateTimeOffset GetUtcNow() => RecordedRequest.Now;
     }
 }

@@ -5,8 +5,8 @@ using TiKvActors.Regions.Coprocessor.Types;
 namespace TiKvActors.Regions.Coprocessor.Expressions;
 
 /// <summary>
-/// Converts values to a type, and fits them to its length, scale and sign. Casts to dates are left to TiDB, because
-/// their result depends on parts of the SQL mode that it doesn't send.
+/// Converts values to a type, and fits them to its length, scale and sign. <see cref="TimeCasts"/> has the casts to
+/// dates and durations.
 /// </summary>
 internal sealed class Casts(Call call)
 {
@@ -23,11 +23,10 @@ internal sealed class Casts(Call call)
 
     public static void AddTo(Functions table)
     {
-        Add([.. Functions.Numbers, Kind.String], Kind.Int, cast => cast.AsInteger);
+        Add([.. Functions.Numbers, Kind.String, Kind.Json], Kind.Int, cast => cast.AsInteger);
         Add(Functions.Kinds, Kind.Real, cast => cast.AsReal);
-        Add([.. Functions.Kinds.Except([Kind.Json])], Kind.Decimal, cast => cast.AsDecimal);
+        Add(Functions.Kinds, Kind.Decimal, cast => cast.AsDecimal);
         Add(Functions.Kinds, Kind.String, cast => cast.AsString);
-        Add([Kind.Time, Kind.Duration], Kind.Duration, cast => cast.AsDuration);
         Add(Functions.Kinds, Kind.Json, cast => cast.JsonConverter());
 
         void Add(Kind[] sources, Kind target, Func<Casts, Func<Datum, Datum>> converter)
@@ -93,8 +92,52 @@ internal sealed class Casts(Call call)
             Kind.Decimal => ClampsNegative && value.Decimal.Sign < 0
                 ? 0
                 : Clamp(Int128.CreateSaturating(value.Decimal.Round(0).IntegerPart), _to.IsUnsigned, "DECIMAL", value),
+            Kind.Json => JsonAsInteger(value.Json),
             _ => TextAsInteger(value.ToString().Trim()),
         };
+
+    private long JsonAsInteger(Json json)
+    {
+        switch (json.Type)
+        {
+            case JsonType.Integer when json.Bits < 0 && _to.IsUnsigned && _session.IsInsert:
+                return ClampJson(json.Bits, isUnsigned: true, json);
+            // TiDB clamps a large unsigned number for a signed target. In MySQL and TiKV it wraps around.
+            case JsonType.Integer or JsonType.Unsigned:
+                return json.Bits;
+            case JsonType.Double:
+                return RealAsInteger(json.Real);
+            case JsonType.String:
+                return JsonStringAsInteger(json);
+            case JsonType.Literal when json.Boolean is { } truth:
+                return truth ? 1 : 0;
+            default:
+                _session.ReportTruncation("INTEGER", JsonText.Format(json));
+                return 0;
+        }
+    }
+
+    /// <summary>TiDB and TiKV round a fraction here, unlike in other strings. MySQL cuts it off.</summary>
+    private long JsonStringAsInteger(Json json)
+    {
+        var text = ((Datum)json.Bytes).ToString();
+        var prefix = NumberText.PrefixOf(text.Trim());
+        if (prefix.Length == 0 || prefix.Length < text.Trim().Length)
+            _session.ReportTruncation("DOUBLE", text);
+        var number = NumberText.ParseDecimal(prefix, out var problem);
+        var rounded = Int128.CreateSaturating(number.Round(0).IntegerPart);
+        if (problem is SqlError.OutOfRange or SqlError.BadNumber)
+            rounded = prefix.StartsWith('-') ? Int128.MinValue : Int128.MaxValue;
+        return ClampJson(rounded, isUnsigned: !text.StartsWith('-'), json);
+    }
+
+    private long ClampJson(Int128 value, bool isUnsigned, Json original)
+    {
+        var clamped = Arithmetic.Clamp(value, isUnsigned);
+        if (clamped != value)
+            _session.ReportTruncation("BIGINT", JsonText.Format(original), SqlError.OutOfRange);
+        return (long)clamped;
+    }
 
     private long RealAsInteger(Datum value)
     {
@@ -172,11 +215,31 @@ internal sealed class Casts(Call call)
             Kind.Int => SqlDecimal.Of(WithTargetSign(value).Integer),
             Kind.Real when _isInUnion && value.Real < 0 => SqlDecimal.Zero,
             Kind.Real or Kind.String => ParseDecimal(value),
+            Kind.Json => JsonAsDecimal(value.Json),
             _ => DigitsOf(value, _from),
         };
         if (_to is { Length: >= 0, Scale: >= 0 })
             number = Fit(ClampsNegative && number.Sign < 0 ? SqlDecimal.Zero : number);
         return _to.IsUnsigned && number.Sign < 0 ? SqlDecimal.Zero with { DisplayScale = number.DisplayScale } : number;
+    }
+
+    private SqlDecimal JsonAsDecimal(Json json)
+    {
+        var text = json.Type switch
+        {
+            JsonType.String => Utf8Text.TrimAscii(((Datum)json.Bytes).ToString()),
+            JsonType.Double => ((Datum)json.Real).ToString(),
+            JsonType.Literal when json.Boolean is { } truth => truth ? "1" : "0",
+            // Only the text of an integer is a number.
+            _ => JsonText.Format(json),
+        };
+        var number = NumberText.ParseDecimal(text, out var problem);
+        // Unlike for other strings, TiDB has another code if it has found a number.
+        if (problem == SqlError.TruncatedWrongValue && NumberText.PrefixOf(text).Length > 0)
+            _session.ReportTruncation(SqlError.DataTruncated, $"Data truncated in '{Session.Quote(text)}'");
+        else if (problem is { } code)
+            _session.ReportTruncation("DECIMAL", text, code);
+        return number;
     }
 
     private SqlDecimal ParseDecimal(Datum value)
@@ -253,9 +316,6 @@ internal sealed class Casts(Call call)
         Array.Resize(ref resized, length);
         return resized;
     }
-
-    private Datum AsDuration(Datum value) =>
-        (value.Kind == Kind.Time ? value.Time.TimeOfDay : value.Duration).Round(_to.Fsp);
 
     /// <summary>TiDB can't send a JSON constant, so it sends a cast of another one.</summary>
     private Func<Datum, Datum> JsonConverter()

@@ -18,6 +18,8 @@ internal sealed class Functions
         Casts.AddTo(this);
         StringFunctions.AddTo(this);
         TimeFunctions.AddTo(this);
+        TimeCasts.AddTo(this);
+        DateArithmetic.AddTo(this);
         JsonFunctions.AddTo(this);
     }
 

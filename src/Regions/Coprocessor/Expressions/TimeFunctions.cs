@@ -4,10 +4,19 @@ using TiKvActors.Regions.Coprocessor.Types;
 
 namespace TiKvActors.Regions.Coprocessor.Expressions;
 
-/// <summary>The functions of dates and durations whose result doesn't depend on the SQL mode.</summary>
+/// <summary>
+/// The functions of dates and durations. TiDB sends neither the SQL mode nor default_week_format, so they assume the
+/// defaults: NO_ZERO_DATE, and 0.
+/// </summary>
 internal static class TimeFunctions
 {
     private const int IsoWeeks = 3;
+
+    /// <summary>The number of 0001-01-01.</summary>
+    private const int FirstDay = 366;
+
+    /// <summary>From this number on, FROM_DAYS returns the zero date, and not NULL.</summary>
+    private const int FirstDayOutOfRange = 3_652_500;
 
     public static void AddTo(Functions table)
     {
@@ -22,6 +31,21 @@ internal static class TimeFunctions
         table.Add("DayOfWeek", call => OfDay(call, day => (int)day.DayOfWeek + 1));
         table.Add("DayOfYear", call => OfDay(call, day => day.DayOfYear));
         table.Add("WeekOfYear", call => OfDay(call, day => day.WeekOf(IsoWeeks).Week));
+        table.Add("WeekWithoutMode", call => OfDay(call, day => day.WeekOf(mode: 0).Week));
+        table.Add("WeekWithMode", call =>
+            call.Map(Kind.Time, Kind.Int, (t, mode) =>
+                IsDay(t.Time, call.Session) ? t.Time.WeekOf(mode.Bits).Week : Datum.Null
+            )
+        );
+        table.Add("Date", call => OfNonZero(call, time => time.Date));
+        table.Add("MonthName", call => OfNonZero(call, time => time.Month == 0 ? Datum.Null : FormatPart(time, 'M')));
+        table.Add("FromDays", Kind.Int, days => FromDays(days.Bits));
+        table.Add("MakeDate", Kind.Int, (year, day) => MakeDate(year.Bits, day.Bits));
+        table.Add("MakeTime", call =>
+            call.Map(Kind.Int, Kind.Int, Kind.Real, (h, m, s) => MakeTime(h.Integer, m.Bits, s.Real, call.Type.Fsp))
+        );
+        table.Add("SysDateWithFsp", SysDate);
+        table.Add("SysDateWithoutFsp", SysDate);
         table.Add("DateDiff", Kind.Time, (a, b) =>
             a.Time.LacksMonthOrDay || b.Time.LacksMonthOrDay ? Datum.Null : a.Time.DayNumber - b.Time.DayNumber
         );
@@ -33,14 +57,55 @@ internal static class TimeFunctions
     private static Evaluator OfDay(Call call, Func<SqlTime, int> function) =>
         call.Map(Kind.Time, value => IsDay(value.Time, call.Session) ? function(value.Time) : Datum.Null);
 
+    private static Evaluator OfNonZero(Call call, Func<SqlTime, Datum> function) =>
+        call.Map(Kind.Time, t => t.Time.IsZero ? call.Session.RejectTime(t.ToString()) : function(t.Time));
+
     /// <summary>
     /// Returns whether a date has a place in the calendar, and reports it if not, as TiDB and TiKV do. MySQL doesn't.
     /// </summary>
     private static bool IsDay(SqlTime time, Session session)
     {
         if (time.LacksMonthOrDay)
-            session.ReportTruncation(SqlError.TruncatedWrongValue, $"Incorrect datetime value: '{time}'");
+            session.RejectTime(time.ToString());
         return !time.LacksMonthOrDay;
+    }
+
+    private static Datum FromDays(long days) =>
+        days is < FirstDay or >= FirstDayOutOfRange
+            ? new SqlTime(0).Date
+            : DateOf(SqlCalendar.At(days * TimeSpan.MicrosecondsPerDay));
+
+    private static Datum MakeDate(long year, long day)
+    {
+        if (year is < 0 or > SqlCalendar.MaxYear || day <= 0)
+            return Datum.Null;
+        var newYear = SqlTime.Of(year < 100 ? SqlCalendar.WithCentury((int)year) : (int)year, 1, 1);
+        return DateOf(SqlCalendar.Add(newYear, (Int128)(day - 1) * TimeSpan.MicrosecondsPerDay));
+    }
+
+    private static Datum DateOf(SqlTime? time) =>
+        time is { Year: <= SqlCalendar.MaxYear } valid ? valid.Date : Datum.Null;
+
+    /// <summary>TiDB and TiKV clamp the result silently. MySQL warns.</summary>
+    private static Datum MakeTime(Int128 hour, long minute, double second, int fsp)
+    {
+        if (minute is < 0 or >= 60 || second is not (>= 0 and < 60))
+            return Datum.Null;
+        var (whole, fraction) = NumberText.SplitAtPoint(NumberText.FormatPlain(second));
+        var seconds = (Int128.Abs(hour) * 60 + minute) * 60 + whole;
+        var microseconds = seconds * TimeSpan.MicrosecondsPerSecond + TimeParser.RoundFraction(fraction, fsp);
+        var clamped = (long)Int128.Min(microseconds, SqlDuration.MaxMicroseconds);
+        return SqlDuration.OfMicroseconds(hour < 0 ? -clamped : clamped);
+    }
+
+    /// <summary>MySQL and TiKV cut off the further digits. TiDB rounds, and so can be ahead of the clock.</summary>
+    private static Evaluator SysDate(Call call)
+    {
+        var now = call.Session.Now;
+        var unit = (long)SqlDecimal.PowerOfTen(SqlTime.MaxFsp - call.Type.Fsp);
+        var clock = now.TimeOfDay.TotalMicroseconds / unit * unit;
+        Datum value = SqlTime.Of(now.Year, now.Month, now.Day, clock).As(ColumnType.DateTime, call.Type.Fsp);
+        return _ => value;
     }
 
     private static Datum Format(SqlTime time, Datum format, Session session)

@@ -23,10 +23,10 @@ internal sealed class DagJob : Job
     private readonly OutputStage _output;
     private IEnumerator<(Stage Stage, Datum[] Row)>? _heldBack;
 
-    public DagJob(DAGRequest request)
+    public DagJob(DAGRequest request, DateTimeOffset now)
     {
         _request = request;
-        _session = new Session(request);
+        _session = new Session(request) { StartedAt = now };
         (_decoder, IsDescending) = request.Executors switch
         {
             { Count: > MaxExecutors } => throw RefusalException.Malformed(

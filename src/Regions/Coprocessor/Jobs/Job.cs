@@ -35,8 +35,9 @@ internal abstract class Job
     public abstract long MemoryBytes { get; }
 
     /// <param name="seed">Decides which rows are sampled for statistics.</param>
+    /// <param name="now">The time for SYSDATE, and the date for a TIME that becomes a date-time.</param>
     /// <exception cref="SqlException">A constant fails the statement.</exception>
-    public static Job Create(long type, ByteString data, int seed)
+    public static Job Create(long type, ByteString data, int seed, DateTimeOffset now)
     {
         try
         {
@@ -47,7 +48,7 @@ internal abstract class Job
             );
             return type switch
             {
-                DagType => new DagJob(DAGRequest.Parser.ParseFrom(input)),
+                DagType => new DagJob(DAGRequest.Parser.ParseFrom(input), now),
                 ChecksumType => new ChecksumJob(ChecksumRequest.Parser.ParseFrom(input)),
                 AnalyzeType => AnalyzeReq.Parser.ParseFrom(input) switch
                 {

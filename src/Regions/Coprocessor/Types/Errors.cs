@@ -9,6 +9,7 @@ internal enum SqlError
     DivisionByZero = 1365,
     DataTooLong = 1406,
     ScaleAbovePrecision = 1427,
+    DatetimeOverflow = 1441,
     OutOfRange = 1690,
     InvalidJsonText = 3140,
     InvalidJsonPath = 3143,

@@ -23,6 +23,17 @@ internal static partial class NumberText
         return Int128.MaxValue;
     }
 
+    /// <summary>Splits the plain text of a number into its integer and the digits of its fraction.</summary>
+    public static (Int128 Integer, string Fraction) SplitAtPoint(string number) =>
+        (ParseInteger(number, out _), number.Split('.') is [_, var fraction] ? fraction : "");
+
+    /// <summary>Returns the first six digits of a fraction.</summary>
+    public static long MicrosecondsOf(string fraction) =>
+        long.Parse(fraction.PadRight(SqlTime.MaxFsp, '0').AsSpan(0, SqlTime.MaxFsp), CultureInfo.InvariantCulture);
+
+    /// <summary>Returns the number with which a text begins, with its fraction and exponent. It can be empty.</summary>
+    public static string PrefixOf(string text) => RealPrefix().Match(text).Value;
+
     /// <param name="acceptsEmpty">True if an empty text is 0 without a warning.</param>
     public static double ParseReal(string text, bool acceptsEmpty, Session session)
     {

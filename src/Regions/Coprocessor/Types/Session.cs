@@ -13,6 +13,7 @@ internal sealed class Session(DAGRequest request)
 
     private readonly StatementFlags _flags = (StatementFlags)request.Flags;
     private long _work;
+    private SqlTime? _now;
 
     /// <summary>
     /// What TiDB derives from the kind of statement and the SQL mode. It doesn't send the mode itself.
@@ -23,6 +24,7 @@ internal sealed class Session(DAGRequest request)
         IgnoreTruncation = 1,
         WarnOfTruncation = 1 << 1,
         Insert = 1 << 3,
+        AllowZeroInDate = 1 << 7,
         WarnOfDivisionByZero = 1 << 8,
     }
 
@@ -33,11 +35,23 @@ internal sealed class Session(DAGRequest request)
 
     public bool IsInsert => _flags.HasFlag(StatementFlags.Insert);
 
+    /// <summary>True if a text or a number may be read as a date without a month or a day.</summary>
+    public bool AllowsZeroInDate => _flags.HasFlag(StatementFlags.AllowZeroInDate);
+
+    /// <summary>When the store began to execute the plan. TiDB doesn't send the time of its statement.</summary>
+    public DateTimeOffset StartedAt { get; init; }
+
+    /// <summary><see cref="StartedAt"/> in the session's zone.</summary>
+    public SqlTime Now => _now ??= SqlTime.Of(TimeZoneInfo.ConvertTime(StartedAt, Zone).DateTime);
+
     /// <summary>The number of fractional digits that a division adds.</summary>
     public int DivisionDigits =>
         request.HasDivPrecisionIncrement ? (int)Math.Min(request.DivPrecisionIncrement, SqlDecimal.MaxScale) : 4;
 
     public TimeZoneInfo Zone => field ??= FindZone();
+
+    /// <summary>Returns as much of a value as a message shows.</summary>
+    public static string Quote(string value) => value[..Math.Min(value.Length, QuotedChars)];
 
     public void Warn(SqlError code, string message)
     {
@@ -57,7 +71,7 @@ internal sealed class Session(DAGRequest request)
 
     /// <inheritdoc cref="ReportTruncation(SqlError, string)"/>
     public void ReportTruncation(string type, string value, SqlError code = SqlError.TruncatedWrongValue) =>
-        ReportTruncation(code, $"Truncated incorrect {type} value: '{value[..Math.Min(value.Length, QuotedChars)]}'");
+        ReportTruncation(code, $"Truncated incorrect {type} value: '{Quote(value)}'");
 
     /// <summary>Reports a number that a cast has clamped. As an error it has another code than as a warning.</summary>
     public void ReportOverflow(string type, string value, string target)
@@ -65,7 +79,14 @@ internal sealed class Session(DAGRequest request)
         if (_flags.HasFlag(StatementFlags.WarnOfTruncation))
             ReportTruncation(type, value);
         else if (!_flags.HasFlag(StatementFlags.IgnoreTruncation))
-            throw SqlException.OutOfRange(target, value[..Math.Min(value.Length, QuotedChars)]);
+            throw SqlException.OutOfRange(target, Quote(value));
+    }
+
+    /// <summary>Reports an invalid date or time as a truncation, and returns NULL.</summary>
+    public Datum RejectTime(string value)
+    {
+        ReportTruncation(SqlError.TruncatedWrongValue, $"Incorrect datetime value: '{Quote(value)}'");
+        return Datum.Null;
     }
 
     /// <summary>Returns NULL with a warning, or fails the statement.</summary>

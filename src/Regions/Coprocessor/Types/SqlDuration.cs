@@ -3,6 +3,11 @@ namespace TiKvActors.Regions.Coprocessor.Types;
 /// <summary>A value of MySQL's type TIME: up to 838 hours, with a sign. Its parts have no sign.</summary>
 internal readonly record struct SqlDuration(long Nanoseconds)
 {
+    /// <summary>The length of 838:59:59.</summary>
+    public const long MaxMicroseconds = (839 * 3600 - 1) * TimeSpan.MicrosecondsPerSecond;
+
+    public long TotalMicroseconds => Nanoseconds / 1000;
+
     public long TotalSeconds => Nanoseconds / 1_000_000_000;
 
     public long Hour => Math.Abs(TotalSeconds) / 3600;
@@ -12,6 +17,8 @@ internal readonly record struct SqlDuration(long Nanoseconds)
     public long Second => Math.Abs(TotalSeconds) % 60;
 
     public long Microsecond => Math.Abs(Nanoseconds / 1000) % 1_000_000;
+
+    public static SqlDuration OfMicroseconds(long microseconds) => new(microseconds * 1000);
 
     /// <summary>Rounds to a number of fractional digits, half away from zero.</summary>
     public SqlDuration Round(int fsp)

@@ -53,6 +53,9 @@ internal readonly record struct SqlTime(ulong Bits) : IComparable<SqlTime>
     /// <summary>The form in rows and keys.</summary>
     public long Packed => (long)(Year * 13 + Month) << 46 | (long)(Bits & DayToSecond) | (uint)Microsecond;
 
+    /// <summary>The value of the type DATE, without the time of day.</summary>
+    public SqlTime Date => Of(Year, Month, Day).As(ColumnType.Date, fsp: 0);
+
     public SqlDuration TimeOfDay => new((((Hour * 60L + Minute) * 60 + Second) * 1_000_000 + Microsecond) * 1000);
 
     /// <summary>
@@ -64,6 +67,19 @@ internal readonly record struct SqlTime(ulong Bits) : IComparable<SqlTime>
 
     // The calendar repeats after 400 years. Here the year 0 is a leap year, as in TiDB and TiKV, but not in MySQL.
     public DayOfWeek DayOfWeek => new DateOnly(2000 + Year % 400, Month, 1).AddDays(Day - 1).DayOfWeek;
+
+    /// <summary>Returns a value of the type DATETIME(0).</summary>
+    /// <param name="microseconds">The time of day.</param>
+    public static SqlTime Of(int year, int month, int day, long microseconds = 0)
+    {
+        var time = SqlDuration.OfMicroseconds(microseconds);
+        var date = year << 9 | month << 5 | day;
+        var clock = time.Hour << 12 | time.Minute << 6 | time.Second;
+        return new SqlTime((ulong)date << 41 | (ulong)clock << 24 | (ulong)time.Microsecond << 4);
+    }
+
+    public static SqlTime Of(DateTime time) =>
+        Of(time.Year, time.Month, time.Day, time.TimeOfDay.Ticks / TimeSpan.TicksPerMicrosecond);
 
     public static SqlTime Unpack(long packed, SqlType type)
     {
@@ -129,9 +145,7 @@ internal readonly record struct SqlTime(ulong Bits) : IComparable<SqlTime>
 
     private SqlTime Add(TimeSpan offset)
     {
-        var t = ToDateTime(DateTimeKind.Unspecified) + offset;
-        var date = t.Year << 9 | t.Month << 5 | t.Day;
-        var clock = t.Hour << 12 | t.Minute << 6 | t.Second;
-        return new SqlTime((ulong)date << 41 | (ulong)clock << 24 | Bits & 0xFFFFFF);
+        var seconds = Of(ToDateTime(DateTimeKind.Unspecified) + offset);
+        return new SqlTime(seconds.Bits | Bits & 0xFFFFFF);
     }
 }

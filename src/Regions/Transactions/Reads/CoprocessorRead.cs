@@ -125,7 +125,7 @@ internal sealed class CoprocessorRead : SnapshotRead
         try
         {
             var outcome =
-                _job is null && !TryStart()
+                _job is null && !TryStart(clock)
                     ? Outcome.Failed
                     : RunSlice(snapshot, region, () => clock.Now - began >= _sliceTime);
             _elapsed += clock.Now - began;
@@ -152,11 +152,13 @@ internal sealed class CoprocessorRead : SnapshotRead
     private static IEnumerable<Protocol.Coprocessorpb.KeyRange> RangesOf(Request request) =>
         request.Ranges.Where(range => range.End.IsEmpty || KeyRanges.Compare(range.Start, range.End) < 0);
 
-    private bool TryStart()
+    private bool TryStart(MonotonicClock clock)
     {
         if (!Scope.TryReserveRow(int.CreateSaturating((long)PlanExpansion * _request.Data.Length)))
             return false;
-        _job = Job.Create(_request.Tp, _request.Data, seed: (_request.StartTs + Context.RegionId).GetHashCode());
+        var seed = (_request.StartTs + Context.RegionId).GetHashCode();
+        var now = DateTimeOffset.FromUnixTimeMilliseconds(clock.UnixMilliseconds);
+        _job = Job.Create(_request.Tp, _request.Data, seed, now);
         if (_job.IsDescending)
             _ranges.Reverse();
         return true;
