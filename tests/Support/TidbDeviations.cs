@@ -16,7 +16,7 @@ internal static class TidbDeviations
     public static bool Affect(RecordedRequest request)
     {
         var plan = DAGRequest.Parser.ParseFrom(request.Plan);
-        var session = new Session(plan);
+        var session = new Session(plan) { StartedAt = RecordedRequest.Now };
         var scan = plan.Executors[0];
         RowDecoder decoder = scan.TblScan is { } table
             ? new TableDecoder(table.Columns, table.PrimaryColumnIds)
@@ -49,8 +49,13 @@ internal static class TidbDeviations
 
         return false;
 
-        bool IsAffected(Expr expr) =>
-            expr.Children.Any(IsAffected) || Deviates(expr, [.. expr.Children.Select(ValueOf)]);
+        bool IsAffected(Expr expr)
+        {
+            Datum[] arguments = [.. expr.Children.Select(ValueOf)];
+            return expr.Children.Any(IsAffected)
+                || Deviates(expr, arguments)
+                || TidbTimeDeviations.Affect(expr, arguments, () => ValueOf(expr));
+        }
 
         Datum ValueOf(Expr expr)
         {

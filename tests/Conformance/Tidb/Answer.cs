@@ -62,6 +62,7 @@ internal sealed record Answer(int Error, List<string> Rows, SortedSet<int> Warni
             1105 when e.Message.StartsWith("In this situation") => 3149,
             1105 when e.Message.StartsWith("Data Too Long") => 1406,
             1105 when e.Message.StartsWith("Data truncated") => 1265,
+            1105 when e.Message.StartsWith("Datetime function") => 1441,
             1105 when e.Message.StartsWith("For float(M,D)") => 1427,
             var code => code,
         };

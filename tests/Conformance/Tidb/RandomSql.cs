@@ -53,6 +53,10 @@ internal sealed partial class RandomSql
         """l '%'; '_'; 'a%'; '%a'; '%a%b'; '_%_'; 'a\\%'; 'a\\_b'; 'A_'; '%ä%'; '1%2'; '%\\'; ''; 'a|%' ESCAPE '|'""",
         "f '%Y-%m-%d %H:%i:%s.%f'; '%a %b %c %D %e %j %M %W %w %y'; '%U %u %V %v %X %x'; "
             + "'%h %I %k %l %p %r %S %T %% %q ä%'; '0'",
+        "U MICROSECOND; SECOND; MINUTE; HOUR; DAY; WEEK; MONTH; QUARTER; YEAR; SECOND_MICROSECOND; MINUTE_SECOND; "
+            + "MINUTE_MICROSECOND; HOUR_MINUTE; HOUR_SECOND; HOUR_MICROSECOND; DAY_HOUR; DAY_MINUTE; DAY_SECOND; "
+            + "DAY_MICROSECOND; YEAR_MONTH",
+        "T DATE; DATETIME; DATETIME(2); DATETIME(6)",
         "o =; <>; <; <=; >; >=; <=>",
         "a +; -; *; /; %; DIV"
     );
@@ -67,6 +71,7 @@ internal sealed partial class RandomSql
             + "CAST({x} AS UNSIGNED); LENGTH({x}); CHAR_LENGTH({s}); BIT_LENGTH({s}); ASCII({s}); CRC32({x}); "
             + "STRCMP({s}, {s}); FIELD({=}, {=}, {=}); YEAR({t}); MONTH({t}); DAYOFMONTH({t}); DAYOFWEEK({t}); "
             + "DAYOFYEAR({t}); WEEKOFYEAR({t}); WEEK({t}); DATEDIFF({t}, {t}); HOUR({u}); MINUTE({t}); SECOND({u}); "
+            + "WEEK({t}, {i}); LENGTH(MONTHNAME({t})); "
             + "MICROSECOND({u}); TIME_TO_SEC({u}); JSON_LENGTH({j}); JSON_LENGTH({j}, {p})",
         "r {r} {a} {r}; {r} {a} {x}; -{r}; ABS({r}); ROUND({r}); SQRT({n}); CAST({x} AS DOUBLE); CAST({x} AS FLOAT); "
             + "SIN({r})",
@@ -76,8 +81,12 @@ internal sealed partial class RandomSql
             + "CONCAT_WS({s}, {x}, {s}); UPPER({s}); LOWER({s}); LTRIM({s}); RTRIM({s}); REVERSE({s}); REPLACE({s}, "
             + "{s}, {s}); RIGHT({s}, {i}); SUBSTRING({s}, {i}); MID({s}, {i}, {i}); HEX({x}); MD5({x}); SHA1({s}); "
             + "ELT({i}, {s}, {s}); DATE_FORMAT({t}, {f}); JSON_TYPE({j}); JSON_UNQUOTE({j}); JSON_UNQUOTE({s})",
-        "t DATE({t}); {t} + INTERVAL 1 DAY; IF({i}, {t}, NULL); CASE WHEN {i} THEN {t} END",
-        "u CAST({t} AS TIME); CAST({u} AS TIME(1))",
+        "t DATE({x}); {t} + INTERVAL {x} {U}; {x} + INTERVAL {x} {U}; {x} - INTERVAL {x} {U}; CAST({x} AS {T}); "
+            + "({t} + 0) - INTERVAL {n} {U}; CAST({t} AS CHAR) + INTERVAL {x} {U}; CAST({t} + 0e0 AS {T}); "
+            + "CAST(DATE_FORMAT({t}, '%y/%c/%e %k.%i.%s.%f+02:00') AS {T}); FROM_DAYS({i}); MAKEDATE({i}, {i}); "
+            + "IF({i}, {t}, NULL); CASE WHEN {i} THEN {t} END; IF({t} < SYSDATE() OR {t} < SYSDATE(3), {t}, NULL)",
+        "u CAST({x} AS TIME); CAST({x} AS TIME(1)); CAST(CAST({u} AS CHAR) AS TIME(3)); {u} - INTERVAL {x} {U}; "
+            + "MAKETIME({i}, {i}, {n})",
         "j CAST({x} AS JSON); JSON_EXTRACT({j}, {p}); JSON_EXTRACT({j}, {p}); JSON_EXTRACT({j}, {p}, {p})",
         "= IF({b}, {=}, {=}); IFNULL({=}, {=}); COALESCE({=}, {=}, {x}); COALESCE({=}, {=}); "
             + "CASE WHEN {x} THEN {=} WHEN {b} THEN {=} END"

@@ -194,6 +194,7 @@ public sealed class TidbTests(TidbServer tidb, ITestOutputHelper print) : IClass
                     .FeaturesOf(request.Data.ToByteArray())
                     .Any(feature => _recordedFeatures.GetValueOrDefault(feature) < 20)
                 && await tidb.Wiretap.RecordAsync(query, request) is { Pairs.Length: > 0 } recorded
+                && !recorded.DependsOnClock()
             )
                 Keep(recorded);
         }
