@@ -3,7 +3,7 @@ using static TiKvActors.Regions.Coprocessor.Tipb.ScalarFuncSig;
 
 namespace TiKvActors.Regions.Tests.Coprocessor;
 
-/// <summary>Tests the functions that make times or take them apart. It is 2026-01-01 00:30:15.987 in the session.</summary>
+/// <summary>Tests the functions that make times or take them apart. It is 2026-01-01 00:30:15.987.</summary>
 public sealed class TimeFunctionTests
 {
     private const string Invalid = "NULL, warning 1292";

@@ -25,7 +25,7 @@ internal static partial class TimeParser
         .. Punctuation.Except("+-"),
     ]);
 
-    /// <summary>Reads a text such as 2025-12-31, 25/12/31 23.59, 20251231235959.5 or 2025-12-31T23:59:59+01:00.</summary>
+    /// <summary>Reads a text such as 25/12/31 23.59, 20251231235959.5 or 2025-12-31T23:59:59+01:00.</summary>
     public static SqlTime? Parse(string text, int fsp, Session session)
     {
         // TiDB trims later, and so takes a space after a fraction or an offset for garbage. MySQL and TiKV don't.
@@ -195,7 +195,7 @@ internal static partial class TimeParser
         return Compose(fields);
     }
 
-    /// <summary>Reads fields without separators. If the seconds are missing, the fields go on after the point.</summary>
+    /// <summary>Reads fields without separators. Without seconds, the fields go on after the point.</summary>
     private static SqlTime? ReadDigits(string digits, string fraction, out bool isTruncated)
     {
         isTruncated = false;
