@@ -99,7 +99,7 @@ internal static class TidbDeviations
                 && double.IsInfinity(number),
             _ => arguments.Any(IsAlmostInteger)
                 || (
-                    Collation.Find(call.FieldType.Collate) is { IsGeneral: true }
+                    Collation.Find(call.FieldType.Collate) is { IgnoresCase: true }
                     && arguments.Any(HasReplacementCharacter)
                 ),
         };

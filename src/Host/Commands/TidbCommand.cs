@@ -13,7 +13,7 @@ internal static class TidbCommand
     {
         var scansOnly = new Option<bool>("--scans-only")
         {
-            Description = "Let TiDB evaluate all expressions itself; that is slower, but works with every collation",
+            Description = "Let TiDB evaluate all expressions itself; that is slower",
         };
         var initSql = new Command(
             "init-sql",

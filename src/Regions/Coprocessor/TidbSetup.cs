@@ -40,7 +40,7 @@ public static class TidbSetup
     /// Returns a script that can be run any number of times. Each run replaces the effect of the last one. Thread-safe.
     /// </summary>
     /// <param name="scansOnly">
-    /// If true, the stores only scan, and TiDB evaluates everything. That works with all collations.
+    /// If true, the stores only scan, and TiDB evaluates everything.
     /// </param>
     public static string Script(bool scansOnly = false)
     {

@@ -18,7 +18,9 @@ internal sealed partial class RandomSql
         "r DOUBLE; DOUBLE; FLOAT; DOUBLE(12,3); DOUBLE UNSIGNED",
         "d DECIMAL(10,2); DECIMAL(65,30); DECIMAL(65,0); DECIMAL(30,30); DECIMAL(18,9); DECIMAL(20,0) UNSIGNED; "
             + "DECIMAL(5,4)",
-        "s VARCHAR(40); CHAR(12); VARCHAR(40) COLLATE utf8mb4_general_ci; CHAR(9) COLLATE utf8mb4_general_ci; "
+        "s VARCHAR(40); CHAR(12); VARCHAR(40) COLLATE utf8mb4_general_ci; VARCHAR(40) COLLATE utf8mb4_0900_ai_ci; "
+            + "VARCHAR(40) COLLATE utf8mb4_unicode_ci; VARCHAR(20) COLLATE gbk_bin; CHAR(9) COLLATE gbk_chinese_ci; "
+            + "CHAR(9) COLLATE utf8mb4_general_ci; CHAR(9) COLLATE utf8_unicode_ci; "
             + "VARBINARY(40); BINARY(4); TEXT; VARCHAR(9) CHARSET latin1; VARCHAR(20) COLLATE utf8mb4_0900_bin; "
             + "ENUM('b','a','12','','Ä'); SET('b','a','1')",
         "t DATE; DATETIME; DATETIME(6); TIMESTAMP NULL; TIMESTAMP(3) NULL",
@@ -36,6 +38,7 @@ internal sealed partial class RandomSql
             + "99999999999999999999999999999999999.999999999999999999999999999999; 18446744073709551615.5; ###.; "
             + "-##.#",
         """s ''; ' '; 'a'; 'A'; 'a '; ' a'; 'a\t'; 'b'; 'ab'; 'a,b'; 'Ä'; 'ä'; 'ß'; 's'; 'ıİ'; '日本'; '😀'; '😁'; 'a%'; 'a_b'; 'a\\'; """
+            + "'ss'; 'Æ'; 'ae'; 'a\u0308'; 'á'; '丂'; '本日'; '한'; "
             + """'0'; '1'; '12'; '-1'; '+1.5'; ' 7 '; '1e3'; '1e'; '.5x'; '-'; '1e400'; '1e-90'; '1\02'; '18446744073709551616'; '#'; """
             + """'-#.#'; '2024-02-29'; '"a\\n"'; '[1, 2]'; 'null'; 0x61; x'ff61'""",
         "t '0000-00-00'; '2024-00-00'; '2024-02-31'; '0000-01-01'; '0001-01-01'; '9999-12-31 23:59:59'; '1970-01-02'; "
@@ -120,6 +123,7 @@ internal sealed partial class RandomSql
         Settings =
             $"SET time_zone = '{Pick(_zones)}', sql_mode = {Pick(_modes)}, "
             + $"div_precision_increment = {Pick([4, 4, 0, 12])}, tidb_executor_concurrency = 1, "
+            + $"collation_connection = utf8mb4_{Pick(["general_ci", "bin", "unicode_ci", "0900_ai_ci"])}, "
             + "tidb_distsql_scan_concurrency = 1, tidb_stats_load_sync_wait = 0";
     }
 
@@ -138,7 +142,7 @@ internal sealed partial class RandomSql
         var key = Pick(["UNIQUE (id)", "PRIMARY KEY (id)", "PRIMARY KEY (k, id) CLUSTERED, UNIQUE (id)"]);
         var indexes = Enumerable.Range(0, 3).Select(i => $"{Pick(["", "UNIQUE "])}KEY x{i} ({Indexable()}, id)");
         yield return $"SET sql_mode = 'ALLOW_INVALID_DATES', time_zone = 'UTC'; DROP TABLE IF EXISTS {Table}";
-        yield return $"CREATE TABLE {Table} (id INT {Pick(["", "UNSIGNED"])}, n INT, k {Pick(_types['s'][..3])}, "
+        yield return $"CREATE TABLE {Table} (id INT {Pick(["", "UNSIGNED"])}, n INT, k {Pick(_types['s'][..7])}, "
             + $"{string.Join(", ", _columns.Select(c => $"{c.Name} {c.Type}").Concat(indexes))}, {key})"
             + (_random.Next(8) == 0 ? " PARTITION BY HASH (id) PARTITIONS 2" : "");
         for (var id = 0; id < Rows; id++)

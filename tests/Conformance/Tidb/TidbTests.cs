@@ -3,6 +3,7 @@ using MySqlConnector;
 using TiKvActors.Regions.Coprocessor;
 using TiKvActors.Regions.Coprocessor.Expressions;
 using TiKvActors.Regions.Coprocessor.Jobs;
+using TiKvActors.Regions.Coprocessor.Types;
 using Xunit.Abstractions;
 
 namespace TiKvActors.Conformance.Tidb;
@@ -22,7 +23,7 @@ public sealed class TidbTests(TidbServer tidb, ITestOutputHelper print) : IClass
     private readonly List<RecordedRequest> _recorded = [];
     private readonly Dictionary<string, int> _recordedFeatures = [];
 
-    private static string Reset => $"{TidbSetup.Script()}DROP TABLE IF EXISTS letters, large, names";
+    private static string Reset => $"{TidbSetup.Script()}DROP TABLE IF EXISTS letters, large";
 
     private static bool IsRecording => Environment.GetEnvironmentVariable("TKV_REWRITE") == "1";
 
@@ -42,7 +43,7 @@ public sealed class TidbTests(TidbServer tidb, ITestOutputHelper print) : IClass
     }
 
     [TidbFact]
-    public async Task All_characters_have_the_weights_and_cases_that_TiDB_gives_them()
+    public async Task All_characters_have_the_cases_that_TiDB_gives_them()
     {
         await using var sql = await tidb.ConnectAsync(Reset);
         await sql.ExecuteAsync(
@@ -58,10 +59,6 @@ public sealed class TidbTests(TidbServer tidb, ITestOutputHelper print) : IClass
         {
             var text = $"_utf8mb4 x'{Convert.ToHexString(Encoding.UTF8.GetBytes(string.Concat(runes)))}'";
             await sql.ExecuteAsync($"INSERT INTO letters (s) VALUES ({text})");
-            Assert.Equal(
-                Assert.Single(await sql.QueryAsync($"SELECT HEX(WEIGHT_STRING({text} COLLATE utf8mb4_general_ci))")),
-                string.Concat(runes.Select(rune => $"{Regions.Coprocessor.Types.GeneralWeights.Of(rune.Value):X4}"))
-            );
         }
 
         Assert.Empty(await sql.QueryAsync("SELECT HEX(LEFT(s, 1)) FROM letters WHERE UPPER(s) <> u OR LOWER(s) <> l"));
@@ -103,20 +100,40 @@ public sealed class TidbTests(TidbServer tidb, ITestOutputHelper print) : IClass
     }
 
     [TidbFact]
-    public async Task Unsupported_collation_is_named_and_works_with_scans_only()
+    public async Task All_characters_have_the_weights_that_TiDB_gives_them()
     {
-        const string Query = "SELECT s FROM names WHERE s = 'SS' ORDER BY s LIMIT 1";
         await using var sql = await tidb.ConnectAsync(Reset);
-        await sql.ExecuteAsync(
-            "CREATE TABLE names (s CHAR(9) COLLATE utf8mb4_unicode_ci); INSERT INTO names VALUES ('ß'), ('s')"
+        // TiDB mistakes the first for invalid text, and fails on the second.
+        var characters = Enumerable.Range(0, 0x110000).Where(Rune.IsValid).Except([0xFFFD, 0x2CEA1]);
+        var texts = characters
+            .Select(char.ConvertFromUtf32)
+            .Chunk(10_000)
+            .Select(chunk => string.Concat(chunk))
+            .ToList();
+        var collations = await sql.QueryAsync(
+            "SELECT id, character_set_name, collation_name FROM information_schema.collations"
         );
-        Assert.Contains(
-            "collation utf8mb4_unicode_ci",
-            (await Assert.ThrowsAsync<MySqlException>(() => sql.ExecuteAsync(Query))).Message
-        );
+        foreach (var row in collations.Select(row => row.Split('|')))
+        {
+            var collation = Collation.Of(-int.Parse(row[0]));
+            if (collation is ByteCollation)
+                continue;
+            foreach (var text in texts.Select(text => Encoding.UTF8.GetBytes(text)))
+            {
+                // The conversion replaces the characters that the character set lacks.
+                var converted = $"CONVERT(_utf8mb4 x'{Convert.ToHexString(text)}' USING {row[1]}) COLLATE {row[2]}";
+                var answer = await sql.QueryAsync(
+                    $"SELECT HEX(CONVERT(s USING utf8mb4)), HEX(WEIGHT_STRING(s)) FROM (SELECT {converted} AS s) AS t"
+                );
+                var columns = Assert.Single(answer).Split('|');
+                var key = Convert.ToHexString(collation.KeyOf(Convert.FromHexString(columns[0])));
+                Assert.Equal(columns[1], row[1] == "gbk" ? WithShortAscii(key) : key);
+            }
+        }
 
-        await sql.ExecuteAsync(TidbSetup.Script(scansOnly: true));
-        Assert.Equal(["ß"], await sql.QueryAsync(Query));
+        // In GBK, TiDB writes a weight below 256 in one byte.
+        static string WithShortAscii(string key) =>
+            string.Concat(key.Chunk(4).Select(digits => new string(digits is ['0', '0', .. var low] ? low : digits)));
     }
 
     private async Task CompareTableAsync(RandomSql random)

@@ -68,7 +68,7 @@ internal sealed class IndexDecoder(IReadOnlyList<ColumnInfo> columns) : RowDecod
     /// </param>
     private static Datum Restore(Datum sortKey, RowV2 originals, long id, SqlType type, bool countsSpaces)
     {
-        if (!countsSpaces || Collation.Find(type.CollationId) is not { IsGeneral: false })
+        if (!countsSpaces || Collation.Find(type.CollationId) is not ByteCollation)
             return originals.TryRead(id, type, out var original) ? original : sortKey;
         return originals.TryRead(id, _countType, out var spaces) && spaces.Bits != 0
             ? (byte[])[.. sortKey.Bytes, .. Enumerable.Repeat((byte)' ', (ushort)spaces.Bits)]

@@ -64,21 +64,18 @@ internal static class Comparisons
     {
         var subject = call.Argument(0, kind);
         var order = OrderOf(call, kind);
-        // Lists can have thousands of constants, so those are sorted. Strings are sorted by their keys, which order
-        // invalid text, too.
-        var collation = kind == Kind.String ? Collation.Of(call.Type.CollationId) : null;
-        var keyOrder = Comparer<Datum>.Create(Datum.OrderOf(kind, collationId: 0));
+        // Lists can have thousands of constants, so those are sorted.
         var byConstancy = call
             .Arguments.Skip(1)
             .ToLookup(item => item.Constant is { IsNull: false }, item => item.As(kind, call.Session));
-        var keys = new SortedSet<Datum>(keyOrder);
+        var constants = new SortedSet<Datum>(Comparer<Datum>.Create(order));
         foreach (var constant in byConstancy[true])
-            keys.Add(KeyOf(constant([])));
+            constants.Add(constant([]));
         var others = byConstancy[false].ToArray();
         return row =>
         {
             var value = subject(row);
-            var isFound = !value.IsNull && keys.Contains(KeyOf(value));
+            var isFound = !value.IsNull && constants.Contains(value);
             var isUnknown = value.IsNull;
             foreach (var other in others)
             {
@@ -89,8 +86,6 @@ internal static class Comparisons
 
             return isUnknown && !isFound ? Datum.Null : isFound;
         };
-
-        Datum KeyOf(Datum value) => collation is null ? value : collation.KeyOf(value.Bytes).ToArray();
     }
 
     private static Evaluator Field(Call call, Kind kind, Comparison<Datum> order)

@@ -2,7 +2,9 @@ using TiKvActors.Regions.Coprocessor.Types;
 
 namespace TiKvActors.Regions.Coprocessor.Expressions;
 
-/// <summary>A pattern of <c>LIKE</c>. Trailing spaces count in all collations.</summary>
+/// <summary>
+/// A pattern of <c>LIKE</c>. In all collations it matches character by character, and trailing spaces count.
+/// </summary>
 internal sealed class LikePattern
 {
     private const int AnyCharacter = -1;
@@ -10,7 +12,7 @@ internal sealed class LikePattern
 
     private readonly Collation _collation;
 
-    /// <summary>The weights of the characters, and wildcards.</summary>
+    /// <summary>The characters and wildcards.</summary>
     private readonly List<int> _items = [];
 
     public LikePattern(ReadOnlySpan<byte> pattern, byte escape, Collation collation)
@@ -20,14 +22,13 @@ internal sealed class LikePattern
         {
             var character = collation.Take(ref pattern);
             _items.Add(
-                character == escape
-                    ? collation.WeightOf(pattern.IsEmpty ? escape : collation.Take(ref pattern))
-                    : character switch
-                    {
-                        '_' => AnyCharacter,
-                        '%' => AnyText,
-                        _ => collation.WeightOf(character),
-                    }
+                character switch
+                {
+                    _ when character == escape => pattern.IsEmpty ? escape : collation.Take(ref pattern),
+                    '_' => AnyCharacter,
+                    '%' => AnyText,
+                    _ => character,
+                }
             );
         }
     }
@@ -46,7 +47,7 @@ internal sealed class LikePattern
                 restart = next;
                 afterWildcard = text;
             }
-            else if (text.IsEmpty || (_collation.WeightOf(_collation.Take(ref text)) != item && item != AnyCharacter))
+            else if (text.IsEmpty || item is null || !Accepts(item.Value, _collation.Take(ref text)))
             {
                 if (afterWildcard.IsEmpty)
                     return false;
@@ -59,4 +60,7 @@ internal sealed class LikePattern
 
         return true;
     }
+
+    private bool Accepts(int item, int character) =>
+        item == character || item == AnyCharacter || _collation.AreAlike(item, character);
 }

@@ -71,12 +71,13 @@ internal static class StringFunctions
 
     private static Evaluator ChangeCase(Call call, Func<Rune, Rune> change)
     {
-        // GBK has its own capital letters.
-        _ = Collation.Of(call[0].Type.CollationId);
+        var isGbk = Collation.IsGbk(call[0].Type.CollationId);
         return ReadAll(call, text => Utf8Text.Map(text.Bytes, ChangeOld));
 
         Rune ChangeOld(Rune rune)
         {
+            if (isGbk && Gbk.HasOneCase(rune))
+                return rune;
             var other = change(rune);
             return IsNew(rune) || IsNew(other) ? rune : other;
         }

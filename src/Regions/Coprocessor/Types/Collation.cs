@@ -1,69 +1,71 @@
 namespace TiKvActors.Regions.Coprocessor.Types;
 
-/// <summary>Decides which strings are equal, and how they are ordered.</summary>
-/// <param name="IsPadded">True if trailing spaces don't count.</param>
-/// <param name="IsGeneral">
-/// True if characters are compared by their <see cref="GeneralWeights"/>, and not by their bytes.
-/// </param>
-/// <param name="IsBinary">True if each byte is a character.</param>
-internal sealed record Collation(bool IsPadded = false, bool IsGeneral = false, bool IsBinary = false)
+/// <summary>Decides which strings are equal, and how they are ordered. Thread-safe.</summary>
+internal abstract class Collation
 {
-    private static readonly Collation _unpadded = new();
-    private static readonly Collation _padded = new(IsPadded: true);
-    private static readonly Collation _general = new(IsPadded: true, IsGeneral: true);
+    private const int GbkBin = 87;
+    private const int GbkChineseCi = 28;
 
-    /// <summary>TiDB's collations by MySQL's numbers.</summary>
-    private static readonly Dictionary<int, (string Name, Collation? Rules)> _all = new()
+    private static readonly Lazy<Collation> _unpadded = new(new ByteCollation());
+    private static readonly Lazy<Collation> _padded = new(new ByteCollation { IsPadded = true });
+    private static readonly Lazy<Collation> _general = new(SimpleCollation.CreateGeneral);
+    private static readonly Lazy<Collation> _unicode = new(UnicodeCollation.Create0400);
+
+    /// <summary>TiDB's collations by MySQL's numbers. Each loads its weights when it is first used.</summary>
+    private static readonly Dictionary<int, (string Name, Lazy<Collation> Rules)> _all = new()
     {
-        [63] = ("binary", new Collation(IsBinary: true)),
+        [63] = ("binary", new(new ByteCollation { IsBinary = true })),
         [46] = ("utf8mb4_bin", _padded),
         [45] = ("utf8mb4_general_ci", _general),
+        [224] = ("utf8mb4_unicode_ci", _unicode),
         [309] = ("utf8mb4_0900_bin", _unpadded),
+        [255] = ("utf8mb4_0900_ai_ci", new(UnicodeCollation.Create0900)),
         [83] = ("utf8_bin", _padded),
         [33] = ("utf8_general_ci", _general),
+        [192] = ("utf8_unicode_ci", _unicode),
         [65] = ("ascii_bin", _padded),
         [47] = ("latin1_bin", _padded),
-        [224] = ("utf8mb4_unicode_ci", null),
-        [255] = ("utf8mb4_0900_ai_ci", null),
-        [192] = ("utf8_unicode_ci", null),
-        [87] = ("gbk_bin", null),
-        [28] = ("gbk_chinese_ci", null),
+        [GbkBin] = ("gbk_bin", new(SimpleCollation.CreateGbkBin)),
+        [GbkChineseCi] = ("gbk_chinese_ci", new(SimpleCollation.CreateGbkChinese)),
     };
+
+    /// <summary>True if trailing spaces don't count.</summary>
+    public bool IsPadded { get; init; }
+
+    /// <summary>True if each byte is a character.</summary>
+    public bool IsBinary { get; init; }
+
+    public bool IgnoresCase { get; init; }
 
     /// <param name="id">
     /// The negated number. TiDB sends it positive if its collations are switched off, and then compares bytes.
     /// </param>
     /// <returns>Null if the collation is not supported.</returns>
-    public static Collation? Find(int id) => id >= 0 ? _unpadded : _all.GetValueOrDefault(-id).Rules;
+    public static Collation? Find(int id) => id >= 0 ? _unpadded.Value : _all.GetValueOrDefault(-id).Rules?.Value;
 
     /// <exception cref="RefusalException">The collation is not supported.</exception>
     public static Collation Of(int id) =>
         Find(id)
         ?? throw new RefusalException(
-            $"the store does not implement the collation {_all.GetValueOrDefault(-id).Name ?? $"{-id}"}: use one of "
-                + $"{string.Join(", ", _all.Values.Where(c => c.Rules is not null).Select(c => c.Name))}; "
-                + $"or {RefusalException.UseScansOnly}"
+            $"the store does not implement the collation {-id}: use one of "
+                + string.Join(", ", _all.Values.Select(collation => collation.Name))
         );
 
-    public int Compare(ReadOnlySpan<byte> a, ReadOnlySpan<byte> b)
-    {
-        a = Trim(a);
-        b = Trim(b);
-        while (IsGeneral && !a.IsEmpty && !b.IsEmpty)
-        {
-            // TiDB and TiKV end the comparison at an invalid byte, so such a text would match every row. MySQL refuses
-            // it.
-            var order = WeightOf(Take(ref a)) - WeightOf(Take(ref b));
-            if (order != 0)
-                return order;
-        }
+    /// <summary>Returns whether a collation belongs to the character set gbk.</summary>
+    public static bool IsGbk(int id) => Math.Abs((long)id) is GbkBin or GbkChineseCi;
 
-        return a.SequenceCompareTo(b);
-    }
+    /// <summary>Compares two strings, without allocating memory.</summary>
+    /// <remarks>
+    /// TiDB and TiKV end the comparison at an invalid byte, so such a text would match every row. MySQL refuses it.
+    /// Here it counts as U+FFFD.
+    /// </remarks>
+    public abstract int Compare(ReadOnlySpan<byte> a, ReadOnlySpan<byte> b);
 
-    /// <summary>Returns bytes that are the same for equal strings.</summary>
-    public ReadOnlySpan<byte> KeyOf(ReadOnlySpan<byte> text) =>
-        IsGeneral ? Utf8Text.Map(Trim(text), rune => new(GeneralWeights.Of(rune.Value))).Span : Trim(text);
+    /// <summary>Returns bytes that are ordered as the strings are, and the same for equal strings.</summary>
+    public abstract ReadOnlySpan<byte> KeyOf(ReadOnlySpan<byte> text);
+
+    /// <summary>Returns whether <c>LIKE</c> takes two different characters as the same.</summary>
+    public abstract bool AreAlike(int a, int b);
 
     /// <summary>Removes the first character from a text that isn't empty, and returns it.</summary>
     public int Take(ref ReadOnlySpan<byte> text)
@@ -75,8 +77,19 @@ internal sealed record Collation(bool IsPadded = false, bool IsGeneral = false, 
         return first;
     }
 
-    public int WeightOf(int character) => IsGeneral ? GeneralWeights.Of(character) : character;
+    /// <summary>Removes the characters with which both texts begin.</summary>
+    protected static void SkipCommonPrefix(ref ReadOnlySpan<byte> a, ref ReadOnlySpan<byte> b)
+    {
+        var length = a.CommonPrefixLength(b);
+        while (length > 0 && (IsInsideCharacter(a, length) || IsInsideCharacter(b, length)))
+            length--;
+        a = a[length..];
+        b = b[length..];
+    }
 
     // TiDB and TiKV trim where MySQL pads, so only MySQL sorts 'a\t' before 'a'.
-    private ReadOnlySpan<byte> Trim(ReadOnlySpan<byte> text) => IsPadded ? text.TrimEnd((byte)' ') : text;
+    protected ReadOnlySpan<byte> Trim(ReadOnlySpan<byte> text) => IsPadded ? text.TrimEnd((byte)' ') : text;
+
+    private static bool IsInsideCharacter(ReadOnlySpan<byte> text, int offset) =>
+        offset < text.Length && text[offset] >> 6 == 0b10;
 }
