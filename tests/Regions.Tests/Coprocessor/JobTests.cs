@@ -23,12 +23,12 @@ public sealed class JobTests
     public void Unknown_function_is_refused_with_the_command_that_blacklists_it()
     {
         Assert.Matches(
-            "Sin.*tkv tidb init-sql",
-            Assert.Throws<RefusalException>(() => Filter(ScalarFuncSig.Sin, depth: 1)).Message
+            "Tan.*tkv tidb init-sql",
+            Assert.Throws<RefusalException>(() => Filter(ScalarFuncSig.Tan, depth: 1)).Message
         );
         var script = TidbSetup.Script();
-        Assert.All(["'sin'", "'minus.plusvectorfloat32'"], name => Assert.Contains(name, script));
-        Assert.All(["'cast'", "'cast.castintasreal'", "'like", "'eq'", "'count'"], name =>
+        Assert.Contains("'minus.plusvectorfloat32'", script);
+        Assert.All(["'sin'", "'cast'", "'cast.castintasreal'", "'like", "'eq'", "'count'"], name =>
             Assert.DoesNotContain(name, script)
         );
     }

@@ -4,7 +4,7 @@ namespace TiKvActors.Regions.Coprocessor.Expressions;
 
 /// <summary>
 /// The operators and functions of numbers. Integers are computed in 128 bits, and then checked against the result's
-/// type. Logarithms, powers and trigonometry are left to TiDB, because their last digit depends on the library.
+/// type.
 /// </summary>
 internal static class Arithmetic
 {

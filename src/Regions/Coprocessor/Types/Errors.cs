@@ -11,6 +11,7 @@ internal enum SqlError
     ScaleAbovePrecision = 1427,
     DatetimeOverflow = 1441,
     OutOfRange = 1690,
+    InvalidLogarithm = 3020,
     InvalidJsonText = 3140,
     InvalidJsonPath = 3143,
     JsonPathHasWildcard = 3149,
