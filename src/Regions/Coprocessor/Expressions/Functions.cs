@@ -21,6 +21,7 @@ internal sealed class Functions
         TimeCasts.AddTo(this);
         DateArithmetic.AddTo(this);
         JsonFunctions.AddTo(this);
+        JsonBuilders.AddTo(this);
         MathFunctions.AddTo(this);
     }
 

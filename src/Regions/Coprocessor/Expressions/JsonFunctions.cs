@@ -2,9 +2,7 @@ using TiKvActors.Regions.Coprocessor.Types;
 
 namespace TiKvActors.Regions.Coprocessor.Expressions;
 
-/// <summary>
-/// The functions that look into JSON values. Those that build or change one are left to TiDB: they filter nothing.
-/// </summary>
+/// <summary>The functions that look into JSON values.</summary>
 internal static class JsonFunctions
 {
     public static void AddTo(Functions table)
@@ -14,6 +12,7 @@ internal static class JsonFunctions
         table.Add("JsonTypeSig", Kind.Json, value => value.Json.Category.Name);
         table.Add("JsonValidJsonSig", Kind.Json, _ => true);
         table.Add("JsonValidStringSig", Kind.String, text => JsonText.IsValid(text.Memory));
+        table.Add("JsonValidOthersSig", call => call.Map(call[0].Type.Kind, _ => false));
         table.Add("JsonMemberOfSig", Kind.Json, (item, list) =>
             list.Json.Type == JsonType.Array
                 ? list.Json.Members.Any(member => member.Value.CompareTo(item.Json) == 0)
@@ -23,7 +22,7 @@ internal static class JsonFunctions
         table.Add("JsonContainsSig", Contains);
     }
 
-    private static Func<Datum, JsonPath> PathAt(Call call, int index) =>
+    public static Func<Datum, JsonPath> PathAt(Call call, int index) =>
         call.Parser(index, text => new JsonPath(text.ToString()));
 
     private static Evaluator Extract(Call call)
@@ -51,12 +50,7 @@ internal static class JsonFunctions
     }
 
     private static Json? ExtractOne(Datum document, JsonPath path, Session session) =>
-        path.HasWildcard
-            ? throw new SqlException(
-                SqlError.JsonPathHasWildcard,
-                "In this situation, path expressions may not contain the * and ** tokens or an array range."
-            )
-            : Extract(document.Json, [path], session);
+        path.HasWildcard ? throw JsonPath.WildcardIsNotAllowed() : Extract(document.Json, [path], session);
 
     private static Evaluator Length(Call call)
     {

@@ -44,6 +44,9 @@ internal sealed class Json(JsonType type, ReadOnlyMemory<byte> data, int level =
 
     public static Json Null { get; } = new(JsonType.Literal, new byte[] { 0 });
 
+    /// <summary>The order of the keys in an object.</summary>
+    public static Comparer<byte[]> KeyOrder { get; } = Comparer<byte[]>.Create((a, b) => a.SequenceCompareTo(b));
+
     public JsonType Type => type;
 
     public ReadOnlyMemory<byte> Data => data;
@@ -132,6 +135,8 @@ internal sealed class Json(JsonType type, ReadOnlyMemory<byte> data, int level =
         };
         return new Json(type, ByteReader.Slice(bytes, 0, length), level);
     }
+
+    public static SqlException TooDeep() => new(SqlError.JsonTooDeep, "The JSON document exceeds the maximum depth.");
 
     public static Json Of(bool value) => new(JsonType.Literal, new[] { (byte)(value ? 1 : 2) });
 

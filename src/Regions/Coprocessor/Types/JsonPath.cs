@@ -1,8 +1,14 @@
 using System.Globalization;
+using System.Runtime.InteropServices;
 using System.Text;
 using System.Text.RegularExpressions;
 
 namespace TiKvActors.Regions.Coprocessor.Types;
+
+/// <summary>A step of a path that names one member or element.</summary>
+/// <param name="Key">The key of a member; null for an element.</param>
+/// <param name="Index">The index of an element. It is negative if it counts from the end.</param>
+internal readonly record struct JsonLeg(byte[]? Key, long Index = 0);
 
 /// <summary>A path to parts of a JSON value, such as <c>$.items[0 to last - 1]**.name</c>.</summary>
 internal sealed partial class JsonPath
@@ -11,6 +17,7 @@ internal sealed partial class JsonPath
     private const string Position = $"(?<position>[0-9]+|last({Space}*-{Space}*[0-9]+)?)";
 
     private readonly List<Func<Json, IEnumerable<Json>>> _steps = [];
+    private readonly List<JsonLeg> _legs = [];
 
     /// <exception cref="SqlException">The text is no path.</exception>
     public JsonPath(string text)
@@ -28,6 +35,16 @@ internal sealed partial class JsonPath
 
     /// <summary>True if the path can match several values.</summary>
     public bool HasWildcard { get; private set; }
+
+    /// <summary>The steps to the only value that the path can match.</summary>
+    /// <exception cref="SqlException">The path can match several values.</exception>
+    public ReadOnlySpan<JsonLeg> Legs => HasWildcard ? throw WildcardIsNotAllowed() : CollectionsMarshal.AsSpan(_legs);
+
+    public static SqlException WildcardIsNotAllowed() =>
+        new(
+            SqlError.JsonPathHasWildcard,
+            "In this situation, path expressions may not contain the * and ** tokens or an array range."
+        );
 
     /// <summary>Returns each matching value once, in the order of the document.</summary>
     public List<Json> Find(Json document, Session session)
@@ -84,11 +101,10 @@ internal sealed partial class JsonPath
         if (step["position"].Captures is [var from, ..] positions)
         {
             HasWildcard |= positions.Count > 1;
-            return
-                (ReadPosition(from.Value), ReadPosition(positions[^1].Value)) is (long first, long last)
-                && (first <= last || first < 0 != last < 0)
-                ? json => Elements(json, first, last)
-                : null;
+            if (ReadPosition(from.Value) is not { } first || ReadPosition(positions[^1].Value) is not { } last)
+                return null;
+            _legs.Add(new JsonLeg(Key: null, first));
+            return first <= last || first < 0 != last < 0 ? json => Elements(json, first, last) : null;
         }
 
         if (step["key"] is { Success: true, Value: var name })
@@ -97,6 +113,7 @@ internal sealed partial class JsonPath
             if (!JsonText.IsValid(quoted))
                 return null;
             var key = JsonText.Unquote(quoted);
+            _legs.Add(new JsonLeg(key.ToArray()));
             return json => json.Find(key) is { } member ? [member] : [];
         }
 

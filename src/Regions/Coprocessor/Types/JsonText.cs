@@ -11,7 +11,6 @@ namespace TiKvActors.Regions.Coprocessor.Types;
 internal static class JsonText
 {
     private static readonly JsonReaderOptions _options = new() { MaxDepth = 10_000 };
-    private static readonly Comparer<byte[]> _keyOrder = Comparer<byte[]>.Create((a, b) => a.SequenceCompareTo(b));
 
     public static bool IsValid(ReadOnlyMemory<byte> text)
     {
@@ -64,10 +63,7 @@ internal static class JsonText
     {
         var value = reader.TokenType switch
         {
-            _ when reader.CurrentDepth > Json.MaxDepth => throw new SqlException(
-                SqlError.JsonTooDeep,
-                "The JSON document exceeds the maximum depth."
-            ),
+            _ when reader.CurrentDepth > Json.MaxDepth => throw Json.TooDeep(),
             JsonTokenType.StartObject => ReadObject(ref reader, session),
             JsonTokenType.StartArray => ReadArray(ref reader, session),
             JsonTokenType.String => Json.OfString(Unescape(reader.ValueSpan)),
@@ -86,7 +82,7 @@ internal static class JsonText
 
     private static Json ReadObject(ref Utf8JsonReader reader, Session session)
     {
-        var members = new SortedDictionary<byte[], Json>(_keyOrder);
+        var members = new SortedDictionary<byte[], Json>(Json.KeyOrder);
         while (reader.Read() && reader.TokenType != JsonTokenType.EndObject)
         {
             var key = Unescape(reader.ValueSpan);
