@@ -1,4 +1,5 @@
 using System.Globalization;
+using System.Runtime.InteropServices;
 using System.Text.RegularExpressions;
 using Google.Protobuf;
 using TiKvActors.Regions.Coprocessor.Expressions;
@@ -13,11 +14,11 @@ namespace TiKvActors.Regions.Tests.Coprocessor;
 /// </summary>
 /// <param name="ResultType">
 /// A name of <see cref="ColumnType"/>, as in <c>bigint unsigned</c>, <c>decimal(10,2)</c>, <c>datetime(3)</c>,
-/// <c>varchar binary</c> or <c>varchar collate 45</c>.
+/// <c>varchar binary</c>, <c>varchar charset gbk</c> or <c>varchar collate 45</c>.
 /// </param>
 /// <param name="Arguments">
 /// Each is a type, a colon and a value, as in <c>date:2024-02-29</c>. A type alone is NULL. The value of a binary
-/// string is hexadecimal.
+/// string is hexadecimal, and that of a vector is a list such as <c>1,2.5</c>.
 /// </param>
 internal sealed partial record SqlCall(ScalarFuncSig Signature, string ResultType, params string[] Arguments)
 {
@@ -64,6 +65,7 @@ internal sealed partial record SqlCall(ScalarFuncSig Signature, string ResultTyp
             Kind.Null => "NULL",
             Kind.String when type.IsBinary => Convert.ToHexString(value.Bytes),
             Kind.Duration => value.Duration.Format(type.Fsp),
+            Kind.Vector => VectorFunctions.Format(value, new Session(new DAGRequest())),
             _ => value.ToString(),
         };
 
@@ -75,6 +77,7 @@ internal sealed partial record SqlCall(ScalarFuncSig Signature, string ResultTyp
         var code = Enum.Parse<ColumnType>(match.Groups["name"].Value, ignoreCase: true);
         var hasFsp = code is ColumnType.DateTime or ColumnType.Timestamp or ColumnType.Time;
         var isBinary = match.Groups["binary"].Success;
+        var charset = match.Groups["charset"] is { Success: true } named ? named.Value : "utf8mb4";
         return SqlType.Of(
             new FieldType
             {
@@ -83,7 +86,7 @@ internal sealed partial record SqlCall(ScalarFuncSig Signature, string ResultTyp
                 Flen = hasFsp ? -1 : Number("first", absent: -1),
                 Decimal = Number(hasFsp ? "first" : "second", absent: -1),
                 Collate = -Number("collation", absent: isBinary ? BinaryCollation : DefaultCollation),
-                Charset = isBinary ? "binary" : "utf8mb4",
+                Charset = isBinary ? "binary" : charset,
             }
         );
 
@@ -108,6 +111,13 @@ internal sealed partial record SqlCall(ScalarFuncSig Signature, string ResultTyp
         return new SqlDuration(sign * (seconds * 1_000_000 + microseconds) * 1000);
     }
 
+    private static Datum ParseVector(string text)
+    {
+        var parts = text.Split(',', StringSplitOptions.RemoveEmptyEntries);
+        var elements = Array.ConvertAll(parts, part => float.Parse(part, CultureInfo.InvariantCulture));
+        return Datum.OfVector(MemoryMarshal.AsBytes(elements.AsSpan()).ToArray());
+    }
+
     private static (string Whole, long Microseconds) SplitFraction(string text)
     {
         var parts = $"{text}.".Split('.');
@@ -116,7 +126,7 @@ internal sealed partial record SqlCall(ScalarFuncSig Signature, string ResultTyp
 
     [GeneratedRegex(
         @"^(?<name>\w+)(\((?<first>\d+)(,(?<second>\d+))?\))?"
-            + @"(?<unsigned> unsigned)?(?<binary> binary)?( collate (?<collation>\d+))?$"
+            + @"(?<unsigned> unsigned)?(?<binary> binary)?( charset (?<charset>\w+))?( collate (?<collation>\d+))?$"
     )]
     private static partial Regex TypePattern();
 
@@ -139,6 +149,7 @@ internal sealed partial record SqlCall(ScalarFuncSig Signature, string ResultTyp
             Kind.Time => (Datum)ParseTime(text, type),
             Kind.Duration => (Datum)ParseDuration(text),
             Kind.Json => (Datum)JsonText.Parse(((Datum)text).Memory, Session),
+            Kind.Vector => ParseVector(text),
             _ => throw new FormatException($"a value of kind {type.Kind} can't be written as text"),
         };
 }

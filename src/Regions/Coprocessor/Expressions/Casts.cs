@@ -28,6 +28,7 @@ internal sealed class Casts(Call call)
         Add(Functions.Kinds, Kind.Decimal, cast => cast.AsDecimal);
         Add(Functions.Kinds, Kind.String, cast => cast.AsString);
         Add(Functions.Kinds, Kind.Json, cast => cast.JsonConverter());
+        table.Add("CastVectorFloat32AsString", call => call.Map(Kind.Vector, new Casts(call).VectorAsString));
 
         void Add(Kind[] sources, Kind target, Func<Casts, Func<Datum, Datum>> converter)
         {
@@ -286,6 +287,12 @@ internal sealed class Casts(Call call)
         return _to is { Code: ColumnType.Char, IsBinary: true } && text.Length < _to.Length && value.Kind != Kind.Json
             ? Resize(text.Span, _to.Length)
             : text;
+    }
+
+    private Datum VectorAsString(Datum value)
+    {
+        Datum text = VectorFunctions.Format(value, _session);
+        return _to.Length >= 0 && text.Bytes.Length > _to.Length ? Cut(text.Memory) : text;
     }
 
     private ReadOnlyMemory<byte> Cut(ReadOnlyMemory<byte> text)

@@ -7,19 +7,21 @@ internal static class Comparisons
 {
     public static void AddTo(Functions table)
     {
-        foreach (var kind in Functions.Kinds)
+        foreach (var kind in Functions.Kinds.Append(Kind.Vector))
         {
-            table.Add($"LT{kind}", call => Compare(call, kind, less: true));
-            table.Add($"LE{kind}", call => Compare(call, kind, less: true, equal: true));
-            table.Add($"EQ{kind}", call => Compare(call, kind, equal: true));
-            table.Add($"NE{kind}", call => Compare(call, kind, less: true, greater: true));
-            table.Add($"GE{kind}", call => Compare(call, kind, equal: true, greater: true));
-            table.Add($"GT{kind}", call => Compare(call, kind, greater: true));
-            table.Add($"NullEQ{kind}", call => NullSafeEqual(call, kind));
-            table.Add($"In{kind}", call => In(call, kind));
+            var name = kind == Kind.Vector ? "VectorFloat32" : $"{kind}";
+            table.Add($"LT{name}", call => Compare(call, kind, less: true));
+            table.Add($"LE{name}", call => Compare(call, kind, less: true, equal: true));
+            table.Add($"EQ{name}", call => Compare(call, kind, equal: true));
+            table.Add($"NE{name}", call => Compare(call, kind, less: true, greater: true));
+            table.Add($"GE{name}", call => Compare(call, kind, equal: true, greater: true));
+            table.Add($"GT{name}", call => Compare(call, kind, greater: true));
+            table.Add($"NullEQ{name}", call => NullSafeEqual(call, kind));
+            if (kind != Kind.Vector)
+                table.Add($"In{name}", call => In(call, kind));
             // TiDB casts JSON to a string for this test.
             if (kind != Kind.Json)
-                table.Add($"{kind}IsNull", call => IsNull(call.Argument(0, kind)));
+                table.Add($"{name}IsNull", call => IsNull(call.Argument(0, kind)));
         }
 
         table.Add("FieldInt", call => Field(call, Kind.Int, (a, b) => a.Bits.CompareTo(b.Bits)));

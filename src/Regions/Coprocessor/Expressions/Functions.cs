@@ -23,6 +23,7 @@ internal sealed class Functions
         JsonFunctions.AddTo(this);
         JsonBuilders.AddTo(this);
         MathFunctions.AddTo(this);
+        VectorFunctions.AddTo(this);
     }
 
     public static IReadOnlyCollection<ScalarFuncSig> Implemented => _all._compilers.Keys;
