@@ -69,7 +69,7 @@ internal sealed record RecordedRequest(string Sql, byte[] Plan, byte[][] Pairs, 
     {
         try
         {
-            var job = Job.Create(type, ByteString.CopyFrom(Plan), seed: 1, now);
+            var job = Job.Create(type, ByteString.CopyFrom(Plan), seed: 1, now, nonce: 1);
             _ = (job.IsDescending ? Enumerable.Reverse(Pairs) : Pairs)
                 .Select(pair => KvPair.Parser.ParseFrom(pair))
                 .All(pair => job.Add(pair.Key.Memory, pair.Value.Memory));

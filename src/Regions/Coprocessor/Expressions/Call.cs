@@ -1,4 +1,5 @@
 using Google.Protobuf;
+using TiKvActors.Regions.Coprocessor.Tipb;
 using TiKvActors.Regions.Coprocessor.Types;
 
 namespace TiKvActors.Regions.Coprocessor.Expressions;
@@ -10,6 +11,9 @@ namespace TiKvActors.Regions.Coprocessor.Expressions;
 /// <param name="Metadata">A message with further settings, for some functions.</param>
 internal sealed record Call(SqlType Type, Expression[] Arguments, Session Session, ByteString Metadata)
 {
+    /// <summary>The function that has this call as an argument; null if there is none.</summary>
+    public ScalarFuncSig? Caller { get; init; }
+
     public Expression this[int index] =>
         index < Arguments.Length
             ? Arguments[index]

@@ -15,10 +15,11 @@ internal delegate Datum Evaluator(Datum[] row);
 internal sealed record Expression(SqlType Type, Evaluator Evaluate, Datum? Constant = null)
 {
     /// <param name="columns">The number of columns in a row.</param>
+    /// <param name="caller">The function that has the expression as an argument.</param>
     /// <exception cref="RefusalException">
     /// The expression is malformed, or has a function that is not implemented.
     /// </exception>
-    public static Expression Compile(Expr? expr, int columns, Session session)
+    public static Expression Compile(Expr? expr, int columns, Session session, ScalarFuncSig? caller = null)
     {
         var type = SqlType.Of(expr?.FieldType);
         var isUnsigned = type.IsUnsigned;
@@ -31,9 +32,8 @@ internal sealed record Expression(SqlType Type, Evaluator Evaluate, Datum? Const
                     : new(type, row => row[index].InZoneOf(session).WithSign(isUnsigned));
             case ExprType.ScalarFunc:
                 var compile = Functions.Find(expr.Sig);
-                var evaluate = compile(
-                    new Call(type, [.. expr.Children.Select(c => Compile(c, columns, session))], session, expr.Val)
-                );
+                Expression[] arguments = [.. expr.Children.Select(c => Compile(c, columns, session, expr.Sig))];
+                var evaluate = compile(new Call(type, arguments, session, expr.Val) { Caller = caller });
                 return new(type, type.Kind == Kind.Int ? row => evaluate(row).WithSign(isUnsigned) : evaluate);
             default:
                 var value = ReadConstant(expr, type).InZoneOf(session).WithSign(isUnsigned);

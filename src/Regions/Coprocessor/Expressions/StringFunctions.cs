@@ -1,4 +1,5 @@
 using System.Buffers;
+using System.Buffers.Binary;
 using System.IO.Hashing;
 using System.Security.Cryptography;
 using System.Text;
@@ -29,6 +30,9 @@ internal static class StringFunctions
             )
         );
         table.Add("Elt", Elt);
+        table.Add("Space", call => call.Map(Kind.Int, count => Space(count.Bits, call.Session)));
+        table.Add("UncompressedLength", call => call.Map(Kind.String, s => UncompressedLength(s.Bytes, call.Session)));
+        table.Add("UUID", call => _ => call.Session.Uuids.Next());
         table.Add("HexIntArg", Kind.Int, n => $"{n.Bits:X}");
         table.Add("HexStrArg", call => ReadAll(call, s => Convert.ToHexString(s.Bytes)));
         table.Add("CRC32", call => ReadAll(call, s => (long)Crc32.HashToUInt32(s.Bytes)));
@@ -156,6 +160,37 @@ internal static class StringFunctions
             position(row) is { IsNull: false, Bits: > 0 and var n } && n <= items.Length
                 ? items[n - 1](row)
                 : Datum.Null;
+    }
+
+    private static Datum Space(long count, Session session)
+    {
+        // TiDB doesn't send max_allowed_packet, so this is its default.
+        const int MaxPacketBytes = 64 << 20;
+        const int MaxSpaces = 16 << 20;
+        if (count > MaxPacketBytes)
+            session.ReportTruncation(
+                SqlError.PacketTooLarge,
+                $"Result of space() was larger than max_allowed_packet ({MaxPacketBytes}) - truncated"
+            );
+        if (count > MaxSpaces)
+            return Datum.Null;
+        var length = (int)Math.Max(count, 0);
+        session.Spend(length);
+        var spaces = new byte[length];
+        Array.Fill(spaces, (byte)' ');
+        return spaces;
+    }
+
+    /// <summary>
+    /// Reads the length that <c>COMPRESS</c> writes before its data. MySQL ignores the two highest bits.
+    /// </summary>
+    private static long UncompressedLength(ReadOnlySpan<byte> compressed, Session session)
+    {
+        if (compressed.Length > sizeof(uint))
+            return BinaryPrimitives.ReadUInt32LittleEndian(compressed);
+        if (!compressed.IsEmpty)
+            session.Warn(SqlError.CorruptCompressedData, "ZLIB: Input data corrupted");
+        return 0;
     }
 
     private static int LengthOf(Datum value, bool isText) => isText ? Utf8Text.Count(value.Bytes) : value.Bytes.Length;

@@ -23,10 +23,10 @@ internal sealed class DagJob : Job
     private readonly OutputStage _output;
     private IEnumerator<(Stage Stage, Datum[] Row)>? _heldBack;
 
-    public DagJob(DAGRequest request, DateTimeOffset now)
+    public DagJob(DAGRequest request, DateTimeOffset now, long nonce)
     {
         _request = request;
-        _session = new Session(request) { StartedAt = now };
+        _session = new Session(request) { StartedAt = now, Nonce = nonce };
         (_decoder, IsDescending) = request.Executors switch
         {
             { Count: > MaxExecutors } => throw RefusalException.Malformed(

@@ -36,8 +36,9 @@ internal abstract class Job
 
     /// <param name="seed">Decides which rows are sampled for statistics.</param>
     /// <param name="now">The time for SYSDATE, and the date for a TIME that becomes a date-time.</param>
+    /// <param name="nonce">A random number that makes the UUIDs of this request unique.</param>
     /// <exception cref="SqlException">A constant fails the statement.</exception>
-    public static Job Create(long type, ByteString data, int seed, DateTimeOffset now)
+    public static Job Create(long type, ByteString data, int seed, DateTimeOffset now, long nonce)
     {
         try
         {
@@ -48,7 +49,7 @@ internal abstract class Job
             );
             return type switch
             {
-                DagType => new DagJob(DAGRequest.Parser.ParseFrom(input), now),
+                DagType => new DagJob(DAGRequest.Parser.ParseFrom(input), now, nonce),
                 ChecksumType => new ChecksumJob(ChecksumRequest.Parser.ParseFrom(input)),
                 AnalyzeType => AnalyzeReq.Parser.ParseFrom(input) switch
                 {

@@ -4,8 +4,11 @@ namespace TiKvActors.Regions.Coprocessor.Types;
 internal enum SqlError
 {
     Unknown = 1105,
+    CorruptCompressedData = 1259,
     DataTruncated = 1265,
     TruncatedWrongValue = 1292,
+    InvalidCharacter = 1300,
+    PacketTooLarge = 1301,
     DivisionByZero = 1365,
     DataTooLong = 1406,
     ScaleAbovePrecision = 1427,
@@ -19,6 +22,7 @@ internal enum SqlError
     JsonPathIsRoot = 3153,
     JsonTooDeep = 3157,
     JsonKeyIsNull = 3158,
+    CannotConvertString = 3854,
     BadNumber = 8029,
     CastAsSignedOverflow = 8030,
     CastNegativeAsUnsigned = 8031,

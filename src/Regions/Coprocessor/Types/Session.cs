@@ -44,6 +44,11 @@ internal sealed class Session(DAGRequest request)
     /// <summary><see cref="StartedAt"/> in the session's zone.</summary>
     public SqlTime Now => _now ??= SqlTime.Of(TimeZoneInfo.ConvertTime(StartedAt, Zone).DateTime);
 
+    /// <summary>A random number that differs for each request.</summary>
+    public long Nonce { get; init; }
+
+    public UuidGenerator Uuids => field ??= new UuidGenerator(StartedAt, Nonce);
+
     /// <summary>The number of fractional digits that a division adds.</summary>
     public int DivisionDigits =>
         request.HasDivPrecisionIncrement ? (int)Math.Min(request.DivPrecisionIncrement, SqlDecimal.MaxScale) : 4;

@@ -62,8 +62,10 @@ internal sealed record SqlType(ColumnType Code, uint Flags = 0, int Length = -1,
     /// <summary>The names of the members of an enum or a set.</summary>
     public IReadOnlyList<string> Members { get; private init; } = [];
 
-    /// <summary>True for the character set binary. Only the types of expressions have this.</summary>
-    public bool IsBinary { get; private init; }
+    /// <summary>The name of the character set. Only the types of expressions have this.</summary>
+    public string Charset { get; private init; } = "";
+
+    public bool IsBinary => Charset == "binary";
 
     public bool IsNotNull => (Flags & 1) != 0;
 
@@ -88,7 +90,7 @@ internal sealed record SqlType(ColumnType Code, uint Flags = 0, int Length = -1,
             : new((ColumnType)type.Tp, type.Flag, type.Flen, type.Decimal, type.Collate)
             {
                 Members = type.Elems,
-                IsBinary = type.Charset == "binary",
+                Charset = type.Charset,
             };
 
     public static SqlType Of(ColumnInfo column) =>

@@ -158,7 +158,7 @@ internal sealed class CoprocessorRead : SnapshotRead
             return false;
         var seed = (_request.StartTs + Context.RegionId).GetHashCode();
         var now = DateTimeOffset.FromUnixTimeMilliseconds(clock.UnixMilliseconds);
-        _job = Job.Create(_request.Tp, _request.Data, seed, now);
+        _job = Job.Create(_request.Tp, _request.Data, seed, now, nonce: Random.Shared.NextInt64());
         if (_job.IsDescending)
             _ranges.Reverse();
         return true;
