@@ -130,15 +130,72 @@ public sealed class CoprocessorReadTests : IResponder, IDisposable
             Sig = ScalarFuncSig.SysDateWithoutFsp,
             FieldType = new() { Tp = (int)ColumnType.DateTime },
         };
-        var request = Scan(isDescending: false, (0, 1));
-        var plan = DAGRequest.Parser.ParseFrom(request.Data);
-        plan.Executors.Add(new Executor { Projection = new() { Exprs = { sysdate } } });
-        request.Data = plan.ToByteString();
+        var request = Project(Scan(isDescending: false, (0, 1)), sysdate);
 
         var row = SelectResponse.Parser.ParseFrom(Answer(request).Data).Chunks[0].RowsData;
 
         var time = SqlTime.Unpack(new ByteReader(row.Memory[1..]).ReadBigEndian(), SqlType.Of(sysdate.FieldType));
         Assert.Equal("2025-12-31 23:30:15", time.ToString());
+    }
+
+    [Fact]
+    public void Equal_requests_at_the_same_time_get_different_uuids()
+    {
+        _time.StepMillis = 0;
+        var request = Project(Scan(isDescending: false, (0, 1)), Apply(ScalarFuncSig.Uuid));
+
+        Assert.NotEqual(Answer(request).Data, Answer(request).Data);
+    }
+
+    [Fact]
+    public void Compiled_pattern_needs_memory()
+    {
+        _freeBytes = 100_000;
+
+        Assert.Null(Answer(Match(rows: 1, "a", "b")).RegionError);
+        Assert.NotNull(Answer(Match(rows: 1, "a", "b{1000}c{1000}d{1000}")).RegionError?.ServerIsBusy);
+    }
+
+    [Fact]
+    public void Slice_can_end_after_each_costly_row()
+    {
+        _time.StepMillis = 10;
+
+        Answer(Match(rows: 10, new string('a', 1000), "(a?){200}b"));
+
+        Assert.InRange(_slices, 10, 15);
+    }
+
+    private static Request Match(int rows, string text, string pattern) =>
+        Project(Scan(isDescending: false, (0, rows)), Apply(ScalarFuncSig.RegexpSubstrSig, text, pattern));
+
+    private static Expr Apply(ScalarFuncSig function, params string[] arguments)
+    {
+        var type = new FieldType { Tp = (int)ColumnType.VarChar };
+        var call = new Expr
+        {
+            Tp = ExprType.ScalarFunc,
+            Sig = function,
+            FieldType = type,
+        };
+        foreach (var text in arguments)
+            call.Children.Add(
+                new Expr
+                {
+                    Tp = ExprType.String,
+                    Val = ByteString.CopyFromUtf8(text),
+                    FieldType = type,
+                }
+            );
+        return call;
+    }
+
+    private static Request Project(Request request, Expr value)
+    {
+        var plan = DAGRequest.Parser.ParseFrom(request.Data);
+        plan.Executors.Add(new Executor { Projection = new() { Exprs = { value } } });
+        request.Data = plan.ToByteString();
+        return request;
     }
 
     private static string Key(int id) => $"{Table}{id:00000000}";

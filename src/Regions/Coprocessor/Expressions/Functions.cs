@@ -23,6 +23,7 @@ internal sealed class Functions
         JsonFunctions.AddTo(this);
         JsonBuilders.AddTo(this);
         MathFunctions.AddTo(this);
+        RegexpFunctions.AddTo(this);
         CharsetConversions.AddTo(this);
         VectorFunctions.AddTo(this);
     }

@@ -58,11 +58,13 @@ internal sealed class DagJob : Job
 
     public override long ResultRows => _output.ProducedRows;
 
+    public override bool WasLastPairCostly => _session.IsRowCostly;
+
     public override long MemoryBytes
     {
         get
         {
-            var bytes = 0L;
+            var bytes = _session.KeptBytes;
             for (var stage = _stages[0]; stage is not null; stage = stage.Next)
                 bytes += stage.MemoryBytes;
             return bytes;

@@ -31,6 +31,9 @@ internal abstract class Job
     /// <summary>The number of rows that are in the result so far.</summary>
     public virtual long ResultRows => 0;
 
+    /// <summary>True if the last pair has taken so much work that the caller should check its time.</summary>
+    public virtual bool WasLastPairCostly => false;
+
     /// <summary>About the memory of what the job keeps.</summary>
     public abstract long MemoryBytes { get; }
 

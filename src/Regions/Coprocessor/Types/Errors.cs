@@ -4,6 +4,7 @@ namespace TiKvActors.Regions.Coprocessor.Types;
 internal enum SqlError
 {
     Unknown = 1105,
+    Regexp = 1139,
     CorruptCompressedData = 1259,
     DataTruncated = 1265,
     TruncatedWrongValue = 1292,

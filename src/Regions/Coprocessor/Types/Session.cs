@@ -101,6 +101,12 @@ internal sealed class Session(DAGRequest request)
         return Datum.Null;
     }
 
+    /// <summary>The memory that functions keep from one row to the next, such as compiled patterns.</summary>
+    public long KeptBytes { get; set; }
+
+    /// <summary>True if the current row has taken about a millisecond of work, or more.</summary>
+    public bool IsRowCostly => _work > MaxWorkPerRow / 256;
+
     public void BeginRow() => _work = 0;
 
     /// <summary>

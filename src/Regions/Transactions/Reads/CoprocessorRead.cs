@@ -238,7 +238,8 @@ internal sealed class CoprocessorRead : SnapshotRead
             var outcome = step == ScanStep.Row ? Take(scanner.Key, scanner.Row) : Outcome.Continue;
             if (outcome != Outcome.Continue)
                 return outcome;
-            if (scanner.KeysPassed % KeysBetweenClockReadings != 0 || !isTimeUp())
+            var readsClock = scanner.KeysPassed % KeysBetweenClockReadings == 0 || _job.WasLastPairCostly;
+            if (!readsClock || !isTimeUp())
                 continue;
             _ranges[_current] = _job.IsDescending
                 ? (start, ByteString.CopyFrom(scanner.Key))
