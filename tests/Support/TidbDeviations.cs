@@ -94,6 +94,10 @@ internal static class TidbDeviations
                 && $"{a.Duration.Microsecond}".TrimEnd('0').EndsWith('5'),
             (ScalarFuncSig.DateDiff, _) => arguments.Any(a => a.Kind == Kind.Time && a.Time.LacksMonthOrDay),
             (ScalarFuncSig.CastJsonAsString, [{ Kind: Kind.Json } a]) => HasOtherText(a.Json),
+            (ScalarFuncSig.RegexpInStrSig, [{ Kind: Kind.String } text, ..]) when text.Bytes.IsEmpty => true,
+            // A cast of invalid text depends on the SQL mode, which TiDB doesn't send.
+            (ScalarFuncSig.CastStringAsString, [{ IsNull: true }]) => call.Children[0].Sig == ScalarFuncSig.FromBinary,
+            _ when DependsOnLibrary(call.Sig) => arguments.Any(a => a.Kind == Kind.Real && a.Real != 0),
             (ScalarFuncSig.JsonLengthSig, [_, var path]) => $"{path}".Contains('*') || $"{path}".Contains(" to "),
             (ScalarFuncSig.JsonValidStringSig, [var text]) => double.TryParse($"{text}", out var number)
                 && double.IsInfinity(number),
@@ -106,6 +110,24 @@ internal static class TidbDeviations
 
     private static bool HasReplacementCharacter(Datum value) =>
         value.Kind == Kind.String && System.Text.Encoding.UTF8.GetString(value.Bytes).Contains('\uFFFD');
+
+    /// <summary>Returns whether Go computes a function in another way than C, with other last digits.</summary>
+    private static bool DependsOnLibrary(ScalarFuncSig function) =>
+        function
+            is ScalarFuncSig.Log1Arg
+                or ScalarFuncSig.Log2Args
+                or ScalarFuncSig.Log2
+                or ScalarFuncSig.Log10
+                or ScalarFuncSig.Exp
+                or ScalarFuncSig.Pow
+                or ScalarFuncSig.Sin
+                or ScalarFuncSig.Cos
+                or ScalarFuncSig.Cot
+                or ScalarFuncSig.Asin
+                or ScalarFuncSig.Acos
+                or ScalarFuncSig.Atan1Arg
+                or ScalarFuncSig.Atan2Args
+                or ScalarFuncSig.Degrees;
 
     private static bool HasNul(Datum value) =>
         value.Kind == Kind.Json

@@ -58,6 +58,11 @@ internal sealed record Answer(int Error, List<string> Rows, SortedSet<int> Warni
         {
             0 => -1,
             1105 when e.Message.StartsWith("Invalid JSON text") => 3140,
+            1105 when e.Message.EndsWith("from regexp") => 1139,
+            1105 when e.Message.StartsWith("Invalid gbk character string") => 1300,
+            1105 when e.Message.StartsWith("The path expression '$'") => 3153,
+            1105 when e.Message.StartsWith("JSON documents may not") => 3158,
+            1105 when e.Message.StartsWith("Cannot convert string") => 3854,
             1105 when e.Message.StartsWith("Invalid JSON path") => 3143,
             1105 when e.Message.StartsWith("In this situation") => 3149,
             1105 when e.Message.StartsWith("Data Too Long") => 1406,

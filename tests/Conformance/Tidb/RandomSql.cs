@@ -4,8 +4,8 @@ namespace TiKvActors.Conformance.Tidb;
 
 /// <summary>
 /// Generates a table with awkward values, and queries of it. In the templates, a letter in braces stands for an
-/// expression: i integer, r real, d decimal, n any number, s string, t date, u duration, j JSON, b condition, x
-/// anything. All {=} in a template have one kind.
+/// expression: i integer, r real, d decimal, n any number, s string, t date, u duration, j JSON, v vector,
+/// b condition, x anything. All {=} in a template have one kind.
 /// </summary>
 internal sealed partial class RandomSql
 {
@@ -25,7 +25,8 @@ internal sealed partial class RandomSql
             + "ENUM('b','a','12','','Ä'); SET('b','a','1')",
         "t DATE; DATETIME; DATETIME(6); TIMESTAMP NULL; TIMESTAMP(3) NULL",
         "u TIME; TIME(2); TIME(6)",
-        "j JSON"
+        "j JSON",
+        "v VECTOR; VECTOR"
     );
 
     private static readonly Dictionary<char, string[]> _values = Parse(
@@ -61,7 +62,12 @@ internal sealed partial class RandomSql
             + "DAY_MICROSECOND; YEAR_MONTH",
         "T DATE; DATETIME; DATETIME(2); DATETIME(6)",
         "o =; <>; <; <=; >; >=; <=>",
-        "a +; -; *; /; %; DIV"
+        "a +; -; *; /; %; DIV",
+        "v '[1,2]'; '[0,0]'; '[-1.5,0.1]'; '[1e30,-1e30]'; '[1e-30,#]'; '[0.#,-0.#]'; '[1,2]'; '[1]'",
+        """R 'a'; '^a.?$'; '[[:alpha:]]+'; '\\d+|\\s'; '\\b'; 'b*'; '(a|ä)(.*?)'; '[^a-z]{2}'; 's$'; '\\p{Han}'; '('; ''""",
+        "M ''; 'i'; 'c'; 'ms'; 'x'",
+        "N 0; 1; 1; 2; 2; 3; -1",
+        "B 2; 10; 10; 16; 36; -10; -16; 37"
     );
 
     private static readonly Dictionary<char, string[]> _templates = Parse(
@@ -92,7 +98,21 @@ internal sealed partial class RandomSql
             + "MAKETIME({i}, {i}, {n})",
         "j CAST({x} AS JSON); JSON_EXTRACT({j}, {p}); JSON_EXTRACT({j}, {p}); JSON_EXTRACT({j}, {p}, {p})",
         "= IF({b}, {=}, {=}); IFNULL({=}, {=}); COALESCE({=}, {=}, {x}); COALESCE({=}, {=}); "
-            + "CASE WHEN {x} THEN {=} WHEN {b} THEN {=} END"
+            + "CASE WHEN {x} THEN {=} WHEN {b} THEN {=} END",
+        "b {s} REGEXP {R}; {x} REGEXP {s}; REGEXP_LIKE({s}, {R}, {M}); JSON_VALID({x}); {v} {o} {v}; {v} IS NULL",
+        "i REGEXP_INSTR({s}, {R}); REGEXP_INSTR({s}, {R}, {N}, {N}, {N}, {M}); UNCOMPRESSED_LENGTH({s}); "
+            + "VEC_DIMS({v})",
+        "r LN({n}); LOG({n}, {n}); LOG2({n}); LOG10({n}); EXP({n}); POW({n}, {n}); COS({r}); COT({r}); ASIN({r}); "
+            + "ACOS({r}); ATAN({r}); ATAN2({r}, {r}); RADIANS({n}); DEGREES({n}); RAND(n * {i}); VEC_L2_NORM({v}); "
+            + "VEC_L1_DISTANCE({v}, {v}); VEC_L2_DISTANCE({v}, {v}); VEC_COSINE_DISTANCE({v}, {v}); "
+            + "VEC_NEGATIVE_INNER_PRODUCT({v}, {v})",
+        """s REGEXP_SUBSTR({s}, {R}, {N}, {N}); REGEXP_REPLACE({s}, {R}, {s}); SPACE({i} % 9); CONV({x}, {B}, {B}); """
+            + """REGEXP_REPLACE({s}, {R}, '<\\0>', {N}, {N}, {M}); CONCAT({s}, SUBSTRING(UUID(), 15, 1)); """
+            + "VEC_AS_TEXT({v}); CAST({v} AS CHAR(6)); CAST(CAST({s} AS BINARY) AS CHAR CHARSET gbk)",
+        "j JSON_ARRAY({x}, {x}); JSON_OBJECT({s}, {x}, 'a', {j}); JSON_SET({j}, {p}, {x}, {p}, {j}); "
+            + "JSON_INSERT({j}, {p}, {x}); JSON_REPLACE({j}, {p}, {x}); JSON_ARRAY_APPEND({j}, {p}, {j}); "
+            + "JSON_REMOVE({j}, {p}); JSON_MERGE({j}, {j}, {j}); JSON_MERGE_PATCH({j}, {j}, {j})",
+        "v CAST({v} AS VECTOR); CAST({v} AS VECTOR(2))"
     );
 
     private static readonly string[] _zones =
@@ -118,7 +138,7 @@ internal sealed partial class RandomSql
     {
         _random = new Random(seed);
         Table = $"t{seed}";
-        _columns = [.. (Kinds + "irstuj").Select((kind, i) => ($"{kind}{i}", kind, Pick(_types[kind])))];
+        _columns = [.. (Kinds + "irstujvv").Select((kind, i) => ($"{kind}{i}", kind, Pick(_types[kind])))];
         // TiDB's parallel aggregation has no fixed order, and hides some errors.
         Settings =
             $"SET time_zone = '{Pick(_zones)}', sql_mode = {Pick(_modes)}, "
@@ -193,14 +213,18 @@ internal sealed partial class RandomSql
     /// <summary>Lets TiDB print a value with all its digits, which the driver then needn't understand.</summary>
     private static string Bytes(string expression) => $"CAST({expression} AS BINARY)";
 
+    /// <summary>Collects the choices for each letter. Several lines can have the same letter.</summary>
     private static Dictionary<char, string[]> Parse(params string[] lines) =>
-        lines.ToDictionary(l => l[0], l => l[2..].Split("; "));
+        lines
+            .GroupBy(line => line[0], line => line[2..].Split("; "))
+            .ToDictionary(group => group.Key, group => group.SelectMany(choices => choices).ToArray());
 
     private T Pick<T>(IReadOnlyList<T> choices) => choices[_random.Next(choices.Count)];
 
     private string ColumnOf(char kind) => Pick(_columns.FindAll(column => column.Kind == kind)).Name;
 
-    private string Indexable() => Pick(_columns.FindAll(column => column.Type is not ("JSON" or "TEXT"))).Name;
+    private string Indexable() =>
+        Pick(_columns.FindAll(column => column.Type is not ("JSON" or "TEXT" or "VECTOR"))).Name;
 
     /// <summary>
     /// Sums of doubles have no negative terms, which could cancel out all digits that don't depend on the order.
@@ -247,6 +271,8 @@ internal sealed partial class RandomSql
             return ColumnOf(kind);
         if (kind == 'j')
             return $"CAST({Value(kind)} AS JSON)";
+        if (kind == 'v')
+            return $"CAST({Value(kind)} AS VECTOR)";
         return $"({Value(kind)})";
     }
 
