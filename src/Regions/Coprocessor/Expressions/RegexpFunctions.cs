@@ -34,8 +34,9 @@ internal sealed class RegexpFunctions
     {
         _session = call.Session;
         _groups = groups;
-        // These are the collations that end in _ci.
-        var ignoresCase = Math.Abs((long)call.Type.CollationId) is 28 or 33 or 45 or 192 or 224 or 255;
+        // TiDB goes by the collation's name, even if its collations are switched off.
+        var id = call.Type.CollationId;
+        var ignoresCase = Collation.Find(id > 0 ? -id : id) is { IgnoresCase: true };
         _collationFlags = ignoresCase ? PatternFlags.IgnoreCase : PatternFlags.None;
         _defaults = [.. Enumerable.Repeat<Datum>("", strings), .. defaults.Select(value => (Datum)value), ""];
         if (call.Arguments.Length < strings || call.Arguments.Length > _defaults.Length)
