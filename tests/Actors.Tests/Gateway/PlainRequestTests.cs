@@ -1,6 +1,5 @@
 using Google.Protobuf;
 using TiKvActors.Actors.Tests.Cluster;
-using TiKvActors.Protocol;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Storage.Data;
