@@ -120,11 +120,11 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
     private IReadOnlyCollection<string> _warnings = [];
     private bool _isReleasing;
 
-    /// <summary>
-    /// The number of the last event that is durable and applied. <c>LastSequenceNr</c> also counts events that are
-    /// still being persisted.
-    /// </summary>
+    /// <summary>The number of the last event that is durable and applied.</summary>
     private long _durableSequenceNr;
+
+    /// <summary>The number of events that are applied, but not durable yet.</summary>
+    private int _eventsInBackground;
     private long _nextSnapshot;
 
     /// <summary>A time at which all recovered events were already in the journal.</summary>
@@ -346,7 +346,7 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
                 .Tell(new StoreStatisticsRequest(), Self);
         var sender = Sender;
         // A snapshot needs a moment at which all events are durable.
-        var isSnapshotDue = LastSequenceNr >= _nextSnapshot;
+        var isSnapshotDue = _durableSequenceNr + _eventsInBackground >= _nextSnapshot;
         if (decision.IsReport && !isSnapshotDue)
         {
             PersistInBackground(decision.Events);
@@ -406,7 +406,12 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
     {
         foreach (var @event in events)
             _state.Apply(@event);
-        PersistAllAsync(events, _ => _durableSequenceNr++);
+        _eventsInBackground += events.Count;
+        PersistAllAsync(events, _ =>
+        {
+            _eventsInBackground--;
+            _durableSequenceNr++;
+        });
     }
 
     /// <summary>Sends regions' steps to the stores that lead them.</summary>
@@ -449,11 +454,11 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
         _warnings = warnings;
     }
 
-    // Akka.Persistence labels a snapshot with the last sequence number, even if that event is still being persisted. So
-    // save a snapshot only when all events are durable.
+    // A snapshot must contain exactly the events up to LastSequenceNr, with which Akka.Persistence labels it. A recovery
+    // applies all later ones again.
     private void SaveSnapshotIfDue()
     {
-        if (_durableSequenceNr < _nextSnapshot || _durableSequenceNr < LastSequenceNr)
+        if (_durableSequenceNr < _nextSnapshot || _durableSequenceNr < LastSequenceNr || _eventsInBackground > 0)
             return;
         SaveSnapshot(_state.ToSnapshot());
         ScheduleSnapshot();

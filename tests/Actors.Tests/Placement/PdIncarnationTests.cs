@@ -111,8 +111,7 @@ public sealed class PdIncarnationTests : IAsyncLifetime
         Assert.Equal(region, await RegionAsync(first));
         journal.SetResult();
 
-        for (var i = 0; i < 35; i++)
-            await ReportChangeAsync();
+        await Task.WhenAll(Enumerable.Range(0, 35).Select(_ => ReportChangeAsync()));
         await Eventually.TrueAsync(
             async () => (await _group.Nodes[0].PdEventsAsync()).Count < 20,
             "reports alone make PD save snapshots"
