@@ -23,7 +23,7 @@ namespace TiKvActors.Actors.Gateway;
 /// gateway sends it to this store's peer of that region. Otherwise it routes the request to the regions of its keys, on
 /// any store. Requests for the same region that arrive at the same time are sent to the peer in one message, whether
 /// they came in a batch or not. Each request is answered as soon as it is done. A node with many cores has further
-/// gateways for its gRPC and in-process clients.
+/// gateways for its gRPC and in-process clients. <see cref="PlainRequests"/> are routed, although they name a region.
 /// </summary>
 internal sealed class RequestGateway : UntypedActor
 {

@@ -52,8 +52,8 @@ internal static class CharsetConversions
             var text = decodeOrNull(bytes);
             if (!text.IsNull)
                 return text;
-            // In a cast, TiDB and MySQL only warn. TiKV fails. TiDB doesn't send the SQL mode, so this is its result in
-            // the default mode.
+            // A cast of invalid bytes gives a warning in TiDB and MySQL, and an error in TiKV. TiDB doesn't send its SQL
+            // mode, so the store does what TiDB does in the default mode.
             var message = $"Cannot convert string '{Quote(bytes.Bytes)}' from binary to {charset}";
             if (call.Caller != ScalarFuncSig.CastStringAsString)
                 throw new SqlException(SqlError.CannotConvertString, message);

@@ -7,7 +7,8 @@ namespace TiKvActors.Regions.Coprocessor.Patterns;
 /// it charges each state that it visits. Not thread-safe.
 /// </summary>
 /// <remarks>
-/// Of the matches that begin first, it finds the one that the pattern prefers. An invalid byte counts as U+FFFD.
+/// The matcher finds the leftmost match. If several begin there, the order of the pattern's alternatives and the greed
+/// of its repetitions decide. An invalid byte counts as U+FFFD.
 /// </remarks>
 internal sealed class PatternMatcher
 {

@@ -27,7 +27,7 @@ internal sealed partial class PatternParser
     /// <summary>Go's limit for a count, and for the product of nested counts.</summary>
     private const int MaxCopies = 1000;
 
-    /// <summary>About the memory that one character of a pattern can turn into.</summary>
+    /// <summary>The estimated memory that the parser needs for one character of a pattern.</summary>
     private const int BytesPerCharacter = 256;
 
     private static readonly CharacterSet _notNewline = CharacterSet.Parse("A").Negate();

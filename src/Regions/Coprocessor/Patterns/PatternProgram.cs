@@ -190,7 +190,7 @@ internal sealed class PatternProgram
             }
         }
 
-        // With all bytes beyond ASCII or with none, a search never stops inside of a character.
+        // The list has either all bytes beyond ASCII or none of them, so a search never stops within a character.
         var bytes = new List<byte>();
         for (var value = 0; value <= byte.MaxValue; value++)
         {
