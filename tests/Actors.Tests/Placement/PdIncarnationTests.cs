@@ -12,7 +12,7 @@ namespace TiKvActors.Actors.Tests.Placement;
 /// </summary>
 public sealed class PdIncarnationTests : IAsyncLifetime
 {
-    // PD persists an event for every id that it allocates, because it reserves only one id at a time.
+    // PD persists an event for every second id that it allocates, because it reserves only one id ahead.
     private readonly TestCluster _group = new(
         """
         tikv.pd.id-window = 1
@@ -116,7 +116,8 @@ public sealed class PdIncarnationTests : IAsyncLifetime
             async () => (await _group.Nodes[0].PdEventsAsync()).Count < 20,
             "reports alone make PD save snapshots"
         );
-        // This answer comes after all earlier events are durable.
+        // One of these two ids needs an event, so its answer comes after all earlier events are durable.
+        await first.AllocateIdAsync(header.ClusterId);
         await first.AllocateIdAsync(header.ClusterId);
         await _group.Nodes[0].StopAsync();
         Assert.Equal(region, await RegionAsync(_group.Nodes[1].StartPd()));
