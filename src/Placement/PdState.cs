@@ -227,6 +227,7 @@ public sealed class PdState
         On<AdvanceImportRequest, ImportResponse>(Needs.Bootstrap, _imports.Advance);
         On<EndImportRequest, ImportResponse>(Needs.Bootstrap, _imports.End);
         On<ListImportsRequest, ListImportsResponse>(Needs.Bootstrap, _imports.List);
+        On<PauseRangesRequest, PauseRangesResponse>(Needs.Bootstrap, views.Pauses.Change);
 
         _reset = new StateReset(_cluster, _incarnations, _ids, _stores, _replicas);
 
@@ -365,8 +366,14 @@ public sealed class PdState
     public void StoreAnswered(ulong storeId, string address, TimeSpan now) =>
         _registry.StoreAnswered(storeId, address, now);
 
-    /// <summary>Stops or resumes PD's own runs of garbage collection.</summary>
-    public void LeaveGcToTidb(bool isLeft) => _gc.IsLeftToTidb = isLeft;
+    public bool IsGcLeftToTidb => _gc.IsLeftToTidb;
+
+    /// <summary>Leaves garbage collection to TiDB, or else keeps the versions that its transactions read.</summary>
+    public void NoteTidb(TidbPresence tidb)
+    {
+        _gc.IsLeftToTidb = tidb.MovesSafePoints;
+        _safePoints.OldestTidbTs = tidb.MovesSafePoints ? null : tidb.OldestStartTs;
+    }
 
     // ---- Timestamps
 

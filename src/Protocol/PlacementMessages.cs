@@ -126,6 +126,10 @@ public sealed partial class ListImportsRequest : IPdRequest;
 
 public sealed partial class ListImportsResponse : IPdResponse;
 
+public sealed partial class PauseRangesRequest : IPdRequest;
+
+public sealed partial class PauseRangesResponse : IPdResponse;
+
 public sealed partial class RaiseTimestampsRequest : IPdRequest;
 
 public sealed partial class RaiseTimestampsResponse : IPdResponse;

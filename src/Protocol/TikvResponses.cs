@@ -12,6 +12,7 @@ public static class TikvResponses
     private static readonly FrozenDictionary<Type, MessageParser> ByRequest = TikvpbReflection
         .Descriptor.Services[0]
         .Methods.Concat(BulkReflection.Descriptor.Services[0].Methods)
+        .Concat(ImportSstpb.ImportSST.Descriptor.Methods)
         .Where(m => m.InputType.ClrType.IsAssignableTo(typeof(IRegionRequest)))
         .ToFrozenDictionary(m => m.InputType.ClrType, m => m.OutputType.Parser);
 

@@ -5,13 +5,25 @@ using TiKvActors.Protocol.Metapb;
 namespace TiKvActors.Regions;
 
 /// <summary>
-/// Keeps <see cref="Region.Erasures"/>, by which a watcher that catches up learns that changes are missing. The list
-/// may cover more keys and more time than were erased, but never less. All functions are pure.
+/// Keeps <see cref="Region.Erasures"/>, by which a watcher that catches up learns that changes are missing, or
+/// that rows were ingested. The list may cover more keys and more time than were erased, but never less: two entries that
+/// are joined count as erased, whatever they were. All functions are pure.
 /// </summary>
 internal static class Erasures
 {
     /// <summary>The list travels with the region in heartbeats and errors, so it stays short.</summary>
-    private const int MaxCount = 4;
+    private const int MaxCount = 16;
+
+    /// <param name="rowsTs">The commit timestamp of the rows.</param>
+    /// <param name="timestamp">The later one, at which watchers see them.</param>
+    public static Erasure OfIngestion(UploadedKeys keys, ulong rowsTs, ulong timestamp) =>
+        new()
+        {
+            StartKey = ByteString.CopyFrom(keys.First),
+            EndKey = ByteString.CopyFrom([.. keys.Last, 0]),
+            Ts = timestamp,
+            IngestedTs = rowsTs,
+        };
 
     /// <summary>Returns the region with further erasures, and without those that no longer concern it.</summary>
     public static Region Add(Region region, params IEnumerable<Erasure> added)
@@ -43,7 +55,13 @@ internal static class Erasures
     /// Returns the timestamp of the last erasure that touches a range of region keys; 0 if there is none.
     /// </summary>
     public static ulong LastIn(Region region, ByteString start, ByteString end) =>
-        region.Erasures.LastOrDefault(e => Overlaps(e, start, end))?.Ts ?? 0;
+        region.Erasures.LastOrDefault(e => e.IngestedTs == 0 && Overlaps(e, start, end))?.Ts ?? 0;
+
+    /// <summary>Returns the timestamps at which a key may have been ingested with this commit timestamp.</summary>
+    public static IEnumerable<ulong> IngestionsOf(Region region, byte[] key, ulong rowsTs) =>
+        region
+            .Erasures.Where(e => e.IngestedTs == rowsTs && RegionKeys.Contains(e.StartKey.Span, e.EndKey.Span, key))
+            .Select(e => e.Ts);
 
     private static bool Overlaps(Erasure erasure, ByteString start, ByteString end) =>
         KeyRanges.Overlaps(erasure.StartKey, erasure.EndKey, start, end);

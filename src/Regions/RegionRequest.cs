@@ -476,6 +476,21 @@ internal abstract class FenceRequest(Context context, TimeSpan deadline, Fence f
     public override Error? CheckOpen(Region region) => null;
 }
 
+/// <summary>The first and the last region key of an upload. Both are empty until it has a row.</summary>
+internal sealed class UploadedKeys
+{
+    public byte[] First { get; private set; } = [];
+
+    public byte[] Last { get; private set; } = [];
+
+    public void Add(byte[] key)
+    {
+        if (First.Length == 0)
+            First = key;
+        Last = key;
+    }
+}
+
 /// <summary>A part of the rows from which the leader builds table files for an import.</summary>
 internal abstract class UploadRequest(Context context, TimeSpan deadline, UploadPart part, ulong commitTs)
     : RegionRequest(context, deadline)
@@ -484,11 +499,12 @@ internal abstract class UploadRequest(Context context, TimeSpan deadline, Upload
 
     public ulong CommitTs => commitTs;
 
-    /// <summary>Checks the rows, and adds them to the files. Runs on a worker's thread.</summary>
-    /// <param name="after">The last region key of the earlier parts; empty for the first part.</param>
-    /// <returns>The last region key.</returns>
+    /// <summary>True if no import has closed the region. Its watchers then have to be told of the rows.</summary>
+    public abstract bool IsToOpenRegion { get; }
+
+    /// <summary>Checks the rows, and adds them to the files and the keys. Runs on a worker's thread.</summary>
     /// <exception cref="InvalidDataException">A row is invalid, out of order, or not in the region.</exception>
-    public abstract byte[] WriteTo(FileBuilder files, Region region, byte[] after);
+    public abstract void WriteTo(FileBuilder files, Region region, UploadedKeys keys);
 
     public abstract void Succeed();
 

@@ -1,9 +1,11 @@
 using System.Net;
 using System.Text.Json.Nodes;
 using Google.Protobuf;
+using Google.Protobuf;
 using Grpc.Core;
 using Grpc.Net.Client;
 using TiKvActors.Protocol.Etcdserverpb;
+using TiKvActors.Protocol.ImportSstpb;
 using TiKvActors.Protocol.Pdpb;
 using TiKvActors.Protocol.ResourceManagerpb;
 
@@ -41,7 +43,14 @@ public sealed class TidbPdTests
         const string Bundles = "config/placement-rule?partial=true",
             Labels = "config/region-label/rules";
         Assert.Empty((await PageAsync("GET", $"{Labels}/ids", """["schema/test/t"]""")).AsArray());
-        await PageAsync("PATCH", Labels, """{"sets":[],"deletes":["schema/test/t"]}""");
+        var pause = """
+            {"id":"index","index":0,"labels":[{"key":"schedule","value":"deny","ttl":"5m0s"}],
+            "rule_type":"key-range","data":[{"start_key":"74","end_key":"75"}]}
+            """;
+        await PageAsync("POST", "config/region-label/rule", pause);
+        var attribute = pause.Replace("schedule", "merge_option");
+        await PageAsync("POST", "config/region-label/rule", attribute, HttpStatusCode.BadRequest);
+        await PageAsync("PATCH", Labels, """{"sets":[],"deletes":["schema/test/t","index"]}""");
         await PageAsync(
             "POST",
             Bundles,
@@ -62,6 +71,18 @@ public sealed class TidbPdTests
 
         using var channel = GrpcChannel.ForAddress($"http://{playground.Endpoint}");
         Assert.Equal(0ul, (await new PD.PDClient(channel).GetExternalTimestampAsync(new())).Timestamp);
+        var backup = new UpdateServiceGCSafePointRequest
+        {
+            Header = new() { ClusterId = (await new PD.PDClient(channel).GetMembersAsync(new())).Header.ClusterId },
+            ServiceId = ByteString.CopyFromUtf8($"br-{Guid.NewGuid()}"),
+            TTL = 60,
+        };
+        var refusal = (await new PD.PDClient(channel).UpdateServiceGCSafePointAsync(backup)).Header.Error;
+        Assert.Contains("BACKUP and RESTORE are not supported", refusal.Message);
+        var unknown = await Assert.ThrowsAsync<RpcException>(async () =>
+            await new ImportSST.ImportSSTClient(channel).SwitchModeAsync(new())
+        );
+        Assert.Equal("/import_sstpb.ImportSST/SwitchMode is not supported", unknown.Status.Detail);
         var groups = new ResourceManager.ResourceManagerClient(channel);
         var group = Assert.Single((await groups.ListResourceGroupsAsync(new())).Groups);
         Assert.Equal(group, (await groups.GetResourceGroupAsync(new() { ResourceGroupName = "default" })).Group);

@@ -1,3 +1,6 @@
+using System.Net;
+using System.Net.Security;
+using System.Net.Sockets;
 using System.Security.Cryptography.X509Certificates;
 using TiKvActors.Hosting.Grpc.Web;
 
@@ -20,6 +23,40 @@ public sealed class TlsTests : IDisposable
     {
         await using var server = await StartAsync(clientAuthorityFile: null);
         Assert.Equal(page, await PageAsync(server, _authority, null, version));
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task Client_that_offers_both_versions_gets_HTTP_1_and_may_still_speak_HTTP_2(bool speaksHttp2)
+    {
+        await using var server = await StartAsync(clientAuthorityFile: null);
+        var handler = new SocketsHttpHandler
+        {
+            ConnectCallback = async (_, cancellation) =>
+            {
+                var socket = new Socket(SocketType.Stream, ProtocolType.Tcp);
+                await socket.ConnectAsync(IPAddress.Loopback, server.Port, cancellation);
+                var tls = new SslStream(new NetworkStream(socket, ownsSocket: true));
+                var options = new SslClientAuthenticationOptions
+                {
+                    ApplicationProtocols = [SslApplicationProtocol.Http2, SslApplicationProtocol.Http11],
+                    RemoteCertificateValidationCallback = (_, _, _, _) => true,
+                };
+                await tls.AuthenticateAsClientAsync(options, cancellation);
+                Assert.Equal(SslApplicationProtocol.Http11, tls.NegotiatedApplicationProtocol);
+                return tls;
+            },
+        };
+        using var http = new HttpClient(handler)
+        {
+            DefaultRequestVersion = speaksHttp2 ? HttpVersion.Version20 : HttpVersion.Version11,
+            DefaultVersionPolicy = HttpVersionPolicy.RequestVersionExact,
+        };
+
+        var page = await http.GetStringAsync(new Uri($"http://127.0.0.1:{server.Port}/page"));
+
+        Assert.Equal(speaksHttp2 ? "page by HTTP/2\n" : "page by HTTP/1.1\n", page);
     }
 
     [Fact]

@@ -1,4 +1,5 @@
 using Google.Protobuf;
+using TiKvActors.Placement.Etcd;
 using TiKvActors.Placement.SafePoints;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Kvrpcpb;
@@ -56,18 +57,52 @@ public sealed class GcPolicyTests
     public void Safe_point_stays_while_TiDB_uses_the_cluster()
     {
         Issue();
-        _pd.LeaveGcToTidb(true);
+        _pd.NoteTidb(new TidbPresence(MovesSafePoints: true));
         Assert.Equal(0ul, Begin());
         Assert.Equal(0ul, Ask<GetGCStateResponse>(new GetGCStateRequest()).LifeTimeMillis);
-        _pd.LeaveGcToTidb(false);
+        _pd.NoteTidb(new TidbPresence(MovesSafePoints: false));
         Assert.Equal(At(_wall - 10 * Minute), Run());
+    }
+
+    [Fact]
+    public void Oldest_transaction_of_a_TiDB_in_a_keyspace_holds_the_safe_point_back()
+    {
+        Issue();
+        var oldest = At(_wall - 60 * Minute);
+        var keys = new KeyTable();
+        Report("a", $"{oldest + 7}");
+        Report("b", $"{oldest}");
+        Report("c", "nonsense");
+        Assert.Equal(oldest - 1, Run());
+        var barriers = Ask<GetGCStateResponse>(new GetGCStateRequest()).GcState.GcBarriers;
+        Assert.Equal("tidb-transactions", Assert.Single(barriers).BarrierId);
+
+        // A report that comes too late must not move the safe point back.
+        Report("a", $"{oldest - 100}");
+        Assert.Equal(0ul, Begin());
+        Report("a", $"{At(_wall)}");
+        Report("b", $"{At(_wall)}");
+        Assert.Equal(At(_wall - 10 * Minute), Run());
+
+        void Report(string server, string timestamp)
+        {
+            var pair = new Protocol.Etcdserverpb.KeyValue
+            {
+                Key = ByteString.CopyFromUtf8($"/tidb/server/minstartts/{server}"),
+                Value = ByteString.CopyFromUtf8(timestamp),
+                ModRevision = keys.Revision + 1,
+                Version = 1,
+            };
+            keys.Write(pair);
+            _pd.NoteTidb(TidbPresence.In(keys));
+        }
     }
 
     [Fact]
     public void GC_safe_point_of_TiDB_waits_until_PD_has_resolved_the_locks_in_keyspaces()
     {
         Issue();
-        _pd.LeaveGcToTidb(true);
+        _pd.NoteTidb(new TidbPresence(MovesSafePoints: true));
         var update = new UpdateGCSafePointRequest { SafePoint = At(_wall - 60 * Minute) };
         Assert.Equal(0ul, Ask<UpdateGCSafePointResponse>(update).NewSafePoint);
         Assert.Equal(update.SafePoint, Run());
@@ -78,7 +113,7 @@ public sealed class GcPolicyTests
     [Fact]
     public void Barrier_holds_the_safe_point_of_TiDB_back()
     {
-        _pd.LeaveGcToTidb(true);
+        _pd.NoteTidb(new TidbPresence(MovesSafePoints: true));
         var barrier = At(_wall - 60 * Minute);
         Ask<SetGCBarrierResponse>(
             new SetGCBarrierRequest

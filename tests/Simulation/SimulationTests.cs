@@ -113,6 +113,10 @@ public class SimulationTests
     public void Simulation_of_imports_finds_no_violation() => RunWithMerges("merges-imports", Stores.ImportRun.Probes);
 
     [Fact]
+    public void Simulation_of_ingestions_finds_no_violation() =>
+        RunWithMerges("merges-ingestions", Stores.IngestionRun.Probes);
+
+    [Fact]
     public void Simulation_of_watches_finds_no_violation() => RunWithMerges("merges-watches", Stores.WatchRun.Probes);
 
     private static void RunWithMerges(string profile, IReadOnlyList<string> ownProbes)

@@ -5,6 +5,7 @@ using Akka.Persistence;
 using Google.Protobuf;
 using TiKvActors.Actors.Meta;
 using TiKvActors.Placement.Etcd;
+using TiKvActors.Placement.SafePoints;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Etcdserverpb;
 
@@ -16,9 +17,6 @@ namespace TiKvActors.Actors.Placement;
 /// </summary>
 internal sealed class EtcdKeeper : UntypedPersistentActor, IWithTimers
 {
-    /// <summary>Tells PD whether a TiDB uses the cluster. Sent after the recovery, and after each change.</summary>
-    public sealed record TidbPresence(bool IsPresent);
-
     private sealed class Tick
     {
         public static readonly Tick Instance = new();
@@ -34,12 +32,6 @@ internal sealed class EtcdKeeper : UntypedPersistentActor, IWithTimers
     /// <summary>The number of events between two snapshots.</summary>
     private const long SnapshotEvents = 5_000;
 
-    /// <summary>
-    /// The key that a TiDB creates when it starts, and that stays when it stops. A TiDB in a keyspace adds a prefix,
-    /// and doesn't advance the safe points.
-    /// </summary>
-    private static readonly ByteString _tidbKey = ByteString.CopyFromUtf8("/tidb/ddl/global_schema_version");
-
     private readonly MetaClient _group = MetaClient.Get(Context.System);
     private readonly ILoggingAdapter _log = LiveLog.Of(Context);
     private readonly IActorRef _pd;
@@ -48,7 +40,7 @@ internal sealed class EtcdKeeper : UntypedPersistentActor, IWithTimers
 
     /// <summary>Null during the recovery.</summary>
     private EtcdServer<IActorRef>? _server;
-    private bool? _hasTidb;
+    private TidbPresence? _tidb;
     private (long Events, long Bytes) _sinceSnapshot;
 
     public EtcdKeeper(IActorRef pd, ulong clusterId, PdSettings settings)
@@ -189,12 +181,13 @@ internal sealed class EtcdKeeper : UntypedPersistentActor, IWithTimers
     private void Count(EtcdChanged changes) =>
         _sinceSnapshot = (_sinceSnapshot.Events + 1, _sinceSnapshot.Bytes + changes.CalculateSize());
 
+    /// <summary>Tells PD about TiDB after the recovery, and after each change.</summary>
     private void ReportTidb()
     {
-        var hasTidb = _store.Keys.Find(_tidbKey) is not null;
-        if (hasTidb != _hasTidb)
-            _pd.Tell(new TidbPresence(hasTidb));
-        _hasTidb = hasTidb;
+        var tidb = TidbPresence.In(_store.Keys);
+        if (tidb != _tidb)
+            _pd.Tell(tidb);
+        _tidb = tidb;
     }
 
     private void Stop(string why)

@@ -10,6 +10,7 @@ using TiKvActors.Actors.Membership;
 using TiKvActors.Actors.Meta;
 using TiKvActors.Placement;
 using TiKvActors.Placement.Requests;
+using TiKvActors.Placement.SafePoints;
 using TiKvActors.Placement.Tables;
 using TiKvActors.Placement.Verification;
 using TiKvActors.Protocol;
@@ -244,11 +245,11 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
     }
 
     /// <summary>Starts garbage collection only once it is known whether TiDB drives it.</summary>
-    private void NoteTidb(bool isPresent)
+    private void NoteTidb(TidbPresence tidb)
     {
-        _state.LeaveGcToTidb(isPresent);
-        if (isPresent)
+        if (tidb.MovesSafePoints && !_state.IsGcLeftToTidb)
             _log.GcLeftToTidb();
+        _state.NoteTidb(tidb);
         if (_settings is { Gateway: not null, Config.Gc: not null })
             _gcWorker ??= Context.ActorOf(GcWorker.Props(_state.ClusterId, _state.ApiVersion, _settings), "gc");
     }
@@ -297,8 +298,8 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
             case EtcdRequest:
                 Sender.Tell(EtcdKeeper.NotServing);
                 break;
-            case EtcdKeeper.TidbPresence tidb:
-                NoteTidb(tidb.IsPresent);
+            case TidbPresence tidb:
+                NoteTidb(tidb);
                 break;
             case StoreStatistics answer:
                 _state.StoreAnswered(answer.StoreId, Sender.Path.Address.HostAndPort(), _clock.Now);

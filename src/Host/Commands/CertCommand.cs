@@ -73,8 +73,12 @@ internal static class CertCommand
             HelpName = "HOST",
             Required = true,
         };
-        var command = Issuing(folder, "node", "a node, which may do everything", "db1 --host 10.0.0.1", parsed =>
-            parsed.GetRequiredValue(hosts)
+        var command = Issuing(
+            folder,
+            "node",
+            "a node or of a TiDB, which may do everything",
+            "db1 --host 10.0.0.1",
+            parsed => parsed.GetRequiredValue(hosts)
         );
         command.Add(hosts);
         return command;

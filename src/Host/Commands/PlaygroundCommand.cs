@@ -123,8 +123,6 @@ internal static class PlaygroundCommand
                 && (result.GetValue(noGrpc) || result.GetResult(api)?.Tokens is [{ Value: "v1ttl" }])
             )
                 result.AddError("--tidb cannot be used with --no-grpc or --api v1ttl");
-            if (result.GetResult(tidb) != null && result.GetValue(tls))
-                result.AddError("--tidb cannot be used with --tls");
         });
         command.SetAction(
             async (parsed, cancellation) =>

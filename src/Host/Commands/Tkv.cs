@@ -84,8 +84,7 @@ internal static class Tkv
             PlaygroundCommand.Create(),
             PlaygroundCommand.CreateNode(),
             ServerCommand.Create(),
-            CertCommand.Create(),
-            TidbCommand.Create()
+            CertCommand.Create()
         );
         root.AddGroup("Read and write", RawCommand.Create(), TxnCommand.Create(), new WatchCommand().Create());
         root.AddGroup(

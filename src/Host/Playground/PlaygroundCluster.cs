@@ -38,7 +38,7 @@ internal sealed class PlaygroundCluster : IAsyncDisposable
         _options = _options with { Settings = [.. _tls?.Settings ?? [], .. options.Settings] };
         _nodes.AddRange(options.Processes ? NodesInProcesses() : NodesInThisProcess());
         if (options.TidbProgram is { } program)
-            _tidb = new TidbProcess(program, Path.Combine(Root, "tidb"), options.PortOffset);
+            _tidb = new TidbProcess(program, Path.Combine(Root, "tidb"), options.PortOffset, _tls?.TidbConfig ?? "");
     }
 
     /// <summary>Serves until it is cancelled.</summary>

@@ -36,9 +36,22 @@ internal sealed class PlaygroundTls
             $"tikv.tls.authority-file={JsonSerializer.Serialize(_folder.CertificateFile(CertificateFolder.Authority))}",
         ];
 
+    /// <summary>TiDB's configuration file. TiDB both connects and serves with its certificate, as a node does.</summary>
+    public string TidbConfig =>
+        $"""
+            [security]
+            cluster-ssl-ca = {TomlText(_folder.CertificateFile(CertificateFolder.Authority))}
+            cluster-ssl-cert = {TomlText(_folder.CertificateFile(Node))}
+            cluster-ssl-key = {TomlText(_folder.KeyFile(Node))}
+
+            """;
+
     public string Hint =>
         $"Commands need a certificate, and browsers tkv console. For the user {User}:\n"
         + $"  export TKV_CACERT='{_folder.CertificateFile(CertificateFolder.Authority)}' "
         + $"TKV_CERT='{_folder.CertificateFile(User)}' TKV_KEY='{_folder.KeyFile(User)}'\nFor further users:\n"
         + $"  {RepositoryScript.ProgramName} cert create user NAME --dir '{_path}'";
+
+    private static string TomlText(string path) =>
+        $"\"{Path.GetFullPath(path).Replace("\\", "\\\\").Replace("\"", "\\\"")}\"";
 }

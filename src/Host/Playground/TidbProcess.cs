@@ -3,13 +3,13 @@ using System.Diagnostics;
 using System.Net;
 using System.Net.Sockets;
 using TiKvActors.Host.Terminal;
-using TiKvActors.Regions.Coprocessor;
 
 namespace TiKvActors.Host.Playground;
 
 /// <summary>Runs the user's <c>tidb-server</c> beside a playground, on loopback.</summary>
 /// <param name="directory">Gets TiDB's log, settings and temporary files. Its data is in the cluster.</param>
-internal sealed class TidbProcess(string program, string directory, int portOffset) : IAsyncDisposable
+/// <param name="config">The text of TiDB's configuration file.</param>
+internal sealed class TidbProcess(string program, string directory, int portOffset, string config) : IAsyncDisposable
 {
     private static readonly TimeSpan _pollInterval = TimeSpan.FromMilliseconds(200);
     private static readonly TimeSpan _stopTimeout = TimeSpan.FromSeconds(20);
@@ -49,11 +49,11 @@ internal sealed class TidbProcess(string program, string directory, int portOffs
     public async Task StartAsync(string endpoints, CancellationToken cancellation)
     {
         Directory.CreateDirectory(directory);
-        await File.WriteAllTextAsync(Path.Combine(directory, "init.sql"), TidbSetup.Script(), cancellation);
+        await File.WriteAllTextAsync(Path.Combine(directory, "tidb.toml"), config, cancellation);
         var arguments =
             $"-store tikv -path {endpoints} -host {PlaygroundAddress.Host} -P {Port} -status-host "
             + $"{PlaygroundAddress.Host} -status {StatusPort} -socket= -temp-dir temp -log-file tidb.log "
-            + "-initialize-sql-file init.sql";
+            + "-config tidb.toml";
         try
         {
             _process = ChildProcess.Start(new ProcessStartInfo(program, arguments) { WorkingDirectory = directory });

@@ -13,6 +13,7 @@ using TiKvActors.Hosting.Grpc.Guards;
 using TiKvActors.Hosting.Grpc.Services;
 using TiKvActors.Hosting.Grpc.Web;
 using TiKvActors.Protocol;
+using TiKvActors.Protocol.ImportSstpb;
 using TiKvActors.Protocol.Keyspacepb;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.MetaStoragepb;
@@ -231,6 +232,9 @@ internal sealed class GrpcNode : IAsyncDisposable
             new GrpcService(TikvRpc.Descriptor, binder => TikvRpc.BindService(binder, service)),
             new GrpcService(Protocol.Bulk.Descriptor, binder =>
                 Protocol.Bulk.BindService(binder, new BulkService(service))
+            ),
+            new GrpcService(ImportSST.Descriptor, binder =>
+                ImportSST.BindService(binder, new ImportService(actors, service))
             ),
             new GrpcService(ChangeData.Descriptor, binder =>
                 ChangeData.BindService(binder, new ChangeDataService(actors))

@@ -18,8 +18,6 @@ namespace TiKvActors.Hosting.Grpc;
 /// <summary>A port that serves gRPC with reflection and health checks, and HTTP endpoints beside it.</summary>
 internal sealed class GrpcServer : IAsyncDisposable
 {
-    private static readonly TimeSpan _firstBytesTimeout = TimeSpan.FromSeconds(30);
-
     /// <summary>
     /// How long calls under way may still take when the server stops. Their deadlines may be far away, and the actors
     /// that should answer may be gone.
@@ -68,6 +66,7 @@ internal sealed class GrpcServer : IAsyncDisposable
         builder.Listen(settings.Host, settings.Port, hostKey, portKey, options => configure(endpoint = options));
         Add(builder.Services, settings, services, isServing);
         var web = builder.Build();
+        web.Use(NameUnknownMethodAsync);
         if (settings.LargeCalls is { } turns)
             web.Use(new UnaryAdmission(services.Select(s => s.Descriptor), turns, settings.Access).ServeAsync);
         web.Use(serve => context => MeteredBody.ServeAsync(context, serve, settings.ReceiveMemory));
@@ -97,6 +96,17 @@ internal sealed class GrpcServer : IAsyncDisposable
                 endpoints.Use(settings.Browsers.CheckUnlessProbeAsync).Use(guard.CheckAsync).Use(guard.RecordAsync)
         );
         return web.MapGroup("").WithMetadata(guard);
+    }
+
+    /// <summary>
+    /// Replaces the gRPC package's text for an unknown method by one with its name. TiDB shows such errors to its users.
+    /// </summary>
+    private static async Task NameUnknownMethodAsync(HttpContext context, RequestDelegate serve)
+    {
+        await serve(context).ConfigureAwait(false);
+        var isUnknown = context.Request.RouteValues.ContainsKey("unimplementedMethod");
+        if (isUnknown && !context.Response.HasStarted)
+            context.Response.Headers.GrpcMessage = $"{context.Request.Path.ToUriComponent()} is not supported";
     }
 
     /// <summary>
@@ -177,7 +187,7 @@ internal sealed class GrpcServer : IAsyncDisposable
 
     private static Action<ListenOptions> Cleartext(WebApplicationBuilder builder)
     {
-        var protocols = new CleartextProtocols(_firstBytesTimeout);
+        var protocols = new CleartextProtocols();
         builder.Services.AddSingleton<IConnectionListenerFactory>(protocols);
         builder.WebHost.ConfigureKestrel(kestrel =>
             kestrel.Listen(protocols.EndPoint, http1 => http1.Protocols = HttpProtocols.Http1)

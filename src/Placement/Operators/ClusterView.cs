@@ -66,6 +66,9 @@ internal sealed class ClusterView(
 
     public LeaderRules Rules => rules;
 
+    /// <summary>Null if the decision disregards pauses, because somebody has asked for it.</summary>
+    public PausedRanges? Pauses { get; set; }
+
     /// <summary>
     /// Groups of stores that were found to be as far from each other as they can. Many regions have the same stores,
     /// and each of them is checked at each heartbeat.
@@ -282,6 +285,8 @@ internal sealed class ClusterView(
             return ReplicaHealth.Describe(finding);
         if (info.Region.Peers.Any(p => p.Role is PeerRole.IncomingVoter or PeerRole.DemotingVoter))
             return "its peers are changing";
+        if (Pauses?.Overlaps(info.Region, Now) == true)
+            return "TiDB is writing an index or a table there";
         return "";
     }
 

@@ -117,6 +117,9 @@ internal sealed class SafePointService(
             ),
             SafePointTable.GcWorker => RefuseFuture(target, wall) ?? points.AdvanceTxn(target, wall),
             _ when request.TTL <= 0 => points.RemoveBarrier(id),
+            _ when IsOfBr(id) => points.Refuse(
+                "BR and the statements BACKUP and RESTORE are not supported: use tkv backup and tkv restore"
+            ),
             _ when request.SafePoint < points.Txn => new SafePointDecision(points.Txn, points.Gc),
             _ => points.SetBarrier(id, request.SafePoint, request.TTL, wall),
         };
@@ -216,4 +219,11 @@ internal sealed class SafePointService(
                 ? "which never expires"
                 : $"which expires in {SafePointTable.TtlSeconds(barrier, wall)} s"
         );
+
+    /// <summary>
+    /// Returns whether a service is TiDB's backup tool. This call is the only one whose error the tool shows: it would
+    /// repeat a refused backup forever, and a restore would first create empty tables.
+    /// </summary>
+    private static bool IsOfBr(string id) =>
+        id.StartsWith("br-", StringComparison.Ordinal) && Guid.TryParse(id[3..], out _);
 }

@@ -29,6 +29,8 @@ internal sealed class SafePointTable
 {
     public const string GcWorker = "gc_worker";
 
+    private const string TidbTransactions = "tidb-transactions";
+
     /// <summary>The maximum length of a barrier's id, in characters.</summary>
     public const int MaxIdLength = 256;
 
@@ -41,9 +43,20 @@ internal sealed class SafePointTable
 
     public ulong Gc { get; private set; }
 
+    /// <summary>
+    /// The start of the oldest transaction of the TiDB servers in keyspaces; null if there are none. It counts as a
+    /// barrier, but is not durable: etcd's store has it.
+    /// </summary>
+    public ulong? OldestTidbTs { get; set; }
+
     /// <summary>Returns the barriers that have not expired, the lowest first.</summary>
-    public IEnumerable<GcBarrier> Barriers(long wall) =>
-        _barriers.Values.Where(b => !IsExpired(b, wall)).OrderBy(b => b.Ts);
+    public IEnumerable<GcBarrier> Barriers(long wall)
+    {
+        var barriers = _barriers.Values.Where(b => !IsExpired(b, wall));
+        if (OldestTidbTs is { } oldest)
+            barriers = barriers.Append(new GcBarrier { Id = TidbTransactions, Ts = Math.Max(oldest - 1, Txn) });
+        return barriers.OrderBy(b => b.Ts);
+    }
 
     public GcBarrier? Find(string id) => _barriers.GetValueOrDefault(id);
 
@@ -149,6 +162,7 @@ internal sealed class SafePointTable
         {
             "" => "a barrier needs an id",
             GcWorker => $"a barrier cannot have the id {GcWorker}, which stands for the transactions' safe point",
+            TidbTransactions => $"the barrier {TidbTransactions} follows TiDB's oldest transaction: end that instead",
             { Length: > MaxIdLength } => $"the barrier's id has {id.Length} characters, the limit is {MaxIdLength}",
             _ => null,
         };

@@ -31,6 +31,8 @@ public sealed class ClusterViews(
 
     internal LeaderRules LeaderRules { get; set; } = new();
 
+    internal PausedRanges Pauses { get; } = new();
+
     /// <summary>Returns a view whose scores are computed from the operators that run now.</summary>
     internal ClusterView Exact(TimeSpan now) => Create(now, expected: null);
 
@@ -60,5 +62,8 @@ public sealed class ClusterViews(
             _wellPlaced,
             now,
             expected
-        );
+        )
+        {
+            Pauses = Pauses,
+        };
 }

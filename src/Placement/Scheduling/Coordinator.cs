@@ -97,6 +97,8 @@ internal sealed class Coordinator(
         for (; begun < MaxOperatorsPerRun; begun++)
         {
             var view = views.Cached(now);
+            if (scheduler.Algorithm is EvictLeader)
+                view.Pauses = null;
             var (setting, limit) = LimitOf(scheduler.Algorithm.Limit, view.Config);
             if (operators.Count(scheduler.Algorithm.Limit) >= limit)
             {

@@ -54,6 +54,7 @@ internal sealed class OperatorService(
         }
 
         var view = views.Exact(call.Now);
+        view.Pauses = null;
         if (WhyCannotBegin(request, info, view) is { } why)
         {
             call.Fail(ErrorType.InvalidValue, why);
@@ -97,6 +98,7 @@ internal sealed class OperatorService(
 
             // A region that is changing already, or whose leader is unknown, stays where it is.
             var view = views.Exact(call.Now);
+            view.Pauses = null;
             if (view.IsMovable(info))
                 controller.Begin(
                     _scatterer.Place(view, info, Scatterer.Kind, OperatorLimit.Region),

@@ -92,6 +92,15 @@ public static class CallRules
                 .. Rules(_admin, Pd, "AllocID"),
                 .. Rules(_admin, Administration, "VerifyRegion", "AdvanceImport"),
                 .. Rules(_admin, "tikvpb.Tikv", "CheckLeader"),
+                .. Rules(
+                    _admin,
+                    "import_sstpb.ImportSST",
+                    "SwitchMode",
+                    "Write",
+                    "Ingest",
+                    "MultiIngest",
+                    "DuplicateDetect"
+                ),
                 .. Rules(_admin, "etcdserverpb.KV", "Range", "Put", "DeleteRange", "Txn", "Compact"),
                 .. Rules(
                     _admin,

@@ -212,7 +212,7 @@ public sealed partial class RegionApplier(
         }
 
         if (command.GcSafePoint > Region.GcSafePoint)
-            NoteRemovedVersions(index, RegionState.WithSafePoint(Region, command.GcSafePoint), batch, effects);
+            NoteChangedHistory(index, RegionState.WithSafePoint(Region, command.GcSafePoint), batch, effects);
 
         Unpublished?.Add(command);
         var bytes = 0L;
@@ -257,7 +257,7 @@ public sealed partial class RegionApplier(
                     // confirmed.
                     batch.DeleteRange(request.DeleteRange.Cf, request.DeleteRange.StartKey, request.DeleteRange.EndKey);
                     if (request.DeleteRange.CommitTs != 0 || request.DeleteRange.ErasedAt > Region.ErasedAt)
-                        NoteRemovedVersions(index, WithErasure(request.DeleteRange), batch, effects);
+                        NoteChangedHistory(index, WithErasure(request.DeleteRange), batch, effects);
                     if (request.DeleteRange.Cf == _lockFamily)
                         Locks?.DeleteRange(request.DeleteRange.StartKey, request.DeleteRange.EndKey);
                     break;
@@ -311,7 +311,7 @@ public sealed partial class RegionApplier(
         return next;
     }
 
-    private void NoteRemovedVersions(ulong index, Region next, IRegionBatch batch, List<ApplyEffect> effects)
+    private void NoteChangedHistory(ulong index, Region next, IRegionBatch batch, List<ApplyEffect> effects)
     {
         Region = next;
         batch.PutRegionState(new RegionLocalState { State = PeerState.Normal, Region = Region });
@@ -350,7 +350,7 @@ public sealed partial class RegionApplier(
                 ApplyFence(entry.Index, command, batch, effects);
                 return;
             case AdminCmdType.IngestFiles when Region.Id != MetaRegion.Id:
-                ApplyIngestion(entry, command, effects);
+                ApplyIngestion(entry, command, batch, effects);
                 return;
             case AdminCmdType.PrepareMerge when Region.Id != MetaRegion.Id:
                 PrepareMerge(entry.Index, command, batch, effects);
@@ -431,7 +431,7 @@ public sealed partial class RegionApplier(
         command.Header.RegionEpoch.Version != region.RegionEpoch.Version;
 
     /// <summary>Counts the rows of an entry's files, which the peer has had ingested already.</summary>
-    private void ApplyIngestion(Entry entry, RaftCmdRequest command, List<ApplyEffect> effects)
+    private void ApplyIngestion(Entry entry, RaftCmdRequest command, IRegionBatch batch, List<ApplyEffect> effects)
     {
         if (RefusesFiles(Region, command))
         {
@@ -441,9 +441,11 @@ public sealed partial class RegionApplier(
             return;
         }
 
+        if (command.AdminRequest.Ingestion is { } ingestion)
+            NoteChangedHistory(entry.Index, Erasures.Add(Region, ingestion), batch, effects);
         var files = RaftCommandCodec.FilesOf(entry)!;
         Cleared.Clear(entry.Index);
-        // The range had no values, so these rows turn no others into garbage.
+        // Imports are for keys that had no values, so these rows turn no others into garbage.
         var stored = new RangeSize(files.RowBytes, files.Rows);
         _tally.AddRows(stored, deletedRows: 0);
         Written = Written with { Stored = Written.Stored + stored };

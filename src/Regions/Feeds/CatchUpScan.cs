@@ -20,6 +20,12 @@ internal sealed class CatchUpScan(
     FeedSettings settings
 ) : IDisposable
 {
+    /// <summary>The commit timestamps of the rows that were ingested since the checkpoint.</summary>
+    private readonly ulong[] _ingested =
+    [
+        .. region.Erasures.Where(e => subscription.Wants(e.Ts)).Select(e => e.IngestedTs),
+    ];
+
     private byte[] _start = subscription.Start.ToByteArray();
     private byte[] _end = subscription.End.ToByteArray();
 
@@ -45,12 +51,8 @@ internal sealed class CatchUpScan(
         for (cursor.SeekToLast(); cursor.Valid; cursor.Prev())
         {
             var commitTs = MvccKeys.TimestampOf(cursor.Key);
-            if (
-                subscription.Wants(commitTs)
-                && WriteRecord.Decode(cursor.Key, cursor.Value) is { ChangesData: true } record
-                && !(region.IsImporting && record.StartTs == region.ImportId)
-            )
-                bytes += emit(reader.Committed(MvccKeys.RegionKeyOf(cursor.Key), commitTs, record, subscription.Shape));
+            if (_ingested.Contains(commitTs) || subscription.Wants(commitTs))
+                bytes += ReadVersion(cursor, commitTs, reader, emit);
             records++;
             if (records < settings.SliceRecords && bytes < settings.BatchBytes)
                 continue;
@@ -59,6 +61,32 @@ internal sealed class CatchUpScan(
         }
 
         return false;
+    }
+
+    /// <returns>The size of the rows that were passed on.</returns>
+    private int ReadVersion(IRangeCursor cursor, ulong commitTs, RowReader reader, Func<Row, int> emit)
+    {
+        var record = WriteRecord.Decode(cursor.Key, cursor.Value);
+        if (!record.ChangesData || (region.IsImporting && record.StartTs == region.ImportId))
+            return 0;
+        var key = MvccKeys.RegionKeyOf(cursor.Key);
+        var isIngested = record.StartTs == commitTs;
+        if (!isIngested)
+            return subscription.Wants(commitTs) ? emit(reader.Committed(key, commitTs, record, subscription.Shape)) : 0;
+
+        // The row's own timestamp had passed before it came. So it counts as committed when it was ingested, unless a
+        // newer version hid it then.
+        var bytes = 0;
+        foreach (var ingestedAt in Erasures.IngestionsOf(region, key.ToArray(), commitTs).Where(subscription.Wants))
+        {
+            if (!reader.IsValueAt(key, commitTs, ingestedAt))
+                continue;
+            var row = reader.Committed(key, commitTs, record, subscription.Shape);
+            row.CommitTs = ingestedAt;
+            bytes += emit(row);
+        }
+
+        return bytes;
     }
 
     private bool ReadValues(RowReader reader, Func<Row, int> emit, long unixMilliseconds)

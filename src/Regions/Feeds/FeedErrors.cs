@@ -21,5 +21,5 @@ internal static class FeedErrors
         new() { HistoryLost = $"old versions were removed up to timestamp {safePoint}, the region's safe point" };
 
     public static Error Erased(ulong timestamp) =>
-        new() { HistoryLost = $"a range of keys was deleted with all its versions at timestamp {timestamp}" };
+        new() { HistoryLost = $"old versions in a range of keys were deleted or added at timestamp {timestamp}" };
 }

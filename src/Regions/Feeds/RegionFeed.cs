@@ -68,6 +68,9 @@ internal sealed class RegionFeed(Region region, ulong appliedIndex, ReadProgress
         // The peer has installed a snapshot, or has restarted.
         if (batch.After != AppliedIndex)
             return FeedErrors.NotLeader(Region.Id);
+        // An ingestion has no writes. Subscribers find its rows when they catch up.
+        if (batch.Region.Erasures.Any(e => e.IngestedTs != 0 && !Region.Erasures.Contains(e)))
+            return FeedErrors.Congested(Region.Id);
 
         Region = batch.Region;
         AppliedIndex = batch.AppliedIndex;

@@ -51,6 +51,10 @@ internal sealed class RowReader(IDataSnapshot? snapshot, APIVersion mode) : IDis
         return row;
     }
 
+    /// <summary>Returns whether a read at a timestamp finds the put that was committed at another one.</summary>
+    public bool IsValueAt(ReadOnlySpan<byte> key, ulong commitTs, ulong readTs) =>
+        Versions.FindPut(key, readTs, readTs)?.CommitTs == commitTs;
+
     public RawValue DecodeRaw(ReadOnlySpan<byte> key, ReadOnlySpan<byte> stored) => RawValue.Decode(mode, key, stored);
 
     public Row RawPut(ReadOnlySpan<byte> key, RawValue value, RowShape shape)

@@ -83,6 +83,13 @@ public sealed class PeerRequests : IReplicatedRegion
         }
     }
 
+    /// <inheritdoc cref="TxnScheduler.TakeTimestampAbove"/>
+    internal ulong? TakeTimestampAbove(ulong minimum, TimeSpan now)
+    {
+        Scheduler.CommitAbove(Reads.Progress.EndIdle());
+        return Scheduler.TakeTimestampAbove(minimum, now);
+    }
+
     public void Tick(TimeSpan now)
     {
         Reads.FailExpired(now);
@@ -126,7 +133,7 @@ public sealed class PeerRequests : IReplicatedRegion
         if (effects.Count > 0 && effects.Any(e => e is ApplyEffect.Merged))
             Scheduler.Merged();
         var hasAppliedAll = _raft.HasAppliedInTerm && _replica.AppliedIndex == _raft.CommittedIndex;
-        Scheduler.Applied(isSplit, hasAppliedAll ? locks : null);
+        Scheduler.Applied(_replica.AppliedIndex, isSplit, hasAppliedAll ? locks : null);
         Reads.OnApplied(now);
     }
 

@@ -1,5 +1,6 @@
 using Google.Protobuf;
 using TiKvActors.Protocol.Commands;
+using TiKvActors.Protocol.Metapb;
 using TiKvActors.Protocol.RaftCmdpb;
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Raft;
@@ -98,15 +99,18 @@ internal sealed class Proposer(Replica replica, RaftNode raft, TxnScheduler sche
     }
 
     /// <summary>Proposes to ingest the files of an upload, which this peer must have.</summary>
-    public ProposeResult ProposeIngestion(UploadRequest request, ImportedFiles files)
+    /// <param name="ingestion">What watchers are told; null if an import has closed the region.</param>
+    public ProposeResult ProposeIngestion(UploadRequest request, ImportedFiles files, Erasure? ingestion)
     {
         scheduler.NoteUnknownWrites(request.CommitTs);
         var command = new RaftCmdRequest
         {
             Header = replica.CommandHeader(),
-            AdminRequest = new AdminRequest { CmdType = AdminCmdType.IngestFiles },
+            AdminRequest = new AdminRequest { CmdType = AdminCmdType.IngestFiles, Ingestion = ingestion },
         };
         var result = raft.Propose(RaftCommandCodec.Encode(command), requiredTerm: files.Term, files.ToByteString());
+        if (result.Accepted && ingestion is not null)
+            scheduler.NoteIngestion(result.Index);
         Track(result, [request], 0);
         return result;
     }

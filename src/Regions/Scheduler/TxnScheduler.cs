@@ -41,6 +41,9 @@ public sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig co
     private readonly PendingErasures _erasures = new();
     private TxnOutput? _output;
 
+    /// <summary>The last entry that ingests rows into the open region; 0 once it is applied.</summary>
+    private ulong _ingestionIndex;
+
     private sealed class LatchedState
     {
         /// <summary>The term in which the keys were read.</summary>
@@ -267,6 +270,27 @@ public sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig co
     /// <inheritdoc cref="CommitTimestamps.NoteUnknownWrites"/>
     public void NoteUnknownWrites(ulong commitTs) => _timestamps.NoteUnknownWrites(commitTs);
 
+    /// <summary>
+    /// Chooses the timestamp at which watchers see an ingestion. It is above all earlier reads, and below all commit
+    /// timestamps that this leader chooses later. The caller proposes at once, and calls <see cref="NoteIngestion"/>.
+    /// </summary>
+    /// <returns>Null if PD has to issue a timestamp first. It is asked for one.</returns>
+    public ulong? TakeTimestampAbove(ulong minimum, TimeSpan now)
+    {
+        if (_timestamps.HighestReadTs(region.Term, now) is not { } highestReadTs)
+        {
+            Out.WantsTimestamp = true;
+            return null;
+        }
+
+        var timestamp = Math.Max(minimum, highestReadTs) + 1;
+        _timestamps.NoteRead(timestamp);
+        return timestamp;
+    }
+
+    /// <summary>Makes reads and the safe timestamp wait until the entry of an ingestion is applied.</summary>
+    public void NoteIngestion(ulong index) => _ingestionIndex = index;
+
     /// <returns>False if the step has to be proposed.</returns>
     private bool KeepInMemory(LatchedStep.Write write) =>
         write.Pessimistic.Count > 0
@@ -483,6 +507,7 @@ public sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig co
         ForgetLockWaits();
         _timestampWaits.TakeAll();
         _erasures.Clear();
+        _ingestionIndex = 0;
         return requests;
     }
 
@@ -503,6 +528,7 @@ public sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig co
     public void BeginRead(ReadRequest read)
     {
         _timestamps.NoteRead(read.ReadTs);
+        read.MinAppliedIndex = Math.Max(read.MinAppliedIndex, _ingestionIndex);
         if (_timestamps.VisibleTo(read).Any(c => c.MinAppliedIndex == 0))
             region.ProposeOpenBatch();
         foreach (var commit in _timestamps.VisibleTo(read))
@@ -541,7 +567,8 @@ public sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig co
     public void CommitAbove(ulong timestamp) => _timestamps.NoteRead(timestamp);
 
     /// <inheritdoc cref="CommitTimestamps.Resolve"/>
-    public ulong? Resolve(ulong timestamp) => _erasures.IsEmpty ? _timestamps.Resolve(timestamp) : null;
+    public ulong? Resolve(ulong timestamp) =>
+        _erasures.IsEmpty && _ingestionIndex == 0 ? _timestamps.Resolve(timestamp) : null;
 
     // ---- locks
 
@@ -629,14 +656,17 @@ public sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig co
     }
 
     /// <summary>Notes that entries were applied, after the steps in them have ended.</summary>
+    /// <param name="index">The last of these entries.</param>
     /// <param name="isSplit">
     /// True if one of them has split the region. The locks of the other parts are no longer known here.
     /// </param>
     /// <param name="locks">
     /// The number of locks in the region's rows; null if it is not known, or if further writes are committed.
     /// </param>
-    public void Applied(bool isSplit, int? locks)
+    public void Applied(ulong index, bool isSplit, int? locks)
     {
+        if (index >= _ingestionIndex)
+            _ingestionIndex = 0;
         if (isSplit)
         {
             _ownLocks.Clear();

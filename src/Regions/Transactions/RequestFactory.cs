@@ -187,6 +187,9 @@ public sealed class RequestFactory(MonotonicClock clock, PdTime pdTime, Func<Pin
                 Of<ExportRowsRequest>(KeyKind.Unknown, ExportRows.Check, (m, at) =>
                     new ExportRows(m, at.Deadline, at.Scope, at.Pins?.Invoke())
                 ),
+                Of<Protocol.ImportSstpb.DuplicateDetectRequest>(KeyKind.Unknown, FindDuplicates.Check, (m, at) =>
+                    new FindDuplicates(m, at.Deadline, at.Scope)
+                ),
                 Of<FenceRegionRequest>(KeyKind.Unknown, FenceRegion.Check, (m, at) =>
                     new FenceRegion(m, at.Deadline, at.Scope)
                 ),

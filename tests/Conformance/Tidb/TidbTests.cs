@@ -1,6 +1,5 @@
 using System.Text;
 using MySqlConnector;
-using TiKvActors.Regions.Coprocessor;
 using TiKvActors.Regions.Coprocessor.Expressions;
 using TiKvActors.Regions.Coprocessor.Jobs;
 using TiKvActors.Regions.Coprocessor.Types;
@@ -23,7 +22,7 @@ public sealed class TidbTests(TidbServer tidb, ITestOutputHelper print) : IClass
     private readonly List<RecordedRequest> _recorded = [];
     private readonly Dictionary<string, int> _recordedFeatures = [];
 
-    private static string Reset => $"{TidbSetup.Script()}DROP TABLE IF EXISTS letters, large";
+    private static string Reset => $"{PushDown.On}DROP TABLE IF EXISTS letters, large, imported";
 
     private static bool IsRecording => Environment.GetEnvironmentVariable("TKV_REWRITE") == "1";
 
@@ -100,6 +99,26 @@ public sealed class TidbTests(TidbServer tidb, ITestOutputHelper print) : IClass
     }
 
     [TidbFact]
+    public async Task Table_is_imported_and_unique_indexes_find_their_duplicates()
+    {
+        await using var sql = await tidb.ConnectAsync(Reset);
+        await sql.ExecuteAsync(
+            """
+            CREATE TABLE imported (id INT PRIMARY KEY, k INT, KEY (k));
+            IMPORT INTO imported FROM SELECT 1, 7 UNION SELECT 2, 7 UNION SELECT 3, 8;
+            CREATE UNIQUE INDEX pair ON imported (k, id);
+            ADMIN CHECK TABLE imported
+            """
+        );
+        Assert.Equal(["1", "2"], await sql.QueryAsync("SELECT id FROM imported FORCE INDEX (pair) WHERE k = 7"));
+
+        var duplicate = await Assert.ThrowsAsync<MySqlException>(() =>
+            sql.ExecuteAsync("CREATE UNIQUE INDEX single ON imported (k)")
+        );
+        Assert.Equal(MySqlErrorCode.DuplicateKeyEntry, duplicate.ErrorCode);
+    }
+
+    [TidbFact]
     public async Task All_characters_have_the_weights_that_TiDB_gives_them()
     {
         await using var sql = await tidb.ConnectAsync(Reset);
@@ -139,7 +158,7 @@ public sealed class TidbTests(TidbServer tidb, ITestOutputHelper print) : IClass
     private async Task CompareTableAsync(RandomSql random)
     {
         await using var sql = await tidb.ConnectAsync(
-            $"{TidbSetup.Script()}{string.Join(';', random.Create())}; {random.Settings}"
+            $"{PushDown.On}{string.Join(';', random.Create())}; {random.Settings}"
         );
         await CheckScansAsync(sql, random);
         var pushed = new List<(string Query, Answer Answer, List<Protocol.Coprocessorpb.Request> Requests)>();
@@ -148,7 +167,7 @@ public sealed class TidbTests(TidbServer tidb, ITestOutputHelper print) : IClass
             pushed.Add((query, await AskAsync(sql, random.Settings, query), tidb.Wiretap.Take()));
 
         var settings = $"{random.Settings}; {OracleSettings}";
-        await sql.ExecuteAsync(TidbSetup.Script(scansOnly: true) + settings);
+        await sql.ExecuteAsync(PushDown.Off + settings);
         foreach (var (query, ours, requests) in pushed)
         {
             var (verdict, details) = await Verdict.OfAsync(query, ours, other => AskAsync(sql, settings, other));

@@ -20,6 +20,20 @@ public sealed class TenantTests(SecuredCluster cluster)
     private static readonly ByteString _value = ByteString.CopyFromUtf8("v");
 
     [Fact]
+    public async Task TiDB_with_the_certificate_of_a_user_is_told_which_one_it_needs()
+    {
+        var etcd = new Protocol.Etcdserverpb.KV.KVClient(cluster.Channel("admin", Ports.Pd));
+        var registration = new Protocol.Etcdserverpb.PutRequest
+        {
+            Key = ByteString.CopyFromUtf8("/tidb/server/info/1"),
+        };
+
+        var refusal = await Assert.ThrowsAsync<RpcException>(async () => await etcd.PutAsync(registration));
+
+        Assert.Contains("tkv cert create node", refusal.Status.Detail);
+    }
+
+    [Fact]
     public async Task Tenant_uses_its_own_keyspace_and_no_other()
     {
         var own = cluster.Client("shop", "shop");

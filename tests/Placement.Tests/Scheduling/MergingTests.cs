@@ -50,6 +50,24 @@ public sealed class MergingTests
         Assert.Single(cluster.RegionIds);
     }
 
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void Paused_range_is_neither_merged_nor_balanced_until_its_pause_ends(bool isResumed)
+    {
+        var cluster = new SimulatedCluster($"{ThreeStores} region 1 2 3 times=30", _atOnce);
+        var pause = new PausedRange { Id = "index", TtlSeconds = 300 };
+        cluster.Ask<PauseRangesResponse>(new PauseRangesRequest { Header = cluster.Header, Pause = pause });
+        cluster.Run(TimeSpan.FromMinutes(2));
+        Assert.Equal(0, cluster.Steps);
+        Assert.Contains("TiDB is writing an index", Why(cluster, 0));
+
+        if (isResumed)
+            cluster.Ask<PauseRangesResponse>(new PauseRangesRequest { Header = cluster.Header, Resume = { pause.Id } });
+        cluster.Run(TimeSpan.FromMinutes(isResumed ? 2 : 5));
+        Assert.True(cluster.RegionIds.Length < 30);
+    }
+
     [Fact]
     public void Merge_that_was_rolled_back_is_not_tried_again_at_once()
     {

@@ -20,18 +20,8 @@ public sealed class JobTests
     };
 
     [Fact]
-    public void Unknown_function_is_refused_with_the_command_that_blacklists_it()
-    {
-        Assert.Matches(
-            "Tan.*tkv tidb init-sql",
-            Assert.Throws<RefusalException>(() => Filter(ScalarFuncSig.Tan, depth: 1)).Message
-        );
-        var script = TidbSetup.Script();
-        Assert.Contains("'minus.plusvectorfloat32'", script);
-        Assert.All(["'sin'", "'cast'", "'cast.castintasreal'", "'like", "'eq'", "'count'"], name =>
-            Assert.DoesNotContain(name, script)
-        );
-    }
+    public void Unknown_function_is_refused_by_its_name() =>
+        Assert.Contains("Tan", Assert.Throws<RefusalException>(() => Filter(ScalarFuncSig.Tan, depth: 1)).Message);
 
     [Fact]
     public void Deepest_plan_fits_into_a_small_stack_and_a_deeper_one_is_refused()

@@ -173,7 +173,7 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
         _factory = new RequestFactory(Clock, new PdTime(Clock));
         Journal = new SimJournal(this, JournalDisk);
         var hashes = new ReplicaHashes(Engine, Cluster.Mode, Clock);
-        Feeds = Cluster.Profile.HasWatchers ? new SimFeeds(this) : null;
+        Feeds = Cluster.Profile.HasFeeds ? new SimFeeds(this) : null;
         _appliers = [.. Enumerable.Range(0, 2).Select(_ => NewApplier(hashes))];
         _offers = new SnapshotOffers<SimPeer>(
             Engine,

@@ -59,7 +59,7 @@ internal sealed class StoreCluster
         ApplyBatchBytes = Settings.ApplyBatchBytes;
         Snapshots = new SnapshotSettings(world.Pick([1, 4]), Timeout * world.Pick([0.5, 2, 6]));
         ChunkBytes = world.Pick([60, 200, 1 << 20]);
-        Mode = profile.HasWatchers ? APIVersion.V2 : world.Pick([APIVersion.V2, APIVersion.V1]);
+        Mode = profile.HasFeeds ? APIVersion.V2 : world.Pick([APIVersion.V2, APIVersion.V1]);
         Pd = new SimPd(this);
         Network = new StoreNetwork(this);
         Hits = new FaultPlan(this);
@@ -124,6 +124,8 @@ internal sealed class StoreCluster
             new GarbageRun(this).Start();
         Imports = profile.HasImports ? new ImportRun(this) : null;
         Imports?.Start();
+        Ingestions = profile.HasIngestions ? new IngestionRun(this) : null;
+        Ingestions?.Start();
         Watches?.Start();
     }
 
@@ -144,7 +146,7 @@ internal sealed class StoreCluster
     public Region FirstRegion { get; }
     public KeySpace Keys { get; }
     public ImportRun? Imports { get; }
-
+    public IngestionRun? Ingestions { get; }
     public WatchRun? Watches { get; }
     public Dictionary<ulong, PeerConfig> PeerConfigs { get; } = [];
     public List<SimStore> Stores { get; } = [];

@@ -46,8 +46,13 @@ internal sealed record StoreProfile
     /// <summary>Whether the run has an <see cref="ImportRun"/>.</summary>
     public bool HasImports { get; init; }
 
+    /// <summary>Whether the run has an <see cref="IngestionRun"/>.</summary>
+    public bool HasIngestions { get; init; }
+
     /// <summary>Whether the run has a <see cref="WatchRun"/>.</summary>
     public bool HasWatchers { get; init; }
+
+    public bool HasFeeds => HasWatchers || HasIngestions;
 
     /// <summary>Whether the stores are in <see cref="SimSites"/>, along which the network is partitioned.</summary>
     public bool HasSites { get; init; }
@@ -196,6 +201,16 @@ internal sealed record StoreProfile
             HasImports = true,
             MergeWeight = 8,
             FaultInterval = 0.6,
+            ThinkTime = 4,
+        },
+        new()
+        {
+            Name = "merges-ingestions",
+            NeedsName = true,
+            HasIngestions = true,
+            MergeWeight = 6,
+            TransferWeight = 3,
+            FaultInterval = 1.5,
             ThinkTime = 4,
         },
         new()

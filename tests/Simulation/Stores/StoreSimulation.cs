@@ -90,6 +90,14 @@ internal sealed class StoreSimulation
             _cluster.TransactionClients.All(c => c.IsDone)
         );
         RunUntil("the last import ends", () => _cluster.Imports?.IsDone != false);
+        if (_cluster.Ingestions is { } ingestions)
+        {
+            RunUntil("the last ingestion ends", () => ingestions.IsDone);
+            var now = _cluster.Pd.NextTimestamp(1);
+            RunUntil("the watch of the ingestions catches up", () => ingestions.HasReached(now));
+            ingestions.Check();
+        }
+
         if (_cluster.Watches is { } watches)
         {
             var now = _cluster.Pd.NextTimestamp(1);

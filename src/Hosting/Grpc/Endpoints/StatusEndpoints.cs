@@ -10,6 +10,9 @@ namespace TiKvActors.Hosting.Grpc.Endpoints;
 /// <summary>Serves the endpoints of a store's status port.</summary>
 internal static class StatusEndpoints
 {
+    private const string NoSetConfig =
+        "SET CONFIG is not supported for stores: change the node's configuration, and restart it";
+
     public static void Map(IEndpointRouteBuilder routes, NodeActors actors)
     {
         routes.MapGet("/status", () => actors.Node.Health is null ? NotServing() : Results.Ok());
@@ -18,6 +21,7 @@ internal static class StatusEndpoints
                 ? Results.Text(Settings(actors.System, mode) + "\n", ConfigJson.ContentType)
                 : NotServing()
         );
+        routes.MapPost("/config", () => Results.Text(NoSetConfig, statusCode: StatusCodes.Status400BadRequest));
         actors.System.Settings.Setup.Get<StatusEndpointsSetup>().Value?.Map(routes);
     }
 
@@ -33,6 +37,15 @@ internal static class StatusEndpoints
                 {
                     ["api-version"] = mode == APIVersion.V2 ? 2 : 1,
                     ["enable-ttl"] = mode != APIVersion.V1,
+                }
+            ),
+            (
+                "coprocessor",
+                new Dictionary<string, object>
+                {
+                    // TiDB makes the regions of a new index this large. So they get the size that splits would give them.
+                    ["region-split-size"] = $"{region.GetByteSize("split-size") / 2}B",
+                    ["region-split-keys"] = region.GetLong("split-keys") / 2,
                 }
             ),
             (

@@ -1,6 +1,8 @@
 using Grpc.Core;
+using TiKvActors.Hosting.Grpc.Guards;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Etcdserverpb;
+using TiKvActors.Regions.Access;
 
 namespace TiKvActors.Hosting.Grpc.Services;
 
@@ -17,6 +19,7 @@ internal sealed class EtcdKvService(EtcdCalls calls, SafePointKey safePoint) : K
 
     public override async Task<PutResponse> Put(PutRequest request, ServerCallContext context)
     {
+        RefuseTidbThatCannotServe(request, context);
         if (SavedSafePoint.IsWrittenBy(request))
             return await safePoint.WriteAsync(request, await calls.HeaderAsync(context.CancellationToken), context);
         var answer = await ExecuteAsync(new RequestOp { RequestPut = request }, context);
@@ -40,6 +43,21 @@ internal sealed class EtcdKvService(EtcdCalls calls, SafePointKey safePoint) : K
         {
             Header = (await calls.AskAsync(new EtcdRequest { Compact = request }, context.CancellationToken)).Header,
         };
+
+    /// <summary>
+    /// Stops a TiDB at its start if its certificate is only for clients. TiDB also serves with that certificate, and some
+    /// statements would wait forever for a connection to its own status port.
+    /// </summary>
+    private static void RefuseTidbThatCannotServe(PutRequest request, ServerCallContext context)
+    {
+        var isRegistration = request.Key.Span.IndexOf("/tidb/server/info/"u8) >= 0;
+        if (isRegistration && Callers.Of(context.GetHttpContext()).Kind == CallerKind.User)
+            throw RpcErrors.Of(
+                StatusCode.FailedPrecondition,
+                "TiDB needs a certificate that is also valid for servers: "
+                    + "tkv cert create node NAME --host TIDB-ADDRESS"
+            );
+    }
 
     private Task<EtcdResponse> ExecuteAsync(RequestOp operation, ServerCallContext context) =>
         calls.AskAsync(new EtcdRequest { Operation = operation }, context.CancellationToken);

@@ -1,9 +1,7 @@
-using System.Buffers;
 using System.IO.Pipelines;
 using System.Net;
 using System.Threading.Channels;
 using Microsoft.AspNetCore.Connections;
-using Microsoft.AspNetCore.Connections.Features;
 using Microsoft.AspNetCore.Http.Features;
 using TiKvActors.Actors.Workarounds;
 
@@ -15,14 +13,11 @@ namespace TiKvActors.Hosting.Grpc.Web;
 /// connection that doesn't begin as HTTP/2 is passed on to the second endpoint, for HTTP/1.1, whose listener is this
 /// class.
 /// </summary>
-/// <param name="firstBytesTimeout">How long a new connection may stay silent.</param>
-internal sealed class CleartextProtocols(TimeSpan firstBytesTimeout)
+internal sealed class CleartextProtocols
     : IConnectionListenerFactory,
         IConnectionListenerFactorySelector,
         IConnectionListener
 {
-    private static readonly byte[] _preface = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"u8.ToArray();
-
     // Unbounded, because Kestrel accepts each connection at once.
     private readonly Channel<ConnectionContext> _http1 = Channel.CreateUnbounded<ConnectionContext>();
 
@@ -49,7 +44,7 @@ internal sealed class CleartextProtocols(TimeSpan firstBytesTimeout)
     public ConnectionDelegate Middleware(ConnectionDelegate http2) =>
         async connection =>
         {
-            switch (await BeginsAsHttp2Async(connection))
+            switch (await Http2Preface.BeginsAsync(connection))
             {
                 case true:
                     connection.Transport = IdleResets.Ignore(connection.Transport);
@@ -63,45 +58,6 @@ internal sealed class CleartextProtocols(TimeSpan firstBytesTimeout)
                     break;
             }
         };
-
-    /// <returns>Null if the connection has ended, or stayed silent for too long.</returns>
-    private async Task<bool?> BeginsAsHttp2Async(ConnectionContext connection)
-    {
-        var stopping = connection.Features.Get<IConnectionLifetimeNotificationFeature>()?.ConnectionClosedRequested
-            ?? default;
-        using var end = CancellationTokenSource.CreateLinkedTokenSource(connection.ConnectionClosed, stopping);
-        end.CancelAfter(firstBytesTimeout);
-        var input = connection.Transport.Input;
-        try
-        {
-            long examined = 0;
-            while (true)
-            {
-                var result = await input.ReadAsync(end.Token);
-                var begin = result.Buffer.Slice(0, Math.Min(result.Buffer.Length, _preface.Length));
-                var isHttp2 = begin.Length == 0 ? null : Compare(begin);
-                // Once the protocol is known, mark the new bytes as not examined, so that the next reader gets them at
-                // once.
-                var upTo = isHttp2 is null ? result.Buffer.End : result.Buffer.GetPosition(examined);
-                examined = result.Buffer.Length;
-                input.AdvanceTo(result.Buffer.Start, upTo);
-                if (isHttp2 is not null || result.IsCompleted)
-                    return isHttp2;
-            }
-        }
-        catch (Exception e) when (e is OperationCanceledException or IOException)
-        {
-            return null;
-        }
-    }
-
-    /// <returns>Null if more bytes are needed.</returns>
-    private static bool? Compare(ReadOnlySequence<byte> begin)
-    {
-        if (!begin.ToArray().AsSpan().SequenceEqual(_preface.AsSpan(0, (int)begin.Length)))
-            return false;
-        return begin.Length == _preface.Length ? true : null;
-    }
 
     private sealed class Http1EndPoint : EndPoint
     {

@@ -1,8 +1,10 @@
 using System.Globalization;
 using System.Net;
+using System.Net.Security;
 using System.Net.Sockets;
 using Akka.Configuration;
 using Microsoft.AspNetCore.Builder;
+using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Hosting;
 using Microsoft.AspNetCore.Server.Kestrel.Core;
 using Microsoft.AspNetCore.Server.Kestrel.Core.Features;
@@ -32,7 +34,10 @@ internal static class WebServer
         return builder;
     }
 
-    /// <summary>Makes a port speak TLS, with the version of HTTP that a client chooses.</summary>
+    /// <summary>
+    /// Makes a port speak TLS. A client that offers both versions of HTTP gets HTTP/1.1, because only that can have
+    /// <see cref="ZeroEscapes"/>. Some gRPC clients offer both, and then speak HTTP/2 anyway: the first bytes decide.
+    /// </summary>
     /// <param name="access">Is told of the clients' certificates; null if the port checks no access.</param>
     /// <param name="report">
     /// Called, on any thread, when changed files cannot be used. The former certificates stay in use.
@@ -49,41 +54,41 @@ internal static class WebServer
         {
             options.Protocols = HttpProtocols.Http1AndHttp2;
             options.UseHttps(
-                new TlsHandshakeCallbackOptions
-                {
-                    OnConnection = handshake =>
-                        new(
-                            files.ForHandshake(
-                                (certificate, peer, isOfNode) =>
-                                {
-                                    var caller = Callers.Of(certificate, isOfNode, handshake.Connection.RemoteEndPoint);
-                                    handshake.Connection.Features.Set(caller);
-                                    handshake.Connection.Features.Set(peer);
-                                    access?.NoteCertificate(caller, certificate);
-                                }
-                            )
-                        ),
-                }
+                new TlsHandshakeCallbackOptions { OnConnection = handshake => new(OptionsFor(handshake.Connection)) }
             );
-            options.Use(next =>
-                connection =>
-                {
-                    if (
-                        connection
-                            .Features.Get<ITlsApplicationProtocolFeature>()
-                            ?.ApplicationProtocol.Span.SequenceEqual("h2"u8) == true
-                    )
-                        connection.Transport = IdleResets.Ignore(connection.Transport);
-                    else
-                        connection.Transport = ZeroEscapes.Allow(connection.Transport);
-                    var serving = next(connection);
-                    _ = connection
-                        .Features.Get<PeerCertificate>()
-                        ?.CloseWhenUntrustedAsync(files.ReloadIfChanged, connection.Abort, serving);
-                    return serving;
-                }
-            );
+            options.Use(next => connection => ServeAsync(connection, next));
         };
+
+        SslServerAuthenticationOptions OptionsFor(ConnectionContext connection)
+        {
+            var tls = files.ForHandshake(
+                (certificate, peer, isOfNode) =>
+                {
+                    var caller = Callers.Of(certificate, isOfNode, connection.RemoteEndPoint);
+                    connection.Features.Set(caller);
+                    connection.Features.Set(peer);
+                    access?.NoteCertificate(caller, certificate);
+                }
+            );
+            tls.ApplicationProtocols = [SslApplicationProtocol.Http11, SslApplicationProtocol.Http2];
+            return tls;
+        }
+
+        async Task ServeAsync(ConnectionContext connection, ConnectionDelegate next)
+        {
+            if (await Http2Preface.BeginsAsync(connection) is not { } isHttp2)
+                return;
+            var protocol = isHttp2 ? SslApplicationProtocol.Http2 : SslApplicationProtocol.Http11;
+            connection.Features.Set<ITlsApplicationProtocolFeature>(new SpokenProtocol(protocol.Protocol));
+            connection.Transport = isHttp2
+                ? IdleResets.Ignore(connection.Transport)
+                : ZeroEscapes.Allow(connection.Transport);
+            var serving = next(connection);
+            _ = connection
+                .Features.Get<PeerCertificate>()
+                ?.CloseWhenUntrustedAsync(files.ReloadIfChanged, connection.Abort, serving);
+            await serving;
+        }
     }
 
     /// <param name="host">An address, a name, or the path of a Unix socket, which needs no port.</param>
@@ -163,4 +168,6 @@ internal static class WebServer
 
         public Task StopAsync(CancellationToken cancellationToken) => Task.CompletedTask;
     }
+
+    private sealed record SpokenProtocol(ReadOnlyMemory<byte> ApplicationProtocol) : ITlsApplicationProtocolFeature;
 }

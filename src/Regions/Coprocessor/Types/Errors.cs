@@ -42,15 +42,11 @@ internal sealed class SqlException(SqlError code, string message) : Exception(me
 /// <summary>A request is malformed, or asks for something that isn't implemented exactly.</summary>
 internal sealed class RefusalException(string message) : Exception(message)
 {
-    /// <summary>The advice for what the normal blacklist can't keep from the stores.</summary>
-    public const string UseScansOnly =
-        "let TiDB evaluate everything, by the statements that 'tkv tidb init-sql --scans-only' prints";
+    public const string LeaveToTidb =
+        "let TiDB evaluate the function itself, by a row in mysql.expr_pushdown_blacklist";
 
     public static RefusalException Malformed(string what) => new($"malformed plan or row: {what}");
 
     public static RefusalException Unsupported(string what) =>
-        new(
-            $"the store does not implement {what}: "
-                + "run the statements that 'tkv tidb init-sql' prints on every TiDB server"
-        );
+        new($"the store does not implement {what}, which TiDB 8.5 never asks for");
 }

@@ -118,7 +118,7 @@ internal sealed class Session(DAGRequest request)
         _work += work;
         if (_work > MaxWorkPerRow)
             throw new RefusalException(
-                $"the expressions need too much memory or time for one row: {RefusalException.UseScansOnly}"
+                $"the expressions need too much memory or time for one row: {RefusalException.LeaveToTidb}"
             );
     }
 

@@ -47,6 +47,7 @@ public sealed class RequestKind
         Read<Protocol.Coprocessorpb.Request>("coprocessor", m => (m.Ranges.FirstOrDefault()?.Start, m.StartTs)),
         Read<ExportRowsRequest>("export_rows", m => (m.StartKey, m.Version)),
         Write<ImportRowsRequest>("import_rows", m => (null, m.ImportId)),
+        Read<Protocol.ImportSstpb.DuplicateDetectRequest>("duplicate_detect", m => (m.StartKey, 0)),
         Write<FenceRegionRequest>("fence_region", _ => default),
     ];
 

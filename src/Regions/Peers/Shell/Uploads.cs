@@ -1,5 +1,6 @@
 using TiKvActors.Protocol.Errorpb;
 using TiKvActors.Protocol.Errors;
+using TiKvActors.Protocol.Metapb;
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Raft;
 using TiKvActors.Storage;
@@ -121,7 +122,7 @@ internal sealed class Uploads(PeerContext context, Peer peer, EntryFiles entryFi
     {
         try
         {
-            upload.LastKey = request.WriteTo(upload.Builder, upload.Region, upload.LastKey);
+            request.WriteTo(upload.Builder, upload.Region, upload.Keys);
             return new PartWritten(upload, request.Part.IsLast ? upload.Builder.Complete() : null, null);
         }
         catch (Exception e) when (e is InvalidDataException or IOException or DamagedFileException || DiskErrors.Is(e))
@@ -193,8 +194,17 @@ internal sealed class Uploads(PeerContext context, Peer peer, EntryFiles entryFi
             return;
         }
 
+        Erasure? ingestion = null;
+        if (upload.Request!.IsToOpenRegion)
+        {
+            // Without a timestamp from PD, the next tick tries again.
+            if (peer.Requests.TakeTimestampAbove(upload.CommitTs, context.Clock.Now) is not { } timestamp)
+                return;
+            ingestion = Erasures.OfIngestion(upload.Keys, upload.CommitTs, timestamp);
+        }
+
         _uploads.Remove(upload);
-        var result = peer.Requests.Proposer.ProposeIngestion(upload.Request!, files);
+        var result = peer.Requests.Proposer.ProposeIngestion(upload.Request, files, ingestion);
         if (result.Accepted)
             entryFiles.NoteEntry(files, result.Index);
     }
@@ -217,18 +227,18 @@ internal sealed class Uploads(PeerContext context, Peer peer, EntryFiles entryFi
 
     private static Error Lost(string why) => RegionErrors.StaleCommand($"the upload has to begin again: {why}");
 
-    private sealed class Upload(ulong id, ulong commitTs, Protocol.Metapb.Region region, FileBuilder builder)
+    private sealed class Upload(ulong id, ulong commitTs, Region region, FileBuilder builder)
     {
         public ulong Id => id;
 
         public ulong CommitTs => commitTs;
 
-        public Protocol.Metapb.Region Region => region;
+        public Region Region => region;
 
-        /// <summary>Only the worker uses this and <see cref="LastKey"/>.</summary>
+        /// <summary>Only the worker uses this and <see cref="Keys"/>, until all parts are written.</summary>
         public FileBuilder Builder => builder;
 
-        public byte[] LastKey { get; set; } = [];
+        public UploadedKeys Keys { get; } = new();
 
         public uint NextPart { get; set; }
 

@@ -12,7 +12,7 @@ namespace TiKvActors.Regions.Transactions.Bulk;
 
 /// <summary>
 /// Turns the rows of an import into those that the engine stores. Transactional rows are written as committed, without
-/// locks: their start timestamp is the import's id.
+/// locks: their start timestamp is the import's id or, without an import, their commit timestamp.
 /// </summary>
 internal sealed class ImportEncoder(
     ImportRowsRequest request,
@@ -21,6 +21,7 @@ internal sealed class ImportEncoder(
 )
 {
     private readonly ColumnFamily _rawFamily = RawKeys.Family(request.Space.Cf);
+    private readonly ulong _startTs = request.ImportId != 0 ? request.ImportId : request.CommitTs;
 
     /// <exception cref="InvalidDataException">The row is invalid.</exception>
     public byte[] RegionKeyOf(PackedRow row)
@@ -41,11 +42,11 @@ internal sealed class ImportEncoder(
 
         var shortValue = row.Value.Length <= WriteRecord.MaxShortValueBytes ? ByteString.CopyFrom(row.Value) : null;
         if (shortValue is null)
-            put(ColumnFamily.Default, MvccKeys.Versioned(regionKey, request.ImportId), row.Value);
+            put(ColumnFamily.Default, MvccKeys.Versioned(regionKey, _startTs), row.Value);
         var record = new WriteRecord
         {
             Kind = WriteKind.Put,
-            StartTs = request.ImportId,
+            StartTs = _startTs,
             ShortValue = shortValue,
         };
         put(ColumnFamily.Write, MvccKeys.Versioned(regionKey, request.CommitTs), record.Encode());

@@ -39,13 +39,16 @@ internal sealed class ImportRows(ImportRowsRequest request, TimeSpan deadline, R
 
     public override bool IsImport => true;
 
-    public static string? Check(ImportRowsRequest request, APIVersion mode) =>
-        BulkKeys.CheckSpace(request.Space, mode)
-        ?? (
-            request.CommitTs > request.ImportId && request.CommitTs <= long.MaxValue
-                ? null
-                : "the commit timestamp must be later than the import's id"
-        );
+    public static string? Check(ImportRowsRequest request, APIVersion mode)
+    {
+        if (BulkKeys.CheckSpace(request.Space, mode) is { } problem)
+            return problem;
+        if (request.ImportId == 0 && (request.Upload is null || request.Kind == KeyKind.Raw))
+            return "only an upload of transactional rows needs no import's id";
+        if (request.CommitTs <= request.ImportId || request.CommitTs > long.MaxValue)
+            return "the commit timestamp must be later than the import's id";
+        return null;
+    }
 
     /// <returns>The request, or the reason why its rows are invalid.</returns>
     public static (RegionRequest? Request, string? Refusal) Create(

@@ -9,32 +9,33 @@ using TiKvActors.Storage.Tables;
 
 namespace TiKvActors.Regions.Transactions.Bulk;
 
-/// <summary>A client's request to add rows to an upload, in a region that its import has closed.</summary>
+/// <summary>A client's request to add rows to an upload.</summary>
 internal sealed class UploadRows(ImportRowsRequest request, TimeSpan deadline, RequestScope scope)
     : UploadRequest(request.Context, deadline, request.Upload, request.CommitTs)
 {
-    public override byte[] WriteTo(FileBuilder files, Region region, byte[] after)
+    public override bool IsToOpenRegion => request.ImportId == 0;
+
+    public override void WriteTo(FileBuilder files, Region region, UploadedKeys keys)
     {
+        var onlyEnds = Part is { IsLast: true, Number: > 0 };
         // An applier has to see each row of column family lock.
-        if (request.Rows.IsEmpty || RawKeys.Family(request.Space.Cf) != ColumnFamily.Default)
+        if ((request.Rows.IsEmpty && !onlyEnds) || RawKeys.Family(request.Space.Cf) != ColumnFamily.Default)
             throw new InvalidDataException("each part of an upload needs rows, and only of column family default");
         var encoder = new ImportEncoder(request, scope.Mode, files.Put);
-        var last = after;
         foreach (var row in PackedRow.All(request.Rows.Span))
         {
             var key = encoder.RegionKeyOf(row);
-            if (key.SequenceCompareTo(last) <= 0)
+            if (key.SequenceCompareTo(keys.Last) <= 0)
                 throw new InvalidDataException($"key {KeyText.Brief(row.Key)} is not above the one before it");
             if (!RegionKeys.Contains(region.StartKey.Span, region.EndKey.Span, key))
                 throw new InvalidDataException($"key {KeyText.Brief(row.Key)} is not in region {region.Id}");
             encoder.Put(key, row);
-            last = key;
+            keys.Add(key);
         }
-
-        return last;
     }
 
-    public override Error? CheckOpen(Region region) => ImportFence.CheckClosedBy(region, request.ImportId);
+    public override Error? CheckOpen(Region region) =>
+        IsToOpenRegion ? base.CheckOpen(region) : ImportFence.CheckClosedBy(region, request.ImportId);
 
     public override void Succeed() => scope.Responder.Respond(new ImportRowsResponse());
 

@@ -1,0 +1,17 @@
+using TiKvActors.Protocol.Kvrpcpb;
+
+namespace TiKvActors.Protocol.ImportSstpb;
+
+public sealed partial class DuplicateDetectRequest : IBulkRequest
+{
+    public KeyKind Kind => KeyKind.Transactional;
+}
+
+public sealed partial class DuplicateDetectResponse : IErrorTextResponse
+{
+    string IErrorTextResponse.Error
+    {
+        get => KeyError?.Message ?? "";
+        set => KeyError = new Error { Message = value };
+    }
+}
