@@ -86,7 +86,7 @@ public sealed class GcPolicyTests
 
         void Report(string server, string timestamp)
         {
-            var pair = new Protocol.Etcdserverpb.KeyValue
+            var pair = new Protocol.Mvccpb.KeyValue
             {
                 Key = ByteString.CopyFromUtf8($"/tidb/server/minstartts/{server}"),
                 Value = ByteString.CopyFromUtf8(timestamp),

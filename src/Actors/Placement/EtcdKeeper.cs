@@ -2,7 +2,6 @@ using Akka.Actor;
 using Akka.Event;
 using Akka.Pattern;
 using Akka.Persistence;
-using Google.Protobuf;
 using TiKvActors.Actors.Meta;
 using TiKvActors.Placement.Etcd;
 using TiKvActors.Placement.SafePoints;

@@ -1,6 +1,5 @@
 using Google.Protobuf;
 using TiKvActors.Protocol.Kvrpcpb;
-using TiKvActors.Regions.Coprocessor;
 using TiKvActors.Regions.Coprocessor.Expressions;
 using TiKvActors.Regions.Coprocessor.Jobs;
 using TiKvActors.Regions.Coprocessor.Tipb;
