@@ -1,7 +1,6 @@
 using System.Net;
 using System.Text.Json.Nodes;
 using Google.Protobuf;
-using Google.Protobuf;
 using Grpc.Core;
 using Grpc.Net.Client;
 using TiKvActors.Protocol.Etcdserverpb;

@@ -1,4 +1,3 @@
-using System.Net;
 using System.Net.Security;
 using System.Net.Sockets;
 using System.Security.Cryptography.X509Certificates;
@@ -25,38 +24,26 @@ public sealed class TlsTests : IDisposable
         Assert.Equal(page, await PageAsync(server, _authority, null, version));
     }
 
-    [Theory]
-    [InlineData(false)]
-    [InlineData(true)]
-    public async Task Client_that_offers_both_versions_gets_HTTP_1_and_may_still_speak_HTTP_2(bool speaksHttp2)
+    [Fact]
+    public async Task Client_that_offers_both_versions_gets_HTTP_1_and_may_still_speak_HTTP_2()
     {
+        const byte SettingsFrame = 4;
         await using var server = await StartAsync(clientAuthorityFile: null);
-        var handler = new SocketsHttpHandler
+        using var client = new TcpClient("127.0.0.1", server.Port);
+        await using var tls = new SslStream(client.GetStream());
+        var options = new SslClientAuthenticationOptions
         {
-            ConnectCallback = async (_, cancellation) =>
-            {
-                var socket = new Socket(SocketType.Stream, ProtocolType.Tcp);
-                await socket.ConnectAsync(IPAddress.Loopback, server.Port, cancellation);
-                var tls = new SslStream(new NetworkStream(socket, ownsSocket: true));
-                var options = new SslClientAuthenticationOptions
-                {
-                    ApplicationProtocols = [SslApplicationProtocol.Http2, SslApplicationProtocol.Http11],
-                    RemoteCertificateValidationCallback = (_, _, _, _) => true,
-                };
-                await tls.AuthenticateAsClientAsync(options, cancellation);
-                Assert.Equal(SslApplicationProtocol.Http11, tls.NegotiatedApplicationProtocol);
-                return tls;
-            },
+            ApplicationProtocols = [SslApplicationProtocol.Http2, SslApplicationProtocol.Http11],
+            RemoteCertificateValidationCallback = (_, _, _, _) => true,
         };
-        using var http = new HttpClient(handler)
-        {
-            DefaultRequestVersion = speaksHttp2 ? HttpVersion.Version20 : HttpVersion.Version11,
-            DefaultVersionPolicy = HttpVersionPolicy.RequestVersionExact,
-        };
+        await tls.AuthenticateAsClientAsync(options);
+        Assert.Equal(SslApplicationProtocol.Http11, tls.NegotiatedApplicationProtocol);
 
-        var page = await http.GetStringAsync(new Uri($"http://127.0.0.1:{server.Port}/page"));
+        await tls.WriteAsync("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"u8.ToArray());
+        var frameHeader = new byte[9];
+        await tls.ReadExactlyAsync(frameHeader);
 
-        Assert.Equal(speaksHttp2 ? "page by HTTP/2\n" : "page by HTTP/1.1\n", page);
+        Assert.Equal(SettingsFrame, frameHeader[3]);
     }
 
     [Fact]

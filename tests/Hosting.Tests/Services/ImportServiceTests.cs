@@ -1,3 +1,4 @@
+using System.Net.Http.Json;
 using Google.Protobuf;
 using Grpc.Core;
 using Grpc.Net.Client;
@@ -6,6 +7,7 @@ using TiKvActors.Hosting.Tests.Watches;
 using TiKvActors.Protocol.ImportSstpb;
 using TiKvActors.Protocol.Keys;
 using Context = TiKvActors.Protocol.Kvrpcpb.Context;
+using Pair = TiKvActors.Protocol.ImportSstpb.Pair;
 
 namespace TiKvActors.Hosting.Tests.Services;
 
@@ -26,12 +28,21 @@ public sealed class ImportServiceTests(SharedPlayground cluster) : RowTestBase, 
         await CommitAsync(_client, ("a", "0"));
         _prefix = await KeyInAsync(_client, name, "");
         var start = RegionKeys.FromTxnKey(_prefix);
+        var end = RegionKeys.FromTxnKey(ByteString.CopyFrom(KeyRanges.EndOfPrefix(_prefix.Span)));
+        await PauseSchedulingAsync(name, start, end);
         var found = await Eventually.NotNullAsync(
             async () =>
-                (await _client.Admin.Regions.ListAsync()).FirstOrDefault(r =>
-                    r.Region.StartKey == start && r.Leader is not null
-                ),
-            "PD knows the leader"
+            {
+                var operators = await _client.Admin.Scheduling.ListOperatorsAsync();
+                var regions = await _client.Admin.Regions.ListAsync();
+                return regions.FirstOrDefault(r =>
+                    r.Region.StartKey == start
+                    && r.Region.EndKey == end
+                    && r.Leader is not null
+                    && operators.All(running => running.RegionId != r.Region.Id)
+                );
+            },
+            "the keyspace has a region whose leader stays"
         );
         _leader = new Context
         {
@@ -64,7 +75,7 @@ public sealed class ImportServiceTests(SharedPlayground cluster) : RowTestBase, 
         var ingestion = await Leader.MultiIngestAsync(new() { Context = _leader, Ssts = { meta } });
 
         Assert.Null(ingestion.Error);
-        Assert.Equal(["1", "newer", large], await Task.WhenAll(GetAsync("k1"), GetAsync("k2"), GetAsync("k3")));
+        Assert.Equal(("1", "newer", large), (await GetAsync("k1"), await GetAsync("k2"), await GetAsync("k3")));
         Assert.Equal(["Put k2 newer", "Put k1 1", $"Put k3 {large}"], await watch.CatchUpAsync(_client));
         var again = await Leader.IngestAsync(new() { Context = _leader, Sst = meta });
         Assert.NotNull(again.Error.StaleCommand);
@@ -120,6 +131,34 @@ public sealed class ImportServiceTests(SharedPlayground cluster) : RowTestBase, 
         );
     }
 
+    private async Task PauseSchedulingAsync(string id, ByteString start, ByteString end)
+    {
+        var rule = new
+        {
+            id,
+            labels = new[]
+            {
+                new
+                {
+                    key = "schedule",
+                    value = "deny",
+                    ttl = "1m0s",
+                },
+            },
+            rule_type = "key-range",
+            data = new[]
+            {
+                new { start_key = Convert.ToHexString(start.Span), end_key = Convert.ToHexString(end.Span) },
+            },
+        };
+        using var http = new HttpClient();
+        using var answer = await http.PostAsJsonAsync(
+            $"http://{cluster.Endpoint}/pd/api/v1/config/region-label/rule",
+            rule
+        );
+        answer.EnsureSuccessStatusCode();
+    }
+
     private ByteString KeyOf(string key) => ByteString.CopyFrom([.. _prefix, .. ByteString.CopyFromUtf8(key)]);
 
     private async Task<ulong> TimestampAsync()
@@ -131,7 +170,7 @@ public sealed class ImportServiceTests(SharedPlayground cluster) : RowTestBase, 
     private async Task<string?> GetAsync(string key)
     {
         await using var transaction = await _client.Transactions.BeginAsync();
-        return (await transaction.GetAsync(key))?.ToString();
+        return await transaction.GetStringAsync(key);
     }
 
     private async Task IngestAsync(ulong commitTs, params string[] pairs)
