@@ -46,7 +46,6 @@ public sealed class ServicesTests
     [InlineData("host,callTimeout=0s", "must be positive")]
     [InlineData("host,apiVersion=2", "one of V1, V1Ttl, V2")]
     [InlineData("host,keyspace=a,keyspace=b", "given twice")]
-    [InlineData("host,keyspace=16777216", "the highest id")]
     [InlineData("host,keyspace=", "empty")]
     [InlineData("keyspace=shop", "no endpoint")]
     public void Bad_connection_string_is_refused(string text, string expected)

@@ -4,6 +4,7 @@ using TiKvActors.Backup.Cluster;
 using TiKvActors.Backup.Format;
 using TiKvActors.Client;
 using TiKvActors.Protocol;
+using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
 
 namespace TiKvActors.ClusterSupport;
@@ -105,7 +106,7 @@ public abstract class RowTestBase
     )
     {
         var startTs = await client.Admin.GetTimestampAsync();
-        var context = new Context { ApiVersion = primary[0] == 'x' ? APIVersion.V2 : APIVersion.V1 };
+        var context = new Context { ApiVersion = KeyspaceId.Of(primary.Span) is null ? APIVersion.V1 : APIVersion.V2 };
         Mutation[] mutations =
         [
             new() { Op = Op.Del, Key = primary },

@@ -92,6 +92,27 @@ public sealed class KeyspacesTests
     }
 
     [Fact]
+    public void Ids_end_below_65535_and_higher_ones_of_an_earlier_build_are_ignored()
+    {
+        _pd.Apply(
+            new KeyspaceChanged
+            {
+                Keyspace = new() { Id = 65_533, Name = "low" },
+            }
+        );
+        _pd.Apply(
+            new KeyspaceChanged
+            {
+                Keyspace = new() { Id = 65_536, Name = "high" },
+            }
+        );
+
+        Assert.Equal(65_534u, Create("last").Keyspace.Id);
+        Assert.Contains("all 65535 keyspace ids are in use", Create("more").Header.Error.Message);
+        Assert.Equal(["65533 low Enabled", "65534 last Enabled"], List(from: 1));
+    }
+
+    [Fact]
     public void First_write_in_API_mode_V1_decides_the_kind_of_keys()
     {
         Assert.Equal(ErrorType.InvalidValue, Choose(KeyKind.Raw).Header.Error.Type);

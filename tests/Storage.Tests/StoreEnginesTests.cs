@@ -1,5 +1,7 @@
 using System.Diagnostics;
+using System.Text;
 using TiKvActors.Protocol;
+using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Storage.Engines;
@@ -155,12 +157,57 @@ public sealed class StoreEnginesTests : IDisposable
         Assert.Equal(
             new StoreIdentity
             {
-                FormatVersion = 3,
+                FormatVersion = StoreEngines.FormatVersion,
                 Ident = Ident(),
                 KeyKind = KeyKind.Raw,
                 ClusterVersion = 1,
             },
             StoreDirectory.ReadIdentity(_store.Directory)
+        );
+    }
+
+    [Theory]
+    [InlineData(APIVersion.V2, ColumnFamily.Default, "r\u0001\0\0k", true)]
+    [InlineData(APIVersion.V2, ColumnFamily.Write, "x\u00ff\u00ff\u00ffk", true)]
+    [InlineData(APIVersion.V2, ColumnFamily.Lock, "x\u0001\0\0k", true)]
+    [InlineData(APIVersion.V2, ColumnFamily.Default, "r\0\u00ff\u00ffk", false)]
+    [InlineData(APIVersion.V2, ColumnFamily.Write, "s", false)]
+    [InlineData(APIVersion.V2, ColumnFamily.Write, "y", false)]
+    [InlineData(APIVersion.V1, ColumnFamily.Write, "result", false)]
+    public void Directory_of_format_3_is_refused_and_keeps_its_format_if_it_has_rows_of_a_high_keyspace(
+        APIVersion mode,
+        ColumnFamily family,
+        string key,
+        bool isRefused
+    )
+    {
+        var ident = new StoreIdent(Ident()) { ApiVersion = mode };
+        _store.Reopen().SetIdent(ident);
+        using (var batch = _store.Engines.Data.NewBatch())
+        {
+            batch.Put(family, Memcomparable.Encode(Encoding.Latin1.GetBytes(key)), [0]);
+            _store.Engines.Data.Write(batch);
+        }
+
+        // In the present format, any of these keys is fine.
+        _store.Reopen();
+        _store.Close();
+        WriteIdentityFile(
+            new StoreIdentity
+            {
+                FormatVersion = 3,
+                Ident = ident,
+                ClusterVersion = 1,
+            }
+        );
+
+        if (isRefused)
+            Assert.Throws<HighKeyspaceException>(() => _store.Reopen());
+        else
+            _store.Reopen();
+        Assert.Equal(
+            isRefused ? 3 : StoreEngines.FormatVersion,
+            StoreDirectory.ReadIdentity(_store.Directory)!.FormatVersion
         );
     }
 

@@ -47,9 +47,9 @@ internal sealed record StoreServices
     /// </summary>
     public bool KnowsKeyKind => ApiVersion != APIVersion.V1 || KeyKind != KeyKind.Unknown;
 
-    /// <summary>Returns whether a region key with this first byte is transactional. Otherwise it is raw.</summary>
-    public bool IsTransactional(byte firstByte) =>
-        ApiVersion == APIVersion.V2 ? firstByte != RawKeySpace.RawPrefix : KeyKind == KeyKind.Transactional;
+    /// <summary>Returns whether a region key is transactional. Otherwise it is raw.</summary>
+    public bool IsTransactional(ReadOnlySpan<byte> regionKey) =>
+        ApiVersion == APIVersion.V2 ? !KeyspaceKeys.IsRawRow(regionKey) : KeyKind == KeyKind.Transactional;
 
     public required TikvSettings Settings { get; init; }
 

@@ -176,12 +176,9 @@ public sealed record TikvClientOptions
         {
             null => Protocol.Keys.KeyspaceId.Default,
             "" => throw new InvalidRequestException("Keyspace is empty: give a name or an id, or leave it out"),
-            _ when !Keyspace.All(char.IsAsciiDigit) => null,
-            _ when uint.TryParse(Keyspace, CultureInfo.InvariantCulture, out var id)
+            _ when uint.TryParse(Keyspace, NumberStyles.None, CultureInfo.InvariantCulture, out var id)
                     && id <= Protocol.Keys.KeyspaceId.MaxValue => new(id),
-            _ => throw new InvalidRequestException(
-                $"Keyspace = {Keyspace} is not allowed, the highest id is {Protocol.Keys.KeyspaceId.MaxValue}"
-            ),
+            _ => null,
         };
 
     /// <summary>

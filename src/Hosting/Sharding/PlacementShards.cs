@@ -118,10 +118,15 @@ public sealed class PlacementShards
             || !text.AsSpan(1).ContainsOnlyLowerHex()
         )
             return false;
-        mode = (KeyMode)text[0];
-        keyspace = new KeyspaceId(
-            uint.Parse(text.AsSpan(1, HeadLength - 1), NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture)
+        var id = uint.Parse(
+            text.AsSpan(1, HeadLength - 1),
+            NumberStyles.AllowHexSpecifier,
+            CultureInfo.InvariantCulture
         );
+        if (id > KeyspaceId.MaxValue)
+            return false;
+        mode = (KeyMode)text[0];
+        keyspace = new KeyspaceId(id);
         // Zeros at the end may stand for missing bytes. The key without them is the smallest one in the range.
         start = Convert.FromHexString(text.AsSpan(HeadLength)).AsSpan().TrimEnd((byte)0).ToArray();
         return true;

@@ -51,7 +51,7 @@ internal sealed class KeyspaceService(ClusterInfo cluster, KeyspaceTable keyspac
         }
         else if (keyspaces.New(request.Name, call.Wall / 1000) is not { } created)
         {
-            call.Fail(ErrorType.Unknown, $"all {KeyspaceId.MaxValue + 1} keyspace ids are in use");
+            call.Fail(ErrorType.Unknown, $"all {KeyspaceId.MaxValue} keyspace ids are in use");
         }
         else
         {

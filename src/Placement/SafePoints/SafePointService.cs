@@ -3,7 +3,6 @@ using TiKvActors.Placement.Identity;
 using TiKvActors.Placement.Requests;
 using TiKvActors.Placement.Tables;
 using TiKvActors.Protocol;
-using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Keyspacepb;
 using TiKvActors.Protocol.Pdpb;
 
@@ -147,7 +146,7 @@ internal sealed class SafePointService(
     /// </summary>
     private bool CheckScope(KeyspaceScope? scope, PdCall call, bool advances)
     {
-        if (scope is null || scope.KeyspaceId > KeyspaceId.MaxValue)
+        if (scope is null || scope.KeyspaceId == AllKeyspaces)
             return true;
         if (keyspaces.Find(scope.KeyspaceId) is not { } keyspace)
             call.FailNoKeyspace(scope.KeyspaceId);

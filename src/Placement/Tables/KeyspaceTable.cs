@@ -43,6 +43,9 @@ public sealed class KeyspaceTable
 
     public void Put(KeyspaceMeta keyspace)
     {
+        // An earlier build allowed higher ids. A store that has keys with one doesn't start.
+        if (keyspace.Id > KeyspaceId.MaxValue)
+            return;
         _byId[keyspace.Id] = _byName[keyspace.Name] = keyspace;
         var id = new KeyspaceId(keyspace.Id);
         foreach (
@@ -94,7 +97,8 @@ public sealed class KeyspaceTable
     public KeyspaceMeta? New(string name, long unixSeconds)
     {
         var id = _byId.Keys.Last() + 1;
-        return id > KeyspaceId.MaxValue
+        // The highest id stays unused: TiKV's clients would end its ranges beyond the keys of keyspaces.
+        return id >= KeyspaceId.MaxValue
             ? null
             : new()
             {

@@ -15,8 +15,6 @@ namespace TiKvActors.Protocol.Keys;
 [EditorBrowsable(EditorBrowsableState.Never)]
 public abstract class KeySpace
 {
-    private const int PrefixBytes = 4;
-
     private readonly byte[] _prefix;
     private readonly ByteString _first;
     private readonly ByteString _end;
@@ -28,7 +26,7 @@ public abstract class KeySpace
         Keyspace = keyspace;
         _prefix = apiVersion == APIVersion.V2 ? PrefixOf(mode, keyspace.Value) : [];
         _first = ByteString.CopyFrom(_prefix);
-        _end = apiVersion == APIVersion.V2 ? ByteString.CopyFrom(PrefixAfter(mode, keyspace)) : ByteString.Empty;
+        _end = apiVersion == APIVersion.V2 ? ByteString.CopyFrom(KeyspaceKeys.EndOf(_prefix)) : ByteString.Empty;
     }
 
     public APIVersion ApiVersion { get; }
@@ -50,9 +48,9 @@ public abstract class KeySpace
     {
         if (_prefix.Length == 0)
             return ByteString.CopyFrom(userKey);
-        var key = new byte[PrefixBytes + userKey.Length];
+        var key = new byte[_prefix.Length + userKey.Length];
         _prefix.CopyTo(key, 0);
-        userKey.CopyTo(key.AsSpan(PrefixBytes));
+        userKey.CopyTo(key.AsSpan(_prefix.Length));
         return UnsafeByteOperations.UnsafeWrap(key);
     }
 
@@ -83,7 +81,4 @@ public abstract class KeySpace
 
     private static byte[] PrefixOf(byte mode, uint keyspace) =>
         [mode, (byte)(keyspace >> 16), (byte)(keyspace >> 8), (byte)keyspace];
-
-    private static byte[] PrefixAfter(byte mode, KeyspaceId keyspace) =>
-        keyspace.Value == KeyspaceId.MaxValue ? [(byte)(mode + 1)] : PrefixOf(mode, keyspace.Value + 1);
 }

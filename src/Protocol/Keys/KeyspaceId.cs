@@ -4,12 +4,13 @@ namespace TiKvActors.Protocol.Keys;
 [EditorBrowsable(EditorBrowsableState.Never)]
 public readonly record struct KeyspaceId
 {
-    public const uint MaxValue = 0xFF_FFFF;
+    /// <summary>The highest id. The first of the three bytes is always 0 (see <see cref="KeyspaceKeys"/>).</summary>
+    public const uint MaxValue = 0xFFFF;
 
     /// <summary>The keyspace named DEFAULT, which exists from the start.</summary>
     public static KeyspaceId Default => default;
 
-    /// <exception cref="ArgumentOutOfRangeException">The value needs more than three bytes.</exception>
+    /// <exception cref="ArgumentOutOfRangeException">The value is above <see cref="MaxValue"/>.</exception>
     public KeyspaceId(uint value)
     {
         ArgumentOutOfRangeException.ThrowIfGreaterThan(value, MaxValue);
@@ -22,8 +23,8 @@ public readonly record struct KeyspaceId
     /// Returns the keyspace of a raw or transactional request key of API V2; null if the key has no such prefix.
     /// </summary>
     public static KeyspaceId? Of(ReadOnlySpan<byte> key) =>
-        key is [RawKeySpace.RawPrefix or TxnKeySpace.TxnPrefix, var high, var middle, var low, ..]
-            ? new KeyspaceId((uint)(high << 16 | middle << 8 | low))
+        KeyspaceKeys.KindOf(key) is not null && key is [_, _, var high, var low, ..]
+            ? new KeyspaceId((uint)(high << 8 | low))
             : null;
 
     public override string ToString() => Value.ToString(System.Globalization.CultureInfo.InvariantCulture);

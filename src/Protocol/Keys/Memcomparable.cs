@@ -80,6 +80,15 @@ public static class Memcomparable
         return buffer.AsMemory(0, keyLength);
     }
 
+    /// <summary>Returns the first eight bytes of an encoded key, or all bytes of a shorter key.</summary>
+    public static ReadOnlySpan<byte> FirstBytes(ReadOnlySpan<byte> encoded)
+    {
+        if (encoded.Length < EncodedGroupBytes)
+            return [];
+        var padding = FullGroupMarker - encoded[GroupBytes];
+        return encoded[..Math.Max(0, GroupBytes - padding)];
+    }
+
     private static bool TryMeasure(ReadOnlySpan<byte> encoded, out int keyLength, out int consumed)
     {
         keyLength = 0;

@@ -66,12 +66,11 @@ public sealed class KeyspaceFinder(bool hasKeyspaces)
     /// </summary>
     public KeyspaceFinder Range(ByteString start, ByteString end)
     {
-        const int PrefixBytes = 4;
-        if (Key(start)._isOutside || end.Span.StartsWith(start.Span[..PrefixBytes]))
+        if (Key(start)._isOutside || end.Span.StartsWith(start.Span[..KeyspaceKeys.PrefixBytes]))
             return this;
         // Clients write the beginning of the next keyspace with or without zeros at its end.
-        var next = KeyRanges.EndOfPrefix(start.Span[..PrefixBytes]);
-        _isOutside |= end.Length > PrefixBytes || !end.Span.TrimEnd((byte)0).SequenceEqual(next);
+        var next = KeyspaceKeys.EndOf(start.Span);
+        _isOutside |= !next.StartsWith(end.Span) || next.AsSpan(end.Length).ContainsAnyExcept((byte)0);
         return this;
     }
 

@@ -10,8 +10,8 @@ namespace TiKvActors.Regions.Feeds;
 /// <summary>Checks the keys that a client subscribes to.</summary>
 internal static class SubscribedRange
 {
-    private static readonly ByteString _rawStart = RegionKeys.FromTxnKey(ByteString.CopyFrom(RawKeySpace.RawPrefix));
-    private static readonly ByteString _rawEnd = RegionKeys.FromTxnKey(ByteString.CopyFrom(RawKeySpace.RawPrefix + 1));
+    private static readonly ByteString _rawStart = RegionKeys.FromTxnKey(KeyspaceKeys.Raw.Start);
+    private static readonly ByteString _rawEnd = RegionKeys.FromTxnKey(KeyspaceKeys.Raw.End);
 
     /// <returns>Why a cluster with only one kind of keys refuses a subscription; null if it doesn't.</returns>
     public static string? CheckKind(bool isRaw, KeyKind ofCluster) =>

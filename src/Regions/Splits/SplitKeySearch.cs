@@ -17,14 +17,12 @@ public static class SplitKeySearch
     /// <summary>The number of keys that are considered in each part.</summary>
     private const int CandidatesPerPart = 16;
 
-    /// <param name="isTransactional">
-    /// Returns whether a region key with this first byte is transactional. Otherwise it is raw.
-    /// </param>
+    /// <param name="isTransactional">Returns whether the key of a row is transactional. Otherwise it is raw.</param>
     public static RegionMeasured Run(
         IDataSnapshot snapshot,
         Region region,
         SplitSettings settings,
-        Func<byte, bool> isTransactional
+        Func<ReadOnlySpan<byte>, bool> isTransactional
     )
     {
         // A row counts as at least the size that rows have if both limits are reached together. So one number is enough
@@ -41,7 +39,7 @@ public static class SplitKeySearch
         {
             if (weight >= nextAt)
             {
-                var key = isTransactional(rows.Key[0]) ? rows.KeyWithoutTimestamp : rows.Key;
+                var key = isTransactional(rows.Key) ? rows.KeyWithoutTimestamp : rows.Key;
                 if (passing is null)
                 {
                     passing = ByteString.CopyFrom(key);

@@ -15,8 +15,7 @@ public readonly record struct ExpiryRule(APIVersion Mode, long Before)
     /// can't be decoded.
     /// </summary>
     public long LivesUntil(ReadOnlySpan<byte> regionKey, ReadOnlySpan<byte> stored) =>
-        (Mode != APIVersion.V2 || regionKey is [RawKeySpace.RawPrefix, ..])
-        && RawValue.TryDecode(Mode, stored, out var value)
+        (Mode != APIVersion.V2 || KeyspaceKeys.IsRawRow(regionKey)) && RawValue.TryDecode(Mode, stored, out var value)
             ? value.LivesUntil
             : long.MaxValue;
 

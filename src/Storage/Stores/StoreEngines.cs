@@ -1,5 +1,7 @@
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Common;
+using TiKvActors.Protocol.Keys;
+using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Storage.Data;
 using TiKvActors.Storage.Engines;
@@ -16,9 +18,10 @@ public sealed class StoreEngines : IDisposable
     /// <summary>
     /// The format version of directories that this program writes. It can also read all lower versions. Since version 2
     /// the identity may say which keys the store has, raw or transactional. Since version 3 it has a
-    /// <see cref="ClusterVersion"/>, which covers all later changes of formats.
+    /// <see cref="ClusterVersion"/>, which covers the changes of formats after the first release. Since version 4
+    /// no keyspace has an id above <see cref="KeyspaceId.MaxValue"/>.
     /// </summary>
-    public const uint FormatVersion = 3;
+    public const uint FormatVersion = 4;
 
     /// <summary>The longest timeout that threads support, about 24 days.</summary>
     private static readonly TimeSpan _noTimeout = TimeSpan.FromMilliseconds(int.MaxValue);
@@ -127,6 +130,7 @@ public sealed class StoreEngines : IDisposable
     /// <exception cref="DirectoryInUseException"/>
     /// <exception cref="NewerFormatException"/>
     /// <exception cref="UnsupportedVersionException"/>
+    /// <exception cref="HighKeyspaceException"/>
     /// <exception cref="IdentityMismatchException"/>
     /// <exception cref="CorruptionException"/>
     /// <exception cref="StaleDirectoryException"/>
@@ -149,7 +153,9 @@ public sealed class StoreEngines : IDisposable
             // acknowledged from now on.
             DurableFile.SyncDirectory(directory.Root);
             engines.CheckCopies();
-            // From now on programs that know no cluster versions refuse the directory.
+            if (identity is { FormatVersion: < 4, Ident.ApiVersion: APIVersion.V2 })
+                engines.CheckKeyspaceIds();
+            // From now on programs that know only earlier formats refuse the directory.
             engines.RaiseClusterVersion(Math.Max(ClusterVersionOf(identity), options.Program.Assumed));
             return engines;
         }
@@ -236,15 +242,19 @@ public sealed class StoreEngines : IDisposable
         }
     }
 
-    /// <summary>Stores a higher cluster version; durable on return. Any other version changes nothing.</summary>
+    /// <summary>Stores a higher cluster version, and this program's format version; durable on return.</summary>
     /// <exception cref="IOException"/>
     public void RaiseClusterVersion(uint version)
     {
         lock (_identityGate)
         {
-            if (version <= _identity.ClusterVersion)
+            var identity = new StoreIdentity(_identity)
+            {
+                FormatVersion = FormatVersion,
+                ClusterVersion = Math.Max(version, _identity.ClusterVersion),
+            };
+            if (identity.Equals(_identity))
                 return;
-            var identity = new StoreIdentity(_identity) { FormatVersion = FormatVersion, ClusterVersion = version };
             _directory.WriteIdentity(identity);
             _identity = identity;
         }
@@ -386,6 +396,24 @@ public sealed class StoreEngines : IDisposable
                 );
             if (!found.Equals(ident))
                 throw new IdentityMismatchException(engine, "store", Describe(found), Describe(ident));
+        }
+    }
+
+    // Earlier formats gave all keys that begin with 'r' or 'x' to keyspaces. Transactions without a keyspace would take
+    // the rows of the higher ids for their own.
+    private void CheckKeyspaceIds()
+    {
+        using var snapshot = Data.NewSnapshot();
+        foreach (var start in new[] { KeyspaceKeys.Raw.End, KeyspaceKeys.Transactional.End })
+        {
+            var nextLetter = KeyRanges.EndOfPrefix(start.Span[..1]);
+            foreach (var family in ColumnFamilies.OfData)
+            {
+                using var cursor = snapshot.OpenCursor(family, start.Span, nextLetter, fillCache: false);
+                cursor.SeekToFirst();
+                if (cursor.Valid)
+                    throw new HighKeyspaceException(Directory, Memcomparable.FirstBytes(cursor.Key));
+            }
         }
     }
 

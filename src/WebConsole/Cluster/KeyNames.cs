@@ -27,8 +27,6 @@ internal sealed record UserKey(string? Keyspace, KeyKind Kind, byte[] Key)
 /// <param name="kind">The only kind of keys in a cluster without keyspaces.</param>
 internal sealed class KeyNames(APIVersion mode, KeyKind kind, IReadOnlyList<KeyspaceInfo> keyspaces)
 {
-    private const int PrefixBytes = 4;
-
     /// <summary>Shows keys as they are stored, for as long as PD has not said what the cluster is like.</summary>
     public static KeyNames Unknown { get; } = new(APIVersion.V1, KeyKind.Unknown, []);
 
@@ -72,16 +70,12 @@ internal sealed class KeyNames(APIVersion mode, KeyKind kind, IReadOnlyList<Keys
 
     public UserKey OfRequestKey(ReadOnlySpan<byte> key)
     {
-        if (
-            !HasKeyspaces
-            || key is not [RawKeySpace.RawPrefix or TxnKeySpace.TxnPrefix, var high, var middle, var low, ..]
-        )
+        if (!HasKeyspaces || KeyspaceId.Of(key) is not { } id)
             return new UserKey(null, Kinds[0], key.ToArray());
-        var id = (uint)(high << 16 | middle << 8 | low);
         return new UserKey(
-            keyspaces.FirstOrDefault(k => k.Id == id)?.Name ?? id.ToString(CultureInfo.InvariantCulture),
-            key[0] == RawKeySpace.RawPrefix ? KeyKind.Raw : KeyKind.Transactional,
-            key[PrefixBytes..].ToArray()
+            keyspaces.FirstOrDefault(k => k.Id == id.Value)?.Name ?? id.ToString(),
+            KeyspaceKeys.KindOf(key)!.Value,
+            key[KeyspaceKeys.PrefixBytes..].ToArray()
         );
     }
 

@@ -162,7 +162,7 @@ test('a flashback keeps everybody else away, and brings back what was', async ()
 test('a range is destroyed, and what others have in it is not', async () => {
   for (const k of ['drop1', 'drop2', 'keep']) await write(k, 'there');
   const { address } = await at('drop1');
-  // Clients send this request to a store, without a region. Keys that begin with 'r' or 'x' belong to keyspaces, so they stay.
+  // Clients send this request to a store, without a region. Keys that begin with 'r\0' or 'x\0' belong to keyspaces, so they stay.
   const destroyed = await call(store(address), 'UnsafeDestroyRange',
     { context: { api_version: 'V1' }, start_key: key('drop'), end_key: key('droq') });
   assert.deepEqual([destroyed.region_error, destroyed.error], [null, '']);
@@ -175,8 +175,12 @@ test('a range is destroyed, and what others have in it is not', async () => {
 });
 
 test('keys of keyspaces are not for clients that know none', async () => {
-  for (const k of ['raw', 'xenon'])
-    assert.match((await prewrite(await timestamp(), [put(k, '1')])).errors[0].abort, /begins with 'r' or 'x'.*API mode v1/);
+  for (const k of ['r\0aw', 'x\0enon'])
+    assert.match((await prewrite(await timestamp(), [put(k, '1')])).errors[0].abort, /begins with 'r' or 'x' and a zero byte.*API mode v1/);
+  for (const k of ['r', 'result', 'x', 'x1']) {
+    await write(k, k);
+    assert.deepEqual((await get(k)).value, key(k));
+  }
 });
 
 run(close);

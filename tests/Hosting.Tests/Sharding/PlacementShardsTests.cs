@@ -19,7 +19,7 @@ public sealed class PlacementShardsTests
 
     private static readonly Gen<Place> _places =
         from mode in Gen.Elements(KeyMode.Raw, KeyMode.Txn)
-        from keyspace in Gen.Elements(0u, 1u, 0x00FFFFu, KeyspaceId.MaxValue)
+        from keyspace in Gen.Elements(0u, 1u, 0xFFu, KeyspaceId.MaxValue)
         from key in _keys
         select new Place(mode, new KeyspaceId(keyspace), key);
 
@@ -33,7 +33,7 @@ public sealed class PlacementShardsTests
     [Theory]
     [InlineData(KeyMode.Raw, 1u, "ab", "r00000161620000")]
     [InlineData(KeyMode.Raw, 0u, "", "r00000000000000")]
-    [InlineData(KeyMode.Txn, 0xFFFFFFu, "abcdef", "xffffff61626364")]
+    [InlineData(KeyMode.Txn, 0xFFFFu, "abcdef", "x00ffff61626364")]
     public void Shard_id_consists_of_mode_keyspace_and_key_prefix(
         KeyMode mode,
         uint keyspace,
@@ -94,6 +94,7 @@ public sealed class PlacementShardsTests
     [InlineData("r00000061620000")]
     [InlineData("r00000061620000a")]
     [InlineData("r0000006162000-a")]
+    [InlineData("r01000061620000-a")]
     [InlineData("R00000061620000-a")]
     [InlineData("z00000061620000-a")]
     [InlineData("r0000006162000A-a")]

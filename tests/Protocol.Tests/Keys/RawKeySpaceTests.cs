@@ -13,11 +13,11 @@ public class RawKeySpaceTests
     [Fact]
     public void V2_keys_begin_with_r_and_the_keyspace()
     {
-        var space = new RawKeySpace(APIVersion.V2, new KeyspaceId(0x010203));
-        Assert.Equal("72010203616263", Hex(space.ToRequestKey("abc"u8)));
-        Assert.Equal("72010203", Hex(space.ToRequestStart([])));
-        Assert.Equal("72010204", Hex(space.ToRequestEnd([])));
-        Assert.Equal("73", Hex(new RawKeySpace(APIVersion.V2, new KeyspaceId(KeyspaceId.MaxValue)).ToRequestEnd([])));
+        var space = new RawKeySpace(APIVersion.V2, new KeyspaceId(0x0203));
+        Assert.Equal("72000203616263", Hex(space.ToRequestKey("abc"u8)));
+        Assert.Equal("72000203", Hex(space.ToRequestStart([])));
+        Assert.Equal("72000204", Hex(space.ToRequestEnd([])));
+        Assert.Equal("7201", Hex(new RawKeySpace(APIVersion.V2, new KeyspaceId(KeyspaceId.MaxValue)).ToRequestEnd([])));
     }
 
     [Fact]

@@ -50,8 +50,9 @@ public sealed class StoreGuardTests : IGuardedStore
     [Theory]
     [InlineData("780000FF", "78000100", 0xFF)]
     [InlineData("780000FF", "780001", 0xFF)]
-    [InlineData("78FFFFFF", "79", 0xFFFFFF)]
-    [InlineData("78FFFFFF", "79000000", 0xFFFFFF)]
+    [InlineData("7800FFFF", "7801", 0xFFFF)]
+    [InlineData("7800FFFF", "78010000", null)]
+    [InlineData("78010000", "78010001", null)]
     [InlineData("78000001", "7800000200", null)]
     [InlineData("78000001", "78000003", null)]
     [InlineData("78000001", "", null)]
@@ -69,6 +70,28 @@ public sealed class StoreGuardTests : IGuardedStore
                 )
                 .Keyspace
         );
+
+    [Fact]
+    public void Key_outside_of_keyspaces_needs_admin_whatever_id_its_bytes_spell()
+    {
+        const uint Esu = 'e' << 16 | 's' << 8 | 'u';
+        _policy.Grants[0].KeyspaceId = Esu;
+        _policy.Grants.Add(new Grant(_policy.Grants[0]) { KeyspaceId = Esu & KeyspaceId.MaxValue });
+        _policy.Grants.Add(new Grant { User = "root", Privilege = Privilege.Admin });
+        var key = ByteString.CopyFromUtf8("result");
+        var request = new PrewriteRequest
+        {
+            PrimaryLock = key,
+            Mutations =
+            {
+                new Mutation { Key = key, Value = ByteString.CopyFrom(new byte[300]) },
+            },
+        };
+
+        Assert.NotNull(Check("writer", request).Denial);
+        Assert.NotNull(Check("writer", new GetRequest { Key = key }).Denial);
+        Assert.Null(Check("root", request).Answer);
+    }
 
     [Fact]
     public void Request_without_keys_passes_only_in_a_region_that_is_within_the_keyspace()

@@ -1,5 +1,6 @@
 using System.Text;
 using Google.Protobuf;
+using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Metapb;
 using TiKvActors.Protocol.RaftServerpb;
@@ -7,6 +8,7 @@ using TiKvActors.Regions.Apply;
 using TiKvActors.Regions.Space;
 using TiKvActors.Storage;
 using TiKvActors.Storage.Data;
+using TiKvActors.Storage.Mvcc;
 using TiKvActors.Storage.Raw;
 using TiKvActors.Storage.Stores;
 
@@ -101,7 +103,7 @@ public sealed class ReclaimerTests : IDisposable, IReclaimerHost
     [Fact]
     public void Removed_replica_leaves_the_disk()
     {
-        Regions = [RegionOf(1, "", "r00300"), RegionOf(2, "r00300", "")];
+        Regions = [RegionOf(1, "", $"r\0{300:00000}"), RegionOf(2, $"r\0{300:00000}", "")];
         Put(0, Rows);
         RunRounds();
         Regions = [Regions[0]];
@@ -115,7 +117,9 @@ public sealed class ReclaimerTests : IDisposable, IReclaimerHost
     {
         Regions =
         [
-            .. Enumerable.Range(0, 100).Select(i => RegionOf((ulong)i + 1, $"r{6 * i:00000}", $"r{6 * (i + 1):00000}")),
+            .. Enumerable
+                .Range(0, 100)
+                .Select(i => RegionOf((ulong)i + 1, $"r\0{6 * i:00000}", $"r\0{6 * (i + 1):00000}")),
         ];
         Put(0, Rows);
         RunRounds();
@@ -265,8 +269,8 @@ public sealed class ReclaimerTests : IDisposable, IReclaimerHost
 
     /// <summary>All of these rows end like a raw value that has expired long ago.</summary>
     [Theory]
-    [InlineData(APIVersion.V2, "default r", "write r")]
-    [InlineData(APIVersion.V1Ttl, "default r", "default x", "write r", "write x")]
+    [InlineData(APIVersion.V2, "default r\0", "write r\0")]
+    [InlineData(APIVersion.V1Ttl, "default r\0", "default x\0", "write r\0", "write x\0")]
     [InlineData(APIVersion.V1)]
     public void Compaction_drops_only_raw_values_that_have_expired(APIVersion mode, params string[] dropped)
     {
@@ -276,23 +280,38 @@ public sealed class ReclaimerTests : IDisposable, IReclaimerHost
         {
             (
                 ColumnFamily.Default,
-                "r-in-its-last-millisecond",
+                "r\0-in-its-last-millisecond",
                 RawValue.Encode(layout, "v"u8, RawValue.ExpiryAfter(1, Now - 1_000))
             ),
-            (ColumnFamily.Default, "r-for-ever", RawValue.Encode(layout, "v"u8, 0)),
-            (ColumnFamily.Default, "r-undecodable", [1]),
+            (ColumnFamily.Default, "r\0-for-ever", RawValue.Encode(layout, "v"u8, 0)),
+            (ColumnFamily.Default, "r\0-undecodable", [1]),
         };
         foreach (var family in (ColumnFamily[])[ColumnFamily.Default, ColumnFamily.Write, ColumnFamily.Meta])
-            rows.AddRange(((string[])["r", "x"]).Select(key => (family, key, RawValue.Encode(layout, "v"u8, 5))));
-        Write(batch => rows.ForEach(row => batch.Put(row.Family, Encoding.UTF8.GetBytes(row.Key), row.Value)));
+            rows.AddRange(((string[])["r\0", "x\0"]).Select(key => (family, key, RawValue.Encode(layout, "v"u8, 5))));
+        Write(batch => rows.ForEach(row => batch.Put(row.Family, RegionKeyOf(row.Key), row.Value)));
 
         _reclaimer.CompactEverything().ForEach(step => step.Run());
         using var snapshot = _engines.Data.NewSnapshot();
         Assert.Equal(
             dropped,
-            rows.Where(r => snapshot.Get(r.Family, Encoding.UTF8.GetBytes(r.Key)) is null)
+            rows.Where(r => snapshot.Get(r.Family, RegionKeyOf(r.Key)) is null)
                 .Select(r => $"{ColumnFamilies.NameOf(r.Family)} {r.Key}")
         );
+    }
+
+    [Theory]
+    [InlineData("result")]
+    [InlineData("r")]
+    public void Compaction_keeps_the_long_value_of_a_transaction_that_ends_like_an_expired_one(string key)
+    {
+        var versioned = MvccKeys.Versioned(RegionKeyOf(key), timestamp: 7);
+        var value = RawValue.Encode(APIVersion.V2, RandomBytes(300), expiresAt: 5);
+        Write(batch => batch.Put(ColumnFamily.Default, versioned, value));
+
+        _reclaimer.CompactEverything().ForEach(step => step.Run());
+
+        using var snapshot = _engines.Data.NewSnapshot();
+        Assert.NotNull(snapshot.Get(ColumnFamily.Default, versioned));
     }
 
     [Fact]
@@ -317,7 +336,9 @@ public sealed class ReclaimerTests : IDisposable, IReclaimerHost
             RegionEpoch = new RegionEpoch { Version = 1 },
         };
 
-    private static byte[] Key(int number) => Encoding.UTF8.GetBytes($"r{number:00000}");
+    private static byte[] Key(int number) => RegionKeyOf($"r\0{number:00000}");
+
+    private static byte[] RegionKeyOf(string key) => Memcomparable.Encode(Encoding.UTF8.GetBytes(key));
 
     private void Start()
     {

@@ -1,7 +1,9 @@
+using System.Text;
 using Google.Protobuf;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Commands;
 using TiKvActors.Protocol.Eraftpb;
+using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Metapb;
 using TiKvActors.Protocol.RaftCmdpb;
@@ -82,10 +84,10 @@ public sealed class ReplicaHashesTests : IDisposable
     [InlineData(APIVersion.V1Ttl)]
     public void Values_that_have_expired_at_the_time_of_the_entry_do_not_count(APIVersion mode)
     {
-        var live = (ColumnFamily.Default, "r2", RawValue.Encode(mode, "v"u8, _now + 1000));
+        var live = (ColumnFamily.Default, RegionKeyOf("r\0b"), RawValue.Encode(mode, "v"u8, _now + 1000));
         Store(live);
         var dropped = Hash(mode);
-        Store((ColumnFamily.Default, "r1", RawValue.Encode(mode, "v"u8, _now - 100)), live);
+        Store((ColumnFamily.Default, RegionKeyOf("r\0a"), RawValue.Encode(mode, "v"u8, _now - 100)), live);
         Assert.Equal(dropped, Hash(mode));
         Assert.Equal(1ul, dropped.Rows);
         Assert.Equal(0ul, Hash(mode, expiredAt: _now + 2000).Rows);
@@ -95,8 +97,8 @@ public sealed class ReplicaHashesTests : IDisposable
     public void Transactional_and_undecodable_values_never_expire()
     {
         Store(
-            (ColumnFamily.Default, "x1", RawValue.Encode(APIVersion.V2, "v"u8, 1)),
-            (ColumnFamily.Default, "r1", [0xFF])
+            (ColumnFamily.Default, RegionKeyOf("result"), RawValue.Encode(APIVersion.V2, "v"u8, 1)),
+            (ColumnFamily.Default, RegionKeyOf("r\0a"), [0xFF])
         );
         Assert.Equal(2ul, Hash(APIVersion.V2).Rows);
     }
@@ -226,13 +228,16 @@ public sealed class ReplicaHashesTests : IDisposable
     }
 
     /// <summary>Replaces all rows of the store.</summary>
+    private static string RegionKeyOf(string key) =>
+        Encoding.Latin1.GetString(Memcomparable.Encode(Encoding.Latin1.GetBytes(key)));
+
     private void Store(params (ColumnFamily Family, string Key, byte[] Value)[] rows)
     {
         using var batch = _engines.Data.NewBatch();
         foreach (var family in ColumnFamilies.OfData)
             batch.DeleteRange(family, [], []);
         foreach (var (family, key, value) in rows)
-            batch.Put(family, ByteString.CopyFromUtf8(key).Span, value);
+            batch.Put(family, Encoding.Latin1.GetBytes(key), value);
         _engines.Data.Write(batch);
     }
 }

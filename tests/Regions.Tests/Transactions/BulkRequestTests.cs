@@ -47,7 +47,6 @@ public sealed class BulkRequestTests
     [InlineData(0)]
     [InlineData(0xFF)]
     [InlineData(0xFFFF)]
-    [InlineData(0xFF_FFFF)]
     public void Export_may_reach_the_end_of_its_keyspace_but_no_further(uint id)
     {
         var keys = new RawKeySpace(APIVersion.V2, new KeyspaceId(id));

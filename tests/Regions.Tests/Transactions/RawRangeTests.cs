@@ -8,7 +8,7 @@ namespace TiKvActors.Regions.Tests.Transactions;
 public sealed class RawRangeTests
 {
     private static readonly ByteString _none = ByteString.Empty;
-    private static readonly ByteString _afterRaw = ByteString.CopyFrom((byte)'s');
+    private static readonly ByteString _afterRaw = KeyspaceKeys.Raw.End;
 
     [Fact]
     public void V2_range_without_bounds_is_refused()
@@ -26,6 +26,7 @@ public sealed class RawRangeTests
         Assert.Contains("keyspace", Check(Key(0, "a"), _afterRaw));
         Assert.Contains("keyspace", Check(Key(KeyspaceId.MaxValue - 1, "a"), _afterRaw));
         Assert.Contains("keyspace", Check(_afterRaw, _afterRaw));
+        Assert.Contains("keyspace", Check(Key(KeyspaceId.MaxValue, "a"), ByteString.CopyFrom([.. _afterRaw, 0, 0])));
         Assert.Contains("keyspace", Check(Key(0, "a"), ByteString.CopyFromUtf8("x\0\0\0")));
         Assert.Contains("inverted", Check(Key(1, "a"), Key(0, "b")));
     }
@@ -33,7 +34,7 @@ public sealed class RawRangeTests
     [Theory]
     [InlineData(0)]
     [InlineData(7)]
-    [InlineData(0xFF_FFFF)]
+    [InlineData(0xFFFF)]
     public void V2_range_may_end_where_the_next_keyspace_begins(int id)
     {
         var keyspace = new RawKeySpace(APIVersion.V2, new KeyspaceId((uint)id));

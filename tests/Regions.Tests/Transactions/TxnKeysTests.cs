@@ -1,4 +1,5 @@
 using Google.Protobuf;
+using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Regions.Transactions;
 using TiKvActors.Regions.Transactions.Reads;
@@ -40,21 +41,26 @@ public sealed class TxnKeysTests
     [InlineData(APIVersion.V2, "x\0\0\0", "the key is empty")]
     [InlineData(APIVersion.V1, "a", null)]
     [InlineData(APIVersion.V1, "", "the key is empty")]
-    [InlineData(APIVersion.V1, "red", "use API V2 in the client, choose other keys, or use a cluster of API mode v1")]
-    [InlineData(APIVersion.V1, "x", "use API V2")]
+    [InlineData(APIVersion.V2, "x\u0001\0\0a", "the highest id is 65535")]
+    [InlineData(APIVersion.V1, "result", null)]
+    [InlineData(APIVersion.V1, "r", null)]
+    [InlineData(APIVersion.V1, "x", null)]
+    [InlineData(APIVersion.V1, "x1", null)]
+    [InlineData(APIVersion.V1, "r\0", "use API V2 in the client, choose other keys, or use a cluster of API mode v1")]
+    [InlineData(APIVersion.V1, "x\0\0\0a", "use API V2")]
     public void V2_cluster_separates_the_keys_of_V1_and_V2_requests(APIVersion request, string key, string? refusal) =>
         AssertRefused(refusal, Keys(request).CheckKey(ByteString.CopyFromUtf8(key)));
 
     [Fact]
     public void V1_cluster_accepts_every_transactional_key() =>
-        Assert.Null(new TxnKeys(null, APIVersion.V1).CheckKey(ByteString.CopyFromUtf8("red")));
+        Assert.Null(new TxnKeys(null, APIVersion.V1).CheckKey(ByteString.CopyFromUtf8("r\0")));
 
     [Theory]
     [InlineData("78000000", "78000001", true)]
     [InlineData("7800000061", "7800000062", true)]
     [InlineData("780000FF", "78000100", true)]
-    [InlineData("78FFFFFF61", "79", true)]
-    [InlineData("78FFFFFF61", "79000000", true)]
+    [InlineData("7800FFFF61", "7801", true)]
+    [InlineData("7800FFFF61", "78010000", false)]
     [InlineData("78000000", "78000002", false)]
     [InlineData("78000000", "79", false)]
     [InlineData("78000000", "", false)]
@@ -70,9 +76,12 @@ public sealed class TxnKeysTests
     public void V1_range_skips_the_data_of_keyspaces()
     {
         var keys = Keys(APIVersion.V1);
-        Assert.Equal(3, keys.PartsOf(ByteString.Empty, ByteString.Empty).Count);
-        var start = Protocol.Keys.RegionKeys.FromTxnKey(ByteString.CopyFromUtf8("a"));
-        var end = Protocol.Keys.RegionKeys.FromTxnKey(ByteString.CopyFromUtf8("b"));
+        Assert.Equal(
+            [("", "r\0"), ("r\u0001", "x\0"), ("x\u0001", "")],
+            keys.PartsOf(ByteString.Empty, ByteString.Empty).Select(part => (Text(part.Start), Text(part.End)))
+        );
+        var start = RegionKeys.FromTxnKey(ByteString.CopyFromUtf8("a"));
+        var end = RegionKeys.FromTxnKey(ByteString.CopyFromUtf8("b"));
         Assert.Equal([(start, end)], keys.PartsOf(start, end));
         Assert.Equal([(start, end)], new TxnKeys(null, APIVersion.V1).PartsOf(start, end));
     }
@@ -86,6 +95,8 @@ public sealed class TxnKeysTests
     }
 
     private static TxnKeys Keys(APIVersion request) => new(new Context { ApiVersion = request }, APIVersion.V2);
+
+    private static string Text(ByteString regionKey) => RegionKeys.ToTxnKey(regionKey).ToStringUtf8();
 
     private static ByteString Hex(string hex) => ByteString.CopyFrom(Convert.FromHexString(hex));
 }

@@ -268,8 +268,8 @@ internal sealed class SimPeer : IPeerActor, IPeerJournal, IPeerApplier, IPeerTra
             () =>
             {
                 using var snapshot = _store.Engine.NewSnapshot();
-                return SplitKeySearch.Run(snapshot, region, _store.Cluster.PeerConfigs[_store.Id].Split, first =>
-                    first is not ((byte)'k' or RawKeySpace.RawPrefix)
+                return SplitKeySearch.Run(snapshot, region, _store.Cluster.PeerConfigs[_store.Id].Split, key =>
+                    key[0] is not ((byte)'k' or RawKeySpace.RawPrefix)
                 );
             },
             Post,

@@ -3,6 +3,7 @@ using TiKvActors.Backup.Cluster;
 using TiKvActors.Backup.Format;
 using TiKvActors.Client;
 using TiKvActors.Protocol;
+using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
 
 namespace TiKvActors.Backup.Jobs;
@@ -105,24 +106,22 @@ internal static class BackupPlan
     /// </summary>
     private static IEnumerable<RowRange> OutsideOfKeyspaces(BulkClient cluster, SavedKeyspace last)
     {
+        var raw = KeyspaceKeys.Raw;
+        var transactional = KeyspaceKeys.Transactional;
         RowRange[] ranges =
         [
-            Outside(KeyKind.Transactional, "", "r"),
-            Outside(KeyKind.Raw, "r", "s") with
-            {
-                Start = cluster.KeysOf(KeyKind.Raw, last.Id).ToRequestEnd([]),
-            },
-            Outside(KeyKind.Transactional, "s", "x"),
-            Outside(KeyKind.Transactional, "x", "y") with
-            {
-                Start = cluster.KeysOf(KeyKind.Transactional, last.Id).ToRequestEnd([]),
-            },
-            Outside(KeyKind.Transactional, "y", ""),
+            Outside(KeyKind.Transactional, ByteString.Empty, raw.Start),
+            Outside(KeyKind.Raw, EndOfLast(KeyKind.Raw), raw.End),
+            Outside(KeyKind.Transactional, raw.End, transactional.Start),
+            Outside(KeyKind.Transactional, EndOfLast(KeyKind.Transactional), transactional.End),
+            Outside(KeyKind.Transactional, transactional.End, ByteString.Empty),
         ];
         return ranges.Where(range => range.Start != range.End);
 
-        static RowRange Outside(KeyKind kind, string start, string end) =>
-            new(kind, Keyspace: null, ByteString.Empty, ByteString.CopyFromUtf8(start), ByteString.CopyFromUtf8(end));
+        ByteString EndOfLast(KeyKind kind) => cluster.KeysOf(kind, last.Id).ToRequestEnd([]);
+
+        static RowRange Outside(KeyKind kind, ByteString start, ByteString end) =>
+            new(kind, Keyspace: null, ByteString.Empty, start, end);
     }
 
     private static string ScopeOf(string? keyspace, BackupOptions options) =>

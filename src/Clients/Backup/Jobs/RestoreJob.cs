@@ -83,6 +83,12 @@ internal sealed class RestoreJob
     {
         var content = manifest.Content!;
         var job = new RestoreJob(cluster, files, options, manifest, content);
+        for (var i = 0; i < job._sections.Count; i++)
+        {
+            if (HighKeyspaces.AreIn(content, job._sections[i]))
+                job._sections[i] = await HighKeyspaces.CutOffAsync(job._sections[i], files, cancellation);
+        }
+
         foreach (
             var keyspace in content.Keyspaces.Count == 0 ? [] : await cluster.Admin.Keyspaces.ListAsync(cancellation)
         )
@@ -275,6 +281,7 @@ internal sealed class RestoreJob
         var start = RegionKeys.ToTxnKey(rule.StartKey);
         var end = RegionKeys.ToTxnKey(rule.EndKey);
         var home = SelectedKeyspaces()
+            .Where(k => k.Id <= KeyspaceId.MaxValue)
             .SelectMany(k =>
                 new[] { KeyKind.Raw, KeyKind.Transactional }.Select(kind =>
                     RowRange.Of(_cluster.KeysOf(kind, k.Id), k.Name)

@@ -7,6 +7,7 @@ using TiKvActors.Backup.Jobs;
 using TiKvActors.Client;
 using TiKvActors.Client.Watches;
 using TiKvActors.Protocol;
+using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
 
 namespace TiKvActors.Backup.Logs;
@@ -118,7 +119,7 @@ internal sealed class LogJob(
             space,
             none,
             cluster.ApiVersion == APIVersion.V2
-                ? [(none, ByteString.CopyFromUtf8("r")), (ByteString.CopyFromUtf8("s"), none)]
+                ? [(none, KeyspaceKeys.Raw.Start), (KeyspaceKeys.Raw.End, none)]
                 : [(none, none)]
         );
     }

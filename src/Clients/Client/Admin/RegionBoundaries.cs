@@ -81,7 +81,7 @@ internal sealed class RegionBoundaries(ClusterConnection cluster)
         if (KeyspaceId.Of(first) is not { } id)
             return null;
         KeySpace keys =
-            first[0] == RawKeySpace.RawPrefix
+            KeyspaceKeys.KindOf(first) == KeyKind.Raw
                 ? new RawKeySpace(cluster.Keys.ApiVersion, id)
                 : new TxnKeySpace(cluster.Keys.ApiVersion, id);
         return region.EndKey.Span.SequenceCompareTo(keys.ToRegionKey(keys.ToRequestEnd([])).Span) <= 0 ? keys : null;

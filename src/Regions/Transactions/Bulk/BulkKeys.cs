@@ -11,9 +11,6 @@ namespace TiKvActors.Regions.Transactions.Bulk;
 /// </summary>
 internal static class BulkKeys
 {
-    private static readonly ByteString _rawStart = ByteString.CopyFrom(RawKeySpace.RawPrefix);
-    private static readonly ByteString _rawEnd = ByteString.CopyFrom(RawKeySpace.RawPrefix + 1);
-
     public static string? CheckKind(KeyKind kind, APIVersion mode) =>
         kind switch
         {
@@ -27,7 +24,7 @@ internal static class BulkKeys
     public static string? CheckSpace(RowSpace? space, APIVersion mode) =>
         CheckKind(space?.Kind ?? KeyKind.Unknown, mode)
         ?? RawKeys.CheckFamily(space!.Cf, mode)
-        ?? (space.Prefix.Length <= 4 ? null : "the prefix is longer than that of a keyspace");
+        ?? (space.Prefix.Length <= KeyspaceKeys.PrefixBytes ? null : "the prefix is longer than that of a keyspace");
 
     /// <summary>Checks that all keys of a range have the prefix, and are of the right kind.</summary>
     public static string? CheckRange(RowSpace space, ByteString start, ByteString end, APIVersion mode)
@@ -36,8 +33,8 @@ internal static class BulkKeys
             mode != APIVersion.V2
             || (
                 space.Kind == KeyKind.Raw
-                    ? HasPrefix(start, end, _rawStart)
-                    : !KeyRanges.Overlaps(start, end, _rawStart, _rawEnd)
+                    ? HasPrefix(start, end, KeyspaceKeys.Raw.Start)
+                    : !KeyRanges.Overlaps(start, end, KeyspaceKeys.Raw.Start, KeyspaceKeys.Raw.End)
             );
         return isOfKind && HasPrefix(start, end, space.Prefix) && (end.IsEmpty || KeyRanges.Compare(start, end) < 0)
             ? null

@@ -54,13 +54,11 @@ internal sealed class ImportEncoder(
 
     private string? CheckRow(ReadOnlySpan<byte> key, PackedRow row, KeyKind kind)
     {
-        var hasKeyspace = mode == APIVersion.V2 && key is [RawKeySpace.RawPrefix or TxnKeySpace.TxnPrefix, ..];
-        if (
-            RequestLimits.CheckEntry(hasKeyspace ? key[Math.Min(4, key.Length)..] : key, row.Value.Length) is
-            { } refusal
-        )
+        var kindInKeyspace = mode == APIVersion.V2 ? KeyspaceKeys.KindOf(key) : null;
+        var userKey = kindInKeyspace is null ? key : key[Math.Min(KeyspaceKeys.PrefixBytes, key.Length)..];
+        if (RequestLimits.CheckEntry(userKey, row.Value.Length) is { } refusal)
             return refusal;
-        if (mode == APIVersion.V2 && (key[0] == RawKeySpace.RawPrefix) != (kind == KeyKind.Raw))
+        if (mode == APIVersion.V2 && kind != (kindInKeyspace ?? KeyKind.Transactional))
             return $"invalid key mode: key {KeyText.Brief(key)} is not of the request's kind";
         return row.LivesUntil != 0 && (kind == KeyKind.Transactional || mode == APIVersion.V1)
             ? $"key {KeyText.Brief(key)} cannot expire: only raw keys in the API modes v1ttl and v2 can"

@@ -12,8 +12,6 @@ namespace TiKvActors.Regions.Transactions.Raw;
 /// </summary>
 internal static class RawKeys
 {
-    public const int PrefixBytes = 4;
-
     // The maximum length of a range bound, without its prefix. It is one byte longer than a key, because a scan
     // continues from the successor of the last key that it found.
     private const int MaxBoundBytes = RequestLimits.MaxKeyBytes + 1;
@@ -81,14 +79,10 @@ internal static class RawKeys
             + $"{keyspace.Keyspace}: in API mode v2 a range must not end after the start of the next keyspace";
     }
 
-    private static string? CheckBound(ByteString key, APIVersion mode)
-    {
-        // The last keyspace ends at the byte after 'r'.
-        if (mode == APIVersion.V2 && key.Length == 1 && key[0] == RawKeySpace.RawPrefix + 1)
-            return null;
-        return CheckPrefix(key, mode)
-            ?? (UserKey(key, mode).Length <= MaxBoundBytes ? null : RequestLimits.CheckKey(UserKey(key, mode)));
-    }
+    private static string? CheckBound(ByteString key, APIVersion mode) =>
+        key.Length <= MaxBoundBytes + (mode == APIVersion.V2 ? KeyspaceKeys.PrefixBytes : 0)
+            ? null
+            : RequestLimits.CheckKey(UserKey(key, mode));
 
     /// <summary>
     /// Checks the column family. In API mode v2, raw and transactional data share the store, and transactions own the
@@ -121,13 +115,13 @@ internal static class RawKeys
     }
 
     private static string? CheckPrefix(ByteString key, APIVersion mode) =>
-        mode != APIVersion.V2 || (key.Length >= PrefixBytes && key[0] == RawKeySpace.RawPrefix)
+        mode != APIVersion.V2 || KeyspaceKeys.HasPrefix(key.Span, KeyKind.Raw)
             ? null
             : $"invalid key mode: key {KeyText.Brief(key.Span)} does not begin with 'r' and the keyspace's three "
-                + "bytes, as raw keys of API mode v2 do";
+                + $"bytes, as raw keys of API mode v2 do (the highest id is {KeyspaceId.MaxValue})";
 
     private static ReadOnlySpan<byte> UserKey(ByteString key, APIVersion mode) =>
-        mode == APIVersion.V2 ? key.Span[PrefixBytes..] : key.Span;
+        mode == APIVersion.V2 ? key.Span[KeyspaceKeys.PrefixBytes..] : key.Span;
 
     private static string Name(APIVersion version) => version.ToString().ToLowerInvariant();
 }

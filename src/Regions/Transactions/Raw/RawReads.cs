@@ -300,7 +300,7 @@ internal sealed class RawChecksum(RawChecksumRequest request, TimeSpan deadline,
     public override void Execute(IDataSnapshot snapshot, Region region, MonotonicClock clock)
     {
         var sum = new RangeChecksum();
-        var skippedBytes = request.WithoutPrefix && Mode == APIVersion.V2 ? RawKeys.PrefixBytes : 0;
+        var skippedBytes = request.WithoutPrefix && Mode == APIVersion.V2 ? KeyspaceKeys.PrefixBytes : 0;
         foreach (var range in request.Ranges)
         {
             var scan = new RowScan(

@@ -63,7 +63,7 @@ internal sealed class CoprocessorRead : SnapshotRead
         : base(request, request.StartTs, deadline, scope)
     {
         _request = request;
-        _keyspaceBytes = request.Context.ApiVersion == APIVersion.V2 ? TxnKeys.PrefixBytes : 0;
+        _keyspaceBytes = request.Context.ApiVersion == APIVersion.V2 ? KeyspaceKeys.PrefixBytes : 0;
         var keys = new TxnKeys(request.Context, scope.Mode);
         _ranges =
         [

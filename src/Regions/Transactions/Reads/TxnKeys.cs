@@ -7,22 +7,18 @@ namespace TiKvActors.Regions.Transactions.Reads;
 
 /// <summary>
 /// Checks which keys a transactional request may use. A request of API V2 may use the keys that begin with 'x' and its
-/// keyspace. A request of V1 may use all keys; in a cluster of mode v2, however, keys that begin with 'r' or 'x' belong
-/// to V2. Each check returns null if the request is valid. Otherwise it returns a sentence that names the input and the
-/// limit.
+/// keyspace. A request of V1 may use all keys; in a cluster of mode v2, only those outside of
+/// <see cref="KeyspaceKeys"/>. Each check returns null if the request is valid. Otherwise it returns a sentence that
+/// names the input and the limit.
 /// </summary>
 internal readonly struct TxnKeys
 {
-    public const int PrefixBytes = 4;
-
-    private const byte TxnPrefix = TxnKeySpace.TxnPrefix;
-
     // The ranges that requests of V1 may use in a cluster of mode v2, in region keys.
     private static readonly (ByteString Start, ByteString End)[] BesideV2 =
     [
-        (ByteString.Empty, RegionKeyOf('r')),
-        (RegionKeyOf('s'), RegionKeyOf('x')),
-        (RegionKeyOf('y'), ByteString.Empty),
+        RegionRangeOf(ByteString.Empty, KeyspaceKeys.Raw.Start),
+        RegionRangeOf(KeyspaceKeys.Raw.End, KeyspaceKeys.Transactional.Start),
+        RegionRangeOf(KeyspaceKeys.Transactional.End, ByteString.Empty),
     ];
 
     private readonly APIVersion _cluster;
@@ -67,7 +63,7 @@ internal readonly struct TxnKeys
             return refusal;
         // A bound may be one byte longer than a key, because a scan continues from the successor of the last key that
         // it found.
-        var longest = RequestLimits.MaxKeyBytes + 1 + (HasKeyspacePrefix ? PrefixBytes : 0);
+        var longest = RequestLimits.MaxKeyBytes + 1 + (HasKeyspacePrefix ? KeyspaceKeys.PrefixBytes : 0);
         foreach (var bound in (ReadOnlySpan<ByteString>)[start, end])
         {
             if (bound.Length > longest)
@@ -110,42 +106,28 @@ internal readonly struct TxnKeys
     {
         if (HasKeyspacePrefix)
         {
-            return key.Length >= PrefixBytes && key[0] == TxnPrefix
+            return KeyspaceKeys.HasPrefix(key.Span, KeyKind.Transactional)
                 ? null
                 : $"invalid key mode: key {KeyText.Brief(key.Span)} does not begin with 'x' and the keyspace's three "
-                    + "bytes, as transactional keys of API mode v2 do";
+                    + $"bytes, as transactional keys of API mode v2 do (the highest id is {KeyspaceId.MaxValue})";
         }
 
-        return IsV1InV2Cluster && !key.IsEmpty && key[0] is RawKeySpace.RawPrefix or TxnPrefix
-            ? $"invalid key mode: key {KeyText.Brief(key.Span)} begins with 'r' or 'x', which API mode v2 reserves "
-                + "for keyspaces: use API V2 in the client, choose other keys, or use a cluster of API mode v1"
+        return IsV1InV2Cluster && KeyspaceKeys.KindOf(key.Span) is not null
+            ? $"invalid key mode: key {KeyText.Brief(key.Span)} begins with 'r' or 'x' and a zero byte, "
+                + "which API mode v2 reserves for keyspaces: "
+                + "use API V2 in the client, choose other keys, or use a cluster of API mode v1"
             : null;
     }
 
-    private static bool IsWithinKeyspace(ByteString start, ByteString end)
-    {
-        if (start.Length < PrefixBytes || start[0] != TxnPrefix || end.IsEmpty)
-            return false;
-        var keyspace = start.Span[..PrefixBytes];
-        return end.Span.StartsWith(keyspace) || IsNextKeyspace(keyspace, end.Span) || KeyRanges.Compare(start, end) > 0;
-    }
+    private static bool IsWithinKeyspace(ByteString start, ByteString end) =>
+        KeyspaceKeys.HasPrefix(start.Span, KeyKind.Transactional)
+        && RegionKeys.CompareEnds(end.Span, KeyspaceKeys.EndOf(start.Span)) <= 0;
 
-    /// <summary>
-    /// Returns whether <paramref name="end"/> is the start of the next keyspace. After the last keyspace, that is the
-    /// byte after 'x', with or without zeros behind it.
-    /// </summary>
-    private static bool IsNextKeyspace(ReadOnlySpan<byte> keyspace, ReadOnlySpan<byte> end)
-    {
-        Span<byte> next = stackalloc byte[PrefixBytes];
-        keyspace.CopyTo(next);
-        for (var i = PrefixBytes - 1; ++next[i] == 0; i--) { }
+    private ReadOnlySpan<byte> UserKey(ByteString key) =>
+        HasKeyspacePrefix ? key.Span[KeyspaceKeys.PrefixBytes..] : key.Span;
 
-        return end.SequenceEqual(next) || (next[0] != TxnPrefix && end.SequenceEqual(next[..1]));
-    }
-
-    private ReadOnlySpan<byte> UserKey(ByteString key) => HasKeyspacePrefix ? key.Span[PrefixBytes..] : key.Span;
-
-    private static ByteString RegionKeyOf(char first) => RegionKeys.FromTxnKey(ByteString.CopyFrom((byte)first));
+    private static (ByteString Start, ByteString End) RegionRangeOf(ByteString start, ByteString end) =>
+        (RegionKeys.FromTxnKey(start), RegionKeys.FromTxnKey(end));
 
     private static string Name(APIVersion version) => version.ToString().ToLowerInvariant();
 }
