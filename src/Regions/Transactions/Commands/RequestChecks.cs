@@ -50,11 +50,9 @@ internal readonly struct RequestChecks(Func<ByteString, long, string?> checkEntr
             return why;
         if (request.Mutations.Count == 0)
             return "no mutations: a prewrite needs at least one";
-        if (
-            request.ForUpdateTs != 0
-            && request.PessimisticActions.Count is not 0 and var actions
-            && actions != request.Mutations.Count
-        )
+        // Further actions are ignored: client-rust sends those of the whole transaction with each part of it.
+        var actions = request.PessimisticActions.Count;
+        if (request.ForUpdateTs != 0 && actions > 0 && actions < request.Mutations.Count)
             return $"{actions} pessimistic actions for {request.Mutations.Count} mutations: "
                 + "send none, or one for each mutation";
         foreach (var constraint in request.ForUpdateTsConstraints)
@@ -93,9 +91,8 @@ internal readonly struct RequestChecks(Func<ByteString, long, string?> checkEntr
 
         if (bytes > RequestLimits.MaxEntryBytes)
             return $"entry too large: the mutations have {bytes} bytes, the limit is {RequestLimits.MaxEntryBytes}";
-        // A one-phase commit needs all keys in one request, and the list of secondaries is stored in the primary's
-        // lock.
-        return hasPrimary || !(request.TryOnePc || request.Secondaries.Count > 0)
+        // A one-phase commit needs all keys in one request.
+        return hasPrimary || !request.TryOnePc
             ? null
             : $"the primary {KeyText.Brief(request.PrimaryLock.Span)} is not among the mutations";
     }
