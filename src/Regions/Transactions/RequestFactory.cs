@@ -54,7 +54,7 @@ public sealed class RequestFactory(MonotonicClock clock, PdTime pdTime, Func<Pin
         (Handler[])
             [
                 Raw<RawGetRequest>(
-                    (m, mode) => RawKeys.CheckKey(m.Key, mode) ?? RawKeys.CheckFamily(m.Cf, mode),
+                    (m, mode) => RawKeys.CheckKeyOfGet(m.Key, mode) ?? RawKeys.CheckFamily(m.Cf, mode),
                     (m, at) => new RawGet(m, at.Deadline, at.Scope)
                 ),
                 Raw<RawBatchGetRequest>(

@@ -52,6 +52,19 @@ public sealed class PlainRequestTests(ThreeNodes shared) : IAsyncLifetime
         Assert.Null(await _cluster.Client.GetAsync("q1"));
     }
 
+    /// <summary>client-java reads the empty key whenever it connects, and repeats a refused read for two seconds.</summary>
+    [Fact]
+    public async Task Empty_key_is_not_found_and_cannot_be_written()
+    {
+        var put = new RawPutRequest { Context = new Context(), Value = Bytes("value") };
+
+        var ofPut = await _cluster.Client.AskAsync<RawPutResponse>(_cluster.Node(1), put);
+        var ofGet = await SendAsync<RawGetResponse>("", new RawGetRequest());
+
+        Assert.Contains("the key is empty", ofPut!.Error);
+        Assert.True(ofGet.NotFound);
+    }
+
     [Fact]
     public async Task Batch_spans_the_real_regions()
     {

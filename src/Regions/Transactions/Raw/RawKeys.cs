@@ -44,6 +44,10 @@ internal static class RawKeys
     public static string? CheckKey(ByteString key, APIVersion mode) =>
         CheckPrefix(key, mode) ?? RequestLimits.CheckKey(UserKey(key, mode));
 
+    /// <summary>A get may ask for the empty key, which never exists. client-java does so whenever it connects.</summary>
+    public static string? CheckKeyOfGet(ByteString key, APIVersion mode) =>
+        CheckPrefix(key, mode) ?? (UserKey(key, mode).IsEmpty ? null : CheckKey(key, mode));
+
     public static string? CheckEntry(ByteString key, long valueBytes, APIVersion mode) =>
         CheckPrefix(key, mode) ?? RequestLimits.CheckEntry(UserKey(key, mode), valueBytes);
 
