@@ -153,6 +153,18 @@ public sealed class PlainRequestTests(ThreeNodes shared) : IAsyncLifetime
     }
 
     [Fact]
+    public async Task Split_divides_the_region_that_really_has_the_key()
+    {
+        var split = new SplitRegionRequest { SplitKeys = { Bytes("q25") }, IsRawKv = true };
+
+        var response = await SendAsync<SplitRegionResponse>("q25", split);
+
+        Assert.Empty(response.Errors);
+        var start = RegionKeys.FromRawRequestKey(APIVersion.V2, Bytes("r\0\0\0q25"));
+        Assert.Contains(response.Regions, region => region.StartKey == start);
+    }
+
+    [Fact]
     public async Task Client_with_an_old_epoch_or_leader_is_sent_back()
     {
         var leader = await _cluster.LeaderOfAsync(Bytes("q"));

@@ -25,6 +25,17 @@ public sealed class PlainRequestsTests : IResponder
         );
     }
 
+    /// <summary>client-java takes any response without a region error for a success.</summary>
+    [Fact]
+    public void Split_that_fails_keeps_a_region_error()
+    {
+        var error = RegionErrors.UndeterminedResult("the leader has died");
+
+        new PlainResponder(this, isWrite: true).Respond(new SplitRegionResponse { RegionError = error });
+
+        Assert.Equal(new SplitRegionResponse { RegionError = RegionErrors.Other(error.Message) }, _response);
+    }
+
     [Fact]
     public void Read_does_not_learn_the_leader_of_another_region()
     {

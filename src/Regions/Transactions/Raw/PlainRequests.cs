@@ -34,7 +34,8 @@ public static class PlainRequests
                 or RawCASRequest
                 or RawBatchPutRequest
                 or RawBatchDeleteRequest
-                or RawDeleteRangeRequest;
+                or RawDeleteRangeRequest
+                or SplitRegionRequest { IsRawKv: true };
 
     /// <summary>
     /// Checks that the client knows the bounds of the region that it names. It also has to follow the leader, so that
@@ -123,6 +124,12 @@ public static class PlainRequests
                     Ranges = { m.Ranges.Select(r => Range(r.StartKey, r.EndKey, isReverse: false, region)) },
                     Algorithm = m.Algorithm,
                     WithoutPrefix = true,
+                };
+            case SplitRegionRequest m:
+                return new SplitRegionRequest
+                {
+                    SplitKeys = { RequestFactory.SplitKeysOf(m).Select(Key) },
+                    IsRawKv = true,
                 };
             default:
                 throw new ArgumentException($"{request.Descriptor.Name} is not a plain request", nameof(request));

@@ -26,8 +26,8 @@ public sealed class PlainResponder(IResponder inner, bool isWrite) : IResponder
     private void TranslateError(IRegionResponse response, Protocol.Errorpb.Error error)
     {
         // Clients repeat a request after any region error, but a write may have had an effect. The node has already
-        // tried again as long as that was safe.
-        if (isWrite)
+        // tried again as long as that was safe. A split may be repeated, and client-java sees no other error of it.
+        if (isWrite && response is not SplitRegionResponse)
         {
             response.RegionError = null!;
             response.WithError(error.Message);
