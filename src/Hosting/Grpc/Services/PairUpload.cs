@@ -31,16 +31,22 @@ internal sealed class PairUpload(KvService kv, Context leader, SSTMeta meta, Ser
         meta.Parts = 0;
         meta.CommitTs = 0;
         var sending = Task.CompletedTask;
-        await foreach (var batch in batches)
+        try
         {
-            Add(batch);
-            if (!sending.IsCompleted && _rows.WrittenCount < MaxPartBytes)
-                continue;
+            await foreach (var batch in batches)
+            {
+                Add(batch);
+                if (!sending.IsCompleted && _rows.WrittenCount < MaxPartBytes)
+                    continue;
+                await sending;
+                sending = SendRowsAsync();
+            }
+        }
+        finally
+        {
             await sending;
-            sending = SendRowsAsync();
         }
 
-        await sending;
         await SendRowsAsync();
         if (meta.Parts == 0)
             throw new InvalidDataException("the call has no pairs");
