@@ -200,10 +200,15 @@ internal sealed class KvService(
     }
 
     /// <summary>Passes a request to the leader of its region.</summary>
-    public async Task<TResponse> AskAsync<TResponse>(IRegionRequest request, ServerCallContext context)
+    /// <param name="timeout">Replaces the deadline of the call.</param>
+    public async Task<TResponse> AskAsync<TResponse>(
+        IRegionRequest request,
+        ServerCallContext context,
+        TimeSpan? timeout = null
+    )
         where TResponse : IMessage
     {
-        var time = CallTime.Of(context);
+        var time = timeout is null ? CallTime.Of(context) : new CallTime(timeout, context.CancellationToken);
         rules.Prepare(request, time.Left);
         var metered = new MeteredRequest(request, MemoryOf(context));
         var response = await NodeActors

@@ -21,6 +21,9 @@ internal sealed class PairUpload(KvService kv, Context leader, SSTMeta meta, Ser
 
     private static readonly TimeSpan _busyBackoff = TimeSpan.FromMilliseconds(100);
 
+    /// <summary>Longer than the leader waits for its followers to pull a region's worth of files.</summary>
+    private static readonly TimeSpan _timeout = TimeSpan.FromMinutes(15);
+
     private ArrayBufferWriter<byte> _rows = new();
 
     /// <summary>Sends the pairs. Those that arrive while the leader is busy with one part make up the next one.</summary>
@@ -104,7 +107,7 @@ internal sealed class PairUpload(KvService kv, Context leader, SSTMeta meta, Ser
                     IsLast = isLast,
                 },
             };
-            var response = await kv.AskAsync<ImportRowsResponse>(request, call);
+            var response = await kv.AskAsync<ImportRowsResponse>(request, call, _timeout);
             if (response.Error.Length > 0)
                 throw new InvalidDataException(response.Error);
             if (response.RegionError?.ServerIsBusy is null)

@@ -20,6 +20,8 @@ internal sealed class EntryFiles(PeerContext context, Peer peer, IPeerWorkers wo
     /// <summary>The number of election timeouts for which files wait for their entry.</summary>
     private const int MaxElectionTimeouts = 20;
 
+    private const long SlowBytesPerTimeout = 256 << 10;
+
     /// <summary>The complete folders that an entry refers to, with its index.</summary>
     private readonly Dictionary<StagingId, ulong> _logged = [];
 
@@ -50,8 +52,14 @@ internal sealed class EntryFiles(PeerContext context, Peer peer, IPeerWorkers wo
     }
 
     /// <summary>Notes that files are complete on this store.</summary>
-    public void Add(ImportedFiles files) =>
-        _waiting[IdOf(files)] = context.Now + (MaxElectionTimeouts * context.Config.Raft.ElectionTimeout);
+    public void Add(ImportedFiles files)
+    {
+        var timeouts = MaxElectionTimeouts + TimeoutsToPull(files);
+        _waiting[IdOf(files)] = context.Now + (timeouts * context.Config.Raft.ElectionTimeout);
+    }
+
+    /// <summary>Returns the number of election timeouts that a slow link needs for these files.</summary>
+    public static long TimeoutsToPull(ImportedFiles files) => files.FileBytes / SlowBytesPerTimeout;
 
     public bool Has(ImportedFiles files) => _logged.ContainsKey(IdOf(files)) || _waiting.ContainsKey(IdOf(files));
 

@@ -69,7 +69,7 @@ internal sealed class Uploads(PeerContext context, Peer peer, EntryFiles entryFi
             upload.Ticks++;
             if (!peer.IsLeader)
                 Abort(upload, peer.Replica.NotLeader());
-            else if (upload.Ticks > MaxTimeouts * context.Config.Raft.ElectionTimeoutTicks)
+            else if (upload.Ticks > TimeoutsOf(upload) * context.Config.Raft.ElectionTimeoutTicks)
                 Abort(upload, Lost("it has taken too long"));
             else if (upload.Files is not null)
                 Distribute(upload);
@@ -89,6 +89,12 @@ internal sealed class Uploads(PeerContext context, Peer peer, EntryFiles entryFi
         foreach (var upload in _uploads.ToArray())
             Abort(upload, RegionErrors.NotLeader(context.RegionId, null));
     }
+
+    /// <summary>Our own client sends fewer rows after a timeout. TiDB would send the same ones, so it gets longer.</summary>
+    private static long TimeoutsOf(Upload upload) =>
+        upload is { Files: { } files, Request.IsToOpenRegion: true }
+            ? MaxTimeouts + EntryFiles.TimeoutsToPull(files)
+            : MaxTimeouts;
 
     private Error? CheckTurn(UploadRequest request, Upload? upload)
     {
