@@ -329,7 +329,7 @@ public sealed class RequestFactory(MonotonicClock clock, PdTime pdTime, Func<Pin
     }
 
     private static string? CheckLimit(uint limit) =>
-        limit is > 0 and <= int.MaxValue ? null : $"scan limit {limit} is out of range: it must be 1 to {int.MaxValue}";
+        limit <= int.MaxValue ? null : $"scan limit {limit} is too high: the maximum is {int.MaxValue}";
 
     /// <summary>
     /// Checks the range of a reverse scan. Its start is the upper bound; if that is empty, there is no upper limit.

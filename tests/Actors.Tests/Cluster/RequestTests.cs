@@ -45,13 +45,13 @@ public sealed class RequestTests(ThreeNodes shared)
                 await Ask<RawDeleteRangeResponse>(new RawDeleteRangeRequest { StartKey = Key("b"), EndKey = Key("a") })
             ).Error
         );
-        Assert.Contains(
-            "limit 0",
-            (await Ask<RawScanResponse>(new RawScanRequest { StartKey = Key("b"), EndKey = Key("c") }))
-                .Kvs[0]
-                .Error
-                .Abort
-        );
+        var scan = new RawScanRequest
+        {
+            StartKey = Key("b"),
+            EndKey = Key("c"),
+            Limit = uint.MaxValue,
+        };
+        Assert.Contains("limit 4294967295", (await Ask<RawScanResponse>(scan)).Kvs[0].Error.Abort);
         Assert.Contains(
             "100 years",
             (await Ask<RawPutResponse>(new RawPutRequest { Key = Key("k"), Ttl = ulong.MaxValue })).Error

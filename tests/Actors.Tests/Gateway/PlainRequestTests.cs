@@ -52,7 +52,7 @@ public sealed class PlainRequestTests(ThreeNodes shared) : IAsyncLifetime
         Assert.Null(await _cluster.Client.GetAsync("q1"));
     }
 
-    /// <summary>client-java reads the empty key whenever it connects, and repeats a refused read for two seconds.</summary>
+    /// <summary>client-java reads the empty key at each start, and repeats a refused read for two seconds.</summary>
     [Fact]
     public async Task Empty_key_is_not_found_and_cannot_be_written()
     {
@@ -79,6 +79,7 @@ public sealed class PlainRequestTests(ThreeNodes shared) : IAsyncLifetime
     }
 
     [Theory]
+    [InlineData(0u)]
     [InlineData(2u)]
     [InlineData(3u)]
     [InlineData(100u)]

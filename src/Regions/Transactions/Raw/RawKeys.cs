@@ -44,7 +44,7 @@ internal static class RawKeys
     public static string? CheckKey(ByteString key, APIVersion mode) =>
         CheckPrefix(key, mode) ?? RequestLimits.CheckKey(UserKey(key, mode));
 
-    /// <summary>A get may ask for the empty key, which never exists. client-java does so whenever it connects.</summary>
+    /// <summary>A get may ask for the empty key, which never exists. client-java does so at each start.</summary>
     public static string? CheckKeyOfGet(ByteString key, APIVersion mode) =>
         CheckPrefix(key, mode) ?? (UserKey(key, mode).IsEmpty ? null : CheckKey(key, mode));
 
