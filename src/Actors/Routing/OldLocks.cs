@@ -117,9 +117,7 @@ internal sealed class OldLocks(IRegionCaller regions, APIVersion mode) : ILockRe
     /// Returns the context of requests for a key: in mode v2, only keys of keyspaces are accessed with V2.
     /// </summary>
     private Context ContextFor(ByteString txnKey) =>
-        ContextOf(
-            mode == APIVersion.V2 && KeyspaceKeys.KindOf(txnKey.Span) is not null ? APIVersion.V2 : APIVersion.V1
-        );
+        ContextOf(mode == APIVersion.V2 && KeyspaceKeys.Contains(txnKey.Span) ? APIVersion.V2 : APIVersion.V1);
 
     private static Context ContextOf(APIVersion version) =>
         new() { ApiVersion = version, MaxResponseBytes = MaxPageBytes };

@@ -23,7 +23,7 @@ public readonly record struct KeyspaceId
     /// Returns the keyspace of a raw or transactional request key of API V2; null if the key has no such prefix.
     /// </summary>
     public static KeyspaceId? Of(ReadOnlySpan<byte> key) =>
-        KeyspaceKeys.KindOf(key) is not null && key is [_, _, var high, var low, ..]
+        KeyspaceKeys.Contains(key) && key is [_, _, var high, var low, ..]
             ? new KeyspaceId((uint)(high << 8 | low))
             : null;
 

@@ -18,29 +18,27 @@ public static class KeyspaceKeys
     /// <summary>The transactional keys of all keyspaces, as request keys.</summary>
     public static (ByteString Start, ByteString End) Transactional { get; } = RangeOf(TxnKeySpace.TxnPrefix);
 
-    /// <summary>Returns the kind of a keyspace's request key; null if the key is outside of all keyspaces.</summary>
-    public static KeyKind? KindOf(ReadOnlySpan<byte> requestKey) =>
-        requestKey switch
-        {
-            [RawKeySpace.RawPrefix, 0, ..] => KeyKind.Raw,
-            [TxnKeySpace.TxnPrefix, 0, ..] => KeyKind.Transactional,
-            _ => null,
-        };
+    /// <summary>Returns whether a request key is reserved for keyspaces.</summary>
+    public static bool Contains(ReadOnlySpan<byte> requestKey) =>
+        requestKey is [RawKeySpace.RawPrefix or TxnKeySpace.TxnPrefix, 0, ..];
+
+    /// <summary>Returns whether a request key is raw. All others are transactional.</summary>
+    public static bool IsRaw(ReadOnlySpan<byte> requestKey) =>
+        Contains(requestKey) && requestKey[0] == RawKeySpace.RawPrefix;
 
     /// <summary>Returns whether a region key, which a timestamp may follow, belongs to a raw row.</summary>
-    public static bool IsRawRow(ReadOnlySpan<byte> regionKey) =>
-        KindOf(Memcomparable.FirstBytes(regionKey)) == KeyKind.Raw;
+    public static bool IsRawRow(ReadOnlySpan<byte> regionKey) => IsRaw(Memcomparable.FirstBytes(regionKey));
 
-    /// <summary>Returns whether a request key begins with the whole prefix of a keyspace's keys of one kind.</summary>
-    public static bool HasPrefix(ReadOnlySpan<byte> requestKey, KeyKind kind) =>
-        requestKey.Length >= PrefixBytes && KindOf(requestKey) == kind;
+    /// <summary>Returns whether a request key begins with the whole prefix of a keyspace, with this letter.</summary>
+    public static bool HasPrefix(ReadOnlySpan<byte> requestKey, byte letter) =>
+        requestKey.Length >= PrefixBytes && Contains(requestKey) && requestKey[0] == letter;
 
     /// <summary>Returns the exclusive end of the keys that have the same keyspace and kind as a request key.</summary>
     public static byte[] EndOf(ReadOnlySpan<byte> requestKey)
     {
         var end = KeyRanges.EndOfPrefix(requestKey[..PrefixBytes]);
         // TiKV's clients expect a whole prefix. After the last keyspace, its zeros would take in two outside keys.
-        if (KindOf(end) is not null)
+        if (Contains(end))
             Array.Resize(ref end, PrefixBytes);
         return end;
     }

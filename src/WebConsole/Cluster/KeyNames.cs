@@ -74,7 +74,7 @@ internal sealed class KeyNames(APIVersion mode, KeyKind kind, IReadOnlyList<Keys
             return new UserKey(null, Kinds[0], key.ToArray());
         return new UserKey(
             keyspaces.FirstOrDefault(k => k.Id == id.Value)?.Name ?? id.ToString(),
-            KeyspaceKeys.KindOf(key)!.Value,
+            KeyspaceKeys.IsRaw(key) ? KeyKind.Raw : KeyKind.Transactional,
             key[KeyspaceKeys.PrefixBytes..].ToArray()
         );
     }

@@ -4,7 +4,6 @@ using TiKvActors.Backup.Cluster;
 using TiKvActors.Backup.Format;
 using TiKvActors.Backup.Logs;
 using TiKvActors.Client;
-using TiKvActors.Client.Watches;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Rows;

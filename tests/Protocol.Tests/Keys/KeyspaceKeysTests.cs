@@ -24,7 +24,8 @@ public sealed class KeyspaceKeysTests
         var raw = KeyspaceKeys.Raw;
         var transactional = KeyspaceKeys.Transactional;
 
-        Assert.Equal(kind, KeyspaceKeys.KindOf(key));
+        Assert.Equal(kind is not null, KeyspaceKeys.Contains(key));
+        Assert.Equal(kind == KeyKind.Raw, KeyspaceKeys.IsRaw(key));
         Assert.Equal(kind == KeyKind.Raw, RegionKeys.Contains(raw.Start.Span, raw.End.Span, key));
         Assert.Equal(
             kind == KeyKind.Transactional,

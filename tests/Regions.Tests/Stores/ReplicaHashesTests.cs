@@ -1,5 +1,4 @@
 using System.Text;
-using Google.Protobuf;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Commands;
 using TiKvActors.Protocol.Eraftpb;

@@ -80,10 +80,9 @@ internal sealed class RegionBoundaries(ClusterConnection cluster)
         var first = RegionKeys.ToTxnKey(region.StartKey).Span;
         if (KeyspaceId.Of(first) is not { } id)
             return null;
-        KeySpace keys =
-            KeyspaceKeys.KindOf(first) == KeyKind.Raw
-                ? new RawKeySpace(cluster.Keys.ApiVersion, id)
-                : new TxnKeySpace(cluster.Keys.ApiVersion, id);
+        KeySpace keys = KeyspaceKeys.IsRaw(first)
+            ? new RawKeySpace(cluster.Keys.ApiVersion, id)
+            : new TxnKeySpace(cluster.Keys.ApiVersion, id);
         return region.EndKey.Span.SequenceCompareTo(keys.ToRegionKey(keys.ToRequestEnd([])).Span) <= 0 ? keys : null;
     }
 

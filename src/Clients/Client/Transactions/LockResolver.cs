@@ -146,7 +146,7 @@ internal sealed class LockResolver
         /// <summary>A backup also meets the locks of clients that use API V1 in a cluster of mode v2.</summary>
         private static IRegionRequest InModeOf(ByteString key, IRegionRequest request)
         {
-            if (KeyspaceKeys.KindOf(key.Span) is null)
+            if (!KeyspaceKeys.Contains(key.Span))
                 request.Context ??= new Context { ApiVersion = APIVersion.V1 };
             return request;
         }

@@ -54,11 +54,11 @@ internal sealed class ImportEncoder(
 
     private string? CheckRow(ReadOnlySpan<byte> key, PackedRow row, KeyKind kind)
     {
-        var kindInKeyspace = mode == APIVersion.V2 ? KeyspaceKeys.KindOf(key) : null;
-        var userKey = kindInKeyspace is null ? key : key[Math.Min(KeyspaceKeys.PrefixBytes, key.Length)..];
+        var hasKeyspace = mode == APIVersion.V2 && KeyspaceKeys.Contains(key);
+        var userKey = hasKeyspace ? key[Math.Min(KeyspaceKeys.PrefixBytes, key.Length)..] : key;
         if (RequestLimits.CheckEntry(userKey, row.Value.Length) is { } refusal)
             return refusal;
-        if (mode == APIVersion.V2 && kind != (kindInKeyspace ?? KeyKind.Transactional))
+        if (mode == APIVersion.V2 && KeyspaceKeys.IsRaw(key) != (kind == KeyKind.Raw))
             return $"invalid key mode: key {KeyText.Brief(key)} is not of the request's kind";
         return row.LivesUntil != 0 && (kind == KeyKind.Transactional || mode == APIVersion.V1)
             ? $"key {KeyText.Brief(key)} cannot expire: only raw keys in the API modes v1ttl and v2 can"

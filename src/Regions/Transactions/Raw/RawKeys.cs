@@ -119,7 +119,7 @@ internal static class RawKeys
     }
 
     private static string? CheckPrefix(ByteString key, APIVersion mode) =>
-        mode != APIVersion.V2 || KeyspaceKeys.HasPrefix(key.Span, KeyKind.Raw)
+        mode != APIVersion.V2 || KeyspaceKeys.HasPrefix(key.Span, RawKeySpace.RawPrefix)
             ? null
             : $"invalid key mode: key {KeyText.Brief(key.Span)} does not begin with 'r' and the keyspace's three "
                 + $"bytes, as raw keys of API mode v2 do (the highest id is {KeyspaceId.MaxValue})";

@@ -106,13 +106,13 @@ internal readonly struct TxnKeys
     {
         if (HasKeyspacePrefix)
         {
-            return KeyspaceKeys.HasPrefix(key.Span, KeyKind.Transactional)
+            return KeyspaceKeys.HasPrefix(key.Span, TxnKeySpace.TxnPrefix)
                 ? null
                 : $"invalid key mode: key {KeyText.Brief(key.Span)} does not begin with 'x' and the keyspace's three "
                     + $"bytes, as transactional keys of API mode v2 do (the highest id is {KeyspaceId.MaxValue})";
         }
 
-        return IsV1InV2Cluster && KeyspaceKeys.KindOf(key.Span) is not null
+        return IsV1InV2Cluster && KeyspaceKeys.Contains(key.Span)
             ? $"invalid key mode: key {KeyText.Brief(key.Span)} begins with 'r' or 'x' and a zero byte, "
                 + "which API mode v2 reserves for keyspaces: "
                 + "use API V2 in the client, choose other keys, or use a cluster of API mode v1"
@@ -120,7 +120,7 @@ internal readonly struct TxnKeys
     }
 
     private static bool IsWithinKeyspace(ByteString start, ByteString end) =>
-        KeyspaceKeys.HasPrefix(start.Span, KeyKind.Transactional)
+        KeyspaceKeys.HasPrefix(start.Span, TxnKeySpace.TxnPrefix)
         && RegionKeys.CompareEnds(end.Span, KeyspaceKeys.EndOf(start.Span)) <= 0;
 
     private ReadOnlySpan<byte> UserKey(ByteString key) =>
