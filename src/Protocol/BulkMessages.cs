@@ -2,7 +2,7 @@ using TiKvActors.Protocol.Kvrpcpb;
 
 namespace TiKvActors.Protocol;
 
-/// <summary>A request of a backup or an import. It says itself which kind of keys it has.</summary>
+/// <summary>A request of the service <c>Bulk</c>, which serves raw and transactional keys alike.</summary>
 public interface IBulkRequest : IRegionRequest
 {
     KeyKind Kind { get; }

@@ -311,7 +311,7 @@ internal sealed class RequestRouter(ActorTransport transport, APIVersion mode, T
     {
         // A region that is split more than once keeps its id. Only its latest version is returned.
         var regions = new Dictionary<ulong, Protocol.Metapb.Region>();
-        foreach (var keys in RegionShares.GroupSplitKeys(RequestFactory.SplitKeysOf(request)))
+        foreach (var keys in RegionShares.GroupSplitKeys(request.AllKeys))
         {
             await SendByRegionAsync<SplitRegionResponse>(
                 call,

@@ -2,10 +2,7 @@ using TiKvActors.Protocol.Kvrpcpb;
 
 namespace TiKvActors.Protocol.ImportSstpb;
 
-public sealed partial class DuplicateDetectRequest : IBulkRequest
-{
-    public KeyKind Kind => KeyKind.Transactional;
-}
+public sealed partial class DuplicateDetectRequest : IRegionRequest;
 
 public sealed partial class DuplicateDetectResponse : IErrorTextResponse
 {

@@ -128,7 +128,13 @@ public sealed partial class RawChecksumRequest : IRegionRequest;
 
 public sealed partial class RawChecksumResponse : IErrorTextResponse;
 
-public sealed partial class SplitRegionRequest : IRegionRequest;
+public sealed partial class SplitRegionRequest : IRegionRequest
+{
+    /// <summary>The request keys at which the client wants regions to begin.</summary>
+#pragma warning disable CS0612 // Old clients give one key in another field.
+    public IReadOnlyList<ByteString> AllKeys => SplitKeys.Count == 0 && !SplitKey.IsEmpty ? [SplitKey] : SplitKeys;
+#pragma warning restore CS0612
+}
 
 public sealed partial class SplitRegionResponse : IKeyErrorsResponse;
 

@@ -64,7 +64,7 @@ public readonly record struct StoreRequest(Level Level, KeyspaceFinder? Keys = n
             // A scan up to a real timestamp would push the commits of the region above it.
             GetLockWaitInfoRequest or ScanLockRequest { MaxVersion: ulong.MaxValue } => new(Level.Monitor),
             ScanLockRequest or GCRequest or SplitRegionRequest or FlashbackToVersionRequest => new(Level.Admin),
-            IBulkRequest => new(Level.Admin),
+            IBulkRequest or Protocol.ImportSstpb.DuplicateDetectRequest => new(Level.Admin),
             _ => IsAudited(request) ? new(Level.Admin) : default,
         };
 

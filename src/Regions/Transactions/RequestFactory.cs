@@ -187,7 +187,7 @@ public sealed class RequestFactory(MonotonicClock clock, PdTime pdTime, Func<Pin
                 Of<ExportRowsRequest>(KeyKind.Unknown, ExportRows.Check, (m, at) =>
                     new ExportRows(m, at.Deadline, at.Scope, at.Pins?.Invoke())
                 ),
-                Of<Protocol.ImportSstpb.DuplicateDetectRequest>(KeyKind.Unknown, FindDuplicates.Check, (m, at) =>
+                Of<Protocol.ImportSstpb.DuplicateDetectRequest>(KeyKind.Transactional, FindDuplicates.Check, (m, at) =>
                     new FindDuplicates(m, at.Deadline, at.Scope)
                 ),
                 Of<FenceRegionRequest>(KeyKind.Unknown, FenceRegion.Check, (m, at) =>
@@ -391,18 +391,10 @@ public sealed class RequestFactory(MonotonicClock clock, PdTime pdTime, Func<Pin
             : new TxnKeys(request.Context, mode).CheckMode();
         if (refusal is not null)
             return refusal;
-        var keys = SplitKeysOf(request);
+        var keys = request.AllKeys;
         if (keys.Count == 0)
             return "a split needs at least one key";
         return First(keys, k => request.IsRawKv ? RawKeys.CheckKey(k, mode) : RequestLimits.CheckKey(k.Span));
-    }
-
-    /// <summary>Returns the request keys at which a client wants regions to begin.</summary>
-    public static IReadOnlyList<ByteString> SplitKeysOf(SplitRegionRequest request)
-    {
-#pragma warning disable CS0612 // Old clients give one key here.
-        return request.SplitKeys.Count == 0 && !request.SplitKey.IsEmpty ? [request.SplitKey] : request.SplitKeys;
-#pragma warning restore CS0612
     }
 
     /// <summary>
@@ -411,8 +403,8 @@ public sealed class RequestFactory(MonotonicClock clock, PdTime pdTime, Func<Pin
     /// </summary>
     private static List<ByteString> SplitKeys(SplitRegionRequest request, APIVersion mode) =>
         [
-            .. SplitKeysOf(request)
-                .Select(k =>
+            .. request
+                .AllKeys.Select(k =>
                     request.IsRawKv
                         ? RegionKeys.FromRawRequestKey(mode, k)
                         : UnsafeByteOperations.UnsafeWrap(Memcomparable.Encode(k.Span))

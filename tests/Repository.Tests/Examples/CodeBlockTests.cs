@@ -16,6 +16,7 @@ public sealed partial class CodeBlockTests
         ("docs/operating/tls.md", "tikv.tls", "TlsTests and WalkthroughTests start nodes with it from the page"),
         ("docs/operating/access.md", "\"caller\"", "AccessExampleTests compares it with a line of a real audit log"),
         ("docs/coding/clients.md", "txnkv.NewClient", "run by hand with v2.0.7, because the tests need no Go"),
+        ("docs/coding/sql.md", "cluster-ssl-ca", "run by hand, because the tests need no TiDB"),
     ];
 
     /// <summary>What a test writes, and what the page shows in its place.</summary>

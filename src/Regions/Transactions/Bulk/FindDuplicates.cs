@@ -1,4 +1,5 @@
 using Google.Protobuf;
+using TiKvActors.Protocol;
 using TiKvActors.Protocol.ImportSstpb;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Metapb;
@@ -35,8 +36,8 @@ internal sealed class FindDuplicates(DuplicateDetectRequest request, TimeSpan de
     public override bool IsBackground => true;
 
     public static string? Check(DuplicateDetectRequest request, APIVersion mode) =>
-        BulkKeys.CheckKind(request.Kind, mode)
-        ?? BulkKeys.CheckRange(new() { Kind = request.Kind }, request.StartKey, request.EndKey, mode);
+        BulkKeys.CheckKind(KeyKind.Transactional, mode)
+        ?? BulkKeys.CheckRange(new() { Kind = KeyKind.Transactional }, request.StartKey, request.EndKey, mode);
 
     public override Error? CheckKeys(Region region) => CheckKey(region, _start);
 

@@ -126,11 +126,7 @@ public static class PlainRequests
                     WithoutPrefix = true,
                 };
             case SplitRegionRequest m:
-                return new SplitRegionRequest
-                {
-                    SplitKeys = { RequestFactory.SplitKeysOf(m).Select(Key) },
-                    IsRawKv = true,
-                };
+                return new SplitRegionRequest { SplitKeys = { m.AllKeys.Select(Key) }, IsRawKv = true };
             default:
                 throw new ArgumentException($"{request.Descriptor.Name} is not a plain request", nameof(request));
         }
