@@ -22,19 +22,23 @@ internal sealed class EtcdLeaseService(EtcdCalls calls) : Lease.LeaseBase
             Header = (await calls.AskAsync(new EtcdRequest { Revoke = request }, context.CancellationToken)).Header,
         };
 
-    public override async Task LeaseKeepAlive(
+    /// <summary>
+    /// A client renews all its leases on one stream, and repeats unanswered renewals. If they waited for each other, a
+    /// slow PD would fall further and further behind.
+    /// </summary>
+    public override Task LeaseKeepAlive(
         IAsyncStreamReader<LeaseKeepAliveRequest> requestStream,
         IServerStreamWriter<LeaseKeepAliveResponse> responseStream,
         ServerCallContext context
     )
     {
-        while (await requestStream.MoveNext(context.CancellationToken))
+        var cancellation = context.CancellationToken;
+        return Duplex.AnswerAllAsync(requestStream, responseStream, context, RenewAsync);
+
+        async Task<LeaseKeepAliveResponse> RenewAsync(LeaseKeepAliveRequest request)
         {
-            var answer = await calls.AskAsync(
-                new EtcdRequest { KeepAlive = requestStream.Current },
-                context.CancellationToken
-            );
-            await responseStream.WriteAsync(new LeaseKeepAliveResponse(answer.KeepAlive) { Header = answer.Header });
+            var answer = await calls.AskAsync(new EtcdRequest { KeepAlive = request }, cancellation);
+            return new LeaseKeepAliveResponse(answer.KeepAlive) { Header = answer.Header };
         }
     }
 

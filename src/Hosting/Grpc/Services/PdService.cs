@@ -1,6 +1,4 @@
-using System.Threading.Channels;
 using Grpc.Core;
-using TiKvActors.Hosting.Grpc.Guards;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Metapb;
 using TiKvActors.Protocol.Pdpb;
@@ -15,9 +13,6 @@ namespace TiKvActors.Hosting.Grpc.Services;
 /// </summary>
 internal sealed class PdService(NodeActors actors, PdMembers members) : PD.PDBase
 {
-    /// <summary>The limit of requests of one stream that wait for their answers.</summary>
-    private const int MaxOpen = 1024;
-
     /// <summary>
     /// The timeout of one request in a stream. Later answers have to wait for it, and PD may never have received the
     /// request.
@@ -241,13 +236,7 @@ internal sealed class PdService(NodeActors actors, PdMembers members) : PD.PDBas
             }
         });
 
-    /// <summary>
-    /// Answers the requests of a stream in their order. Many of them may be under way at the same time.
-    /// </summary>
-    /// <param name="complete">
-    /// Completes a response before it is sent, or throws the status that ends the stream.
-    /// </param>
-    private async Task AnswerAllAsync<TRequest, TResponse>(
+    private Task AnswerAllAsync<TRequest, TResponse>(
         IAsyncStreamReader<TRequest> requests,
         IServerStreamWriter<TResponse> responses,
         ServerCallContext context,
@@ -256,33 +245,9 @@ internal sealed class PdService(NodeActors actors, PdMembers members) : PD.PDBas
         where TRequest : class, IPdRequest
         where TResponse : class, IPdResponse
     {
-        var open = Channel.CreateBounded<Task<TResponse>>(
-            new BoundedChannelOptions(MaxOpen) { AllowSynchronousContinuations = true }
-        );
-        await Duplex.RunAsync(context.CancellationToken, ReadAsync, WriteAsync).ConfigureAwait(false);
+        return Duplex.AnswerAllAsync(requests, responses, context, AskAsync, complete);
 
-        async Task ReadAsync(CancellationToken cancellation)
-        {
-            while (await requests.MoveNext(cancellation).ConfigureAwait(false))
-            {
-                if (StreamPermit.Of(context) is { } permit)
-                    await permit.PaceAsync(requests.Current, cancellation).ConfigureAwait(false);
-                var answer = AskInStreamAsync<TResponse>(requests.Current, CallTime.Of(context));
-                await open.Writer.WriteAsync(answer, cancellation).ConfigureAwait(false);
-            }
-
-            open.Writer.Complete();
-        }
-
-        async Task WriteAsync(CancellationToken cancellation)
-        {
-            await foreach (var answer in open.Reader.ReadAllAsync(cancellation).ConfigureAwait(false))
-            {
-                var response = await answer.ConfigureAwait(false);
-                complete(response);
-                await responses.WriteAsync(response, CancellationToken.None).ConfigureAwait(false);
-            }
-        }
+        Task<TResponse> AskAsync(TRequest request) => AskInStreamAsync<TResponse>(request, CallTime.Of(context));
     }
 
     /// <exception cref="RpcException">
