@@ -59,7 +59,7 @@ internal sealed class RequestGateway : UntypedActor
         _settings = settings;
         _node = node;
         _isFirst = isFirst;
-        _factory = new RequestFactory(node.Clock, node.PdTime, () => node.Services?.Engines.Data.Pins);
+        _factory = new RequestFactory(node.Clock, node.PdTime, Random.Shared, () => node.Services?.Engines.Data.Pins);
         _admission = node.Requests;
         _routed = node.RoutedRequests;
         _responses = new MemoryAccount(node.ResponseMemory);

@@ -18,8 +18,14 @@ namespace TiKvActors.Regions.Transactions;
 /// Converts the messages of clients into requests that a region can execute. It checks them first, and then converts
 /// keys and values into the form that the engine stores.
 /// </summary>
+/// <param name="random">Must be thread-safe if several threads create requests.</param>
 /// <param name="pins">Returns the pinned snapshots of the store's engine, if it has any.</param>
-public sealed class RequestFactory(MonotonicClock clock, PdTime pdTime, Func<PinnedSnapshots?>? pins = null)
+public sealed class RequestFactory(
+    MonotonicClock clock,
+    PdTime pdTime,
+    Random random,
+    Func<PinnedSnapshots?>? pins = null
+)
 {
     /// <summary>
     /// The maximum difference between a request's timestamp and the PD time that this store knows. It is large, because
@@ -32,6 +38,7 @@ public sealed class RequestFactory(MonotonicClock clock, PdTime pdTime, Func<Pin
         TimeSpan Deadline,
         RequestScope Scope,
         long Now,
+        Random Random,
         Func<PinnedSnapshots?>? Pins
     );
 
@@ -153,7 +160,7 @@ public sealed class RequestFactory(MonotonicClock clock, PdTime pdTime, Func<Pin
                     (m, at) => new KvScan(m, at.Deadline, at.Scope)
                 ),
                 Txn<Protocol.Coprocessorpb.Request>(CoprocessorRead.Check, (m, at) =>
-                    new CoprocessorRead(m, at.Deadline, at.Scope)
+                    new CoprocessorRead(m, at.Deadline, at.Scope, nonce: at.Random.NextInt64())
                 ),
                 Txn<ScanLockRequest>(
                     (m, keys) => m.AllKeyspaces ? null : keys.CheckRange(m.StartKey, m.EndKey),
@@ -253,7 +260,7 @@ public sealed class RequestFactory(MonotonicClock clock, PdTime pdTime, Func<Pin
     {
         if (Check(message, scope.Mode) is { } refusal)
             return (null, refusal);
-        var at = new Arrival(deadline, scope, clock.UnixMilliseconds, pins);
+        var at = new Arrival(deadline, scope, clock.UnixMilliseconds, random, pins);
         var (request, why) = _all[message.GetType()].Create(message, at);
         return request is not null && CheckTimestamp(message, request) is { } invalid
             ? (null, invalid)

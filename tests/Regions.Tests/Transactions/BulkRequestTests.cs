@@ -182,7 +182,7 @@ public sealed class BulkRequestTests
         time.Learn(_clock.UnixMilliseconds);
         request.Context ??= new Context();
         var scope = new RequestScope(_responder, mode, int.MaxValue, IRegionEvents.None);
-        return new RequestFactory(_clock, time).Create(request, TimeSpan.MaxValue, scope);
+        return new RequestFactory(_clock, time, Random.Shared).Create(request, TimeSpan.MaxValue, scope);
     }
 
     private sealed class Responder : IResponder

@@ -23,6 +23,7 @@ public sealed class CoprocessorReadTests : IResponder, IDisposable
     private readonly RestlessTime _time = new();
     private readonly MonotonicClock _clock;
     private readonly List<IMessage> _responses = [];
+    private Random _random = new(1);
     private long _freeBytes = long.MaxValue;
     private int _slices;
 
@@ -166,6 +167,19 @@ public sealed class CoprocessorReadTests : IResponder, IDisposable
         Assert.InRange(_slices, 10, 15);
     }
 
+    [Fact]
+    public void Uuid_depends_on_the_random_numbers_that_are_passed_in()
+    {
+        var request = Project(Scan(isDescending: false, (0, 1)), Apply(ScalarFuncSig.Uuid));
+
+        var first = Answer(request).Data;
+        var second = Answer(request).Data;
+        _random = new Random(1);
+
+        Assert.NotEqual(first, second);
+        Assert.Equal(first, Answer(request).Data);
+    }
+
     private static Request Match(int rows, string text, string pattern) =>
         Project(Scan(isDescending: false, (0, rows)), Apply(ScalarFuncSig.RegexpSubstrSig, text, pattern));
 
@@ -236,7 +250,7 @@ public sealed class CoprocessorReadTests : IResponder, IDisposable
 
     private ReadRequest Create(Request request, TimeSpan deadline) =>
         (ReadRequest)
-            new RequestFactory(_clock, new PdTime(_clock))
+            new RequestFactory(_clock, new PdTime(_clock), _random)
                 .Create(request, deadline, new RequestScope(this, APIVersion.V1, int.MaxValue, IRegionEvents.None))
                 .Request!;
 

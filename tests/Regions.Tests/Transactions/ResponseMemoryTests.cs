@@ -76,7 +76,11 @@ public sealed class ResponseMemoryTests : IDisposable
         request.Context = new Context { ApiVersion = APIVersion.V1 };
         var responder = new Responder(freeBytes);
         var scope = new RequestScope(responder, APIVersion.V1, int.MaxValue, IRegionEvents.None);
-        var (read, _) = new RequestFactory(_clock, new PdTime(_clock)).Create(request, TimeSpan.MaxValue, scope);
+        var (read, _) = new RequestFactory(_clock, new PdTime(_clock), Random.Shared).Create(
+            request,
+            TimeSpan.MaxValue,
+            scope
+        );
         using var snapshot = _rows.Snapshot();
         ((ReadRequest)read!).Execute(snapshot, new Region(), _clock);
         return ((IRegionResponse)Assert.Single(responder.Responses), responder.Reserved);

@@ -225,14 +225,18 @@ public sealed class TxnReadTests : IDisposable
             Version = (ulong)TimestampLayout.Compose(milliseconds, 0),
         };
         var scope = new RequestScope(new Answers(), APIVersion.V1, int.MaxValue, IRegionEvents.None);
-        return new RequestFactory(_clock, pdTime).Create(request, TimeSpan.MaxValue, scope).Refusal;
+        return new RequestFactory(_clock, pdTime, Random.Shared).Create(request, TimeSpan.MaxValue, scope).Refusal;
     }
 
     private TxnRead Read(IRegionRequest request, IResponder responder, int maxResponseBytes = int.MaxValue)
     {
         request.Context = new Context { ApiVersion = APIVersion.V1 };
         var scope = new RequestScope(responder, APIVersion.V1, maxResponseBytes, IRegionEvents.None);
-        var (read, refusal) = new RequestFactory(_clock, new PdTime(_clock)).Create(request, TimeSpan.MaxValue, scope);
+        var (read, refusal) = new RequestFactory(_clock, new PdTime(_clock), Random.Shared).Create(
+            request,
+            TimeSpan.MaxValue,
+            scope
+        );
         Assert.Null(refusal);
         return Assert.IsAssignableFrom<TxnRead>(read);
     }

@@ -170,7 +170,7 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
         _points = NewMailbox(() => 2);
         _scans = NewMailbox(() => 10);
         _gateway = NewMailbox();
-        _factory = new RequestFactory(Clock, new PdTime(Clock));
+        _factory = new RequestFactory(Clock, new PdTime(Clock), World.Random);
         Journal = new SimJournal(this, JournalDisk);
         var hashes = new ReplicaHashes(Engine, Cluster.Mode, Clock);
         Feeds = Cluster.Profile.HasFeeds ? new SimFeeds(this) : null;

@@ -40,6 +40,7 @@ internal sealed class CoprocessorRead : SnapshotRead
     private static readonly TimeSpan _pageTime = TimeSpan.FromSeconds(2);
 
     private readonly Request _request;
+    private readonly long _nonce;
     private readonly int _keyspaceBytes;
 
     /// <summary>The smallest range around all ranges, in region keys; null if there are none.</summary>
@@ -59,10 +60,12 @@ internal sealed class CoprocessorRead : SnapshotRead
     private TimeSpan? _firstSliceAt;
     private bool _isPageTimeUp;
 
-    public CoprocessorRead(Request request, TimeSpan deadline, RequestScope scope)
+    /// <param name="nonce">A random number that makes the UUIDs of this request unique.</param>
+    public CoprocessorRead(Request request, TimeSpan deadline, RequestScope scope, long nonce)
         : base(request, request.StartTs, deadline, scope)
     {
         _request = request;
+        _nonce = nonce;
         _keyspaceBytes = request.Context.ApiVersion == APIVersion.V2 ? KeyspaceKeys.PrefixBytes : 0;
         var keys = new TxnKeys(request.Context, scope.Mode);
         _ranges =
@@ -158,7 +161,7 @@ internal sealed class CoprocessorRead : SnapshotRead
             return false;
         var seed = (_request.StartTs + Context.RegionId).GetHashCode();
         var now = DateTimeOffset.FromUnixTimeMilliseconds(clock.UnixMilliseconds);
-        _job = Job.Create(_request.Tp, _request.Data, seed, now, nonce: Random.Shared.NextInt64());
+        _job = Job.Create(_request.Tp, _request.Data, seed, now, _nonce);
         if (_job.IsDescending)
             _ranges.Reverse();
         return true;
