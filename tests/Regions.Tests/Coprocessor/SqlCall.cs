@@ -135,7 +135,9 @@ internal sealed partial record SqlCall(ScalarFuncSig Signature, string ResultTyp
         var parts = text.Split(':', 2);
         var type = ParseType(parts[0]);
         var value = parts.Length == 1 ? Datum.Null : ParseValue(parts[1], type);
-        return HasConstants ? new Expression(type, _ => value, value) : new Expression(type, _ => value);
+        if (HasConstants)
+            return new Expression(type, _ => value, value);
+        return new Expression(type, _ => value) { IsColumn = true };
     }
 
     private Datum ParseValue(string text, SqlType type) =>

@@ -1,4 +1,5 @@
 using TiKvActors.Regions.Coprocessor.Tipb;
+using TiKvActors.Regions.Coprocessor.Types;
 using static TiKvActors.Regions.Coprocessor.Tipb.ScalarFuncSig;
 
 namespace TiKvActors.Regions.Tests.Coprocessor;
@@ -11,10 +12,8 @@ public sealed class TimeFunctionTests
     [Theory]
     [InlineData(Date, "date", "2025-03-09", "datetime(1):2025-03-09 23:59:59.9")]
     [InlineData(Date, "date", "2025-00-00", "datetime:2025-00-00 07:05:01")]
-    [InlineData(Date, "date", Invalid, "datetime:0000-00-00")]
     [InlineData(MonthName, "varchar", "March", "date:2025-03-00")]
     [InlineData(MonthName, "varchar", "NULL", "date:2025-00-09")]
-    [InlineData(MonthName, "varchar", Invalid, "date:0000-00-00")]
     [InlineData(WeekWithoutMode, "bigint", "0", "date:2025-01-04")]
     [InlineData(WeekWithoutMode, "bigint", "1", "date:2025-01-05")]
     [InlineData(WeekWithMode, "bigint", Invalid, "date:2025-01-00", "bigint:0")]
@@ -42,6 +41,23 @@ public sealed class TimeFunctionTests
     [InlineData(SysDateWithFsp, "datetime(2)", "2026-01-01 00:30:15.98", "bigint:2")]
     internal void Function_has_its_result(ScalarFuncSig function, string type, string expected, params string[] args) =>
         Assert.Equal(expected, new SqlCall(function, type, args) { Session = TimeCastTests.InBerlin() }.Outcome());
+
+    [Theory]
+    [InlineData(Date, "date", "0000-00-00")]
+    [InlineData(MonthName, "varchar", "NULL")]
+    internal void Zero_date_is_valid_only_in_a_column_and_unless_the_statement_is_strict(
+        ScalarFuncSig function,
+        string type,
+        string expected
+    )
+    {
+        const string Zero = "datetime:0000-00-00";
+        var strict = new Session(new DAGRequest());
+
+        Assert.Equal(expected, new SqlCall(function, type, Zero).Outcome());
+        Assert.Equal(Invalid, new SqlCall(function, type, Zero) { HasConstants = true }.Outcome());
+        Assert.Equal("error 1292", new SqlCall(function, type, Zero) { Session = strict }.Outcome());
+    }
 
     [Theory]
     [InlineData("2025-01-01", "0 1 52 1 1 0 1 53")]

@@ -14,6 +14,8 @@ internal delegate Datum Evaluator(Datum[] row);
 /// <param name="Constant">The value, if the expression is a constant.</param>
 internal sealed record Expression(SqlType Type, Evaluator Evaluate, Datum? Constant = null)
 {
+    public bool IsColumn { get; init; }
+
     /// <param name="columns">The number of columns in a row.</param>
     /// <param name="caller">The function that has the expression as an argument.</param>
     /// <exception cref="RefusalException">
@@ -29,7 +31,7 @@ internal sealed record Expression(SqlType Type, Evaluator Evaluate, Datum? Const
                 var index = new ByteReader(expr.Val.Memory).ReadSortable();
                 return index < 0 || index >= columns
                     ? throw RefusalException.Malformed($"there is no column {index}")
-                    : new(type, row => row[index].InZoneOf(session).WithSign(isUnsigned));
+                    : new(type, row => row[index].InZoneOf(session).WithSign(isUnsigned)) { IsColumn = true };
             case ExprType.ScalarFunc:
                 var compile = Functions.Find(expr.Sig);
                 Expression[] arguments = [.. expr.Children.Select(c => Compile(c, columns, session, expr.Sig))];

@@ -37,8 +37,8 @@ internal static class TimeFunctions
                 IsDay(t.Time, call.Session) ? t.Time.WeekOf(mode.Bits).Week : Datum.Null
             )
         );
-        table.Add("Date", call => OfNonZero(call, time => time.Date));
-        table.Add("MonthName", call => OfNonZero(call, time => time.Month == 0 ? Datum.Null : FormatPart(time, 'M')));
+        table.Add("Date", call => OfDate(call, time => time.Date));
+        table.Add("MonthName", call => OfDate(call, time => time.Month == 0 ? Datum.Null : FormatPart(time, 'M')));
         table.Add("FromDays", Kind.Int, days => FromDays(days.Bits));
         table.Add("MakeDate", Kind.Int, (year, day) => MakeDate(year.Bits, day.Bits));
         table.Add("MakeTime", call =>
@@ -57,8 +57,18 @@ internal static class TimeFunctions
     private static Evaluator OfDay(Call call, Func<SqlTime, int> function) =>
         call.Map(Kind.Time, value => IsDay(value.Time, call.Session) ? function(value.Time) : Datum.Null);
 
-    private static Evaluator OfNonZero(Call call, Func<SqlTime, Datum> function) =>
-        call.Map(Kind.Time, t => t.Time.IsZero ? call.Session.RejectTime(t.ToString()) : function(t.Time));
+    /// <summary>
+    /// Rejects the zero date, as TiDB does with NO_ZERO_DATE, unless it is in a column. An application that stores it
+    /// runs without that mode, and MySQL accepts a stored DATETIME in any mode. TiKV always rejects it.
+    /// </summary>
+    private static Evaluator OfDate(Call call, Func<SqlTime, Datum> function)
+    {
+        // A statement that allows no zero in a date certainly has NO_ZERO_DATE.
+        var rejectsZero = !call[0].IsColumn || !call.Session.AllowsZeroInDate;
+        return call.Map(Kind.Time, t =>
+            t.Time.IsZero && rejectsZero ? call.Session.RejectTime(t.ToString()) : function(t.Time)
+        );
+    }
 
     /// <summary>
     /// Returns whether a date has a place in the calendar, and reports it if not, as TiDB and TiKV do. MySQL doesn't.
