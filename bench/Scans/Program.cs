@@ -3,6 +3,7 @@ using System.Globalization;
 using Google.Protobuf;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
+using TiKvActors.Scans;
 using TiKvActors.Storage;
 using TiKvActors.Storage.Data;
 using TiKvActors.Storage.Engines;
@@ -19,6 +20,12 @@ var folder = Directory.CreateTempSubdirectory("scans-");
 try
 {
     using var engines = StoreEngines.Open(Path.Combine(folder.FullName, "store"), new StoreEnginesOptions());
+    if (args is [_, "sql"])
+    {
+        new SqlScans(engines.Data, keys).Run();
+        return;
+    }
+
     foreach (var versions in new[] { 1, 3 })
     {
         Fill(engines.Data, keys, versions);
