@@ -53,7 +53,7 @@ internal static class TidbDeviations
         {
             Datum[] arguments = [.. expr.Children.Select(ValueOf)];
             return expr.Children.Any(IsAffected)
-                || Deviates(expr, arguments)
+                || Deviates(expr, arguments, () => ValueOf(expr))
                 || TidbTimeDeviations.Affect(expr, arguments, () => ValueOf(expr));
         }
 
@@ -75,7 +75,7 @@ internal static class TidbDeviations
     private static bool DeviatesAsCondition(Datum value) =>
         value.Kind == Kind.String ? value.Bytes.IsEmpty || HasNul(value) : IsAlmostInteger(value);
 
-    private static bool Deviates(Expr call, Datum[] arguments) =>
+    private static bool Deviates(Expr call, Datum[] arguments, Func<Datum> result) =>
         (call.Sig, arguments) switch
         {
             (ScalarFuncSig.MinusInt, [{ Kind: Kind.Int } a, { Kind: Kind.Int } b]) => a.Bits == 0
@@ -97,7 +97,10 @@ internal static class TidbDeviations
             (ScalarFuncSig.RegexpInStrSig, [{ Kind: Kind.String } text, ..]) when text.Bytes.IsEmpty => true,
             // A cast of invalid text depends on the SQL mode, which TiDB doesn't send.
             (ScalarFuncSig.CastStringAsString, [{ IsNull: true }]) => call.Children[0].Sig == ScalarFuncSig.FromBinary,
-            _ when DependsOnLibrary(call.Sig) => arguments.Any(a => a.Kind == Kind.Real && a.Real != 0),
+            (ScalarFuncSig.Degrees or ScalarFuncSig.Cot, [{ Kind: Kind.Real } a]) => a.Real != 0,
+            // Only digits may differ, so NULL and errors have no excuse.
+            _ when DependsOnLibrary(call.Sig) => arguments.Any(a => a.Kind == Kind.Real && a.Real != 0)
+                && !result().IsNull,
             (ScalarFuncSig.JsonLengthSig, [_, var path]) => $"{path}".Contains('*') || $"{path}".Contains(" to "),
             (ScalarFuncSig.JsonValidStringSig, [var text]) => double.TryParse($"{text}", out var number)
                 && double.IsInfinity(number),
@@ -122,12 +125,10 @@ internal static class TidbDeviations
                 or ScalarFuncSig.Pow
                 or ScalarFuncSig.Sin
                 or ScalarFuncSig.Cos
-                or ScalarFuncSig.Cot
                 or ScalarFuncSig.Asin
                 or ScalarFuncSig.Acos
                 or ScalarFuncSig.Atan1Arg
-                or ScalarFuncSig.Atan2Args
-                or ScalarFuncSig.Degrees;
+                or ScalarFuncSig.Atan2Args;
 
     private static bool HasNul(Datum value) =>
         value.Kind == Kind.Json
