@@ -5,6 +5,7 @@ using Akka.Persistence;
 using Akka.Persistence.Journal;
 using Google.Protobuf;
 using TiKvActors.Actors.Journal;
+using TiKvActors.Actors.Workarounds;
 using TiKvActors.Protocol;
 using TiKvActors.Regions.Meta;
 using Command = TiKvActors.Protocol.MetaCommand.Types;
@@ -20,6 +21,7 @@ namespace TiKvActors.Actors.Meta;
 /// </summary>
 internal class ReplicatedJournal : AsyncWriteJournal
 {
+    private readonly ActorSystem _system = Context.System;
     private readonly MetaClient _group;
     private readonly PayloadCodec _codec;
     private readonly long _chunkBytes;
@@ -40,9 +42,10 @@ internal class ReplicatedJournal : AsyncWriteJournal
         CancellationToken cancellationToken
     )
     {
-        var read = new Query.ReadHighestSequenceNr { PersistenceId = persistenceId };
+        var id = CoordinatorIds.Stored(_system, persistenceId);
+        var read = new Query.ReadHighestSequenceNr { PersistenceId = id };
         return (
-            await _group.QueryAsync(persistenceId, new MetaQuery { ReadHighestSequenceNr = read }).ConfigureAwait(false)
+            await _group.QueryAsync(id, new MetaQuery { ReadHighestSequenceNr = read }).ConfigureAwait(false)
         ).HighestSequenceNr;
     }
 
@@ -59,6 +62,7 @@ internal class ReplicatedJournal : AsyncWriteJournal
         Action<IPersistentRepresentation> recoveryCallback
     )
     {
+        var id = CoordinatorIds.Stored(_system, persistenceId);
         var first = Math.Max(1, fromSequenceNr);
         var next = first;
         var left = max;
@@ -66,15 +70,13 @@ internal class ReplicatedJournal : AsyncWriteJournal
         {
             var read = new Query.ReadEvents
             {
-                PersistenceId = persistenceId,
+                PersistenceId = id,
                 FromSequenceNr = next,
                 ToSequenceNr = toSequenceNr,
                 MaxEvents = left,
                 MaxBytes = _chunkBytes,
             };
-            var answer = await _group
-                .QueryAsync(persistenceId, new MetaQuery { ReadEvents = read })
-                .ConfigureAwait(false);
+            var answer = await _group.QueryAsync(id, new MetaQuery { ReadEvents = read }).ConfigureAwait(false);
             // If there is no newer snapshot, the missing events were deleted on purpose.
             if (answer.DeletedTo >= next && (answer.NewestSnapshot >= next || next > first))
             {
@@ -104,9 +106,10 @@ internal class ReplicatedJournal : AsyncWriteJournal
         foreach (var write in messages)
         {
             var events = ((IImmutableList<IPersistentRepresentation>)write.Payload).Select(Encode).ToList();
-            if (appends.Count == 0 || appends[^1].PersistenceId != write.PersistenceId || bytes >= _chunkBytes)
+            var id = CoordinatorIds.Stored(_system, write.PersistenceId);
+            if (appends.Count == 0 || appends[^1].PersistenceId != id || bytes >= _chunkBytes)
             {
-                appends.Add(new Command.AppendEvents { PersistenceId = write.PersistenceId });
+                appends.Add(new Command.AppendEvents { PersistenceId = id });
                 bytes = 0;
             }
 
@@ -129,8 +132,9 @@ internal class ReplicatedJournal : AsyncWriteJournal
         CancellationToken cancellationToken
     )
     {
-        var delete = new Command.DeleteEvents { PersistenceId = persistenceId, ToSequenceNr = toSequenceNr };
-        return _group.ExecuteAsync(persistenceId, new MetaCommand { DeleteEvents = delete });
+        var id = CoordinatorIds.Stored(_system, persistenceId);
+        var delete = new Command.DeleteEvents { PersistenceId = id, ToSequenceNr = toSequenceNr };
+        return _group.ExecuteAsync(id, new MetaCommand { DeleteEvents = delete });
     }
 
     private MetaEvent Encode(IPersistentRepresentation e)

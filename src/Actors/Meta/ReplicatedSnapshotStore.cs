@@ -4,6 +4,7 @@ using Akka.Persistence;
 using Akka.Persistence.Snapshot;
 using Google.Protobuf;
 using TiKvActors.Actors.Journal;
+using TiKvActors.Actors.Workarounds;
 using TiKvActors.Protocol;
 using TiKvActors.Regions.Meta;
 using Command = TiKvActors.Protocol.MetaCommand.Types;
@@ -26,6 +27,7 @@ internal sealed class ReplicatedSnapshotStore : SnapshotStore
     private const long MaxParts = 1 << 16;
 
     private readonly int _partBytes;
+    private readonly ActorSystem _system = Context.System;
     private readonly MetaClient _group;
     private readonly PayloadCodec _codec;
 
@@ -47,12 +49,10 @@ internal sealed class ReplicatedSnapshotStore : SnapshotStore
         CancellationToken cancellationToken
     )
     {
-        if (await LoadAsync(persistenceId, BoundsOf(criteria)).ConfigureAwait(false) is not { } stored)
+        var id = CoordinatorIds.Stored(_system, persistenceId);
+        if (await LoadAsync(id, BoundsOf(criteria)).ConfigureAwait(false) is not { } stored)
             return null;
-        var payload =
-            stored.MoreParts == 0
-                ? stored.Payload.Memory
-                : await JoinAsync(persistenceId, stored).ConfigureAwait(false);
+        var payload = stored.MoreParts == 0 ? stored.Payload.Memory : await JoinAsync(id, stored).ConfigureAwait(false);
         var metadata = new SnapshotMetadata(
             persistenceId,
             stored.SequenceNr,
@@ -102,16 +102,16 @@ internal sealed class ReplicatedSnapshotStore : SnapshotStore
         CancellationToken cancellationToken
     )
     {
+        var id = CoordinatorIds.Stored(_system, metadata.PersistenceId);
         var (serializerId, manifest, payload) = _codec.Encode(snapshot);
         var more = Math.Max(0, (payload.Length - 1) / _partBytes);
         for (var i = 1; i <= more; i++)
-            await SaveAsync(PartsOf(metadata.PersistenceId), PartOf(i, metadata.SequenceNr * MaxParts + i))
-                .ConfigureAwait(false);
+            await SaveAsync(PartsOf(id), PartOf(i, metadata.SequenceNr * MaxParts + i)).ConfigureAwait(false);
         var first = PartOf(0, metadata.SequenceNr);
         first.SerializerId = serializerId;
         first.SerializerManifest = manifest;
         first.MoreParts = more;
-        await SaveAsync(metadata.PersistenceId, first).ConfigureAwait(false);
+        await SaveAsync(id, first).ConfigureAwait(false);
 
         MetaSnapshot PartOf(int number, long sequenceNr)
         {
@@ -157,14 +157,15 @@ internal sealed class ReplicatedSnapshotStore : SnapshotStore
 
     private async Task Delete(string persistenceId, SnapshotBounds bounds)
     {
-        await DeleteEntriesAsync(persistenceId, bounds).ConfigureAwait(false);
+        var id = CoordinatorIds.Stored(_system, persistenceId);
+        await DeleteEntriesAsync(id, bounds).ConfigureAwait(false);
         var parts = bounds.Clone();
         parts.MinSequenceNr = Math.Min(bounds.MinSequenceNr, long.MaxValue / MaxParts) * MaxParts;
         parts.MaxSequenceNr =
             bounds.MaxSequenceNr >= long.MaxValue / MaxParts
                 ? long.MaxValue
                 : (bounds.MaxSequenceNr + 1) * MaxParts - 1;
-        await DeleteEntriesAsync(PartsOf(persistenceId), parts).ConfigureAwait(false);
+        await DeleteEntriesAsync(PartsOf(id), parts).ConfigureAwait(false);
     }
 
     private Task DeleteEntriesAsync(string persistenceId, SnapshotBounds bounds)

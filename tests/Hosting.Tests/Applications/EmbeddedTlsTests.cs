@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using System.Security.Cryptography.X509Certificates;
 using Akka.Actor;
 using Akka.Cluster.Sharding;
@@ -113,6 +114,47 @@ public sealed class EmbeddedTlsTests : IDisposable
         Assert.Equal("pear", await system.GetTikv().Client.Raw.GetStringAsync("ada"));
         await second.StopAsync();
         await first.StopAsync();
+    }
+
+    /// <summary>It takes two members with stores to confuse their coordinator.</summary>
+    [Fact]
+    public async Task Entities_run_again_after_TLS_is_switched_on_or_off()
+    {
+        var shards = new PlacementShards(prefixBytes: 8);
+        var envelope = new ShardingEnvelope(shards.EntityId(KeyMode.Raw, "ada", "ada"), new AddItem("pear"));
+        using var other = new TestApplication();
+        foreach (var settings in new[] { "", TlsOfNode("node", "127.0.0.1"), "" })
+        {
+            var regions = new ConcurrentQueue<IActorRef>();
+            using var first = Member(_application, settings, regions);
+            using var second = Member(other, settings, regions);
+            await first.StartAsync();
+            await second.StartAsync();
+            await Eventually.TrueAsync(() => regions.Count == 2, "both members have started the entity type");
+
+            foreach (var region in regions)
+                Assert.Equal("pear", (await region.Ask<Added>(envelope, TestApplication.Timeout)).Name);
+            await second.StopAsync();
+            await first.StopAsync();
+        }
+
+        IHost Member(TestApplication application, string settings, ConcurrentQueue<IActorRef> regions) =>
+            application.Build(services =>
+                services.AddTiKvActors(node =>
+                {
+                    application.Place(node);
+                    node.Members = [$"1@127.0.0.1:{2551 + _application.PortOffset}"];
+                    node.Roles = application == other ? [TikvRoles.Store] : node.Roles;
+                    node.Settings = settings;
+                    node.Setups.Add(TikvHyperion.Allow(typeof(AddItem), typeof(Added)));
+                    node.WithActors(async (system, client) => regions.Enqueue(await StartCartsAsync(system, client)));
+                })
+            );
+
+        Task<IActorRef> StartCartsAsync(ActorSystem system, ITikvClient client) =>
+            TikvSharding
+                .Get(system)
+                .StartAsync("cart", _ => Props.Create(() => new Cart(client)), new PlacementExtractor(shards));
     }
 
     [Theory]
