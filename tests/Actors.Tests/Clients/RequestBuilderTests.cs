@@ -10,9 +10,9 @@ public class RequestBuilderTests
     [Fact]
     public void Raw_key_gets_the_prefix_of_its_keyspace_and_mode()
     {
-        var request = new RawRequests(keyspace: 0x010203).Get("k");
-        Assert.Equal("r\u0001\u0002\u0003k", request.Key.ToStringUtf8());
-        Assert.Equal(new Context { ApiVersion = APIVersion.V2, KeyspaceId = 0x010203 }, request.Context);
+        var request = new RawRequests(keyspace: 0x0203).Get("k");
+        Assert.Equal("r\0\u0002\u0003k", request.Key.ToStringUtf8());
+        Assert.Equal(new Context { ApiVersion = APIVersion.V2, KeyspaceId = 0x0203 }, request.Context);
         Assert.Equal("k", new RawRequests(apiMode: APIVersion.V1Ttl).Get("k").Key.ToStringUtf8());
     }
 
@@ -51,7 +51,7 @@ public class RequestBuilderTests
         Action[] calls =
         [
             () => _ = new RawRequests(7, APIVersion.V1),
-            () => _ = new RawRequests(1 << 24),
+            () => _ = new RawRequests(1 << 16),
             () => _ = new RawRequests(0, APIVersion.V3),
             () => raw.Get(""),
             () => raw.Get((string)null!),
