@@ -105,8 +105,12 @@ public sealed class HostilePortTests
         for (var i = 0; i < rows.Count; i++)
         {
             yield return new Stranger.Spoken(ProtocolSerializer.Id, rows[i].Manifest, []);
+            var damaged = mutations.Next();
+            // Without a keyspace, any two keys in order are a valid range, and the writers' keys may be in it.
+            if (rows[i].Message == Protocol.Kvrpcpb.RawDeleteRangeRequest.Descriptor)
+                continue;
             yield return new Stranger.Spoken(ProtocolSerializer.Id, rows[i].Manifest, valid[i]);
-            yield return new Stranger.Spoken(ProtocolSerializer.Id, rows[i].Manifest, mutations.Next());
+            yield return new Stranger.Spoken(ProtocolSerializer.Id, rows[i].Manifest, damaged);
         }
 
         yield return new Stranger.Spoken(ProtocolSerializer.Id, "unknown", [1, 2, 3]);
