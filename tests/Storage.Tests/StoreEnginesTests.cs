@@ -189,7 +189,7 @@ public sealed class StoreEnginesTests : IDisposable
             _store.Engines.Data.Write(batch);
         }
 
-        // In the present format, any of these keys is fine.
+        // A directory of the current format opens with this key, because only older formats are checked.
         _store.Reopen();
         _store.Close();
         WriteIdentityFile(

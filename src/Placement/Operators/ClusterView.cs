@@ -66,7 +66,7 @@ internal sealed class ClusterView(
 
     public LeaderRules Rules => rules;
 
-    /// <summary>Null if the decision disregards pauses, because somebody has asked for it.</summary>
+    /// <summary>The ranges in which no region may move. Null for evictions and for operators that a user adds.</summary>
     public PausedRanges? Pauses { get; set; }
 
     /// <summary>
