@@ -4,14 +4,13 @@ namespace TiKvActors.Protocol.Routing;
 /// Lets one call at a time load something from PD. The calls that wait meanwhile usually find that it has loaded what
 /// they need, too. Thread-safe.
 /// </summary>
-[System.Diagnostics.CodeAnalysis.SuppressMessage(
-    "Design",
-    "CA1001",
-    Justification = "A SemaphoreSlim without wait handle holds nothing, and late calls may still use it."
-)]
-internal sealed class LoadGate(CallEnvironment environment)
+internal sealed class LoadGate
 {
-    private readonly SemaphoreSlim _turn = new(1);
+    /// <summary>
+    /// Completes when the present turn ends; null if there is none. A semaphore would resume the next call on another
+    /// thread, so that calls in virtual time could not be repeated.
+    /// </summary>
+    private Task? _turn;
 
     /// <summary>
     /// Waits for the call's turn. Then returns what <paramref name="find"/> finds in the cache, or else what
@@ -21,29 +20,26 @@ internal sealed class LoadGate(CallEnvironment environment)
     public async Task<T?> FindOrAskAsync<T>(Call call, Func<T?> find, Func<Task<T?>> ask)
         where T : class
     {
-        do call.ThrowIfEnded();
-        while (!await TryEnterAsync(call).ConfigureAwait(false));
+        var own = new TaskCompletionSource();
+        while (true)
+        {
+            call.ThrowIfEnded();
+            var other = Interlocked.CompareExchange(ref _turn, own.Task, null);
+            if (other is null)
+                break;
+            await call.WaitAsync(other).ConfigureAwait(false);
+            if (find() is { } loaded)
+                return loaded;
+        }
+
         try
         {
             return find() ?? await ask().ConfigureAwait(false);
         }
         finally
         {
-            _turn.Release();
-        }
-    }
-
-    private async Task<bool> TryEnterAsync(Call call)
-    {
-        using var attempt = call.StartAttempt(environment.Limits.PdAttemptTimeout);
-        try
-        {
-            await _turn.WaitAsync(attempt.Token).ConfigureAwait(false);
-            return true;
-        }
-        catch (OperationCanceledException)
-        {
-            return false;
+            Volatile.Write(ref _turn, null);
+            own.SetResult();
         }
     }
 }

@@ -17,7 +17,7 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
     );
 
     private readonly StoreTable _stores = new(pd, environment);
-    private readonly LoadGate _loads = new(environment);
+    private readonly LoadGate _loads = new();
 
     public RegionCache Cache { get; } = new();
 

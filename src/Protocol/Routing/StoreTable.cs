@@ -19,7 +19,7 @@ internal sealed class StoreTable(IPdCalls pd, CallEnvironment environment)
 
     /// <summary>The shortest time in which a store of each site has answered.</summary>
     private readonly ConcurrentDictionary<string, TimeSpan> _roundTrips = new();
-    private readonly LoadGate _loads = new(environment);
+    private readonly LoadGate _loads = new();
     private int _refreshing;
 
     /// <returns>The address of the store; null if PD does not know the store, or no longer.</returns>
