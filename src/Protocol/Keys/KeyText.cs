@@ -34,10 +34,11 @@ public static class KeyText
 
     /// <summary>
     /// Returns a short form for messages: at most the first 64 bytes, and the total number of bytes if there are more.
+    /// A short tuple is shown as one.
     /// </summary>
     public static string Brief(ReadOnlySpan<byte> bytes) =>
         bytes.Length <= BriefBytes
-            ? $"\"{Escape(bytes)}\""
+            ? TupleText.Recognize(bytes) ?? $"\"{Escape(bytes)}\""
             : $"\"{Escape(bytes[..BriefBytes])}\"… ({bytes.Length} bytes)";
 
     /// <exception cref="FormatException">
