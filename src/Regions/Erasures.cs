@@ -57,6 +57,10 @@ internal static class Erasures
     public static ulong LastIn(Region region, ByteString start, ByteString end) =>
         region.Erasures.LastOrDefault(e => e.IngestedTs == 0 && Overlaps(e, start, end))?.Ts ?? 0;
 
+    /// <summary>Returns whether keys of a range may have been erased or ingested after a timestamp.</summary>
+    public static bool AnyAfter(Region region, ulong timestamp, ByteString start, ByteString end) =>
+        region.Erasures.Count > 0 && region.Erasures.Any(e => e.Ts > timestamp && Overlaps(e, start, end));
+
     /// <summary>Returns the timestamps at which a key may have been ingested with this commit timestamp.</summary>
     public static IEnumerable<ulong> IngestionsOf(Region region, byte[] key, ulong rowsTs) =>
         region

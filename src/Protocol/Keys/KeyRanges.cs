@@ -9,6 +9,16 @@ public static class KeyRanges
 {
     public static int Compare(ByteString left, ByteString right) => left.Span.SequenceCompareTo(right.Span);
 
+    /// <summary>Returns the smallest key after a key, which is the exclusive end of its range.</summary>
+    public static ByteString After(ByteString key) => UnsafeByteOperations.UnsafeWrap((byte[])[.. key.Span, 0]);
+
+    /// <summary>Returns whether a range of request keys has exactly one key.</summary>
+    public static bool IsOneKey(ByteString start, ByteString end) =>
+        !start.IsEmpty && end.Span is [.. var head, 0] && head.SequenceEqual(start.Span);
+
+    /// <summary>Returns whether a range with this exclusive end has only keys below a key.</summary>
+    public static bool IsBelow(ByteString end, ByteString key) => !end.IsEmpty && Compare(end, key) <= 0;
+
     public static bool Contains(Region region, ByteString key) =>
         Compare(key, region.StartKey) >= 0 && (region.EndKey.IsEmpty || Compare(key, region.EndKey) < 0);
 

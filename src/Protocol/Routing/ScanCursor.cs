@@ -52,7 +52,7 @@ internal sealed class ScanCursor
     public void Advance(CachedRegion region, IScanResponse response, uint limit)
     {
         if (response.Rows.Count >= limit)
-            MoveTo(_reverse ? response.Rows[^1].Key : After(response.Rows[^1].Key));
+            MoveTo(_reverse ? response.Rows[^1].Key : KeyRanges.After(response.Rows[^1].Key));
         else if (PositionAfter(region) is { } next)
             MoveTo(next);
         else
@@ -78,12 +78,5 @@ internal sealed class ScanCursor
         else
             _start = key;
         IsDone = IsEmptyRange;
-    }
-
-    private static ByteString After(ByteString key)
-    {
-        var next = new byte[key.Length + 1];
-        key.Span.CopyTo(next);
-        return UnsafeByteOperations.UnsafeWrap(next);
     }
 }

@@ -275,7 +275,7 @@ internal sealed class TransactionResolver(Action<IReadOnlyList<LockInfo>, TxnSta
         return status;
     }
 
-    private static bool HasExpired(LockInfo held, ulong now) =>
+    public static bool HasExpired(LockInfo held, ulong now) =>
         now == ulong.MaxValue
         || TimestampLayout.Physical((long)held.LockVersion) + (long)held.LockTtl
             < (long)(now >> TimestampLayout.LogicalBits);

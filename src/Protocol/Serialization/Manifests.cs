@@ -70,6 +70,8 @@ public static class Manifests
         ("TCUr", CleanupResponse.Descriptor),
         ("TBR", BatchRollbackRequest.Descriptor),
         ("TBRr", BatchRollbackResponse.Descriptor),
+        ("TRC", CheckReadsRequest.Descriptor),
+        ("TRCr", CheckReadsResponse.Descriptor),
         ("TSL", ScanLockRequest.Descriptor),
         ("TSLr", ScanLockResponse.Descriptor),
         ("TRL", ResolveLockRequest.Descriptor),

@@ -11,8 +11,8 @@ internal static class BatchCommandsCases
     private static readonly OneofDescriptor ResponseCases = BatchCommandsResponse.Types.Response.Descriptor.Oneofs[0];
     private static readonly FrozenDictionary<Type, IFieldAccessor> RequestFields = FieldsByType(RequestCases);
     private static readonly FrozenDictionary<Type, IFieldAccessor> ResponseFields = FieldsByType(ResponseCases);
-    private static readonly IFieldAccessor?[] RequestsByNumber = FieldsByNumber(RequestCases);
-    private static readonly IFieldAccessor?[] ResponsesByNumber = FieldsByNumber(ResponseCases);
+    private static readonly FrozenDictionary<int, IFieldAccessor> RequestsByNumber = FieldsByNumber(RequestCases);
+    private static readonly FrozenDictionary<int, IFieldAccessor> ResponsesByNumber = FieldsByNumber(ResponseCases);
 
     /// <summary>
     /// Returns whether a request can be part of a <see cref="BatchCommandsRequest"/>. Other requests are sent on their
@@ -30,11 +30,11 @@ internal static class BatchCommandsCases
 
     /// <returns>The message; null for a case that this program doesn't know.</returns>
     public static IMessage? Message(this BatchCommandsRequest.Types.Request request) =>
-        (IMessage?)RequestsByNumber[(int)request.CmdCase]?.GetValue(request);
+        (IMessage?)RequestsByNumber.GetValueOrDefault((int)request.CmdCase)?.GetValue(request);
 
     /// <returns>The message; null for a case that this program doesn't know.</returns>
     public static IMessage? Message(this BatchCommandsResponse.Types.Response response) =>
-        (IMessage?)ResponsesByNumber[(int)response.CmdCase]?.GetValue(response);
+        (IMessage?)ResponsesByNumber.GetValueOrDefault((int)response.CmdCase)?.GetValue(response);
 
     private static T Wrap<T>(T envelope, FrozenDictionary<Type, IFieldAccessor> fields, IMessage message)
         where T : IMessage
@@ -51,11 +51,6 @@ internal static class BatchCommandsCases
     private static FrozenDictionary<Type, IFieldAccessor> FieldsByType(OneofDescriptor cases) =>
         cases.Fields.ToFrozenDictionary(f => f.MessageType.ClrType, f => f.Accessor);
 
-    private static IFieldAccessor?[] FieldsByNumber(OneofDescriptor cases)
-    {
-        var fields = new IFieldAccessor?[cases.Fields.Max(f => f.FieldNumber) + 1];
-        foreach (var field in cases.Fields)
-            fields[field.FieldNumber] = field.Accessor;
-        return fields;
-    }
+    private static FrozenDictionary<int, IFieldAccessor> FieldsByNumber(OneofDescriptor cases) =>
+        cases.Fields.ToFrozenDictionary(f => f.FieldNumber, f => f.Accessor);
 }

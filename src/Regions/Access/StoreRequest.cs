@@ -29,6 +29,7 @@ public readonly record struct StoreRequest(Level Level, KeyspaceFinder? Keys = n
             BatchGetRequest m => Read(keys.Keys(m.Keys)),
             ScanRequest m => Read(keys.Ranges([(m.StartKey, m.EndKey)], m.Reverse)),
             Protocol.Coprocessorpb.Request m => Read(keys.Ranges(m.Ranges.Select(r => (r.Start, r.End)))),
+            CheckReadsRequest m => Read(keys.Ranges(m.Ranges.Select(r => (r.StartKey, r.EndKey)))),
             ScanLockRequest { AllKeyspaces: false } m => Read(keys.Range(m.StartKey, m.EndKey)),
             MvccGetByKeyRequest m => Read(keys.Key(m.Key)),
             MvccGetByStartTsRequest => Read(keys),

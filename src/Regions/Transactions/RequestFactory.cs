@@ -162,6 +162,7 @@ public sealed class RequestFactory(
                 Txn<Protocol.Coprocessorpb.Request>(CoprocessorRead.Check, (m, at) =>
                     new CoprocessorRead(m, at.Deadline, at.Scope, nonce: at.Random.NextInt64())
                 ),
+                Txn<CheckReadsRequest>(CheckReads.Check, (m, at) => new CheckReads(m, at.Deadline, at.Scope)),
                 Txn<ScanLockRequest>(
                     (m, keys) => m.AllKeyspaces ? null : keys.CheckRange(m.StartKey, m.EndKey),
                     (m, at) => new KvScanLock(m, at.Deadline, at.Scope)

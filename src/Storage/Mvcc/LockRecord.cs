@@ -23,7 +23,7 @@ public sealed record LockRecord
 {
     private const string File = "data (lock)";
 
-    // Enough for all fields of limited length, which take at most 361 bytes.
+    // Enough for all fields of limited length, which take at most 362 bytes.
     private const int MaxFixedBytes = 384;
     private const int MaxStackBytes = 1024;
 
@@ -70,6 +70,9 @@ public sealed record LockRecord
                     break;
                 case 'F':
                     IsLockedWithConflict = true;
+                    break;
+                case 'N':
+                    RefusesPushes = true;
                     break;
                 default:
                     // The tag comes from a newer version of the program, so the rest can't be read.
@@ -123,6 +126,11 @@ public sealed record LockRecord
     /// </summary>
     public bool IsLockedWithConflict { get; init; }
 
+    /// <summary>
+    /// True if readers may not raise <see cref="MinCommitTs"/> any more. TiKV has no such field, and would skip it.
+    /// </summary>
+    public bool RefusesPushes { get; init; }
+
     public byte[] Encode()
     {
         var maxBytes = MaxBytes();
@@ -153,6 +161,8 @@ public sealed record LockRecord
         }
         if (IsLockedWithConflict)
             to.WriteByte((byte)'F');
+        if (RefusesPushes)
+            to.WriteByte((byte)'N');
         return to.ToArray();
     }
 

@@ -2,6 +2,7 @@ using Google.Protobuf;
 using Grpc.Core;
 using TiKvActors.Actors.Gateway;
 using TiKvActors.Hosting.Grpc.Guards;
+using TiKvActors.Protocol;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Tikvpb;
 using TiKvActors.Regions.Access;
@@ -118,6 +119,9 @@ internal sealed class KvService(
         Protocol.Coprocessorpb.Request request,
         ServerCallContext context
     ) => AskAsync<Protocol.Coprocessorpb.Response>(request, context);
+
+    public override Task<CheckReadsResponse> KvCheckReads(CheckReadsRequest request, ServerCallContext context) =>
+        AskAsync<CheckReadsResponse>(request, context);
 
     public override Task<ScanLockResponse> KvScanLock(ScanLockRequest request, ServerCallContext context) =>
         AskAsync<ScanLockResponse>(request, context);

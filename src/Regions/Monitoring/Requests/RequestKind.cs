@@ -24,6 +24,7 @@ public sealed class RequestKind
         Read<GetRequest>("kv_get", m => (m.Key, m.Version)),
         Read<BatchGetRequest>("kv_batch_get", m => (m.Keys.FirstOrDefault(), m.Version)),
         Read<ScanRequest>("kv_scan", m => (m.StartKey, m.Version)),
+        Read<CheckReadsRequest>("kv_check_reads", m => (m.Ranges.FirstOrDefault()?.StartKey, m.StartVersion)),
         Read<ScanLockRequest>("kv_scan_lock", m => (m.StartKey, 0)),
         Write<PrewriteRequest>("kv_prewrite", m => (m.Mutations.FirstOrDefault()?.Key, m.StartVersion)),
         Write<CommitRequest>("kv_commit", m => (m.Keys.FirstOrDefault(), m.StartVersion)),

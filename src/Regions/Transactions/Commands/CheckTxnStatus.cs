@@ -94,8 +94,8 @@ internal sealed class CheckTxnStatus(CheckTxnStatusRequest request) : TxnCommand
         // A read of the latest version passes a primary lock anyway.
         if (caller == ulong.MaxValue)
             return StillLocked(found, isPushed: true);
-        // 0 marks the transaction of an old client, which doesn't know the error that a raised timestamp leads to.
-        if (found.MinCommitTs != 0 && caller >= found.MinCommitTs)
+        // 0 marks a transaction that wants no pushes, or whose old client doesn't know the error that they lead to.
+        if (found.MinCommitTs != 0 && !found.RefusesPushes && caller >= found.MinCommitTs)
         {
             found = found with { MinCommitTs = caller + 1 };
             writes.PutLock(Key, found);

@@ -6,7 +6,7 @@ using TiKvActors.Storage.Mvcc;
 namespace TiKvActors.Regions.Transactions.Commands;
 
 /// <summary>
-/// The second phase of a two-phase commit. If one key cannot be committed, the request writes nothing.
+/// The second phase of a two-phase commit. If one key cannot be committed, the request commits none.
 /// </summary>
 internal sealed class Commit(CommitRequest request) : TxnCommand
 {
@@ -20,9 +20,19 @@ internal sealed class Commit(CommitRequest request) : TxnCommand
         foreach (var key in _keys)
         {
             if (KeyCommits.Commit(reader, writes, key, request.StartVersion, request.CommitVersion) is { } error)
-                return new TxnDecision.Answer(new CommitResponse { Error = error });
+                return new TxnDecision.Answer(new CommitResponse { Error = error }, StopPushes(reader, key, error));
         }
 
         return new TxnDecision.Answer(new CommitResponse { CommitVersion = request.CommitVersion }, writes);
+    }
+
+    /// <summary>A serializable transaction checks its reads again after each push, so readers could starve it.</summary>
+    private TxnWrites? StopPushes(MvccReader reader, ByteString key, KeyError error)
+    {
+        if (!request.StopsPushes || error.CommitTsExpired is null)
+            return null;
+        var writes = new TxnWrites();
+        writes.PutLock(key, reader.ReadLock(key.Span)! with { RefusesPushes = true });
+        return writes;
     }
 }

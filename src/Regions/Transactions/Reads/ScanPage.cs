@@ -1,5 +1,6 @@
 using Google.Protobuf;
 using Google.Protobuf.Collections;
+using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
 
 namespace TiKvActors.Regions.Transactions.Reads;
@@ -51,6 +52,5 @@ internal sealed class ScanPage(RepeatedField<KvPair> pairs, int maxBytes, bool i
     /// Returns the start key of a scan that begins with the key. The start of a reverse scan is exclusive,
     /// so there it is the key's successor.
     /// </summary>
-    private ByteString StartAt(ByteString key) =>
-        isReverse ? UnsafeByteOperations.UnsafeWrap((byte[])[.. key.Span, 0]) : key;
+    private ByteString StartAt(ByteString key) => isReverse ? KeyRanges.After(key) : key;
 }
