@@ -10,6 +10,7 @@
 - name: Coding
   items:
     - href: coding/dotnet.md
+    - href: coding/patterns.md
     - href: coding/applications.md
     - href: coding/watch.md
     - href: coding/persistence.md
@@ -55,6 +56,7 @@
     - href: internals/overload.md
     - href: internals/wire.md
     - href: internals/leases.md
+    - href: internals/serializable.md
     - href: internals/table-files.md
     - href: internals/backup.md
     - href: internals/feeds.md

@@ -1,21 +1,119 @@
-// A web API that stores notes and prints its traces. With ./tkv playground running:
+// An order service, which also prints its traces. With ./tkv playground running:
 //     dotnet run --project samples/WebApi
-//     curl -X PUT localhost:5000/notes/1 --json '{"text": "Buy pears"}'
-//     curl localhost:5000/notes
+//     curl localhost:5000/customers/ada/orders --json '{"reference": "cart-1", "item": "pears"}'
+//     curl localhost:5000/customers/ada/orders
+//     curl -X PUT localhost:5000/deliveries/2030-01-31/1
+//     ./tkv txn scan --tuples
 
 using OpenTelemetry.Trace;
 using TiKvActors.Client;
 
+const int DeliveriesPerDay = 2;
+
 var builder = WebApplication.CreateBuilder(args);
-builder.Services.AddTikvClient(builder.Configuration.GetConnectionString("Tikv") ?? "127.0.0.1:2379");
+var endpoints = builder.Configuration.GetConnectionString("Tikv") ?? "127.0.0.1:2379";
+builder.Services.AddTikvClient($"{endpoints},isolation=serializable");
+builder.Services.AddHostedService<Packer>();
 builder
     .Services.AddOpenTelemetry()
     .WithTracing(traces => traces.AddSource("Microsoft.AspNetCore", TikvClient.TelemetryName).AddConsoleExporter());
 
 var app = builder.Build();
-app.MapPut("/notes/{id}", (string id, Note note, ITikvClient tikv) => tikv.Raw.PutObjectAsync($"note:{id}", note));
-app.MapGet("/notes", (ITikvClient tikv) => tikv.Raw.ScanObjectsAsync<Note>("note:").Select(pair => pair.Value));
+var transactions = app.Services.GetRequiredService<ITikvClient>().Transactions;
+var orderNumbers = new TikvSequence(transactions, new TupleKey("last-order"));
+
+// Places an order. A unique index makes sure that a repeated request gets the same one.
+app.MapPost("/customers/{customer}/orders", async (string customer, NewOrder request) =>
+{
+    var number = await orderNumbers.NextAsync();
+    return await transactions.RunAsync(async transaction =>
+    {
+        var byReference = new TupleKey("order-by-reference", customer, request.Reference);
+        if (await transaction.GetObjectAsync<long?>(byReference) is { } earlier)
+            return await transaction.GetObjectAsync<Order>(Order.Key(earlier));
+
+        var order = new Order(number, customer, request.Item, IsPacked: false);
+        await transaction.PutObjectAsync(Order.Key(number), order);
+        await transaction.PutObjectAsync(byReference, number);
+        await transaction.PutObjectAsync(new TupleKey("order-by-customer", customer, number), number);
+        await transaction.PutObjectAsync(Packer.Queue.Append(number), number);
+        return order;
+    });
+});
+
+// Lists a customer's orders, the newest first. The answer names the next page.
+app.MapGet("/customers/{customer}/orders", async (string customer, string? page, int size = 20) =>
+{
+    using var snapshot = await transactions.SnapshotAsync();
+    var index = KeyRange.Prefix(new TupleKey("order-by-customer", customer));
+    var options = new ScanOptions { Limit = Math.Clamp(size, 1, 100), Reverse = true };
+    var numbers = await snapshot.ScanObjectPageAsync<long>(index, page, options);
+    var orders = await snapshot.BatchGetObjectsAsync<Order>([.. numbers.Items.Select(item => Order.Key(item.Value))]);
+    return new { Orders = orders, Next = numbers.ContinuationToken };
+});
+
+// Books a delivery. With snapshot isolation, concurrent requests would all find the day free.
+app.MapPut("/deliveries/{day}/{number}", (DateOnly day, long number) => transactions.RunAsync(async transaction =>
+    {
+        if (await transaction.GetAsync(Order.Key(number)) is null)
+            return Results.NotFound();
+        var ofDay = new TupleKey("delivery", day.DayNumber);
+        var others = await transaction.ScanObjectsAsync<long>(ofDay).CountAsync(booked => booked.Value != number);
+        if (others >= DeliveriesPerDay)
+            return Results.Conflict("the day is fully booked");
+        await transaction.PutObjectAsync(ofDay.Append(number), number);
+        return Results.NoContent();
+    }));
+
+app.MapGet("/packed", async () =>
+{
+    using var snapshot = await transactions.SnapshotAsync();
+    return await snapshot.GetCounterAsync(Packer.Packed);
+});
+
 app.MapHealthChecks("/health");
 app.Run();
 
-record Note(string Text);
+record NewOrder(string Reference, string Item);
+
+record Order(long Number, string Customer, string Item, bool IsPacked)
+{
+    public static TupleKey Key(long number) => new("order", number);
+}
+
+/// <summary>Packs the orders in the queue. Each instance of the service has a packer, and each gets other orders.</summary>
+class Packer(ITikvClient tikv, ILogger<Packer> log) : BackgroundService
+{
+    public static readonly TupleKey Queue = new("to-pack");
+    public static readonly TupleKey Packed = new("packed");
+
+    protected override async Task ExecuteAsync(CancellationToken stoppingToken)
+    {
+        var options = new TransactionOptions { Pessimistic = true };
+        while (true)
+        {
+            try
+            {
+                if (await tikv.Transactions.RunAsync(PackNextAsync, options, stoppingToken))
+                    continue;
+            }
+            catch (TikvException e)
+            {
+                log.LogWarning(e, "Packing has failed, and will be tried again");
+            }
+
+            await Task.Delay(TimeSpan.FromSeconds(1), stoppingToken);
+        }
+    }
+
+    private static async Task<bool> PackNextAsync(ITransaction transaction)
+    {
+        if (await transaction.LockAvailableObjectsAsync<long>(KeyRange.Prefix(Queue)) is not [var job])
+            return false;
+        var order = await transaction.LockObjectAsync<Order>(Order.Key(job.Value));
+        await transaction.PutObjectAsync(Order.Key(job.Value), order! with { IsPacked = true });
+        await transaction.AddToCounterAsync(Packed);
+        await transaction.DeleteAsync(job.Key);
+        return true;
+    }
+}

@@ -45,13 +45,21 @@ public sealed class TxnRequests
     /// <summary>Builds the request that begins the transaction. It can be sent again if it gets no response.</summary>
     /// <param name="pessimistic">Whether keys are locked when they are written, instead of at the commit.</param>
     /// <param name="placementKey">A key on whose leader's node the session should run; empty for any node.</param>
+    /// <param name="serializable">
+    /// Whether the commit also fails if keys or ranges that the transaction has only read have changed.
+    /// </param>
     /// <exception cref="InvalidOperationException">The transaction has already begun.</exception>
-    public TxnBeginRequest Begin(bool pessimistic = false, RequestBytes placementKey = default) =>
+    public TxnBeginRequest Begin(
+        bool pessimistic = false,
+        RequestBytes placementKey = default,
+        bool serializable = false
+    ) =>
         _session is null
             ? new()
             {
                 Id = _id,
                 Pessimistic = pessimistic,
+                Serializable = serializable,
                 PlacementKey = placementKey.Bytes,
                 MaxResponseBytes = MaxResponseBytes,
             }

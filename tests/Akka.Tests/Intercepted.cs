@@ -18,7 +18,7 @@ public class Intercepted : DispatchProxy, ITikvClient
     public ITransactionClient Transactions => (ITransactionClient)this;
 
     public IAsyncEnumerable<WatchUpdate> WatchAsync(
-        WatchRange range,
+        KeyRange range,
         WatchOptions? options,
         CancellationToken cancellationToken
     ) => _inner.WatchAsync(range, options, cancellationToken);

@@ -1,7 +1,10 @@
 using Google.Protobuf;
+using TiKvActors.Protocol;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
+using TiKvActors.Regions;
 using TiKvActors.Regions.Transactions.Commands;
+using TiKvActors.Regions.Transactions.Reads;
 using TiKvActors.Storage.Mvcc;
 using Region = TiKvActors.Protocol.Metapb.Region;
 
@@ -75,6 +78,13 @@ internal sealed partial class FakeCluster
         }
     }
 
+    /// <summary>Makes one-phase and async commits choose timestamps above this one.</summary>
+    public void NoteRead(ulong timestamp)
+    {
+        lock (_lock)
+            _maxTs = Math.Max(_maxTs, timestamp);
+    }
+
     /// <summary>Removes the pessimistic locks that are only in memory, as if their leaders had died.</summary>
     public void LoseMemoryLocks()
     {
@@ -96,6 +106,8 @@ internal sealed partial class FakeCluster
             GetRequest r => [r.Key],
             BatchGetRequest r => r.Keys,
             ScanRequest { Reverse: false } r => [r.StartKey],
+            ScanLockRequest r => [r.StartKey],
+            CheckReadsRequest r => r.Ranges.Select(range => range.StartKey),
             PrewriteRequest r => r.Mutations.Select(m => m.Key),
             CommitRequest r => r.Keys,
             BatchRollbackRequest r => r.Keys,
@@ -117,8 +129,21 @@ internal sealed partial class FakeCluster
                 Pairs = { r.Keys.Select(k => Read(k, r.Version, r.Context)).OfType<KvPair>() },
             },
             ScanRequest r => Scan(region, r),
+            ScanLockRequest r => Read(region, scope => new KvScanLock(r, TimeSpan.MaxValue, scope)),
+            CheckReadsRequest r => Read(region, scope => new CheckReads(r, TimeSpan.MaxValue, scope)),
             _ => Decide(region, request),
         };
+
+    private IRegionResponse Read(Region region, Func<RequestScope, ReadRequest> create)
+    {
+        var answer = new Answer();
+        var read = create(new RequestScope(answer, ApiVersion, int.MaxValue, IRegionEvents.None));
+        Assert.Null(read.CheckKeys(region));
+        if (read.ReadTs != ulong.MaxValue)
+            _maxTs = Math.Max(_maxTs, read.ReadTs);
+        read.Execute(new DataStateSnapshot(_rows.State), region, new MonotonicClock(TimeProvider.System));
+        return (IRegionResponse)answer.Response!;
+    }
 
     private GetResponse Get(GetRequest r) =>
         Read(r.Key, r.Version, r.Context) switch
@@ -178,5 +203,12 @@ internal sealed partial class FakeCluster
         return (IRegionResponse)(
             decision is TxnDecision.WaitForLock wait ? wait.Refusal : ((TxnDecision.Answer)decision!).Response
         );
+    }
+
+    private sealed class Answer : IResponder
+    {
+        public IMessage? Response { get; private set; }
+
+        public void Respond(IMessage response) => Response = response;
     }
 }

@@ -35,6 +35,9 @@ internal sealed class FlakyLink(FakeCluster cluster) : ITransport
     /// <summary>While this is true, no request reaches a store.</summary>
     public bool IsCut { get; set; }
 
+    public static FlakyLink WithDelays(FakeCluster cluster, Random random) =>
+        new(cluster) { Pause = _ => TimeSpan.FromMilliseconds(random.Next(1, 4)) };
+
     /// <summary>
     /// Returns a link with short delays, some lost answers, and now and then a pause that outlasts every lease.
     /// </summary>

@@ -8,7 +8,7 @@ internal sealed class TestWatch : IAsyncDisposable
     private readonly CancellationTokenSource _timeout = new(TimeSpan.FromMinutes(1));
     private readonly IAsyncEnumerator<WatchUpdate> _updates;
 
-    public TestWatch(TikvClient client, WatchOptions? options = null, WatchRange range = default) =>
+    public TestWatch(TikvClient client, WatchOptions? options = null, KeyRange range = default) =>
         _updates = client.WatchAsync(range, options).GetAsyncEnumerator(_timeout.Token);
 
     /// <summary>The updates with changes that were read.</summary>
@@ -20,7 +20,7 @@ internal sealed class TestWatch : IAsyncDisposable
     public static async Task<TestWatch> BeginAsync(
         TikvClient client,
         WatchOptions? options = null,
-        WatchRange range = default
+        KeyRange range = default
     )
     {
         var watch = new TestWatch(client, options, range);

@@ -1,6 +1,7 @@
 using System.IO.Compression;
 using System.Net.Http.Json;
 using System.Runtime.InteropServices;
+using System.Text.Json;
 using System.Text.RegularExpressions;
 
 namespace TiKvActors.Repository.Tests;
@@ -65,17 +66,37 @@ public sealed class PackageTests(PackageTests.Feed feed) : IClassFixture<Package
     }
 
     [Fact]
-    public async Task Web_sample_stores_notes_and_prints_traces()
+    public async Task Web_sample_takes_lists_books_and_packs_orders_and_prints_traces()
     {
         await using var web = await feed.StartAsync(
             feed.CopySample("WebApi"),
             $"--urls http://127.0.0.1:0 --ConnectionStrings:Tikv={feed.Endpoint}"
         );
         using var http = new HttpClient { BaseAddress = await UrlOfAsync(web) };
-        (await http.PutAsJsonAsync("/notes/1", new { Text = "Buy pears" })).EnsureSuccessStatusCode();
-        Assert.Equal("""[{"text":"Buy pears"}]""", await http.GetStringAsync("/notes"));
+        // Each order is requested twice at the same time.
+        var placed = await Task.WhenAll(Enumerable.Range(0, 16).Select(i => PlaceAsync($"cart {i / 2}")));
+        var numbers = placed.Distinct().OrderDescending().ToList();
+        Assert.Equal(8, numbers.Count);
+
+        var first = await http.GetFromJsonAsync<JsonElement>("/customers/ada/orders?size=5");
+        var second = await http.GetFromJsonAsync<JsonElement>(
+            $"/customers/ada/orders?page={first.GetProperty("next")}"
+        );
+        var listed = new[] { first, second }.SelectMany(page => page.GetProperty("orders").EnumerateArray());
+        Assert.Equal(numbers, listed.Select(order => order.GetProperty("number").GetInt64()));
+
+        var bookings = await Task.WhenAll(numbers.Select(n => http.PutAsync($"/deliveries/2030-01-31/{n}", null)));
+        Assert.Equal(2, bookings.Count(answer => answer.IsSuccessStatusCode));
+        await Eventually.TrueAsync(async () => await http.GetStringAsync("/packed") == "8", "all orders are packed");
         Assert.Equal("Healthy", await http.GetStringAsync("/health"));
         await web.PrintsAsync("tikv.region.id");
+
+        async Task<long> PlaceAsync(string reference)
+        {
+            var answer = await http.PostAsJsonAsync("/customers/ada/orders", new { reference, item = "pears" });
+            var order = await answer.EnsureSuccessStatusCode().Content.ReadFromJsonAsync<JsonElement>();
+            return order.GetProperty("number").GetInt64();
+        }
     }
 
     [Fact]

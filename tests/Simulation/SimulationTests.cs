@@ -119,6 +119,23 @@ public class SimulationTests
     [Fact]
     public void Simulation_of_watches_finds_no_violation() => RunWithMerges("merges-watches", Stores.WatchRun.Probes);
 
+    [Fact]
+    public void Simulation_of_serializable_transactions_finds_no_violation() =>
+        RunWithMerges("merges-serializable", Stores.SerializableClient.Probes);
+
+    [Fact]
+    public void Simulation_finds_that_snapshot_isolation_is_not_serializable()
+    {
+        var serializable = Stores.StoreProfile.For(0, "merges-serializable", Stores.StoreProfile.Merges);
+        var profile = serializable with { Isolation = TiKvActors.Client.TransactionIsolation.Snapshot };
+        var failures = Enumerable
+            .Range(1, 10)
+            .Select(seed =>
+                Stores.StoreSimulation.Run(seed, profile, Stores.StoreSimulation.DefaultSteps, null).Failure
+            );
+        Assert.Contains("serializability: ", failures.FirstOrDefault(failure => failure is not null));
+    }
+
     private static void RunWithMerges(string profile, IReadOnlyList<string> ownProbes)
     {
         var level = SimLevel.Of("merges");

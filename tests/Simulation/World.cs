@@ -9,7 +9,9 @@ internal sealed class ViolationException(string message) : Exception(message);
 internal sealed class World(int seed, TextWriter? trace)
 {
     private readonly PriorityQueue<Action, (long Time, long Order)> _events = new();
+    private readonly int _thread = Environment.CurrentManagedThreadId;
     private long _scheduled;
+    private volatile string? _intruder;
 
     public Random Random { get; } = new(seed);
 
@@ -22,11 +24,19 @@ internal sealed class World(int seed, TextWriter? trace)
 
     public bool IsTracing => trace is not null;
 
-    public void After(TimeSpan delay, Action action) => _events.Enqueue(action, ((Now + delay).Ticks, ++_scheduled));
+    public void After(TimeSpan delay, Action action)
+    {
+        if (Environment.CurrentManagedThreadId == _thread)
+            _events.Enqueue(action, ((Now + delay).Ticks, ++_scheduled));
+        else
+            _intruder = Environment.StackTrace;
+    }
 
     /// <summary>Runs the next event. Returns false if there is none.</summary>
     public bool Step()
     {
+        if (_intruder is not null)
+            throw new ViolationException($"the run cannot be repeated, because another thread takes part: {_intruder}");
         if (!_events.TryDequeue(out var action, out var at))
             return false;
         Now = TimeSpan.FromTicks(at.Time);

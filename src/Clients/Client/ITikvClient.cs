@@ -8,7 +8,7 @@ public interface ITikvClient
     /// <summary>Reads and writes raw keys, without transactions.</summary>
     IRawClient Raw { get; }
 
-    /// <summary>Runs transactions, with snapshot isolation. Their keys are separate from the raw keys.</summary>
+    /// <summary>Runs transactions. Their keys are separate from the raw keys.</summary>
     ITransactionClient Transactions { get; }
 
     /// <summary>
@@ -24,7 +24,7 @@ public interface ITikvClient
     /// PD is unavailable when the enumeration begins, or the current values can't be read.
     /// </exception>
     IAsyncEnumerable<WatchUpdate> WatchAsync(
-        WatchRange range,
+        KeyRange range,
         WatchOptions? options = null,
         CancellationToken cancellationToken = default
     );

@@ -1,9 +1,10 @@
 namespace TiKvActors.Client;
 
 /// <summary>
-/// A transaction with snapshot isolation. It reads its own writes and a snapshot, and writes everything or nothing. It
-/// fails with a conflict if another transaction has, since the snapshot, written a key that this one writes or locks.
-/// Disposing of the transaction without a commit rolls it back.
+/// A transaction. It reads its own writes and a snapshot, and writes everything or nothing. It fails with a conflict if
+/// another transaction has, since the snapshot, written a key that this one writes or locks; if it is
+/// <see cref="TransactionIsolation.Serializable"/>, also one that it has only read. Disposing of the transaction
+/// without a commit rolls it back.
 /// <para>
 /// Its reads return a key as the transaction has written or locked it, and any other key from its snapshot. They fail
 /// like those of an <see cref="ISnapshot"/>. A scan does not show the writes that the transaction makes after the
@@ -88,6 +89,23 @@ public interface ITransaction : IKeyReader, IAsyncDisposable, IDisposable
     Task<byte[]?> LockAsync(TikvBytes key, TimeSpan? wait = null, CancellationToken cancellationToken = default);
 
     /// <summary>
+    /// Locks and reads the first keys of a range that are available, like SELECT ... FOR UPDATE SKIP LOCKED in SQL. It
+    /// skips the keys that any transaction has locked, including this one, and those that have changed since the
+    /// snapshot. So each worker of a queue gets other jobs. Even a serializable transaction does not check the rest of
+    /// the range. If the call fails, the transaction keeps the locks that it has taken.
+    /// </summary>
+    /// <param name="limit">The maximum number of keys to lock.</param>
+    /// <returns>The locked keys with their values, in key order; empty if no key is available.</returns>
+    /// <exception cref="InvalidRequestException">
+    /// The transaction is not pessimistic, the range is inverted, or the limit is not positive.
+    /// </exception>
+    Task<IReadOnlyList<Pair>> LockAvailableAsync(
+        KeyRange range,
+        int limit = 1,
+        CancellationToken cancellationToken = default
+    );
+
+    /// <summary>
     /// Commits the transaction: all of its writes happen, or none. The transaction has ended afterwards, even if the
     /// commit fails. A commit that is cancelled after it was sent finds out its outcome, for up to
     /// <see cref="TikvClientOptions.AttemptTimeout"/>. It succeeds if the cancellation came too late.
@@ -128,7 +146,8 @@ public interface ITransaction : IKeyReader, IAsyncDisposable, IDisposable
 
     /// <summary>
     /// Undoes all writes since the savepoint. The savepoint can be used again. The transaction keeps its locks, and its
-    /// <see cref="PrimaryKey"/> stays locked. The snapshot does not change.
+    /// <see cref="PrimaryKey"/> stays locked. The snapshot does not change, and a serializable
+    /// transaction still checks what it has read since the savepoint.
     /// </summary>
     /// <exception cref="ArgumentException">
     /// The savepoint belongs to another transaction, or the transaction has since returned to an earlier savepoint.

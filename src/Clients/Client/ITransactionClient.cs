@@ -1,9 +1,9 @@
 namespace TiKvActors.Client;
 
 /// <summary>
-/// Runs transactions over any keys of a cluster, with snapshot isolation. Transactional keys are separate from the keys
-/// of <see cref="IRawClient"/>. <see cref="TikvClient"/> describes timeouts and errors. Any number of transactions may
-/// be open at the same time. Thread-safe.
+/// Runs transactions over any keys of a cluster. Transactional keys are separate from the keys of
+/// <see cref="IRawClient"/>. <see cref="TikvClient"/> describes timeouts and errors. Any number of transactions may be
+/// open at the same time. Thread-safe.
 /// </summary>
 public interface ITransactionClient
 {

@@ -43,7 +43,7 @@ internal sealed partial class RawClient
                             Algorithm = ChecksumAlgorithm.Crc64Xor,
                             Ranges =
                             {
-                                new KeyRange { StartKey = from, EndKey = to },
+                                new Protocol.Kvrpcpb.KeyRange { StartKey = from, EndKey = to },
                             },
                         },
                     part =>

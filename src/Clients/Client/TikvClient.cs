@@ -89,7 +89,7 @@ public sealed class TikvClient : ITikvClient, IAsyncDisposable, IDisposable
 
     /// <inheritdoc/>
     public IAsyncEnumerable<WatchUpdate> WatchAsync(
-        WatchRange range,
+        KeyRange range,
         WatchOptions? options = null,
         CancellationToken cancellationToken = default
     )

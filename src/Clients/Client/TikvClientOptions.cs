@@ -40,6 +40,9 @@ public sealed record TikvClientOptions
     /// </summary>
     public string? Site { get; set; }
 
+    /// <summary>The isolation level of transactions whose <see cref="TransactionOptions"/> name none.</summary>
+    public TransactionIsolation Isolation { get; set; }
+
     /// <summary>Converts the values of the calls that take or return objects. The default writes JSON.</summary>
     public ITikvSerializer Serializer { get; set; } = JsonTikvSerializer.Default;
 
@@ -274,6 +277,8 @@ public sealed record TikvClientOptions
                 throw new InvalidRequestException($"{name} = {number} is not allowed, it must be positive");
         }
 
+        if (!Enum.IsDefined(Isolation))
+            throw new InvalidRequestException($"Isolation = {Isolation} is not allowed: use Snapshot or Serializable");
         Endpoint.ParseList(Endpoints);
         _ = KeyspaceId;
         return this;

@@ -4,11 +4,13 @@ using TiKvActors.Protocol.Keys;
 namespace TiKvActors.Client;
 
 /// <summary>
-/// Reads and writes strings, objects and prefixes. Each method makes one call of the interface that it extends, and
-/// fails like that call. So it also works with a fake.
+/// Reads and writes strings, objects, ranges and pages. Each method makes one call of the interface that it extends,
+/// and fails like that call. So it also works with a fake.
 /// </summary>
 public static class TikvExtensions
 {
+    private const int DefaultPageSize = 100;
+
     /// <summary>Reads the value of a key as UTF-8 text. Bytes that are not UTF-8 become U+FFFD.</summary>
     /// <returns>Null if the key is absent.</returns>
     public static Task<string?> GetStringAsync(
@@ -28,10 +30,43 @@ public static class TikvExtensions
         this IKeyReader reader,
         TikvBytes key,
         CancellationToken cancellationToken = default
-    ) =>
-        await reader.GetAsync(key, cancellationToken).ConfigureAwait(false) is { } value
-            ? reader.Serializer.Deserialize<T>(value)
-            : default;
+    ) => ToObject<T>(reader, await reader.GetAsync(key, cancellationToken).ConfigureAwait(false));
+
+    /// <summary>Reads the values of several keys as objects (<see cref="IKeyReader.Serializer"/>).</summary>
+    /// <returns>The object of each key, in the order of the keys; the default of the type for absent keys.</returns>
+    public static async Task<IReadOnlyList<T?>> BatchGetObjectsAsync<T>(
+        this IKeyReader reader,
+        IEnumerable<TikvBytes> keys,
+        CancellationToken cancellationToken = default
+    )
+    {
+        ArgumentNullException.ThrowIfNull(keys);
+        var values = await reader.BatchGetAsync([.. keys], cancellationToken).ConfigureAwait(false);
+        return [.. values.Select(value => ToObject<T>(reader, value))];
+    }
+
+    /// <summary>Reads the value of a key as an object, and locks the key, like SELECT ... FOR UPDATE in SQL.</summary>
+    /// <returns>The default of the type if the key is absent.</returns>
+    /// <inheritdoc cref="ITransaction.LockAsync(TikvBytes, TimeSpan?, CancellationToken)"/>
+    public static async Task<T?> LockObjectAsync<T>(
+        this ITransaction transaction,
+        TikvBytes key,
+        TimeSpan? wait = null,
+        CancellationToken cancellationToken = default
+    ) => ToObject<T>(transaction, await transaction.LockAsync(key, wait, cancellationToken).ConfigureAwait(false));
+
+    /// <returns>The locked keys, each with its value as an object, in key order; empty if no key is available.</returns>
+    /// <inheritdoc cref="ITransaction.LockAvailableAsync"/>
+    public static async Task<IReadOnlyList<KeyValuePair<TikvBytes, T?>>> LockAvailableObjectsAsync<T>(
+        this ITransaction transaction,
+        KeyRange range,
+        int limit = 1,
+        CancellationToken cancellationToken = default
+    )
+    {
+        var pairs = await transaction.LockAvailableAsync(range, limit, cancellationToken).ConfigureAwait(false);
+        return [.. pairs.Select(pair => ToObjectPair<T>(transaction, pair))];
+    }
 
     /// <inheritdoc cref="IKeyReader.BatchGetAsync"/>
     public static Task<IReadOnlyList<byte[]?>> BatchGetAsync(
@@ -39,6 +74,14 @@ public static class TikvExtensions
         IEnumerable<string> keys,
         CancellationToken cancellationToken = default
     ) => reader.BatchGetAsync([.. keys ?? throw new ArgumentNullException(nameof(keys))], cancellationToken);
+
+    /// <summary>Returns the pairs of a range, in key order.</summary>
+    public static IAsyncEnumerable<Pair> ScanAsync(
+        this IKeyReader reader,
+        KeyRange range,
+        ScanOptions? options = null,
+        CancellationToken cancellationToken = default
+    ) => reader.ScanAsync(range.Start, range.End, options, cancellationToken);
 
     /// <summary>
     /// Returns the pairs whose keys begin with a prefix, in key order. An empty prefix selects all keys.
@@ -48,7 +91,28 @@ public static class TikvExtensions
         TikvBytes prefix,
         ScanOptions? options = null,
         CancellationToken cancellationToken = default
-    ) => reader.ScanAsync(prefix, KeyRanges.EndOfPrefix(prefix.Span), options, cancellationToken);
+    ) => reader.ScanAsync(KeyRange.Prefix(prefix), options, cancellationToken);
+
+    /// <summary>Returns the pairs whose keys are longer tuples that begin with a tuple, in key order.</summary>
+    public static IAsyncEnumerable<Pair> ScanPrefixAsync(
+        this IKeyReader reader,
+        TupleKey prefix,
+        ScanOptions? options = null,
+        CancellationToken cancellationToken = default
+    ) => reader.ScanAsync(KeyRange.Prefix(prefix), options, cancellationToken);
+
+    /// <summary>Returns the keys of a range, in key order, each with its value as an object.</summary>
+    /// <exception cref="InvalidRequestException">The options ask for keys only.</exception>
+    public static IAsyncEnumerable<KeyValuePair<TikvBytes, T?>> ScanObjectsAsync<T>(
+        this IKeyReader reader,
+        KeyRange range,
+        ScanOptions? options = null,
+        CancellationToken cancellationToken = default
+    )
+    {
+        ThrowIfKeysOnly(options);
+        return reader.ScanAsync(range, options, cancellationToken).Select(pair => ToObjectPair<T>(reader, pair));
+    }
 
     /// <summary>Returns the keys that begin with a prefix, in key order, each with its value as an object.</summary>
     /// <exception cref="InvalidRequestException">The options ask for keys only.</exception>
@@ -57,15 +121,64 @@ public static class TikvExtensions
         TikvBytes prefix,
         ScanOptions? options = null,
         CancellationToken cancellationToken = default
-    ) =>
-        options is { KeysOnly: true }
-            ? throw new InvalidRequestException("a scan with KeysOnly returns no objects: use ScanPrefixAsync")
-            : reader
-                .ScanPrefixAsync(prefix, options, cancellationToken)
-                .Select(pair => new KeyValuePair<TikvBytes, T?>(
-                    pair.Key,
-                    reader.Serializer.Deserialize<T>(pair.Value)
-                ));
+    ) => reader.ScanObjectsAsync<T>(KeyRange.Prefix(prefix), options, cancellationToken);
+
+    /// <summary>Returns the longer tuples that begin with a tuple, in key order, each with its object.</summary>
+    /// <exception cref="InvalidRequestException">The options ask for keys only.</exception>
+    public static IAsyncEnumerable<KeyValuePair<TikvBytes, T?>> ScanObjectsAsync<T>(
+        this IKeyReader reader,
+        TupleKey prefix,
+        ScanOptions? options = null,
+        CancellationToken cancellationToken = default
+    ) => reader.ScanObjectsAsync<T>(KeyRange.Prefix(prefix), options, cancellationToken);
+
+    /// <summary>
+    /// Returns a page of a scan. Any reader can continue the scan, at any time. No key is returned twice, and none is
+    /// missed that exists all the while.
+    /// </summary>
+    /// <param name="continuationToken">That of the previous page; null or empty for the first page.</param>
+    /// <param name="options">The limit is the size of a page, 100 by default.</param>
+    /// <exception cref="InvalidRequestException">
+    /// The token is not one of this range and direction, the range is inverted, or the limit is not positive.
+    /// </exception>
+    public static async Task<Page<Pair>> ScanPageAsync(
+        this IKeyReader reader,
+        KeyRange range,
+        string? continuationToken = null,
+        ScanOptions? options = null,
+        CancellationToken cancellationToken = default
+    )
+    {
+        options ??= new ScanOptions();
+        options.Check(range.Start.Span, range.End.Span);
+        if (!string.IsNullOrEmpty(continuationToken))
+            range = ContinuationToken.RestOf(range, options.Reverse, continuationToken);
+        // One more pair tells whether there is another page.
+        var size = Math.Min(options.Limit ?? DefaultPageSize, int.MaxValue - 1);
+        var scan = reader.ScanAsync(range, options with { Limit = size + 1 }, cancellationToken);
+        var pairs = await scan.ToListAsync(cancellationToken).ConfigureAwait(false);
+        if (pairs.Count <= size)
+            return new Page<Pair>(pairs, null);
+        pairs.RemoveAt(size);
+        return new Page<Pair>(pairs, ContinuationToken.After(pairs[^1].Key, options.Reverse));
+    }
+
+    /// <summary>Like <see cref="ScanPageAsync"/>, but returns each key with its value as an object.</summary>
+    /// <inheritdoc cref="ScanPageAsync"/>
+    public static async Task<Page<KeyValuePair<TikvBytes, T?>>> ScanObjectPageAsync<T>(
+        this IKeyReader reader,
+        KeyRange range,
+        string? continuationToken = null,
+        ScanOptions? options = null,
+        CancellationToken cancellationToken = default
+    )
+    {
+        ThrowIfKeysOnly(options);
+        var page = await reader
+            .ScanPageAsync(range, continuationToken, options, cancellationToken)
+            .ConfigureAwait(false);
+        return new([.. page.Items.Select(pair => ToObjectPair<T>(reader, pair))], page.ContinuationToken);
+    }
 
     /// <summary>Writes an object as the value of a raw key (<see cref="IKeyReader.Serializer"/>).</summary>
     /// <param name="ttl">The time to live, rounded up to whole seconds. Null: the key does not expire.</param>
@@ -109,10 +222,22 @@ public static class TikvExtensions
         CancellationToken cancellationToken = default
     ) =>
         prefix.IsEmpty
-            ? throw new InvalidRequestException(
-                "an empty prefix would delete all keys: if you want that, use DeleteRangeAsync"
-            )
+            ? throw EmptyPrefix()
             : raw.DeleteRangeAsync(prefix, KeyRanges.EndOfPrefix(prefix.Span), cancellationToken);
+
+    /// <summary>Deletes all raw keys that are longer tuples and begin with a tuple. The call is not atomic.</summary>
+    /// <exception cref="InvalidRequestException">The tuple is empty.</exception>
+    public static Task DeletePrefixAsync(
+        this IRawClient raw,
+        TupleKey prefix,
+        CancellationToken cancellationToken = default
+    )
+    {
+        if (prefix == default)
+            throw EmptyPrefix();
+        var (start, end) = KeyRange.Prefix(prefix);
+        return raw.DeleteRangeAsync(start, end, cancellationToken);
+    }
 
     /// <summary>
     /// Writes an object as the value of a key, whether the key exists or not (<see cref="IKeyReader.Serializer"/>).
@@ -145,6 +270,21 @@ public static class TikvExtensions
         CommitUndeterminedException commit,
         CancellationToken cancellationToken = default
     ) => transactions.FindOutcomeAsync(commit.StartTimestamp, commit.PrimaryKey, cancellationToken);
+
+    private static T? ToObject<T>(IKeyReader reader, byte[]? value) =>
+        value is null ? default : reader.Serializer.Deserialize<T>(value);
+
+    private static KeyValuePair<TikvBytes, T?> ToObjectPair<T>(IKeyReader reader, Pair pair) =>
+        new(pair.Key, ToObject<T>(reader, pair.Value));
+
+    private static void ThrowIfKeysOnly(ScanOptions? options)
+    {
+        if (options is { KeysOnly: true })
+            throw new InvalidRequestException("a scan with KeysOnly returns no objects: use ScanPrefixAsync");
+    }
+
+    private static InvalidRequestException EmptyPrefix() =>
+        new("an empty prefix would delete all keys: if you want that, use DeleteRangeAsync");
 
     private static async Task<string?> GetAndDecodeAsync(
         IKeyReader reader,

@@ -16,9 +16,13 @@ namespace TiKvActors.Client;
 /// </remarks>
 internal sealed class Transaction : ITransaction
 {
+    /// <summary>Enough for about 100,000 single keys.</summary>
+    private const long MaxReadSetBytes = 32 << 20;
+
     private readonly TxnCluster _cluster;
     private readonly Snapshot _snapshot;
     private readonly bool _isReadOnly;
+    private readonly bool _isSerializable;
 
     /// <summary>Null in an optimistic transaction.</summary>
     private readonly PessimisticLocks? _locks;
@@ -27,7 +31,7 @@ internal sealed class Transaction : ITransaction
     private readonly Lock _gate = new();
     private readonly WriteBuffer _writes;
 
-    /// <summary>Null in an optimistic transaction, whose commit compares all of its keys with the snapshot.</summary>
+    /// <summary>Null unless the transaction is pessimistic or serializable.</summary>
     private readonly ReadSet? _reads;
     private int _runningCalls;
     private volatile bool _hasEnded;
@@ -47,13 +51,12 @@ internal sealed class Transaction : ITransaction
         _cluster = cluster;
         _snapshot = new Snapshot(cluster, startTimestamp);
         _isReadOnly = options?.StartTimestamp is not null;
+        _isSerializable = cluster.IsSerializable(options);
         _writes = new WriteBuffer(cluster.Options);
         if (options is { Pessimistic: true })
-        {
             _locks = new PessimisticLocks(cluster, startTimestamp);
-            _reads = new ReadSet(cluster.Options.MaxTransactionKeys);
-        }
-
+        if (_locks is not null || _isSerializable)
+            _reads = new ReadSet(Math.Min(MaxReadSetBytes, cluster.Options.MaxTransactionBytes));
         if (startTimestamp != 0)
             cluster.SafePoints.Hold(startTimestamp);
     }
@@ -185,6 +188,34 @@ internal sealed class Transaction : ITransaction
             return requestKeys.ConvertAll(requestKey => _writes.Find(requestKey)!.KnownValue?.ToByteArray());
     }
 
+    public async Task<IReadOnlyList<Pair>> LockAvailableAsync(
+        KeyRange range,
+        int limit = 1,
+        CancellationToken cancellationToken = default
+    )
+    {
+        using var running = StartCall();
+        ThrowIfReadOnly();
+        new ScanOptions { Limit = limit }.Check(range.Start.Span, range.End.Span);
+        if (_locks is null)
+            throw new InvalidRequestException(
+                "only a pessimistic transaction can skip locked keys: set TransactionOptions.Pessimistic"
+            );
+        using var turn = await TakeTurnAsync(cancellationToken).ConfigureAwait(false);
+        var locked = new List<Pair>();
+        var candidates = AvailableKeys.FindAsync(_cluster, _snapshot, range, cancellationToken);
+        await foreach (var requestKey in candidates.ConfigureAwait(false))
+        {
+            if (await TryLockAsync(requestKey, cancellationToken).ConfigureAwait(false) is { } value)
+                locked.Add(new Pair(_cluster.Keys.ToUserKey(requestKey).ToArray(), value.ToByteArray()));
+            if (locked.Count == limit)
+                break;
+        }
+
+        ThrowIfEnded();
+        return locked;
+    }
+
     public Savepoint SetSavepoint()
     {
         using (EnterIfOpen())
@@ -221,7 +252,8 @@ internal sealed class Transaction : ITransaction
                     isNew ? startTs + 1 : 0,
                     [.. _writes.Keys],
                     primary,
-                    deadline
+                    deadline,
+                    PlanReadCheck()
                 );
                 CommitTimestamp = await committer.RunAsync(cancellationToken).ConfigureAwait(false);
             }
@@ -301,6 +333,15 @@ internal sealed class Transaction : ITransaction
             ExceptionDispatchInfo.Throw(_failure);
     }
 
+    /// <returns>Null if the commit need not check the reads.</returns>
+    private ReadCheck? PlanReadCheck()
+    {
+        if (!_isSerializable)
+            return null;
+        lock (_gate)
+            return ReadCheck.Of(_cluster, StartTimestamp, _reads!, _writes);
+    }
+
     /// <returns>False if the caller must read the key from the snapshot.</returns>
     private bool TryReadOwn(ByteString requestKey, out byte[]? value)
     {
@@ -349,11 +390,12 @@ internal sealed class Transaction : ITransaction
     {
         var range = new ReadRange(_cluster.Keys.ToRequestStart(start.Span), _cluster.Keys.ToRequestEnd(end.Span));
         List<OwnValue> own;
+        ScanProgress? progress;
         using (await TakeTurnAsync(cancellationToken).ConfigureAwait(false))
         using (EnterIfOpen())
         {
             own = _writes.Range(range.Start, range.End);
-            _reads?.Add(range);
+            progress = _reads?.BeginScan(range, options.Reverse);
         }
 
         if (options.Reverse)
@@ -362,25 +404,24 @@ internal sealed class Transaction : ITransaction
         // snapshot.
         var expected = (int)Math.Min((options.Limit ?? int.MaxValue) + (long)own.Count, int.MaxValue);
         var snapshot = _snapshot.PagesAsync(start, end, options with { Limit = null }, expected, cancellationToken);
-        byte[]? stoppedAt = null;
         try
         {
             await foreach (
                 var pair in OwnWrites.OverlayAsync(snapshot, own, options, _cluster.Keys).ConfigureAwait(false)
             )
             {
-                stoppedAt = pair.Key;
+                progress?.Reach(_cluster.Keys.ToRequestKey(pair.Key));
                 yield return pair;
             }
 
-            stoppedAt = null;
+            progress?.IsComplete = true;
         }
         finally
         {
-            if (stoppedAt is not null)
+            if (progress is not null)
             {
                 lock (_gate)
-                    range.StopAt(_cluster.Keys.ToRequestKey(stoppedAt), options.Reverse);
+                    _reads!.EndScan(progress);
             }
         }
     }
@@ -419,6 +460,50 @@ internal sealed class Transaction : ITransaction
             wanted = _writes.FindUnlocked(requestKeys).ConvertAll(key => new WantedLock(key, mustBeUnchanged(key)));
         if (wanted.Count == 0)
             return;
+        try
+        {
+            await TakeLocksAsync(wanted, wait, cancellationToken).ConfigureAwait(false);
+        }
+        catch (TxnRetryableException e)
+        {
+            // A commit would now write only a part of the transaction. The rollback also lets other transactions have
+            // the locks.
+            Abort(e);
+            throw;
+        }
+    }
+
+    /// <summary>Locks a key unless it is locked, or has changed since the snapshot. It must be the caller's turn.</summary>
+    /// <returns>The value; null if the key is skipped.</returns>
+    private async Task<ByteString?> TryLockAsync(ByteString requestKey, CancellationToken cancellationToken)
+    {
+        using (EnterIfOpen())
+        {
+            if (_writes.FindUnlocked([requestKey]).Count == 0)
+                return null;
+        }
+
+        try
+        {
+            WantedLock wanted = new(requestKey, MustBeUnchanged: true);
+            await TakeLocksAsync([wanted], wait: TimeSpan.Zero, cancellationToken).ConfigureAwait(false);
+        }
+        catch (TikvException e) when (e is LockTimeoutException or WriteConflictException)
+        {
+            return null;
+        }
+        catch (TxnRetryableException e)
+        {
+            Abort(e);
+            throw;
+        }
+
+        using (EnterIfOpen())
+            return _writes.Find(requestKey)!.KnownValue;
+    }
+
+    private async Task TakeLocksAsync(List<WantedLock> wanted, TimeSpan? wait, CancellationToken cancellationToken)
+    {
         TakenLock[] taken;
         try
         {
@@ -430,13 +515,6 @@ internal sealed class Transaction : ITransaction
                     wanted.Count
                 )
                 .ConfigureAwait(false);
-        }
-        catch (TxnRetryableException e)
-        {
-            // A commit would now write only a part of the transaction. The rollback also lets other transactions have
-            // the locks.
-            Abort(e);
-            throw;
         }
         catch (OperationCanceledException)
         {

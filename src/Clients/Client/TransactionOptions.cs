@@ -10,6 +10,9 @@ public sealed record TransactionOptions
     /// </summary>
     public bool Pessimistic { get; init; }
 
+    /// <summary>The isolation level. Null: the client's (<see cref="TikvClientOptions.Isolation"/>).</summary>
+    public TransactionIsolation? Isolation { get; init; }
+
     /// <summary>
     /// The timestamp of the snapshot, from PD. Null: now. A transaction with a given timestamp can neither write nor
     /// lock. Stores identify transactions by this timestamp, so they would take two writers that share it for one.

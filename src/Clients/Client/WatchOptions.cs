@@ -43,7 +43,7 @@ public sealed record WatchOptions
     public long MaxBufferBytes { get; init; } = 64 << 20;
 
     /// <exception cref="InvalidRequestException">The range is empty, or the options contradict each other.</exception>
-    internal void Check(WatchRange range)
+    internal void Check(KeyRange range)
     {
         // The end of a single key's range is one byte longer than the key.
         var end =

@@ -16,9 +16,18 @@ internal sealed class TxnLoad(ITransactionClient client, int writes, bool pessim
     /// <summary>The length of a value that is incremented.</summary>
     public const int CounterBytes = sizeof(long);
 
-    private readonly TransactionOptions? _options = pessimistic ? new TransactionOptions { Pessimistic = true } : null;
-
     private long _committed;
+
+    /// <summary>The number of random keys that each transaction reads before it writes, one after the other.</summary>
+    public int Reads { get; init; }
+
+    /// <summary>The number of keys among which the reads choose.</summary>
+    public int Keys { get; init; }
+
+    /// <summary>Null: the client's level.</summary>
+    public TransactionIsolation? Isolation { get; init; }
+
+    private TransactionOptions Options => field ??= new() { Pessimistic = pessimistic, Isolation = Isolation };
 
     /// <summary>The number of writes in transactions that are known to be committed.</summary>
     public long Writes => Volatile.Read(ref _committed) * writes;
@@ -29,6 +38,8 @@ internal sealed class TxnLoad(ITransactionClient client, int writes, bool pessim
         await client.RunAsync(
             async transaction =>
             {
+                for (var i = 0; i < Reads; i++)
+                    await transaction.GetAsync(LoadGenerator.Key(Random.Shared.Next(Keys)), cancellation);
                 for (var i = 0; i < writes; i++)
                 {
                     var written = key;
@@ -39,7 +50,7 @@ internal sealed class TxnLoad(ITransactionClient client, int writes, bool pessim
                     await transaction.PutAsync(written, value, cancellation);
                 }
             },
-            _options,
+            Options,
             cancellation
         );
         Interlocked.Increment(ref _committed);

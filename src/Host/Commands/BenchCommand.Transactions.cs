@@ -4,7 +4,7 @@ using TiKvActors.Host.Bench;
 
 namespace TiKvActors.Host.Commands;
 
-/// <summary>The commands <c>tkv bench txn|scan</c>, which put a load on transactional keys.</summary>
+/// <summary>The commands <c>tkv bench txn|counter|scan</c>, which put a load on transactional keys.</summary>
 internal static partial class BenchCommand
 {
     private static readonly Option<int> _writes = Numbers.Option(
@@ -13,6 +13,32 @@ internal static partial class BenchCommand
         1,
         1,
         300_000
+    );
+
+    private static readonly Option<int> _reads = Numbers.Option(
+        "--reads",
+        "Number of random keys that each transaction reads first; they are stored first if any is missing",
+        0,
+        0,
+        300_000
+    );
+
+    private static readonly Option<bool> _serializable = new("--serializable")
+    {
+        Description = "Run serializable transactions: check at commit that the keys that were read are unchanged",
+    };
+
+    private static readonly Option<bool> _sequence = new("--sequence")
+    {
+        Description = "Take numbers from sequences, instead of adding to counters",
+    };
+
+    private static readonly Option<int> _block = Numbers.Option(
+        "--block",
+        "Most numbers that a sequence reserves ahead; with 1, its numbers are ordered over all clients",
+        1024,
+        1,
+        1_000_000
     );
 
     private static readonly Option<bool> _pessimistic = new("--pessimistic")
@@ -46,13 +72,17 @@ internal static partial class BenchCommand
                 + "Contention for a single key: tkv bench txn --clients 2000 --keys 1 --increment --pessimistic"
         )
         {
+            _reads,
             _writes,
             _pessimistic,
+            _serializable,
             _increment,
             _apart,
         };
         command.Validators.Add(result =>
         {
+            if (result.GetValue(_increment) && result.GetResult(_reads)?.Given<int>() > 0)
+                result.AddError("--increment cannot be used with --reads, whose random values would count, too");
             if (result.GetValue(_increment) && result.GetResult(_valueBytes)?.Given<int>() < TxnLoad.CounterBytes)
                 result.AddError($"--increment needs a --value-size of at least {TxnLoad.CounterBytes}");
         });
@@ -64,16 +94,24 @@ internal static partial class BenchCommand
                 var writes = parsed.GetValue(_writes);
                 var pessimistic = parsed.GetValue(_pessimistic);
                 var increment = parsed.GetValue(_increment);
-                var load = new TxnLoad(client, writes, pessimistic, increment, parsed.GetValue(_apart));
+                var serializable = parsed.GetValue(_serializable);
+                var load = new TxnLoad(client, writes, pessimistic, increment, parsed.GetValue(_apart))
+                {
+                    Reads = parsed.GetValue(_reads),
+                    Keys = parsed.GetValue(_keyCount),
+                    Isolation = serializable ? TransactionIsolation.Serializable : null,
+                };
+                var stored = new ScanLoad(client, load.Keys);
                 var before = increment ? await load.SumAsync(cancellation) : 0;
                 var name =
-                    $"{(pessimistic ? "pessimistic " : "")}txn ({writes} keys{(increment ? ", incremented" : "")})";
+                    $"{(serializable ? "serializable " : "")}{(pessimistic ? "pessimistic " : "")}"
+                    + $"txn ({writes} keys{(increment ? ", incremented" : "")})";
                 var options = Load(parsed, name);
                 return await Run(
                     parsed,
                     cancellation,
                     options,
-                    null,
+                    load.Reads == 0 ? null : (_, own, progress, c) => stored.PrefillAsync(own.ValueBytes, progress, c),
                     (_, _, _) => LoadGenerator.Only(load.RunAsync),
                     after: async result =>
                     {
@@ -85,6 +123,32 @@ internal static partial class BenchCommand
                             );
                     }
                 );
+            }
+        );
+        return command;
+    }
+
+    private static Command Counter()
+    {
+        var command = new Command(
+            "counter",
+            "Add to counters in transactions, or take numbers from sequences\n\n"
+                + "Example: tkv bench counter --clients 64 --keys 1"
+        )
+        {
+            _keyCount,
+            _sequence,
+            _block,
+        };
+        command.SetAction(
+            async (parsed, cancellation) =>
+            {
+                await using var tikv = await _common.ConnectAsync(parsed, cancellation);
+                var load = new CounterLoad(tikv.Transactions, parsed.GetValue(_block));
+                var isSequence = parsed.GetValue(_sequence);
+                var options = Load(parsed, isSequence ? "sequence" : "counter") with { ValueBytes = 0 };
+                var operations = LoadGenerator.Only(isSequence ? load.NextAsync : load.AddAsync);
+                return await Run(parsed, cancellation, options, prefill: null, (_, _, _) => operations);
             }
         );
         return command;

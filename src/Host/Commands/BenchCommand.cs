@@ -135,9 +135,10 @@ internal static partial class BenchCommand
         );
         tso.Add(_batch);
         var txn = Txn();
+        var counter = Counter();
         var scan = Scan();
         var ycsb = Ycsb();
-        foreach (var load in new[] { put, get, tso, txn, scan, ycsb })
+        foreach (var load in new[] { put, get, tso, txn, counter, scan, ycsb })
         {
             foreach (var option in new Option[] { _clients, _rate, _seconds, _warmup, _histogram })
                 load.Add(option);
@@ -150,7 +151,7 @@ internal static partial class BenchCommand
         foreach (var load in new[] { put, get, txn })
             load.Add(_zipf);
         var command = new Command("bench", "Measure a cluster under load\n\nExample: tkv bench put --clients 256");
-        command.AddGroup("Load a running cluster", put, get, tso, txn, scan, ycsb);
+        command.AddGroup("Load a running cluster", put, get, tso, txn, counter, scan, ycsb);
         command.AddGroup(
             "Start a cluster, and check or measure it",
             ScriptCommand.Create("bench check", "Check that a cluster stays consistent and loses no data under faults"),

@@ -4,7 +4,8 @@ using TiKvActors.Protocol.Keys;
 namespace TiKvActors.Host.Commands;
 
 /// <summary>
-/// Reads and prints keys and values as UTF-8 with <c>\xNN</c> escapes, or as hexadecimal with <c>--hex</c>.
+/// Reads and prints keys and values as UTF-8 with <c>\xNN</c> escapes, as hexadecimal with <c>--hex</c>, or as tuples
+/// with <c>--tuples</c>.
 /// </summary>
 internal sealed class KeyNotation
 {
@@ -14,7 +15,17 @@ internal sealed class KeyNotation
         Recursive = true,
     };
 
-    public void AddTo(Command command) => command.Add(_hex);
+    private readonly Option<bool> _tuples = new("--tuples")
+    {
+        Description = "Read and print keys and values that are tuples as such: (\"order\", 42)",
+        Recursive = true,
+    };
+
+    public void AddTo(Command command)
+    {
+        command.Add(_hex);
+        command.Add(_tuples);
+    }
 
     public bool IsHex(ParseResult parsed) => parsed.GetValue(_hex);
 
@@ -22,7 +33,9 @@ internal sealed class KeyNotation
     {
         try
         {
-            return IsHex(parsed) ? Convert.FromHexString(text) : KeyText.Parse(text);
+            if (IsHex(parsed))
+                return Convert.FromHexString(text);
+            return parsed.GetValue(_tuples) && text.StartsWith('(') ? TupleText.Parse(text) : KeyText.Parse(text);
         }
         catch (FormatException e)
         {
@@ -31,6 +44,16 @@ internal sealed class KeyNotation
         }
     }
 
-    public string Format(ParseResult parsed, ReadOnlySpan<byte> bytes) =>
-        IsHex(parsed) ? Convert.ToHexStringLower(bytes) : KeyText.Escape(bytes);
+    public string Format(ParseResult parsed, ReadOnlySpan<byte> bytes)
+    {
+        if (IsHex(parsed))
+            return Convert.ToHexStringLower(bytes);
+        var text = KeyText.Escape(bytes);
+        if (!parsed.GetValue(_tuples))
+            return text;
+        // Plain text stays as it is, even if it is a tuple by accident.
+        if (text.Contains('\\') && TupleText.TryFormat(bytes) is { } tuple)
+            return tuple;
+        return text.StartsWith('(') ? $@"\x28{text[1..]}" : text;
+    }
 }

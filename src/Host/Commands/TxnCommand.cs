@@ -133,6 +133,10 @@ internal static class TxnCommand
         {
             Description = "Run a pessimistic transaction: lock each key when it is written, not at commit",
         };
+        var serializable = new Option<bool>("--serializable")
+        {
+            Description = "Also fail if a key or range that the transaction has only read changes before it commits",
+        };
         var command = new Command(
             "run",
             "Run all operations of a file in one transaction\n\n"
@@ -142,14 +146,12 @@ internal static class TxnCommand
         {
             file,
             pessimistic,
+            serializable,
         };
         command.SetAction((parsed, cancellation) => WithSession(parsed, cancellation, async session =>
                 {
                     using var lines = Utf8Lines.Open(parsed.GetRequiredValue(file));
-                    await session.ExecuteAsync(
-                        parsed.GetValue(pessimistic) ? ["begin", "pessimistic"] : ["begin"],
-                        cancellation
-                    );
+                    await session.BeginAsync(parsed.GetValue(pessimistic), parsed.GetValue(serializable), cancellation);
                     while (await lines.NextLineAsync(cancellation) is { } line)
                     {
                         var words = TxnSession.Split(line);

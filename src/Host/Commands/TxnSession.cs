@@ -20,7 +20,7 @@ internal sealed partial class TxnSession(
 {
     public const string Steps = "get KEY, put KEY VALUE, insert KEY VALUE, delete KEY, lock KEY, scan [START [END]]";
 
-    public const string Operations = Steps + ", begin [pessimistic], commit, rollback";
+    public const string Operations = Steps + ", begin [pessimistic] [serializable], commit, rollback";
 
     private const string NotCommitted =
         "the transaction was not committed: it was rolled back, and none of its writes took effect";
@@ -39,8 +39,11 @@ internal sealed partial class TxnSession(
         words switch
         {
             [] => Task.CompletedTask,
-            ["begin"] => BeginAsync(pessimistic: false, cancellation),
-            ["begin", "pessimistic"] => BeginAsync(pessimistic: true, cancellation),
+            ["begin", ..] when words.Skip(1).All(word => word is "pessimistic" or "serializable") => BeginAsync(
+                words.Contains("pessimistic"),
+                words.Contains("serializable"),
+                cancellation
+            ),
             ["commit"] => CommitAsync(cancellation),
             ["rollback"] => RollBackAsync(),
             ["get", var key] => InTransactionAsync(
@@ -65,6 +68,20 @@ internal sealed partial class TxnSession(
                 $"\"{string.Join(' ', words)}\" is not a valid operation; the operations are: {operations}"
             ),
         };
+
+    /// <exception cref="CommandException">A transaction is open.</exception>
+    /// <exception cref="TikvException"/>
+    public async Task BeginAsync(bool pessimistic, bool serializable, CancellationToken cancellation)
+    {
+        if (HasBegun)
+            throw new CommandException(ExitCode.BadUsage, "a transaction is already open: commit or rollback first");
+        var options = new TransactionOptions
+        {
+            Pessimistic = pessimistic,
+            Isolation = serializable ? TransactionIsolation.Serializable : null,
+        };
+        _begun = await client.BeginAsync(options, cancellation);
+    }
 
     /// <exception cref="TikvException"/>
     public Task PutAsync(string key, byte[] value, CancellationToken cancellation) =>
@@ -134,13 +151,6 @@ internal sealed partial class TxnSession(
         if (_begun is not null)
             await _begun.DisposeAsync();
         _begun = null;
-    }
-
-    private async Task BeginAsync(bool pessimistic, CancellationToken cancellation)
-    {
-        if (HasBegun)
-            throw new CommandException(ExitCode.BadUsage, "a transaction is already open: commit or rollback first");
-        _begun = await client.BeginAsync(new TransactionOptions { Pessimistic = pessimistic }, cancellation);
     }
 
     private async Task CommitAsync(CancellationToken cancellation)

@@ -148,14 +148,14 @@ internal sealed class WatchCommand
         return ExitCode.Done;
     }
 
-    private WatchRange ReadRange(ParseResult parsed)
+    private KeyRange ReadRange(ParseResult parsed)
     {
         var key = _keys.Parse(parsed, _key.Name, parsed.GetValue(_key) ?? "");
         return (parsed.GetValue(_key), parsed.GetValue(_end), parsed.GetValue(_prefix)) switch
         {
-            (null, _, _) or (_, null, true) => WatchRange.Prefix(key),
-            (_, null, _) => WatchRange.Key(key),
-            (_, var end, false) => new WatchRange(key, _keys.Parse(parsed, _end.Name, end)),
+            (null, _, _) or (_, null, true) => KeyRange.Prefix(key),
+            (_, null, _) => KeyRange.Key(key),
+            (_, var end, false) => new KeyRange(key, _keys.Parse(parsed, _end.Name, end)),
             _ => throw new CommandException(ExitCode.BadUsage, "give either --prefix or END"),
         };
     }

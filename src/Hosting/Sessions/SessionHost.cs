@@ -34,6 +34,7 @@ internal sealed class SessionHost(ActorSystem system, SessionSettings settings)
         var options = new TransactionOptions
         {
             Pessimistic = begin.Pessimistic,
+            Isolation = begin.Serializable ? TransactionIsolation.Serializable : TransactionIsolation.Snapshot,
             StartTimestamp = begin.StartTimestamp == 0 ? null : begin.StartTimestamp,
         };
         var response = begin.MaxResponseBytes == 0 ? DefaultResponseBytes : begin.MaxResponseBytes;

@@ -58,7 +58,7 @@ internal sealed class ActorWatch(SubscribeRequest request, long maxMessageBytes,
             MaxBufferBytes = BufferBytes,
         };
         var updates = client
-            .WatchAsync(new WatchRange(request.StartKey.Memory, request.EndKey.Memory), options)
+            .WatchAsync(new KeyRange(request.StartKey.Memory, request.EndKey.Memory), options)
             .GetAsyncEnumerator(_end.Token);
         Task next = Task.CompletedTask;
         try

@@ -76,7 +76,7 @@ internal sealed class LiveViews
                 var clock = await client.GetClockAsync(End.Token);
                 await foreach (
                     var update in client.WatchAsync(
-                        WatchRange.Prefix(prefix.Key),
+                        KeyRange.Prefix(prefix.Key),
                         new() { Raw = prefix.Kind == KeyKind.Raw },
                         End.Token
                     )

@@ -51,9 +51,12 @@ internal static class Format
 
     /// <summary>
     /// Escapes the first bytes of a key or value. Spaces at its ends are escaped too, because they would be invisible.
+    /// A tuple that fits is shown as one.
     /// </summary>
     public static string Preview(ReadOnlySpan<byte> bytes, int limit = 96)
     {
+        if (bytes.Length <= limit && TupleText.Recognize(bytes) is { } tuple)
+            return tuple;
         var text = bytes.Length <= limit ? KeyText.Escape(bytes) : $"{KeyText.Escape(bytes[..limit])}…";
         text = text.StartsWith(' ') ? $@"\x20{text[1..]}" : text;
         return text.EndsWith(' ') ? $@"{text[..^1]}\x20" : text;

@@ -68,7 +68,11 @@ internal sealed class ProgramRun
     {
         for (var i = 0; i < 6; i++)
         {
-            var options = new TransactionOptions { Pessimistic = OneIn(2) };
+            var options = new TransactionOptions
+            {
+                Pessimistic = OneIn(2),
+                Isolation = (TransactionIsolation)Random.Next(2),
+            };
             await (OneIn(2) ? BeginAndEndAsync(client, options) : RunWithRetriesAsync(client, options));
             if (OneIn(3))
                 await ReadCommittedAsync(client);
@@ -113,7 +117,7 @@ internal sealed class ProgramRun
     }
 
     private RandomTransaction NewProgram(ITransaction transaction, TransactionOptions options) =>
-        new(this, $"{(options.Pessimistic ? "P" : "O")}{++_transactions}", transaction, options.Pessimistic);
+        new(this, $"{(options.Pessimistic ? "P" : "O")}{++_transactions}-{options.Isolation}", transaction, options);
 
     private async Task ReadCommittedAsync(ITransactionClient client)
     {

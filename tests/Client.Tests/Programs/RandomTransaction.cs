@@ -6,7 +6,7 @@ namespace TiKvActors.Client.Tests.Programs;
 /// Makes random calls of one transaction, as a careless application would: it doesn't always await them, and goes on
 /// after errors.
 /// </summary>
-internal sealed class RandomTransaction(ProgramRun run, string name, ITransaction transaction, bool isPessimistic)
+internal sealed class RandomTransaction(ProgramRun run, string name, ITransaction transaction, TransactionOptions mode)
 {
     /// <summary>
     /// The calls in the order in which they were made, each with what its result means for the model.
@@ -77,7 +77,7 @@ internal sealed class RandomTransaction(ProgramRun run, string name, ITransactio
         for (var i = 0; i < _calls.Count; i++)
             await _calls[i];
         CommitTs = _isUndetermined ? await FindOutcomeAsync(client) : transaction.CommitTimestamp;
-        var model = new TransactionModel(name, isPessimistic, transaction.StartTimestamp, CommitTs, run.History);
+        var model = new TransactionModel(name, mode, transaction.StartTimestamp, CommitTs, run.History);
         foreach (var call in _calls)
             (await call)?.Invoke(model);
         if (CommitTs is not { } commitTs)
@@ -268,7 +268,7 @@ internal sealed class RandomTransaction(ProgramRun run, string name, ITransactio
                 return Task.FromResult<Effect>(model => model.SetSavepoint(added));
             }
 
-            if (!isPessimistic && transaction is { IsOpen: true, PrimaryKey: not null } && run.OneIn(3))
+            if (!mode.Pessimistic && transaction is { IsOpen: true, PrimaryKey: not null } && run.OneIn(3))
                 WriteOnSeveralThreads();
             var index = run.Random.Next(_savepoints.Count);
             var earlier = _savepoints[index];

@@ -8,10 +8,17 @@ namespace TiKvActors.Client.Tests.Programs;
 /// ended.
 /// </summary>
 /// <param name="commitTs">Null if the transaction is not committed.</param>
-internal sealed class TransactionModel(string name, bool isPessimistic, ulong startTs, ulong? commitTs, History history)
+internal sealed class TransactionModel(
+    string name,
+    TransactionOptions mode,
+    ulong startTs,
+    ulong? commitTs,
+    History history
+)
 {
     private readonly List<Action> _checks = [];
     private readonly HashSet<string> _read = [];
+    private readonly HashSet<string> _readFromSnapshot = [];
     private readonly HashSet<string> _locked = [];
 
     /// <summary>
@@ -44,14 +51,14 @@ internal sealed class TransactionModel(string name, bool isPessimistic, ulong st
 
     public void Write(string key, string? value)
     {
-        if (isPessimistic)
+        if (mode.Pessimistic)
             _locked.Add(key);
         Writes = Writes.SetItem(key, value);
     }
 
     public void Insert(string key, string value)
     {
-        if (isPessimistic || Writes.ContainsKey(key))
+        if (mode.Pessimistic || Writes.ContainsKey(key))
             ReadExistence(key, exists: false);
         else
             _inserted = _inserted.Add(key);
@@ -60,7 +67,7 @@ internal sealed class TransactionModel(string name, bool isPessimistic, ulong st
 
     public void Lock(string key, string? value)
     {
-        if (_locked.Add(key) && isPessimistic && !_read.Contains(key))
+        if (_locked.Add(key) && mode.Pessimistic && !_read.Contains(key))
             _latest[key] = value;
         else
             Read(key, value);
@@ -82,7 +89,8 @@ internal sealed class TransactionModel(string name, bool isPessimistic, ulong st
                 history.ValueAt(key, committed - 1) == value,
                 $"{name} has locked {key}, but {value} was not its latest value"
             );
-        foreach (var key in _locked.Union(Writes.Keys).Except(_latest.Keys))
+        var checkedReads = mode.Isolation == TransactionIsolation.Serializable ? _readFromSnapshot : [];
+        foreach (var key in _locked.Union(Writes.Keys).Union(checkedReads).Except(_latest.Keys))
         {
             var own = Writes.ContainsKey(key) ? 1 : 0;
             Assert.True(
@@ -96,6 +104,8 @@ internal sealed class TransactionModel(string name, bool isPessimistic, ulong st
     {
         _read.Add(key);
         var isOwn = Writes.TryGetValue(key, out var own) || _latest.TryGetValue(key, out own);
+        if (!isOwn)
+            _readFromSnapshot.Add(key);
         _checks.Add(() =>
         {
             var expected = isOwn ? own : history.ValueAt(key, startTs);

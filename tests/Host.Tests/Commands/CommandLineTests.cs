@@ -119,6 +119,19 @@ public class CommandLineTests(SharedPlayground cluster)
         Assert.Equal((3, "", "tkv: no such key: txn:a\n"), await RunAsync("txn", "get", "txn:a"));
     }
 
+    [Fact]
+    public async Task Serializable_transaction_fails_if_a_tuple_appears_in_a_range_that_it_has_scanned()
+    {
+        await RunAsync("txn", "put", "--tuples", """("seat", 9)""", "ada");
+        await using var shell = new TkvProcess($"txn shell --tuples --endpoint {cluster.Endpoint}");
+        await shell.TypeAsync("""begin serializable""" + "\n" + """scan ("seat") ("seat")\xFF""");
+        await shell.PrintsAsync("(\"seat\", 9)\tada");
+        await RunAsync("txn", "put", "--tuples", """("seat", 10)""", "grace");
+        await shell.TypeAsync("put seats 1\ncommit");
+        Assert.Equal(1, await shell.ExitAsync());
+        Assert.Contains("""wrote key ("seat", 10), in the range from ("seat") to""", shell.Output);
+    }
+
     [Theory]
     [InlineData("exit")]
     [InlineData("quit")]

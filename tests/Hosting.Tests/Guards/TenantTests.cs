@@ -10,6 +10,7 @@ using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Pdpb;
 using TiKvActors.Protocol.Tikvpb;
 using static TiKvActors.Hosting.Tests.Guards.SecuredCluster;
+using KeyRange = TiKvActors.Client.KeyRange;
 
 namespace TiKvActors.Hosting.Tests.Guards;
 
@@ -39,7 +40,7 @@ public sealed class TenantTests(SecuredCluster cluster)
         var own = cluster.Client("shop", "shop");
         var foreign = cluster.Client("blog", "shop");
         var reader = cluster.Client("reader", "shop");
-        await using var watch = await TestWatch.BeginAsync(reader, range: WatchRange.Prefix("own"));
+        await using var watch = await TestWatch.BeginAsync(reader, range: KeyRange.Prefix("own"));
         await own.Raw.PutAsync("own", "raw");
         await own.Transactions.RunAsync(transaction => transaction.PutAsync("own", "transactional"));
 

@@ -62,6 +62,7 @@ public sealed class SessionTests(ITestOutputHelper print) : IAsyncLifetime
     public async Task Transaction_ends_with_its_owner()
     {
         await ATransferAsync();
+        await SerializableSessionNoticesAPhantomAsync();
         await WhatIsWrongIsSaidAsync();
 
         // The cluster notices when an actor on one of its members stops, so the transaction ends long before the idle
@@ -351,6 +352,17 @@ public sealed class SessionTests(ITestOutputHelper print) : IAsyncLifetime
 
     private Task IsFreeAsync(string key) =>
         Eventually.TrueAsync(async () => !await IsLockedAsync(key), $"\"{key}\" is locked by nobody");
+
+    private async Task SerializableSessionNoticesAPhantomAsync()
+    {
+        var owner = new SessionOwner(_stranger, _cluster.AddressOf(0));
+        await owner.BeginAsync(new TxnBeginRequest { Serializable = true });
+        await owner.DoAsync<TxnScanResponse>(new TxnScanRequest { StartKey = Bytes("room:"), EndKey = Bytes("room;") });
+        await owner.DoAsync<TxnPutResponse>(Put(("room:ada", "")));
+        await _tikv.Transactions.RunAsync(other => other.PutAsync("room:grace", ""));
+        var refusal = (await owner.AskAsync<TxnCommitResponse>(new TxnCommitRequest { Writes = 1 })).Error;
+        Assert.Equal((Kind.Aborted, "room:grace"), (refusal.Kind, refusal.Key.ToStringUtf8()));
+    }
 
     private async Task<string?> ReadAsync(string key) =>
         await (await _tikv.Transactions.SnapshotAsync()).GetAsync(Key(key)) is { } value

@@ -12,7 +12,7 @@ internal static class WatchExamples
     {
         // begin
         var options = new WatchOptions { CurrentValues = true };
-        await foreach (var update in tikv.WatchAsync(WatchRange.Prefix("setting:"), options, cancellationToken))
+        await foreach (var update in tikv.WatchAsync(KeyRange.Prefix("setting:"), options, cancellationToken))
         {
             foreach (var change in update.Changes)
                 console.WriteLine($"{change.Kind} {change.Key} = {change.Value}");

@@ -9,6 +9,7 @@ using TiKvActors.Client;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Cdcpb;
 using TiKvActors.Protocol.Kvrpcpb;
+using KeyRange = TiKvActors.Client.KeyRange;
 
 namespace TiKvActors.Hosting.Tests.Watches;
 
@@ -24,9 +25,9 @@ public sealed class WatchTests(SharedPlayground cluster) : RowTestBase
         await using var watch = await TestWatch.BeginAsync(
             client,
             new() { CurrentValues = true, PreviousValues = true },
-            WatchRange.Prefix("k")
+            KeyRange.Prefix("k")
         );
-        await using var key = await TestWatch.BeginAsync(client, new() { KeysOnly = true }, WatchRange.Key("k1"));
+        await using var key = await TestWatch.BeginAsync(client, new() { KeysOnly = true }, KeyRange.Key("k1"));
 
         await CommitAsync(client, ("k1", ""), ("l", "0"));
         await CommitAsync(client, ("k10", large));
@@ -108,7 +109,7 @@ public sealed class WatchTests(SharedPlayground cluster) : RowTestBase
         Assert.Equal(["Put b 1", "Put z 1", "DeleteRange a c", "Put b 2"], await watch.CatchUpAsync(client));
         await using var after = new TestWatch(client, before with { From = watch.Seen[1].Cursor });
         Assert.Equal(["Put b 2"], await after.CatchUpAsync(client));
-        await using var beside = new TestWatch(client, before, WatchRange.Key("z"));
+        await using var beside = new TestWatch(client, before, KeyRange.Key("z"));
         Assert.Equal(["Put z 1"], await beside.CatchUpAsync(client));
         await Assert.ThrowsAsync<HistoryLostException>(() => TestWatch.BeginAsync(client, before));
     }
@@ -135,7 +136,7 @@ public sealed class WatchTests(SharedPlayground cluster) : RowTestBase
     {
         var (_, client) = await cluster.CreateKeyspaceAsync();
         await client.Admin.Regions.SplitAsync(["a", "z"], KeyKind.Raw);
-        await using var watch = await TestWatch.BeginAsync(client, new() { Raw = true }, new WatchRange("b", "f"));
+        await using var watch = await TestWatch.BeginAsync(client, new() { Raw = true }, new KeyRange("b", "f"));
 
         await client.Raw.PutAsync("b", "1", TimeSpan.FromHours(1));
         await client.Raw.DeleteAsync("c");
@@ -185,7 +186,7 @@ public sealed class WatchTests(SharedPlayground cluster) : RowTestBase
         using var system = ActorSystem.Create("watcher");
 
         var changes = await client
-            .WatchSource(WatchRange.All, new() { From = WatchCursor.At(start) })
+            .WatchSource(KeyRange.All, new() { From = WatchCursor.At(start) })
             .SelectMany(update => update.Changes)
             .Take(2)
             .RunWith(Sink.Seq<KeyChange>(), system.Materializer());

@@ -41,6 +41,15 @@ public class ReadmeTests(SharedPlayground cluster)
     }
 
     [Fact]
+    public async Task Examples_of_the_patterns_run()
+    {
+        var console = new StringWriter { NewLine = "\n" };
+        await using var client = new TikvClient(cluster.Endpoint);
+        await PatternsExample.RunAsync(client, console);
+        Assert.Equal("9: pears\n10: figs\nworking: send mail\n", console.ToString());
+    }
+
+    [Fact]
     public async Task README_example_of_raw_keys_runs()
     {
         var console = new StringWriter { NewLine = "\n" };

@@ -6,6 +6,7 @@ using TiKvActors.Protocol;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Rows;
+using KeyRange = TiKvActors.Client.KeyRange;
 
 namespace TiKvActors.Simulation.Stores;
 
@@ -38,7 +39,7 @@ internal sealed class IngestionRun
     {
         _cluster = cluster;
         _caller = new TxnCaller(cluster, "ingestion");
-        var keys = WatchedKeys.Of(new TxnKeySpace(APIVersion.V1, KeyspaceId.Default), WatchRange.Prefix("t"));
+        var keys = WatchedKeys.Of(new TxnKeySpace(APIVersion.V1, KeyspaceId.Default), KeyRange.Prefix("t"));
         _watcher = new SimWatcher(cluster, keys, new WatchOptions());
     }
 

@@ -30,6 +30,21 @@ internal sealed class SimPd(StoreCluster cluster)
         return _lastTimestamp = Math.Max(_lastTimestamp, now) + count;
     }
 
+    public TsoResponse Issue(TsoRequest request)
+    {
+        var issued = (long)NextTimestamp(request.Count);
+        return new TsoResponse
+        {
+            Header = new ResponseHeader(),
+            Count = request.Count,
+            Timestamp = new Timestamp
+            {
+                Physical = TimestampLayout.Physical(issued),
+                Logical = TimestampLayout.Logical(issued),
+            },
+        };
+    }
+
     public void Tell(SimPeer from, IMessage message)
     {
         var world = cluster.World;
@@ -99,17 +114,7 @@ internal sealed class SimPd(StoreCluster cluster)
                     Learn(region);
                 return null;
             case TsoRequest request:
-                var issued = (long)NextTimestamp(request.Count);
-                return new TsoResponse
-                {
-                    Header = new ResponseHeader(),
-                    Count = request.Count,
-                    Timestamp = new Timestamp
-                    {
-                        Physical = TimestampLayout.Physical(issued),
-                        Logical = TimestampLayout.Logical(issued),
-                    },
-                };
+                return Issue(request);
             case ReportLockWaitsRequest request:
                 return new ReportLockWaitsResponse
                 {

@@ -59,7 +59,10 @@ internal sealed class StoreCluster
         ApplyBatchBytes = Settings.ApplyBatchBytes;
         Snapshots = new SnapshotSettings(world.Pick([1, 4]), Timeout * world.Pick([0.5, 2, 6]));
         ChunkBytes = world.Pick([60, 200, 1 << 20]);
-        Mode = profile.HasFeeds ? APIVersion.V2 : world.Pick([APIVersion.V2, APIVersion.V1]);
+        Mode =
+            profile.HasFeeds || profile.Isolation is not null
+                ? APIVersion.V2
+                : world.Pick([APIVersion.V2, APIVersion.V1]);
         Pd = new SimPd(this);
         Network = new StoreNetwork(this);
         Hits = new FaultPlan(this);
@@ -111,6 +114,7 @@ internal sealed class StoreCluster
                 .Range(1, profile.TransactionPairs)
                 .SelectMany(i => new TransactionClient[] { new BankClient(this, i), new HistoryClient(this, i) }),
             .. profile.HasWatchers && world.Chance(0.4) ? [new ErasingClient(this)] : Array.Empty<TransactionClient>(),
+            .. Enumerable.Range(1, profile.Isolation is null ? 0 : 6).Select(i => new SerializableClient(this, i)),
         ];
         foreach (var store in Stores)
             store.Start();
@@ -120,7 +124,9 @@ internal sealed class StoreCluster
             client.Start();
         // Don't collect garbage in mode V1: there, the column families of transactions also contain raw rows (see
         // KeySpace).
-        if (profile.TransactionPairs > 0 && Mode == APIVersion.V2 && (!profile.HasWatchers || world.Chance(0.3)))
+        var isGcRare = profile.HasWatchers || profile.Isolation is not null;
+        HasGc = TransactionClients.Count > 0 && Mode == APIVersion.V2 && (!isGcRare || world.Chance(0.3));
+        if (HasGc)
             new GarbageRun(this).Start();
         Imports = profile.HasImports ? new ImportRun(this) : null;
         Imports?.Start();
@@ -156,6 +162,8 @@ internal sealed class StoreCluster
 
     /// <summary>The transactions of the history clients, in the order in which they ended.</summary>
     public List<CheckedTransaction> Transactions { get; } = [];
+    public List<SerialTransaction> SerialTransactions { get; } = [];
+    public bool HasGc { get; }
     public bool ClientsAreDone { get; set; }
 
     /// <summary>The raw clients start no operations before this time.</summary>

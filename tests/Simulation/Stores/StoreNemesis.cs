@@ -439,6 +439,7 @@ internal sealed class StoreNemesis
         var region = leader.Shell.Peer!.Region;
         var keys = _cluster
             .Keys.Region.Concat(_cluster.Imports?.SplitKeys ?? [])
+            .Concat(_cluster.Profile.Isolation is null ? [] : SerializableClient.SplitKeys)
             .Concat(_cluster.Ingestions is null ? [] : IngestionRun.SplitKeys)
             .Where(k => KeyRanges.Contains(region, k) && !k.Equals(region.StartKey))
             .ToList();

@@ -37,6 +37,9 @@ internal sealed record StoreProfile
     /// <summary>The number of bank clients, and also the number of history clients.</summary>
     public int TransactionPairs { get; init; }
 
+    /// <summary>The level of the <see cref="SerializableClient"/>s; null if the run has none.</summary>
+    public TiKvActors.Client.TransactionIsolation? Isolation { get; init; }
+
     /// <summary>Regions with more data than this split automatically; 0 turns that off.</summary>
     public int SplitBytes { get; init; }
 
@@ -212,6 +215,19 @@ internal sealed record StoreProfile
             TransferWeight = 3,
             FaultInterval = 1.5,
             ThinkTime = 4,
+        },
+        new()
+        {
+            Name = "merges-serializable",
+            NeedsName = true,
+            Isolation = TiKvActors.Client.TransactionIsolation.Serializable,
+            MergeWeight = 6,
+            SplitWeight = 8,
+            TransferWeight = 3,
+            MembershipWeight = 0.5,
+            PointWeight = 3,
+            FaultInterval = 2,
+            ThinkTime = 1,
         },
         new()
         {

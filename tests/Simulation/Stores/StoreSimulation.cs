@@ -41,7 +41,22 @@ internal sealed class StoreSimulation
         TextWriter? trace = null
     ) => Run(seed, StoreProfile.For(seed, profile, StoreProfile.Merges), steps, trace);
 
-    private static SimResult Run(int seed, StoreProfile profile, int steps, TextWriter? trace)
+    public static SimResult Run(int seed, StoreProfile profile, int steps, TextWriter? trace)
+    {
+        // Under xUnit's context, the real client would continue on other threads.
+        var context = SynchronizationContext.Current;
+        SynchronizationContext.SetSynchronizationContext(null);
+        try
+        {
+            return RunOnThisThread(seed, profile, steps, trace);
+        }
+        finally
+        {
+            SynchronizationContext.SetSynchronizationContext(context);
+        }
+    }
+
+    private static SimResult RunOnThisThread(int seed, StoreProfile profile, int steps, TextWriter? trace)
     {
         var simulation = new StoreSimulation(seed, profile, steps, trace);
         var failure = SimResult.FailureOf(() =>
@@ -167,6 +182,8 @@ internal sealed class StoreSimulation
         _cluster.Watches?.Check();
         if (_cluster.History.Check() is { } failure)
             throw new ViolationException(failure);
+        if (SerialHistory.Check(_cluster.SerialTransactions) is { } outdated)
+            throw new ViolationException($"serializability: {outdated}");
         if (IsolationChecker.Check(_cluster.Transactions) is not { } finding)
             return;
         if (!finding.IsAllowed)

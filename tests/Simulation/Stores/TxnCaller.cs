@@ -22,11 +22,17 @@ internal sealed class TxnCaller(StoreCluster cluster, string name) : IRegionCall
         Func<Protocol.Metapb.Region, IRegionRequest> build
     )
         where T : class, IRegionResponse =>
-        await TryAsync<T>(key, build, tries: 20) ?? throw new RegionCallException("nobody has answered");
+        await TryAsync<T>(key, build, tries: 20, context.ApiVersion)
+        ?? throw new RegionCallException("nobody has answered");
 
     /// <param name="key">The region key that the request is routed by.</param>
     /// <returns>Null if no attempt was answered.</returns>
-    public async Task<T?> TryAsync<T>(ByteString key, Func<Protocol.Metapb.Region, IRegionRequest> build, int tries)
+    public async Task<T?> TryAsync<T>(
+        ByteString key,
+        Func<Protocol.Metapb.Region, IRegionRequest> build,
+        int tries,
+        APIVersion mode = APIVersion.V1
+    )
         where T : class, IRegionResponse
     {
         for (MetaPeer? hint = null; tries > 0; tries--)
@@ -37,7 +43,9 @@ internal sealed class TxnCaller(StoreCluster cluster, string name) : IRegionCall
                     hint is not null && known.Region.Peers.Contains(hint)
                         ? hint
                         : known.Leader ?? _world.Pick(known.Region.Peers);
-                var answer = await SendAsync(cluster.Store(peer.StoreId), At(build(known.Region), known.Region, peer));
+                var request = At(build(known.Region), known.Region, peer);
+                request.Context.ApiVersion = mode;
+                var answer = await SendAsync(cluster.Store(peer.StoreId), request);
                 if (answer is { RegionError: null })
                     return (T)answer;
                 hint = answer?.RegionError?.NotLeader?.Leader ?? _world.Pick(known.Region.Peers);

@@ -6,6 +6,7 @@ using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Storage;
 using TiKvActors.Storage.Mvcc;
 using TiKvActors.Storage.Raw;
+using KeyRange = TiKvActors.Client.KeyRange;
 
 namespace TiKvActors.Simulation.Stores;
 
@@ -158,7 +159,7 @@ internal sealed class WatchRun(StoreCluster cluster)
     {
         var keys = WatchedKeys.Of(
             options.Raw ? cluster.Keys.Raw : new TxnKeySpace(APIVersion.V1, KeyspaceId.Default),
-            WatchRange.All
+            KeyRange.All
         );
         var watcher = new SimWatcher(cluster, keys, options);
         _all.Add(watcher);
@@ -200,9 +201,7 @@ internal sealed class WatchRun(StoreCluster cluster)
     {
         foreach (var change in changes)
         {
-            var end = change.Kind is ChangeKind.Put or ChangeKind.Delete
-                ? WatchRange.Key(change.Key).End
-                : change.EndKey;
+            var end = change.Kind is ChangeKind.Put or ChangeKind.Delete ? KeyRange.Key(change.Key).End : change.EndKey;
             foreach (
                 var key in copy.Keys.Where(key => RegionKeys.Contains(change.Key.Span, end.Span, ((TikvBytes)key).Span))
             )

@@ -176,6 +176,8 @@ internal sealed class CheckReport
     {
         if (_verdict.Isolation is { IsAllowed: false } anomaly)
             yield return anomaly.ToString();
+        if (_verdict.Serializability is { } unserializable)
+            yield return unserializable.ToString();
         if (_verdict.MissingMoney is { } missing)
             yield return missing;
     }
@@ -190,8 +192,10 @@ internal sealed class CheckReport
                     return "linearizable";
                 if (_verdict.Isolation is null)
                     return "serializable";
-                return "snapshot isolation";
+                return _history.Any(o => o.IsSerializable) ? "serializable where required" : "snapshot isolation";
             }
+            if (_verdict.Serializability is not null)
+                return "NOT SERIALIZABLE";
             if (!_verdict.IsIsolated)
                 return "NO SNAPSHOT ISOLATION";
             if (!_verdict.IsLinearizable)

@@ -2,10 +2,11 @@ using TiKvActors.Client;
 
 namespace TiKvActors.Stress.Check;
 
-/// <summary>Watches all keys during a check, and records the updates for <see cref="WatchChecker"/>.</summary>
+/// <summary>Watches the registers or accounts of a check, and records the updates for <see cref="WatchChecker"/>.</summary>
 internal sealed class CheckWatcher : IAsyncDisposable
 {
     private static readonly TimeSpan _timeout = TimeSpan.FromMinutes(2);
+    private static readonly KeyRange _range = new("", RotaLoad.Key(0));
 
     private readonly TikvClient _client;
     private readonly WatchOptions _options;
@@ -35,7 +36,7 @@ internal sealed class CheckWatcher : IAsyncDisposable
     {
         using var snapshot = await _client.Transactions.SnapshotAsync(cancellation);
         var pairs = await (_options.Raw ? (IKeyReader)_client.Raw : snapshot)
-            .ScanAsync("", "", null, cancellation)
+            .ScanAsync(_range, null, cancellation)
             .ToListAsync(cancellation);
         for (var waited = System.Diagnostics.Stopwatch.StartNew(); ; await Task.Delay(100, cancellation))
         {
@@ -61,7 +62,7 @@ internal sealed class CheckWatcher : IAsyncDisposable
 
     private async Task RunAsync()
     {
-        await foreach (var update in _client.WatchAsync(WatchRange.All, _options, _end.Token))
+        await foreach (var update in _client.WatchAsync(_range, _options, _end.Token))
         {
             lock (_updates)
                 _updates.Add(update);

@@ -47,21 +47,25 @@ public sealed record HistoryVerdict(int Operations, int Keys, IReadOnlyList<KeyF
 {
     public bool IsLinearizable => Findings.Count == 0;
 
-    /// <summary>The anomaly that the transactions show; null if they could have run one after the other.</summary>
+    /// <summary>The anomaly of those with snapshot isolation; null if they could have run one after the other.</summary>
     public IsolationFinding? Isolation { get; init; }
+
+    /// <summary>The anomaly of the transactions that must be serializable; null if they are.</summary>
+    public IsolationFinding? Serializability { get; init; }
 
     /// <summary>
     /// A description of a transaction that found a wrong sum over all accounts; null if there is none.
     /// </summary>
     public string? MissingMoney { get; init; }
 
-    public bool IsIsolated => Isolation is null or { IsAllowed: true } && MissingMoney is null;
+    public bool IsIsolated =>
+        Isolation is null or { IsAllowed: true } && Serializability is null && MissingMoney is null;
 }
 
 /// <summary>
 /// Checks whether the operations on each key of a history are linearizable; every key is absent at first. If each
 /// single key is linearizable, all of them together are. For calls with several keys, nothing more is checked.
-/// Transactions use their own keys, and must keep snapshot isolation. Pure.
+/// Transactions use their own keys, and must keep their isolation level. Pure.
 /// </summary>
 public static class HistoryChecker
 {
@@ -82,12 +86,14 @@ public static class HistoryChecker
             history.Count == 0 ? 0 : history.Min(o => o.Invoked)
         )
         {
-            Isolation = IsolationChecker.Check([
-                .. transactions.Where(t => t.Values.Count == t.Keys.Count).Select(ToTransaction),
-            ]),
-            MissingMoney = Accounts.FindMissingMoney(transactions),
+            Isolation = CheckIsolation(transactions.Where(t => !t.IsSerializable)),
+            Serializability = CheckIsolation(transactions.Where(t => t.IsSerializable)),
+            MissingMoney = Accounts.FindMissingMoney(transactions.FindAll(t => !t.IsSerializable)),
         };
     }
+
+    private static IsolationFinding? CheckIsolation(IEnumerable<HistoryOperation> transactions) =>
+        IsolationChecker.Check([.. transactions.Where(t => t.Values.Count == t.Keys.Count).Select(ToTransaction)]);
 
     private static CheckedTransaction ToTransaction(HistoryOperation call) =>
         new(

@@ -93,6 +93,9 @@ public sealed record HistoryOperation
     /// </summary>
     public bool IsLocked { get; init; }
 
+    /// <summary>Whether a transaction must be serializable. Such transactions have keys of their own.</summary>
+    public bool IsSerializable { get; init; }
+
     /// <summary>
     /// A moment before the transaction's snapshot, by the clock of <see cref="Invoked"/>; 0 if it reads the past.
     /// </summary>

@@ -135,6 +135,7 @@ public static class HistoryReader
                     Expected = Text(line, "expected"),
                     Written = Texts(line, "written") ?? [],
                     IsLocked = line.TryGetProperty("locked", out var locked) && locked.GetBoolean(),
+                    IsSerializable = line.TryGetProperty("serializable", out var level) && level.GetBoolean(),
                     Began = line.TryGetProperty("began", out var began) ? began.GetInt64() : 0,
                     Start = Text(line, "start") ?? "",
                     End = Text(line, "end") ?? "",

@@ -341,7 +341,9 @@ internal sealed class Nemesis(
 
     private async Task<string> SplitAsync(PlannedFault fault, CancellationToken cancellation)
     {
-        var key = CheckLoad.Key(1 + fault.Choice % (options.Keys - 1));
+        var number = 1 + fault.Choice % (options.Keys - 1);
+        var isInRota = options.Workload == KeyKind.Transactional && fault.Choice / options.Keys % 2 == 1;
+        var key = isInRota ? (TikvBytes)RotaLoad.Key(number) : (TikvBytes)CheckLoad.Key(number);
         await using var tikv = await ConnectAsync(cancellation);
         var admin = tikv.Admin;
         var before = await RegionsAsync(admin, cancellation);

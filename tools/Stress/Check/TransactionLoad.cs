@@ -6,8 +6,8 @@ namespace TiKvActors.Stress.Check;
 
 /// <summary>
 /// Runs the transactions of one client process of <c>tkv bench check --workload txn</c>. Some move money between a few
-/// accounts; half of these are pessimistic, and some of the optimistic ones lock what they read. The others add up all
-/// accounts; some of these read the past, or from any replica.
+/// accounts; half of these are pessimistic, and some of the optimistic ones lock what they read. Others add up all
+/// accounts; some of these read the past, or from any replica. In between run those of <see cref="RotaLoad"/>.
 /// </summary>
 internal sealed class TransactionLoad(LoadOptions load, HistoryWriter history)
 {
@@ -46,13 +46,15 @@ internal sealed class TransactionLoad(LoadOptions load, HistoryWriter history)
 
         public async Task RunAsync(CancellationToken stop)
         {
+            var rota = new RotaLoad(recorder, random, keys, NewId);
             while (!stop.IsCancellationRequested)
             {
                 await CheckLoad.TolerateAsync(() =>
-                    random.Next(8) switch
+                    random.Next(12) switch
                     {
                         0 => AuditAsync(TimeSpan.Zero),
                         1 => AuditAsync(TimeSpan.FromMilliseconds(random.Next(1, 5_000))),
+                        < 6 => rota.RunAsync(client, TransactionIsolation.Serializable),
                         _ => TransferAsync(),
                     }
                 );

@@ -27,7 +27,9 @@ internal static class WatchChecker
     {
         var writers = new Dictionary<string, HistoryOperation>();
         foreach (
-            var write in history.Where(operation => operation.IsWrite && operation.Outcome != HistoryOutcome.Failed)
+            var write in history.Where(o =>
+                o is { IsWrite: true, IsSerializable: false, Outcome: not HistoryOutcome.Failed }
+            )
         )
         {
             foreach (var value in (options.Raw ? write.Values : write.Written).OfType<string>())

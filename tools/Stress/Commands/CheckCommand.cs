@@ -61,8 +61,8 @@ internal static class CheckCommand
             random-merge for a few seconds. Several faults can overlap. With --sites, a fault of a store affects its whole site, and a
             transfer chooses another primary site.
 
-            Then it checks that the clients' history is linearizable (with --workload txn: that the transactions had snapshot isolation,
-            and that no money was lost), that writes resumed without intervention, that PD and the stores agree about the regions, and
+            Then it checks that the clients' history is linearizable (with --workload txn: that each transaction had its isolation
+            level, snapshot or serializable, and that no money was lost), that writes resumed without intervention, that PD and the stores agree about the regions, and
             that their replicas are equal.
 
             Exit status 0: all of this is true. 1: it is not; the output shows the operations that prove it.

@@ -8,7 +8,7 @@ using TiKvActors.Host.Bench;
 using TiKvActors.Host.Playground;
 using TiKvActors.Host.Terminal;
 using TiKvActors.Protocol.Etcdserverpb;
-using WatchRange = TiKvActors.Client.WatchRange;
+using KeyRange = TiKvActors.Client.KeyRange;
 
 namespace TiKvActors.Stress.Comparison;
 
@@ -96,7 +96,7 @@ internal sealed class EtcdContender : IContender, IWatchable
 
     /// <summary>Shares one stream, as etcd's client does. Its watches are always ordered.</summary>
     public async Task WatchAsync(
-        IReadOnlyList<WatchRange> ranges,
+        IReadOnlyList<KeyRange> ranges,
         bool isOrdered,
         Action begun,
         Action<ReadOnlyMemory<byte>> seen,
@@ -110,7 +110,7 @@ internal sealed class EtcdContender : IContender, IWatchable
         foreach (var (start, end) in ranges)
         {
             var create = new WatchCreateRequest { Key = ByteString.CopyFrom(start.Span) };
-            create.RangeEnd = end == WatchRange.Key(start).End ? ByteString.Empty : ByteString.CopyFrom(end.Span);
+            create.RangeEnd = end == KeyRange.Key(start).End ? ByteString.Empty : ByteString.CopyFrom(end.Span);
             await call.RequestStream.WriteAsync(new WatchRequest { CreateRequest = create }, cancellation);
         }
 

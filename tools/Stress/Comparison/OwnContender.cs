@@ -72,7 +72,7 @@ internal sealed class OwnContender(ProcessCluster cluster, TikvClient client) : 
         );
 
     public Task WatchAsync(
-        IReadOnlyList<WatchRange> ranges,
+        IReadOnlyList<KeyRange> ranges,
         bool isOrdered,
         Action begun,
         Action<ReadOnlyMemory<byte>> seen,

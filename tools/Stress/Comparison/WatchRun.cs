@@ -16,7 +16,7 @@ internal interface IWatchable : IAsyncDisposable
     /// <param name="begun">Called once for each range.</param>
     /// <param name="seen">Gets each new value, on any thread.</param>
     Task WatchAsync(
-        IReadOnlyList<WatchRange> ranges,
+        IReadOnlyList<KeyRange> ranges,
         bool isOrdered,
         Action begun,
         Action<ReadOnlyMemory<byte>> seen,
@@ -35,8 +35,8 @@ internal sealed class WatchRun(IWatchable cluster, int rounds, TimeSpan turn, Ca
     /// <summary>Returns what was measured, and its result.</summary>
     public async Task<List<(string What, string Result)>> RunAsync(TimeSpan warmup)
     {
-        WatchRange[] all = [WatchRange.Prefix(LoadGenerator.FirstKey)];
-        WatchRange[] each = [.. Enumerable.Range(0, Keys).Select(key => WatchRange.Key(LoadGenerator.Key(key)))];
+        KeyRange[] all = [KeyRange.Prefix(LoadGenerator.FirstKey)];
+        KeyRange[] each = [.. Enumerable.Range(0, Keys).Select(key => KeyRange.Key(LoadGenerator.Key(key)))];
         await MeasureAsync(all, isOrdered: false, rate: null, warmup);
         var shares = new List<(double Alone, double Watched)>();
         while (shares.Count < rounds)
@@ -59,7 +59,7 @@ internal sealed class WatchRun(IWatchable cluster, int rounds, TimeSpan turn, Ca
         ];
     }
 
-    private async Task<string> DelayAsync(WatchRange[] ranges, bool isOrdered)
+    private async Task<string> DelayAsync(KeyRange[] ranges, bool isOrdered)
     {
         var delays = new List<LatencyHistogram>();
         while (delays.Count < rounds)
@@ -73,7 +73,7 @@ internal sealed class WatchRun(IWatchable cluster, int rounds, TimeSpan turn, Ca
     /// The writes in a second, and the times from the beginning of each write until a watcher had it.
     /// </returns>
     private async Task<(double PerSecond, LatencyHistogram Delays)> MeasureAsync(
-        WatchRange[] ranges,
+        KeyRange[] ranges,
         bool isOrdered,
         int? rate,
         TimeSpan time

@@ -14,7 +14,7 @@ public static class TikvClientStreams
     /// <exception cref="InvalidRequestException">The range is empty, or the options contradict each other.</exception>
     public static Source<WatchUpdate, NotUsed> WatchSource(
         this ITikvClient client,
-        WatchRange range,
+        KeyRange range,
         WatchOptions? options = null
     )
     {

@@ -118,7 +118,7 @@ internal sealed partial class LockKey(string name, ITikvClient client, TikvLockO
             timeout = TimeSpan.MaxValue;
         ArgumentOutOfRangeException.ThrowIfLessThan(timeout, TimeSpan.Zero);
         var began = options.TimeProvider.GetTimestamp();
-        using var changes = new ChangeSignal(client, WatchRange.Key(_key), options.TimeProvider);
+        using var changes = new ChangeSignal(client, KeyRange.Key(_key), options.TimeProvider);
         var untilExpiry = TimeSpan.Zero;
         for (var pause = _firstPause; ; pause = Min(pause * 2, _longestPause))
         {

@@ -12,7 +12,7 @@ namespace TiKvActors.Client.Transactions;
 /// <code>
 /// one phase      all keys in one request: the store commits them when it is asked to prewrite them
 /// async commit   up to 256 keys: committed once all are prewritten, because every lock leads to all others
-/// two phases     committed once the primary's lock is committed
+/// two phases     committed once the primary's lock is committed; the only way with a check of reads in between
 /// </code>
 /// The other locks are committed in the background. For one call of <see cref="RunAsync"/>.
 /// </summary>
@@ -20,6 +20,9 @@ internal sealed class Committer
 {
     private const int MaxAsyncCommitKeys = 256;
     private const int MaxAsyncCommitKeyBytes = 4096;
+
+    /// <summary>A check of more keys than this may outlast a short lock.</summary>
+    private const int ManyReads = 10_000;
 
     /// <summary>The estimated size of a mutation in a request, in addition to its key and value.</summary>
     private const int MutationOverheadBytes = 32;
@@ -42,6 +45,10 @@ internal sealed class Committer
     private readonly ulong _forUpdateTs;
     private readonly long _bytes;
     private readonly ByteString _primary;
+
+    /// <summary>Null unless the transaction is serializable, and has read keys that it doesn't prewrite.</summary>
+    private readonly ReadCheck? _check;
+    private readonly bool _hasFewKeys;
     private readonly bool _fitsAsyncCommit;
     private readonly Lock _gate = new();
     private bool _triedOnePhase;
@@ -62,7 +69,8 @@ internal sealed class Committer
         ulong minCommitTs,
         List<BufferedKey> keys,
         ByteString primary,
-        ulong deadline
+        ulong deadline,
+        ReadCheck? check
     )
     {
         _cluster = cluster;
@@ -71,6 +79,7 @@ internal sealed class Committer
         _keys = keys;
         _primary = primary;
         _deadline = deadline;
+        _check = check;
         _items = new List<ShareItem>(keys.Count);
         var keyBytes = 0L;
         foreach (var own in keys)
@@ -86,7 +95,8 @@ internal sealed class Committer
             _forUpdateTs = Math.Max(_forUpdateTs, own.Taken?.ForUpdateTs ?? 0);
         }
 
-        _fitsAsyncCommit = keys.Count <= MaxAsyncCommitKeys && keyBytes <= MaxAsyncCommitKeyBytes;
+        _hasFewKeys = keys.Count <= MaxAsyncCommitKeys && keyBytes <= MaxAsyncCommitKeyBytes;
+        _fitsAsyncCommit = _hasFewKeys && check is null;
     }
 
     private bool IsPessimistic => _forUpdateTs != 0;
@@ -97,7 +107,19 @@ internal sealed class Committer
 
     private bool IsPrimary(ShareItem item) => item.RequestKey == _primary;
 
-    private bool IsLarge => _bytes > _cluster.Options.MaxBatchBytes || _items.Count > _cluster.Options.MaxBatchRequests;
+    private bool IsLarge =>
+        _bytes > _cluster.Options.MaxBatchBytes
+        || _items.Count > _cluster.Options.MaxBatchRequests
+        || _check?.Keys > ManyReads;
+
+    /// <summary>ForUpdateTs matters, too: the version that was locked may be one above PD's last timestamp.</summary>
+    private ulong LowestCommitTs => Math.Max(_minCommitTs, Math.Max(_startTs, _forUpdateTs) + 1);
+
+    /// <summary>
+    /// True if readers must wait for the locks, as for those of an async commit, instead of pushing the commit above
+    /// their timestamps. A push would cost another check.
+    /// </summary>
+    private bool RefusesPushes => _check is not null && !IsLarge;
 
     /// <returns>The commit timestamp.</returns>
     public async Task<ulong> RunAsync(CancellationToken cancellation)
@@ -196,9 +218,7 @@ internal sealed class Committer
                 !IsPessimistic && !IsLarge ? _cluster.Options.ShortLockTtl : _cluster.Options.LockTtl
             ),
             TxnSize = (ulong)_keys.Count,
-            // With 0, reads could not pass the locks until they are committed. ForUpdateTs matters, too: the version
-            // that was locked may be one above PD's last timestamp.
-            MinCommitTs = Math.Max(_minCommitTs, Math.Max(_startTs, _forUpdateTs) + 1),
+            MinCommitTs = RefusesPushes ? 0 : LowestCommitTs,
             MaxCommitTs = _maxCommitTs,
             TryOnePc = isWhole,
             UseAsyncCommit = _fitsAsyncCommit && !isWhole,
@@ -242,28 +262,20 @@ internal sealed class Committer
         var call = _cluster.Start(
             new Operation("commit of", Count: _keys.Count),
             CallKind.IdempotentWrite,
-            cancellation
+            cancellation,
+            _cluster.Options.CallTimeout * (1 + (_check?.Keys ?? 0) / 1_000_000)
         );
         try
         {
             while (true)
             {
-                // A store may have chosen a later timestamp before another store fell back to two phases. Its locks
-                // cannot be committed at an earlier one.
-                var commitTs = Math.Max(await _cluster.TimestampAsync(call).ConfigureAwait(false), _minCommitTs);
+                var commitTs = await ChooseCommitTsAsync(call).ConfigureAwait(false);
                 ThrowIfLate(commitTs);
-                var response = await _cluster
-                    .Router.SendAsync<CommitResponse>(call, _primary, () => new CommitRequest
-                        {
-                            Keys = { _primary },
-                            PrimaryKey = _primary,
-                            CommitRole = CommitRole.Primary,
-                            StartVersion = _startTs,
-                            CommitVersion = commitTs,
-                        })
-                    .ConfigureAwait(false);
+                if (_check is not null)
+                    await _check.RunAsync(call.ForAuxiliaryRequests(), commitTs).ConfigureAwait(false);
+                var (response, sent) = await SendCommitAsync(call, commitTs).ConfigureAwait(false);
                 if (response.Error is null)
-                    return CommitLocksInBackground(Math.Max(commitTs, response.CommitVersion), Secondaries);
+                    return CommitLocksInBackground(Math.Max(commitTs, response.CommitVersion), AllKeys.Except(sent));
                 // CommitTsExpired means that a later read has already passed the lock. Try again with a later commit
                 // timestamp.
                 if (response.Error.CommitTsExpired is null)
@@ -273,6 +285,48 @@ internal sealed class Committer
         catch (Exception e)
         {
             return await RecoverFromFailureAsync(call, e).ConfigureAwait(false);
+        }
+    }
+
+    private async Task<ulong> ChooseCommitTsAsync(Call call)
+    {
+        while (true)
+        {
+            var issued = await _cluster.TimestampAsync(call).ConfigureAwait(false);
+            // A store may have chosen a later timestamp before another store fell back to two phases. Its locks cannot
+            // be committed at an earlier one.
+            if (_check is null)
+                return Math.Max(issued, _minCommitTs);
+            // A check needs a timestamp that PD has issued. Below a later one, others could still commit afterwards.
+            if (issued >= LowestCommitTs)
+                return issued;
+            await call.PauseAsync(BackoffKind.Contention).ConfigureAwait(false);
+            call.ThrowIfEnded();
+        }
+    }
+
+    /// <summary>
+    /// Commits the primary key. In a small transaction, the other keys of its region go with it, which saves a write.
+    /// </summary>
+    private async Task<(CommitResponse Response, List<ByteString> Keys)> SendCommitAsync(Call call, ulong commitTs)
+    {
+        while (true)
+        {
+            var region = await _cluster.Router.LocateAsync(call, _primary).ConfigureAwait(false);
+            List<ByteString> keys = _hasFewKeys && !IsLarge ? [.. AllKeys.Where(region.Contains)] : [_primary];
+            var response = await _cluster
+                .Router.TryAsync<CommitResponse>(call, region, () => new CommitRequest
+                    {
+                        Keys = { keys },
+                        PrimaryKey = _primary,
+                        CommitRole = CommitRole.Primary,
+                        StartVersion = _startTs,
+                        CommitVersion = commitTs,
+                        StopsPushes = _check is not null,
+                    })
+                .ConfigureAwait(false);
+            if (response is not null)
+                return (response, keys);
         }
     }
 
@@ -315,7 +369,8 @@ internal sealed class Committer
         {
             // A prewrite that was refused outright has left no locks. Rolling it back would only put load on a
             // contended key.
-            if (_hasPrewritten || IsPessimistic || !_fitsAsyncCommit)
+            var wasRefused = _fitsAsyncCommit || (_hasFewKeys && failure is WriteConflictException);
+            if (_hasPrewritten || IsPessimistic || !wasRefused)
                 RollBack();
             ExceptionDispatchInfo.Throw(failure);
         }

@@ -3,60 +3,155 @@ using TiKvActors.Protocol.Keys;
 
 namespace TiKvActors.Client.Transactions;
 
-/// <summary>
-/// The request keys that a transaction has read from its snapshot, including those that it has found absent. A set that
-/// outgrows its limits contains all keys, which can only cause more conflicts. One caller at a time.
-/// </summary>
-internal sealed class ReadSet(int maxKeys)
+/// <summary>A range of request keys that a transaction has read.</summary>
+/// <param name="End">The exclusive end; empty means no limit.</param>
+internal readonly record struct ReadRange(ByteString Start, ByteString End)
 {
-    /// <summary>Limits the time of <see cref="Contains"/>, which looks at each range.</summary>
-    private const int MaxRanges = 1024;
+    public bool IsOneKey => KeyRanges.IsOneKey(Start, End);
 
-    private readonly HashSet<ByteString> _keys = [];
-    private readonly List<ReadRange> _ranges = [];
+    public static ReadRange Of(ByteString key) => new(key, KeyRanges.After(key));
 
-    private bool HasOverflowed => _keys.Count > maxKeys || _ranges.Count > MaxRanges;
-
-    public void Add(ByteString key)
-    {
-        if (!HasOverflowed)
-            _keys.Add(key);
-    }
-
-    public void Add(ReadRange range)
-    {
-        if (!HasOverflowed)
-            _ranges.Add(range);
-    }
-
-    public bool Contains(ByteString key) =>
-        HasOverflowed
-        || _keys.Contains(key)
-        || _ranges.Exists(range => RegionKeys.Contains(range.Start.Span, range.End.Span, key.Span));
-
-    public void Clear()
-    {
-        _keys.Clear();
-        _ranges.Clear();
-    }
+    public bool Contains(ByteString key) => RegionKeys.Contains(Start.Span, End.Span, key.Span);
 }
 
 /// <summary>
-/// The keys of a scan: all of its range, unless it has stopped early. A scan that runs may still return any of them.
+/// What a transaction has read from its snapshot, including the keys that it has found absent. A set that outgrows its
+/// memory joins neighbouring ranges, which can only cause more conflicts. One caller at a time.
 /// </summary>
-internal sealed class ReadRange(ByteString start, ByteString end)
+internal sealed class ReadSet(long maxBytes)
 {
-    public ByteString Start { get; private set; } = start;
+    /// <summary>The estimated memory of a range, in addition to its bounds.</summary>
+    private const int RangeOverheadBytes = 200;
 
-    /// <summary>The exclusive end; empty means no limit.</summary>
-    public ByteString End { get; private set; } = end;
+    /// <summary>Ranges that overlap are equal, so that a search finds them.</summary>
+    private static readonly Comparer<ReadRange> _order = Comparer<ReadRange>.Create(
+        (a, b) =>
+        {
+            if (KeyRanges.IsBelow(a.End, b.Start))
+                return -1;
+            return KeyRanges.IsBelow(b.End, a.Start) ? 1 : 0;
+        }
+    );
 
-    /// <summary>Removes the keys after the last one that the scan has returned.</summary>
-    public void StopAt(ByteString last, bool isReverse)
+    /// <summary>No two of these overlap.</summary>
+    private readonly SortedSet<ReadRange> _ranges = new(_order);
+    private readonly HashSet<ScanProgress> _scans = [];
+    private long _bytes;
+
+    /// <summary>The number of reads of single keys, and of pairs that scans have returned.</summary>
+    public long KeysRead { get; private set; }
+
+    public void Add(ByteString key)
     {
-        if (isReverse)
-            Start = last;
-        else
-            End = ByteString.CopyFrom([.. last.Span, 0]);
+        KeysRead++;
+        Add(ReadRange.Of(key));
+    }
+
+    /// <summary>Begins a scan. The caller updates its progress, and calls <see cref="EndScan"/>.</summary>
+    public ScanProgress BeginScan(ReadRange range, bool isReverse)
+    {
+        var scan = new ScanProgress(range, isReverse);
+        _scans.Add(scan);
+        return scan;
+    }
+
+    /// <summary>Adds what a scan has read. Does nothing if the scan has already ended.</summary>
+    public void EndScan(ScanProgress scan)
+    {
+        if (!_scans.Remove(scan) || scan.Read is not { } read)
+            return;
+        KeysRead += scan.Pairs;
+        Add(read);
+    }
+
+    /// <summary>Returns whether the key was read, or may still be returned by a scan that has not ended.</summary>
+    public bool Contains(ByteString key) =>
+        _ranges.Contains(ReadRange.Of(key)) || _scans.Any(scan => scan.Range.Contains(key));
+
+    /// <summary>Ends all scans where they are, and returns the ranges in ascending order.</summary>
+    public IReadOnlyCollection<ReadRange> Complete()
+    {
+        foreach (var scan in _scans.ToList())
+            EndScan(scan);
+        return _ranges;
+    }
+
+    public void Clear()
+    {
+        _ranges.Clear();
+        _scans.Clear();
+    }
+
+    private void Add(ReadRange range)
+    {
+        if (KeyRanges.IsBelow(range.End, range.Start))
+            return;
+        Insert(range);
+        if (_bytes > maxBytes)
+            Widen();
+    }
+
+    private void Insert(ReadRange range)
+    {
+        while (_ranges.TryGetValue(range, out var other))
+        {
+            _ranges.Remove(other);
+            _bytes -= BytesOf(other);
+            var start = KeyRanges.Compare(other.Start, range.Start) < 0 ? other.Start : range.Start;
+            var end = RegionKeys.CompareEnds(other.End.Span, range.End.Span) > 0 ? other.End : range.End;
+            range = new ReadRange(start, end);
+        }
+
+        _ranges.Add(range);
+        _bytes += BytesOf(range);
+    }
+
+    /// <summary>
+    /// Halves the number of ranges. Joins the neighbours with the longest common prefixes, because those with short
+    /// ones may have whole tables between them.
+    /// </summary>
+    private void Widen()
+    {
+        var closest = _ranges
+            .Zip(_ranges.Skip(1))
+            .OrderByDescending(pair => pair.First.End.Span.CommonPrefixLength(pair.Second.Start.Span))
+            .Take(_ranges.Count / 2)
+            .ToList();
+        foreach (var (lower, upper) in closest)
+            Insert(new ReadRange(lower.Start, upper.End));
+    }
+
+    private static long BytesOf(ReadRange range) => range.Start.Length + range.End.Length + RangeOverheadBytes;
+}
+
+/// <summary>How far the application has followed a scan. One caller at a time.</summary>
+internal sealed class ScanProgress(ReadRange range, bool isReverse)
+{
+    private ByteString? _last;
+
+    public ReadRange Range => range;
+
+    public long Pairs { get; private set; }
+
+    /// <summary>True once the application has learned that the range has no more pairs.</summary>
+    public bool IsComplete { get; set; }
+
+    /// <summary>The part of the range that the application knows; null if there is none.</summary>
+    public ReadRange? Read
+    {
+        get
+        {
+            if (IsComplete)
+                return range;
+            if (_last is null)
+                return null;
+            return isReverse ? range with { Start = _last } : range with { End = KeyRanges.After(_last) };
+        }
+    }
+
+    public void Reach(ByteString key)
+    {
+        _last = key;
+        Pairs++;
     }
 }

@@ -56,6 +56,19 @@ internal sealed class TxnCluster
     /// <summary>Cancelled when the client is disposed of.</summary>
     public CancellationToken Closing => _closing.Token;
 
+    /// <summary>Returns whether a transaction with these options is serializable.</summary>
+    /// <exception cref="InvalidRequestException">The level is unknown, or the cluster doesn't have it.</exception>
+    public bool IsSerializable(TransactionOptions? options) =>
+        (options?.Isolation ?? Options.Isolation) switch
+        {
+            TransactionIsolation.Snapshot => false,
+            TransactionIsolation.Serializable when _connection.Pd.IsTikv => throw new InvalidRequestException(
+                "TiKV has no serializable transactions: use snapshot isolation, or a cluster of TiKvActors"
+            ),
+            TransactionIsolation.Serializable => true,
+            var other => throw new InvalidRequestException($"isolation level {other} is unknown"),
+        };
+
     public PageSize NewPageSize() => _connection.NewPageSize();
 
     public Call Start(Operation operation, CallKind kind, CancellationToken cancellation, TimeSpan? timeout = null) =>

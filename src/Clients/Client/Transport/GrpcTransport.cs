@@ -134,8 +134,12 @@ internal sealed class GrpcTransport(TikvClientOptions options) : ITransport
             (
                 request switch
                 {
-                    RawGetRequest or RawBatchGetRequest or GetRequest or BatchGetRequest or RawGetKeyTTLRequest =>
-                        _reads,
+                    RawGetRequest
+                    or RawBatchGetRequest
+                    or GetRequest
+                    or BatchGetRequest
+                    or RawGetKeyTTLRequest
+                    or Protocol.CheckReadsRequest => _reads,
                     RawScanRequest
                     or RawBatchScanRequest
                     or RawDeleteRangeRequest

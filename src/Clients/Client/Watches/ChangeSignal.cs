@@ -4,7 +4,7 @@ namespace TiKvActors.Client.Watches;
 /// Wakes a caller when transactional keys may have changed since its last wait. The first wait starts a watch. As long
 /// as that doesn't work, as with TiKV, the caller polls instead. One caller at a time.
 /// </summary>
-internal sealed class ChangeSignal(ITikvClient client, WatchRange range, TimeProvider time) : IDisposable
+internal sealed class ChangeSignal(ITikvClient client, KeyRange range, TimeProvider time) : IDisposable
 {
     private static readonly TimeSpan _restartPause = TimeSpan.FromSeconds(10);
 

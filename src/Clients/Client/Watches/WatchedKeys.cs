@@ -13,7 +13,7 @@ internal sealed record WatchedKeys(
     IReadOnlyList<(ByteString Start, ByteString End)> Ranges
 )
 {
-    public static WatchedKeys Of(KeySpace space, WatchRange range) =>
+    public static WatchedKeys Of(KeySpace space, KeyRange range) =>
         new(
             space,
             space.ToRequestStart([]),

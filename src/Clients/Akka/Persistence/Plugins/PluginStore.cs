@@ -95,13 +95,13 @@ internal sealed class PluginStore
     }
 
     /// <summary>Returns a signal of an entity's new events.</summary>
-    public ChangeSignal SignalOf(string id) => new(_client, WatchRange.Key(_keys.Head(id)), TimeProvider.System);
+    public ChangeSignal SignalOf(string id) => new(_client, KeyRange.Key(_keys.Head(id)), TimeProvider.System);
 
     /// <summary>Returns a signal of the new events in an index, all of which pass through its outbox.</summary>
     public ChangeSignal SignalOf(IndexName index) =>
         new(
             _client,
-            new WatchRange(_keys.Outbox(index, 0, 0), _keys.Outbox(index, long.MaxValue, 0)),
+            new KeyRange(_keys.Outbox(index, 0, 0), _keys.Outbox(index, long.MaxValue, 0)),
             TimeProvider.System
         );
 

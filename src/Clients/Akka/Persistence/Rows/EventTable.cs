@@ -66,7 +66,11 @@ internal sealed class EventTable(ITransactionClient transactions, KeyLayout keys
     {
         for (var done = 0L; done < to; )
             done = await transactions
-                .RunAsync(transaction => DeleteSomeAsync(transaction, done + 1), null, cancellationToken)
+                .RunAsync(
+                    transaction => DeleteSomeAsync(transaction, done + 1),
+                    RowTransactions.Options,
+                    cancellationToken
+                )
                 .ConfigureAwait(false);
 
         async Task<long> DeleteSomeAsync(ITransaction transaction, long from)

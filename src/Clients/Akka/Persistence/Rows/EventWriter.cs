@@ -93,7 +93,7 @@ internal sealed class EventWriter(
             try
             {
                 var heads = await transactions
-                    .RunAsync(transaction => AppendAsync(transaction, batch.Writes))
+                    .RunAsync(transaction => AppendAsync(transaction, batch.Writes), RowTransactions.Options)
                     .ConfigureAwait(false);
                 foreach (var (write, head) in batch.Writes.Zip(heads))
                     write.Complete(head);

@@ -101,7 +101,7 @@ internal sealed class SnapshotTable(ITransactionClient transactions, KeyLayout k
     public Task ClaimAsync(string id, SnapshotFence fence, CancellationToken cancellationToken) =>
         transactions.RunAsync(
             transaction => PassFenceAsync(transaction, id, fence, cancellationToken),
-            null,
+            RowTransactions.Options,
             cancellationToken
         );
 
@@ -120,7 +120,8 @@ internal sealed class SnapshotTable(ITransactionClient transactions, KeyLayout k
                 if (fence is not null && transaction.PrimaryKey is not null)
                     await PassFenceAsync(transaction, id, fence, cancellationToken).ConfigureAwait(false);
             },
-            cancellationToken: cancellationToken
+            RowTransactions.Options,
+            cancellationToken
         );
 
     private async Task PassFenceAsync(

@@ -1,0 +1,9 @@
+namespace TiKvActors.Client;
+
+/// <summary>A part of a scan, for a caller that comes back for the next part later.</summary>
+/// <param name="Items">The items, in the order of the scan.</param>
+/// <param name="ContinuationToken">
+/// Names the next page; null if this is the last one. It is safe in a URL, and never expires. It contains the page's
+/// last key, unencrypted.
+/// </param>
+public sealed record Page<T>(IReadOnlyList<T> Items, string? ContinuationToken);

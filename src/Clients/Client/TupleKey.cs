@@ -1,0 +1,83 @@
+using TiKvActors.Protocol.Keys;
+
+namespace TiKvActors.Client;
+
+/// <summary>
+/// A key of several parts, which sorts as its parts do: <c>("order", 9)</c> comes before <c>("order", 10)</c>. It
+/// converts to <see cref="TikvBytes"/> implicitly. The bytes are FoundationDB's tuple encoding, for which most languages
+/// have a library. The default is the empty tuple. Immutable.
+/// <para>
+/// A part is null, a byte array, a string, another tuple, an integer of any type, a <see cref="float"/>, a
+/// <see cref="double"/>, a <see cref="bool"/> or a <see cref="Guid"/>. Parts of different kinds sort in this order, and
+/// strings by their UTF-8 bytes.
+/// </para>
+/// </summary>
+public readonly record struct TupleKey
+{
+    private readonly TikvBytes _bytes;
+
+    /// <summary>Creates a tuple of these parts.</summary>
+    /// <exception cref="ArgumentException">A part has another type, or a string has an unpaired surrogate.</exception>
+    public TupleKey(params ReadOnlySpan<object?> parts) => _bytes = TupleEncoding.Encode(ToEncodable(parts));
+
+    private TupleKey(TikvBytes bytes) => _bytes = bytes;
+
+    /// <summary>The number of parts.</summary>
+    public int Count => TupleEncoding.Decode(_bytes.Span).Count;
+
+    /// <summary>Returns the bytes of a tuple.</summary>
+    public static implicit operator TikvBytes(TupleKey key) => key._bytes;
+
+    /// <summary>Returns the tuple whose bytes a key has.</summary>
+    /// <exception cref="FormatException">The key is not a tuple.</exception>
+    public static TupleKey FromBytes(TikvBytes key)
+    {
+        TupleEncoding.Decode(key.Span);
+        return new TupleKey(bytes: key.ToArray());
+    }
+
+    /// <summary>Returns a tuple with further parts.</summary>
+    /// <inheritdoc cref="TupleKey(ReadOnlySpan{object})" path="/exception"/>
+    public TupleKey Append(params ReadOnlySpan<object?> parts) =>
+        new(bytes: (byte[])[.. _bytes.Span, .. TupleEncoding.Encode(ToEncodable(parts))]);
+
+    /// <summary>Returns a part. An integer can be read as any integer type in which it fits.</summary>
+    /// <param name="index">The position of the part: 0 is the first, and ^1 the last.</param>
+    /// <exception cref="ArgumentOutOfRangeException">The tuple has no such part.</exception>
+    /// <exception cref="InvalidCastException">The part has another type.</exception>
+    /// <exception cref="OverflowException">The integer doesn't fit.</exception>
+    public T Get<T>(Index index)
+    {
+        var part = TupleEncoding.Decode(_bytes.Span)[index];
+        if (part is List<object?> nested)
+            part = new TupleKey(bytes: TupleEncoding.Encode(nested));
+        if (part is T exact)
+            return exact;
+        if (part is null && default(T) is null)
+            return default!;
+        if (TupleEncoding.ConvertInteger(part, Nullable.GetUnderlyingType(typeof(T)) ?? typeof(T)) is T integer)
+            return integer;
+        throw new InvalidCastException($"part {index} of {this} is not of type {typeof(T).Name}");
+    }
+
+    /// <summary>Returns the tuple as the command line and the console show it: <c>("order", 42)</c>.</summary>
+    public override string ToString() => TupleText.Format(TupleEncoding.Decode(_bytes.Span));
+
+    private static List<object?> ToEncodable(ReadOnlySpan<object?> parts)
+    {
+        var encodable = new List<object?>(parts.Length);
+        foreach (var part in parts)
+        {
+            encodable.Add(
+                part switch
+                {
+                    TupleKey nested => TupleEncoding.Decode(nested._bytes.Span),
+                    TikvBytes bytes => bytes.ToArray(),
+                    _ => part,
+                }
+            );
+        }
+
+        return encodable;
+    }
+}

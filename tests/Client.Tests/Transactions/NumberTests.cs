@@ -1,0 +1,99 @@
+using TiKvActors.Protocol.Kvrpcpb;
+
+namespace TiKvActors.Client.Tests.Transactions;
+
+/// <summary>Tests <see cref="TikvSequence"/> and <see cref="TikvCounters"/>.</summary>
+public sealed class NumberTests
+{
+    private readonly FakeCluster _cluster = new();
+
+    private int Commits => _cluster.KvRequests.Count(sent => sent.Request is PrewriteRequest);
+
+    [Theory]
+    [InlineData(1)]
+    [InlineData(16)]
+    public async Task Sequences_of_several_clients_issue_each_number_once(int maxBlockSize)
+    {
+        var sequences = new List<TikvSequence>();
+        for (var i = 0; i < 3; i++)
+            sequences.Add(new TikvSequence(await ConnectAsync(), "numbers", maxBlockSize));
+        var callers = Enumerable.Range(0, 12).Select(i => Task.Run(() => TakeAsync(sequences[i % 3], 50)));
+
+        var numbers = await Task.WhenAll(callers);
+        Assert.All(numbers, own => Assert.Equal(own.Order(), own));
+        Assert.Equal(600, numbers.SelectMany(own => own).Distinct().Count());
+        Assert.InRange(numbers.Max(own => own.Max()), 600, 600 + 3 * (maxBlockSize - 1));
+    }
+
+    [Fact]
+    public async Task Blocks_grow_so_a_sequence_that_is_used_once_leaves_no_gap()
+    {
+        var client = await ConnectAsync();
+        Assert.Equal(1, await new TikvSequence(client, "numbers").NextAsync());
+        Assert.Equal(Enumerable.Range(2, 1023).Select(i => (long)i), await TakeAsync(new(client, "numbers"), 1023));
+        Assert.Equal(11, Commits);
+        Assert.Equal("1024", _cluster.TxnValue("numbers"));
+    }
+
+    /// <summary>A caller that comes during a reservation must not get a number that was reserved before it came.</summary>
+    [Fact]
+    public async Task Callers_of_an_ordered_sequence_share_the_next_commit()
+    {
+        var sequence = new TikvSequence(await ConnectAsync(), "numbers", maxBlockSize: 1);
+        var open = new TaskCompletionSource<IRegionResponse?>();
+        _cluster.OnKv = (_, _, _, _) => open.Task;
+        using var cancellation = new CancellationTokenSource();
+        var cancelled = sequence.NextAsync(cancellation.Token);
+        var later = Enumerable.Range(0, 3).Select(_ => sequence.NextAsync()).ToList();
+        await cancellation.CancelAsync();
+        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => cancelled);
+        open.SetResult(null);
+
+        long[] expected = [2, 3, 4];
+        Assert.Equal(expected, await Task.WhenAll(later));
+        Assert.Equal(2, Commits);
+    }
+
+    [Fact]
+    public async Task Sequence_leaves_a_value_alone_that_is_not_a_number_and_recovers()
+    {
+        _cluster.PutTxn("numbers", "text");
+        var sequence = new TikvSequence(await ConnectAsync(), "numbers");
+        await Assert.ThrowsAsync<InvalidRequestException>(() => sequence.NextAsync());
+        Assert.Equal("text", _cluster.TxnValue("numbers"));
+        _cluster.PutTxn("numbers", "41");
+        Assert.Equal(42, await sequence.NextAsync());
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task Counter_has_the_sum_of_the_committed_additions(bool isPessimistic)
+    {
+        var client = await ConnectAsync();
+        var options = new TransactionOptions { Pessimistic = isPessimistic };
+        var counter = new TupleKey("visits");
+        await Parallel.ForAsync(0, 400, async (i, _) =>
+            await client.RunAsync(own => own.AddToCounterAsync(counter, i % 2 == 0 ? 3 : -1), options)
+        );
+        await client.RunAsync(own => own.AddToCounterAsync(counter.Append(7), 1000));
+        await using (var abandoned = await client.BeginAsync(options))
+        {
+            await abandoned.AddToCounterAsync(counter, 5);
+            Assert.Equal(405, await abandoned.GetCounterAsync(counter));
+        }
+
+        Assert.Equal(400, await client.ReadCommitted().GetCounterAsync(counter));
+        Assert.Equal(0, await client.ReadCommitted().GetCounterAsync("unused"));
+    }
+
+    private async Task<ITransactionClient> ConnectAsync() => (await _cluster.ConnectAsync()).Transactions;
+
+    private static async Task<List<long>> TakeAsync(TikvSequence sequence, int count)
+    {
+        var numbers = new List<long>();
+        while (numbers.Count < count)
+            numbers.Add(await sequence.NextAsync());
+        return numbers;
+    }
+}
