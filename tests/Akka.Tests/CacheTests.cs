@@ -19,6 +19,9 @@ public sealed class CacheTests(SharedCluster shared)
 
     private readonly TikvCache _cache = new(shared.Cluster.Client);
 
+    /// <summary>Options with a clock that is so far ahead that a read must rewrite a new entry.</summary>
+    private readonly TikvCacheOptions _ahead = new() { TimeProvider = new ClockAhead() };
+
     [Fact]
     public async Task Two_servers_share_sessions_and_the_entries_of_HybridCache()
     {
@@ -41,9 +44,10 @@ public sealed class CacheTests(SharedCluster shared)
     [Fact]
     public async Task Concurrent_refreshes_never_bring_an_older_value_back()
     {
+        var reader = new TikvCache(shared.Cluster.Client, _ahead);
         for (var n = 0; n < 100; n++)
         {
-            var readers = Task.WhenAll(Enumerable.Range(0, 8).Select(_ => _cache.RefreshAsync("hot")));
+            var readers = Task.WhenAll(Enumerable.Range(0, 8).Select(_ => reader.RefreshAsync("hot")));
             await _cache.SetStringAsync("hot", $"{n}", _sliding);
             await readers;
             Assert.Equal($"{n}", await _cache.GetStringAsync("hot"));
@@ -51,8 +55,8 @@ public sealed class CacheTests(SharedCluster shared)
 
         Assert.InRange(
             (await shared.Cluster.Client.Raw.GetTtlAsync("cache/hot"))!.Value.Remaining!.Value.TotalMinutes,
-            9,
-            11
+            10,
+            12
         );
     }
 
@@ -60,9 +64,8 @@ public sealed class CacheTests(SharedCluster shared)
     public async Task Largest_entry_can_be_refreshed_over_the_network()
     {
         await using var client = new TikvClient(shared.Cluster.ConnectionString);
-        var cache = new TikvCache(client);
-        await cache.SetAsync("large", new byte[(8 << 20) - 100], _sliding);
-        Assert.Equal((8 << 20) - 100, (await cache.GetAsync("large"))!.Length);
+        await new TikvCache(client).SetAsync("large", new byte[(8 << 20) - 100], _sliding);
+        Assert.Equal((8 << 20) - 100, (await new TikvCache(client, _ahead).GetAsync("large"))!.Length);
     }
 
     private async Task<WebApplication> StartServerAsync()
@@ -84,5 +87,10 @@ public sealed class CacheTests(SharedCluster shared)
         });
         await app.StartAsync();
         return app;
+    }
+
+    private sealed class ClockAhead : TimeProvider
+    {
+        public override DateTimeOffset GetUtcNow() => base.GetUtcNow().AddMinutes(5);
     }
 }

@@ -10,6 +10,7 @@ namespace TiKvActors.Client.Tests.Caching;
 public sealed class CacheTests
 {
     private static readonly TimeSpan _window = TimeSpan.FromMilliseconds(1500);
+    private static readonly TimeSpan _slack = _window / 10;
     private static readonly TimeSpan _tick = TimeSpan.FromTicks(1);
     private static readonly DistributedCacheEntryOptions _sliding = new() { SlidingExpiration = _window };
 
@@ -24,7 +25,7 @@ public sealed class CacheTests
     }
 
     [Fact]
-    public void Each_use_moves_the_sliding_expiry_exactly()
+    public void Each_use_moves_the_sliding_expiry()
     {
         _cache.SetString("key", "value", _sliding);
         _time.Pass(_window - _tick);
@@ -35,9 +36,64 @@ public sealed class CacheTests
         var buffer = new ArrayBufferWriter<byte>();
         Assert.True(_cache.TryGet("key", buffer));
         Assert.Equal("value"u8, buffer.WrittenSpan);
-        _time.Pass(_window);
+        _time.Pass(_window + _slack);
         _cache.Refresh("key");
         Assert.Null(_cache.Get("key"));
+    }
+
+    [Theory]
+    [InlineData(0.1, 0)]
+    [InlineData(1, 9)]
+    public void Two_hundred_reads_rewrite_a_large_entry_once_in_a_tenth_of_its_window(double windows, int rewrites)
+    {
+        const int reads = 200;
+        const int size = 100_000;
+        _cache.Set("key", new byte[size], _sliding);
+        var written = 0;
+        _link.Pause = request =>
+        {
+            written += request is RawGetRequest ? 0 : request.CalculateSize();
+            return TimeSpan.Zero;
+        };
+        for (var n = 0; n < reads; n++)
+        {
+            _time.Pass(_window * windows / reads);
+            Assert.Equal(size, _cache.Get("key")!.Length);
+        }
+
+        // A compare-and-swap carries the old entry and the new one.
+        Assert.InRange(written, 0, rewrites * 2 * (size + 100));
+    }
+
+    [Fact]
+    public void Entry_lasts_for_its_window_after_any_read()
+    {
+        for (var delay = TimeSpan.Zero; delay < _window; delay += _window / 40)
+        {
+            _cache.SetString("key", "value", _sliding);
+            _time.Pass(delay + _tick);
+            _cache.Refresh("key");
+            _time.Pass(_window - _tick);
+            Assert.Equal("value", _cache.GetString("key"));
+        }
+    }
+
+    [Fact]
+    public void Key_outlives_its_entry_by_seconds()
+    {
+        var ttls = new List<ulong>();
+        _link.Pause = request =>
+        {
+            if (request is RawPutRequest put)
+                ttls.Add(put.Ttl);
+            if (request is RawCASRequest swap)
+                ttls.Add(swap.Ttl);
+            return TimeSpan.Zero;
+        };
+        _cache.SetString("key", "value", new() { SlidingExpiration = TimeSpan.FromSeconds(1000) });
+        _time.Pass(TimeSpan.FromSeconds(500));
+        _cache.Refresh("key");
+        Assert.Equal([1110, 1110], ttls);
     }
 
     [Fact]
@@ -76,7 +132,7 @@ public sealed class CacheTests
         _time.Run(async () =>
         {
             await _cache.SetStringAsync("key", "older", _sliding);
-            _time.Pass(_tick);
+            _time.Pass(_slack + _tick);
             _link.Pause = r => r is RawGetRequest ? TimeSpan.Zero : _window / 10;
             _link.LosesAnswer = r => losesAnswer && r is RawCASRequest;
             var refresh = _cache.RefreshAsync("key");

@@ -7,13 +7,19 @@ namespace TiKvActors.Client.Caching;
 /// <param name="At">The first moment at which the entry is absent.</param>
 /// <param name="Limit">The absolute expiry, which a refresh can't pass.</param>
 /// <param name="Sliding">
-/// How long the entry lasts after a refresh; <see cref="Never"/> if it has no sliding expiry.
+/// How long the entry lasts at least after a use; <see cref="Never"/> if it has no sliding expiry.
 /// </param>
 internal readonly record struct Expiry(long At, long Limit, long Sliding)
 {
     public const int Bytes = 25;
 
     private const long Never = long.MaxValue;
+
+    /// <summary>
+    /// A refresh adds a tenth of the sliding window, during which reads need no further refresh. A refresh is costly,
+    /// because a store can extend a key's TTL only by writing its value again.
+    /// </summary>
+    private const int SlackDivisor = 10;
 
     /// <summary>The first byte of an entry. No UTF-8 text begins with it.</summary>
     private const byte Format = 0x81;
@@ -52,8 +58,16 @@ internal readonly record struct Expiry(long At, long Limit, long Sliding)
         BinaryPrimitives.WriteInt64BigEndian(entry[17..], Sliding);
     }
 
-    /// <summary>Returns the expiry after a use of the entry. It is never earlier than this one.</summary>
-    public Expiry Refreshed(long now) => this with { At = Math.Max(At, Math.Min(Limit, Add(now, Sliding))) };
+    /// <summary>Returns whether the entry would expire too early for a use at this time.</summary>
+    public bool NeedsRefresh(long now) => At < Math.Min(Limit, Add(now, Sliding));
+
+    /// <summary>Returns the expiry after a refresh. It is never earlier than this one.</summary>
+    public Expiry Refreshed(long now)
+    {
+        var endOfWindow = Add(now, Sliding);
+        var withSlack = Add(endOfWindow, Sliding / SlackDivisor);
+        return this with { At = Math.Max(At, Math.Min(Limit, withSlack)) };
+    }
 
     /// <summary>
     /// Returns the TTL of the raw key, which only frees the space. It has a margin, because stores count whole seconds

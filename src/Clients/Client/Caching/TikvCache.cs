@@ -4,8 +4,9 @@ using Microsoft.Extensions.Caching.Distributed;
 namespace TiKvActors.Client.Caching;
 
 /// <summary>
-/// A distributed cache on raw keys. Entries expire exactly, by the application's clock, and are never evicted before
-/// that. Calls fail with the client's <see cref="TikvException"/>. Thread-safe.
+/// A distributed cache on raw keys. Entries expire by the application's clock, and are never evicted before that. An
+/// absolute expiry is exact, and a sliding one may be late by a tenth of its window. Calls fail with the client's
+/// <see cref="TikvException"/>. Thread-safe.
 /// </summary>
 public sealed class TikvCache : IBufferDistributedCache
 {
@@ -121,7 +122,8 @@ public sealed class TikvCache : IBufferDistributedCache
     }
 
     /// <summary>
-    /// Reads an entry, and moves its sliding expiry. That is a compare-and-swap, so it undoes no other write.
+    /// Reads an entry, and moves its sliding expiry if less than a window is left. That is a compare-and-swap, so it
+    /// undoes no other write.
     /// </summary>
     /// <returns>The expiry and the value; null if the entry is absent or has expired.</returns>
     private async Task<byte[]?> ReadAndRefreshAsync(string key, CancellationToken token)
@@ -139,7 +141,7 @@ public sealed class TikvCache : IBufferDistributedCache
             if (expiry.At <= began)
                 return null;
             // Any refresh since this call began will do, so concurrent readers share one.
-            if (expiry.Refreshed(began) == expiry)
+            if (!expiry.NeedsRefresh(began))
                 return entry;
 
             var refreshed = entry.ToArray();
