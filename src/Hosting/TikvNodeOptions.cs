@@ -18,7 +18,7 @@ namespace TiKvActors.Hosting;
 /// The options of a node. They are checked when the application starts, and later changes have no effect. Not
 /// thread-safe.
 /// </summary>
-public sealed record TikvNodeOptions
+public sealed record TikvNodeOptions : IBindableOptions
 {
     private const int MaxInitialStores = 3;
     private const string RolesKey = "akka.cluster.roles";

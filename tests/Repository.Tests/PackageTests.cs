@@ -53,6 +53,44 @@ public sealed class PackageTests(PackageTests.Feed feed) : IClassFixture<Package
         Assert.DoesNotMatch("(?i)\"(Akka|RocksDB)", File.ReadAllText(feed.File("hello/obj/project.assets.json")));
     }
 
+    [Theory]
+    [InlineData("trimmed", "-p:PublishTrimmed=true -p:PublishSingleFile=true -p:DynamicCodeSupport=false")]
+    [InlineData("native", "-p:PublishAot=true")]
+    public async Task Client_is_published_without_warnings_and_works_without_dynamic_code(string name, string options)
+    {
+        await feed.RunAsync(
+            $"dotnet new web -o {name} --no-restore && dotnet add {name} package TiKvActors.Client --prerelease"
+        );
+        File.Copy(
+            Path.Combine(Checkout.Root, "tests/Repository.Tests/Examples/PublishedProgram.cs"),
+            feed.File($"{name}/PublishedProgram.cs")
+        );
+        File.WriteAllText(
+            feed.File($"{name}/Program.cs"),
+            $"await {typeof(Examples.PublishedProgram).FullName}.RunAsync(args[0], args[1]);"
+        );
+        var log = await feed.RunAsync($"dotnet publish {name} -o {name}/out -p:TrimmerSingleWarn=false {options}");
+        Assert.DoesNotMatch(@"warning IL\d+.*", log);
+        Assert.Equal(
+            """
+            dynamic code: False
+            options: V1Ttl 00:02:00 7 ca
+            unknown setting Tls:key; the settings are AuthorityFile, CertificateFile, KeyFile
+            keyspace: Enabled
+            raw: Ada Lovelace
+            the serializer has no JsonTypeInfo for System.Int64: list the type with [JsonSerializable] on a JsonSerializerContext, and set TikvClientOptions.Serializer = new JsonTikvSerializer(YourContext.Default)
+            JSON: {"name":"Pear","cents":40}
+            object: Product { Name = Pear, Cents = 40 }
+            lock: True
+            watch: orders = 1
+            cache: 40
+            health: Healthy
+
+            """,
+            await feed.RunAsync($"{name}/out/{name} {feed.Endpoint} {name}")
+        );
+    }
+
     [Fact]
     public async Task Actor_client_needs_neither_RocksDB_nor_a_cluster()
     {

@@ -1,4 +1,5 @@
 using System.Buffers.Binary;
+using System.Diagnostics.CodeAnalysis;
 using Google.Protobuf;
 using TiKvActors.Protocol.Errors;
 using TiKvActors.Protocol.Kvrpcpb;
@@ -51,6 +52,7 @@ internal sealed class ClientEnvironment(TikvClientOptions options)
     public override void OnAttemptFailed(Operation operation, Problem problem, string text) =>
         Telemetry.NoteRetry(operation, problem.ToString(), text);
 
+    [UnconditionalSuppressMessage("Trimming", "IL2026", Justification = "The event has no payload to reflect on.")]
     public override void OnAnswerLost()
     {
         Telemetry.Log.AnswerLost();

@@ -1,3 +1,4 @@
+using System.Diagnostics.CodeAnalysis;
 using System.Globalization;
 using System.Reflection;
 using Microsoft.Extensions.Configuration;
@@ -12,6 +13,13 @@ namespace TiKvActors.Client;
 internal sealed record Setting(string[] Path, string? Value);
 
 /// <summary>
+/// Options that <see cref="StrictSettings"/> sets: each public property of a simple type is a setting. The attribute
+/// keeps these properties in a trimmed program.
+/// </summary>
+[DynamicallyAccessedMembers(DynamicallyAccessedMemberTypes.PublicProperties)]
+internal interface IBindableOptions;
+
+/// <summary>
 /// Sets the properties of options from text. .NET's binder would skip a value that it cannot convert, append to a
 /// list's default, and read the time "5" as five days. Errors never quote the value of an unknown setting, because it
 /// may be a password.
@@ -21,7 +29,7 @@ internal static class StrictSettings
     /// <exception cref="InvalidRequestException">
     /// A setting is unknown or given twice, or its value is malformed.
     /// </exception>
-    public static void Bind(object target, IConfiguration section) =>
+    public static void Bind(IBindableOptions target, IConfiguration section) =>
         Bind(
             target,
             section
@@ -32,8 +40,8 @@ internal static class StrictSettings
         );
 
     /// <param name="prefix">What errors put before the name of a setting.</param>
-    /// <inheritdoc cref="Bind(object, IConfiguration)"/>
-    public static void Bind(object target, IEnumerable<Setting> settings, string prefix)
+    /// <inheritdoc cref="Bind(IBindableOptions, IConfiguration)"/>
+    public static void Bind(IBindableOptions target, IEnumerable<Setting> settings, string prefix)
     {
         var properties = target
             .GetType()
@@ -84,7 +92,8 @@ internal static class StrictSettings
             return nested.Count == 0
                 ? null
                 : throw new InvalidRequestException($"{name} is false, but {nested[0].Path[0]} is set for it");
-        var options = current ?? Activator.CreateInstance(type)!;
+        // Tls is the only section that can be null. A trimmed program can't create an object from a property's type.
+        var options = (IBindableOptions?)current ?? new TikvTlsOptions();
         Bind(options, nested, $"{name}:");
         return options;
     }
@@ -105,12 +114,7 @@ internal static class StrictSettings
         var culture = CultureInfo.InvariantCulture;
         var (value, expected) = Type.GetTypeCode(type) switch
         {
-            _ when type.IsEnum => (
-                Enum.GetValues(type)
-                    .Cast<object>()
-                    .FirstOrDefault(v => text.Equals(v.ToString(), StringComparison.OrdinalIgnoreCase)),
-                $"one of {string.Join(", ", Enum.GetNames(type))}"
-            ),
+            _ when type.IsEnum => (ParseEnum(type, text), $"one of {string.Join(", ", Enum.GetNames(type))}"),
             TypeCode.String => (text, ""),
             TypeCode.Boolean => (bool.TryParse(text, out var isOn) ? isOn : null, "true or false"),
             TypeCode.Int32 => (int.TryParse(text, culture, out var number) ? number : null, "a whole number"),
@@ -119,6 +123,12 @@ internal static class StrictSettings
         };
         return value ?? throw new InvalidRequestException($"{name} = \"{text}\" is not allowed, it must be {expected}");
     }
+
+    /// <summary>Accepts only a name. <see cref="Enum.Parse(Type, string)"/> alone would also accept any number.</summary>
+    private static object? ParseEnum(Type type, string text) =>
+        Enum.GetNames(type).Contains(text, StringComparer.OrdinalIgnoreCase)
+            ? Enum.Parse(type, text, ignoreCase: true)
+            : null;
 
     private static TimeSpan? ParseTime(string text)
     {
@@ -145,5 +155,5 @@ internal static class StrictSettings
     private static bool IsList(Type type) =>
         type == typeof(IReadOnlyList<string>) || type == typeof(IReadOnlyCollection<string>);
 
-    private static bool IsOptions(Type type) => type.IsClass && type.Name.EndsWith("Options", StringComparison.Ordinal);
+    private static bool IsOptions(Type type) => type.IsAssignableTo(typeof(IBindableOptions));
 }

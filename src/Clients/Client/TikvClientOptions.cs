@@ -9,7 +9,7 @@ namespace TiKvActors.Client;
 /// The settings of a <see cref="TikvClient"/>. Most applications only set the endpoints, and perhaps a timeout, TLS or
 /// a keyspace. A client copies them when it is created, so later changes have no effect. Not thread-safe.
 /// </summary>
-public sealed record TikvClientOptions
+public sealed record TikvClientOptions : IBindableOptions
 {
     /// <summary>The limit of all times. .NET's timers can't wait much longer.</summary>
     private const int MaxDays = 24;

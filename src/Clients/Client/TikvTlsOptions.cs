@@ -3,7 +3,7 @@ namespace TiKvActors.Client;
 /// <summary>
 /// The TLS settings of a client. It reads the PEM files for each new connection, so they can be renewed while it runs.
 /// </summary>
-public sealed record TikvTlsOptions
+public sealed record TikvTlsOptions : IBindableOptions
 {
     /// <summary>
     /// The file with the certificates of the authorities that the client trusts. Null: the authorities that the machine
