@@ -244,13 +244,22 @@ public sealed class RequestFactory(
         new(
             message,
             KeyKind.Transactional,
-            (m, mode) => new TxnKeys(m.Context, mode).CheckMode(),
+            (m, mode) => CheckCommand(m, new TxnKeys(m.Context, mode)),
             (m, at) =>
             {
                 var (command, refusal) = TxnCommands.Create(m, KeysOf(m, at).CheckEntry);
                 return (command is null ? null : new TxnRequest(m, command, at.Deadline, at.Scope), refusal);
             }
         );
+
+    private static string? CheckCommand(IRegionRequest message, TxnKeys keys) =>
+        keys.CheckMode()
+        ?? message switch
+        {
+            PrepareFlashbackToVersionRequest m => keys.CheckOutsideOfKeyspaces(m.StartKey, m.EndKey),
+            FlashbackToVersionRequest m => keys.CheckOutsideOfKeyspaces(m.StartKey, m.EndKey),
+            _ => null,
+        };
 
     /// <returns>The request, or the reason why it is invalid independently of its region.</returns>
     public (RegionRequest? Request, string? Refusal) Create(

@@ -86,6 +86,24 @@ public sealed class TxnKeysTests
         Assert.Equal([(start, end)], new TxnKeys(null, APIVersion.V1).PartsOf(start, end));
     }
 
+    [Theory]
+    [InlineData("a", "x", null)]
+    [InlineData("x1", "", null)]
+    [InlineData("a", "y", "includes the keys of keyspaces")]
+    [InlineData("", "", "includes the keys of keyspaces")]
+    public void V1_flashback_cannot_rewind_keyspaces(string start, string end, string? refusal)
+    {
+        var context = new Context { ApiVersion = APIVersion.V1 };
+        var startKey = ByteString.CopyFromUtf8(start);
+        var endKey = ByteString.CopyFromUtf8(end);
+        IRegionRequest[] requests =
+        [
+            new PrepareFlashbackToVersionRequest { Context = context, StartKey = startKey, EndKey = endKey },
+            new FlashbackToVersionRequest { Context = context, StartKey = startKey, EndKey = endKey },
+        ];
+        Assert.All(requests, request => AssertRefused(refusal, RequestFactory.Check(request, APIVersion.V2)));
+    }
+
     private static void AssertRefused(string? expected, string? refusal)
     {
         if (expected is null)

@@ -84,6 +84,16 @@ internal readonly struct TxnKeys
                 + "in API mode v2 both bounds must begin with 'x' and the keyspace's three bytes, "
                 + "or the range must end where the next keyspace begins";
 
+    /// <summary>Checks that a range of a request of V1 has no transactional keys of keyspaces.</summary>
+    public string? CheckOutsideOfKeyspaces(ByteString start, ByteString end)
+    {
+        var reserved = KeyspaceKeys.Transactional;
+        if (!IsV1InV2Cluster || !KeyRanges.Overlaps(start, end, reserved.Start, reserved.End))
+            return null;
+        return $"invalid key mode: the range from {KeyText.Brief(start.Span)} to {KeyText.Brief(end.Span)} includes "
+            + "the keys of keyspaces, which begin with 'x' and a zero byte: leave them out, or use API V2";
+    }
+
     /// <summary>
     /// Returns the parts of a range that the request may access, in ascending order. <see cref="CheckRange"/> must have
     /// accepted the range. All bounds are region keys.
