@@ -67,7 +67,7 @@ internal sealed class ClusterView(
     public LeaderRules Rules => rules;
 
     /// <summary>The ranges in which no region may move. Null for evictions and for operators that a user adds.</summary>
-    public PausedRanges? Pauses { get; set; }
+    public PausedRanges? Pauses { get; init; }
 
     /// <summary>
     /// Groups of stores that were found to be as far from each other as they can. Many regions have the same stores,

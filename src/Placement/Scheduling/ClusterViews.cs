@@ -34,12 +34,14 @@ public sealed class ClusterViews(
     internal PausedRanges Pauses { get; } = new();
 
     /// <summary>Returns a view whose scores are computed from the operators that run now.</summary>
-    internal ClusterView Exact(TimeSpan now) => Create(now, expected: null);
+    /// <param name="ignoresPauses">True for what an administrator has asked for.</param>
+    internal ClusterView Exact(TimeSpan now, bool ignoresPauses = false) => Create(now, expected: null, ignoresPauses);
 
     /// <summary>
     /// Returns a cheaper view, whose scores count the operators as of the last <see cref="RefreshExpectedChanges"/>.
     /// </summary>
-    internal ClusterView Cached(TimeSpan now) => Create(now, _expected);
+    /// <inheritdoc cref="Exact" path="/param"/>
+    internal ClusterView Cached(TimeSpan now, bool ignoresPauses = false) => Create(now, _expected, ignoresPauses);
 
     public void RefreshExpectedChanges() => _expected = new ExpectedChanges(operators, regions);
 
@@ -48,7 +50,7 @@ public sealed class ClusterViews(
 
     public void ForgetWellPlaced() => _wellPlaced.Clear();
 
-    private ClusterView Create(TimeSpan now, ExpectedChanges? expected) =>
+    private ClusterView Create(TimeSpan now, ExpectedChanges? expected, bool ignoresPauses) =>
         new(
             stores,
             regions,
@@ -64,6 +66,6 @@ public sealed class ClusterViews(
             expected
         )
         {
-            Pauses = Pauses,
+            Pauses = ignoresPauses ? null : Pauses,
         };
 }

@@ -96,9 +96,7 @@ internal sealed class Coordinator(
         var finding = "";
         for (; begun < MaxOperatorsPerRun; begun++)
         {
-            var view = views.Cached(now);
-            if (scheduler.Algorithm is EvictLeader)
-                view.Pauses = null;
+            var view = views.Cached(now, ignoresPauses: scheduler.Algorithm is EvictLeader);
             var (setting, limit) = LimitOf(scheduler.Algorithm.Limit, view.Config);
             if (operators.Count(scheduler.Algorithm.Limit) >= limit)
             {

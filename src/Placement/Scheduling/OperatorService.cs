@@ -53,8 +53,7 @@ internal sealed class OperatorService(
             return;
         }
 
-        var view = views.Exact(call.Now);
-        view.Pauses = null;
+        var view = views.Exact(call.Now, ignoresPauses: true);
         if (WhyCannotBegin(request, info, view) is { } why)
         {
             call.Fail(ErrorType.InvalidValue, why);
@@ -97,8 +96,7 @@ internal sealed class OperatorService(
             }
 
             // A region that is changing already, or whose leader is unknown, stays where it is.
-            var view = views.Exact(call.Now);
-            view.Pauses = null;
+            var view = views.Exact(call.Now, ignoresPauses: true);
             if (view.IsMovable(info))
                 controller.Begin(
                     _scatterer.Place(view, info, Scatterer.Kind, OperatorLimit.Region),
