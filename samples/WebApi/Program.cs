@@ -14,11 +14,24 @@ var builder = WebApplication.CreateBuilder(args);
 var endpoints = builder.Configuration.GetConnectionString("Tikv") ?? "127.0.0.1:2379";
 builder.Services.AddTikvClient($"{endpoints},isolation=serializable");
 builder.Services.AddHostedService<Packer>();
+builder.Services.ConfigureHttpJsonOptions(json =>
+{
+    json.SerializerOptions.RespectNullableAnnotations = true;
+    json.SerializerOptions.RespectRequiredConstructorParameters = true;
+});
+builder.Services.AddProblemDetails();
 builder
     .Services.AddOpenTelemetry()
     .WithTracing(traces => traces.AddSource("Microsoft.AspNetCore", TikvClient.TelemetryName).AddConsoleExporter());
 
 var app = builder.Build();
+app.UseExceptionHandler(
+    new ExceptionHandlerOptions
+    {
+        // A key that is too long, or a continuation token that was made up, is the caller's mistake.
+        StatusCodeSelector = error => error is InvalidRequestException or BadHttpRequestException ? 400 : 500,
+    }
+);
 var transactions = app.Services.GetRequiredService<ITikvClient>().Transactions;
 var orderNumbers = new TikvSequence(transactions, new TupleKey("last-order"));
 
@@ -32,7 +45,7 @@ app.MapPost("/customers/{customer}/orders", async (string customer, NewOrder req
         if (await transaction.GetObjectAsync<long?>(byReference) is { } earlier)
             return await transaction.GetObjectAsync<Order>(Order.Key(earlier));
 
-        var order = new Order(number, customer, request.Item, IsPacked: false);
+        var order = new Order(number, customer, request.Item);
         await transaction.PutObjectAsync(Order.Key(number), order);
         await transaction.PutObjectAsync(byReference, number);
         await transaction.PutObjectAsync(new TupleKey("order-by-customer", customer, number), number);
@@ -55,13 +68,15 @@ app.MapGet("/customers/{customer}/orders", async (string customer, string? page,
 // Books a delivery. With snapshot isolation, concurrent requests would all find the day free.
 app.MapPut("/deliveries/{day}/{number}", (DateOnly day, long number) => transactions.RunAsync(async transaction =>
     {
-        if (await transaction.GetAsync(Order.Key(number)) is null)
+        if (await transaction.GetObjectAsync<Order>(Order.Key(number)) is not { } order)
             return Results.NotFound();
+        if (order.Delivery is { } booked)
+            return booked == day ? Results.NoContent() : Results.Conflict("the order has another day");
         var ofDay = new TupleKey("delivery", day.DayNumber);
-        var others = await transaction.ScanObjectsAsync<long>(ofDay).CountAsync(booked => booked.Value != number);
-        if (others >= DeliveriesPerDay)
+        if (await transaction.ScanPrefixAsync(ofDay).CountAsync() >= DeliveriesPerDay)
             return Results.Conflict("the day is fully booked");
         await transaction.PutObjectAsync(ofDay.Append(number), number);
+        await transaction.PutObjectAsync(Order.Key(number), order with { Delivery = day });
         return Results.NoContent();
     }));
 
@@ -76,7 +91,7 @@ app.Run();
 
 record NewOrder(string Reference, string Item);
 
-record Order(long Number, string Customer, string Item, bool IsPacked)
+record Order(long Number, string Customer, string Item, bool IsPacked = false, DateOnly? Delivery = null)
 {
     public static TupleKey Key(long number) => new("order", number);
 }

@@ -53,6 +53,18 @@ public sealed class PageTests
     }
 
     [Fact]
+    public async Task Page_may_end_with_a_key_of_the_maximum_length()
+    {
+        var prefix = new string('l', Protocol.RequestLimits.MaxKeyBytes - 1);
+        _cluster.Put(prefix + "a", "1");
+        _cluster.Put(prefix + "b", "2");
+        var reader = (await _cluster.ConnectAsync()).Raw;
+        var first = await reader.ScanPageAsync(KeyRange.Prefix("l"), null, new ScanOptions { Limit = 1 });
+        var second = await reader.ScanPageAsync(KeyRange.Prefix("l"), first.ContinuationToken);
+        Assert.Equal("2", second.Items.Single().ValueString);
+    }
+
+    [Fact]
     public async Task Token_of_another_scan_is_refused()
     {
         var raw = (await _cluster.ConnectAsync()).Raw;

@@ -102,6 +102,17 @@ public sealed class TupleKeyTests
     }
 
     [Theory]
+    [InlineData("\u0002order\0\u0015*", """("order", 42)""")]
+    [InlineData("""("order", 42)""", """\x28"order", 42)""")]
+    [InlineData("(plain)", "(plain)")]
+    [InlineData("&", "&")]
+    public void Console_shows_each_key_so_that_it_reads_back(string key, string shown)
+    {
+        Assert.Equal(shown, TupleText.FormatAnyKey(key.B()));
+        Assert.Equal(key, TupleText.ParseAnyKey(shown).S());
+    }
+
+    [Theory]
     [InlineData("(")]
     [InlineData("(order)")]
     [InlineData("(\"open)")]

@@ -1,4 +1,5 @@
 using System.IO.Compression;
+using System.Net;
 using System.Net.Http.Json;
 using System.Runtime.InteropServices;
 using System.Text.Json;
@@ -125,6 +126,9 @@ public sealed class PackageTests(PackageTests.Feed feed) : IClassFixture<Package
 
         var bookings = await Task.WhenAll(numbers.Select(n => http.PutAsync($"/deliveries/2030-01-31/{n}", null)));
         Assert.Equal(2, bookings.Count(answer => answer.IsSuccessStatusCode));
+        Assert.Equal(HttpStatusCode.BadRequest, (await http.GetAsync("/customers/ada/orders?page=zzz")).StatusCode);
+        var incomplete = await http.PostAsJsonAsync("/customers/ada/orders", new { item = "figs" });
+        Assert.Equal(HttpStatusCode.BadRequest, incomplete.StatusCode);
         await Eventually.TrueAsync(async () => await http.GetStringAsync("/packed") == "8", "all orders are packed");
         Assert.Equal("Healthy", await http.GetStringAsync("/health"));
         await web.PrintsAsync("tikv.region.id");

@@ -1,4 +1,5 @@
 using System.Buffers.Text;
+using TiKvActors.Protocol;
 using TiKvActors.Protocol.Keys;
 
 namespace TiKvActors.Client;
@@ -19,7 +20,11 @@ internal static class ContinuationToken
         var lastKey = bytes[1..];
         if (!RegionKeys.Contains(range.Start.Span, range.End.Span, lastKey))
             throw Invalid();
-        return isReverse ? range with { End = lastKey } : range with { Start = KeyRange.Key(lastKey).End };
+        if (isReverse)
+            return range with { End = lastKey };
+        // No key begins with one of the maximum length, and no bound may be longer.
+        var next = lastKey.Length < RequestLimits.MaxKeyBytes ? [.. lastKey, 0] : KeyRanges.EndOfPrefix(lastKey);
+        return next.Length > 0 ? range with { Start = next } : throw Invalid();
     }
 
     private static byte DirectionOf(bool isReverse) => isReverse ? (byte)'r' : (byte)'f';

@@ -59,6 +59,16 @@ public interface ITransaction : IKeyReader, IAsyncDisposable, IDisposable
     Task InsertAsync(TikvBytes key, TikvBytes value, CancellationToken cancellationToken = default);
 
     /// <summary>
+    /// Adds to a counter that many transactions change at the same time (<see cref="TikvExtensions.GetCounterAsync"/>).
+    /// A counter is the sum of up to 1,024 keys, which begin with its own key. Each transaction locks and writes a
+    /// random one of them, so additions seldom conflict. Await the call before you read the counter.
+    /// </summary>
+    /// <param name="amount">May be negative.</param>
+    /// <exception cref="OverflowException">That key's part of the sum would not fit a <see cref="long"/>.</exception>
+    /// <inheritdoc cref="PutAsync"/>
+    Task AddToCounterAsync(TikvBytes counter, long amount = 1, CancellationToken cancellationToken = default);
+
+    /// <summary>
     /// Reads keys and makes sure that no other transaction changes them before this one commits, like SELECT ... FOR
     /// UPDATE in SQL. A pessimistic transaction locks the keys now and reads their latest values, which may be newer
     /// than its snapshot; its later reads return these values, too. But if it has already read or scanned a key that

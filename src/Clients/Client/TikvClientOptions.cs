@@ -161,7 +161,10 @@ public sealed record TikvClientOptions : IBindableOptions
     /// <summary>The maximum number of keys that one transaction may write or lock.</summary>
     public int MaxTransactionKeys { get; set; } = 300_000;
 
-    /// <summary>The maximum size in bytes of the keys and values that one transaction may write.</summary>
+    /// <summary>
+    /// The maximum size in bytes of the keys and values that one transaction may write. It remembers its reads in no
+    /// more memory than that, either.
+    /// </summary>
     public long MaxTransactionBytes { get; set; } = 100 << 20;
 
     /// <summary>The clock, for tests.</summary>

@@ -1,4 +1,5 @@
 using System.Text;
+using TiKvActors.Client.Transactions;
 using TiKvActors.Protocol.Keys;
 
 namespace TiKvActors.Client;
@@ -150,7 +151,8 @@ public static class TikvExtensions
     )
     {
         options ??= new ScanOptions();
-        options.Check(range.Start.Span, range.End.Span);
+        if (options.Limit <= 0)
+            throw new InvalidRequestException($"scan limit {options.Limit}: a page has at least one key");
         if (!string.IsNullOrEmpty(continuationToken))
             range = ContinuationToken.RestOf(range, options.Reverse, continuationToken);
         // One more pair tells whether there is another page.
@@ -178,6 +180,28 @@ public static class TikvExtensions
             .ScanPageAsync(range, continuationToken, options, cancellationToken)
             .ConfigureAwait(false);
         return new([.. page.Items.Select(pair => ToObjectPair<T>(reader, pair))], page.ContinuationToken);
+    }
+
+    /// <summary>
+    /// Returns the exact value of a counter (<see cref="ITransaction.AddToCounterAsync"/>); 0 if nothing was added. A
+    /// serializable transaction that reads a counter and writes anything conflicts with every addition.
+    /// </summary>
+    /// <exception cref="InvalidRequestException">The key is too long, or the reader is one of raw keys.</exception>
+    /// <exception cref="OverflowException">The counter is outside the range of a <see cref="long"/>.</exception>
+    public static async Task<long> GetCounterAsync(
+        this IKeyReader reader,
+        TikvBytes counter,
+        CancellationToken cancellationToken = default
+    )
+    {
+        if (reader is IRawClient)
+            throw new InvalidRequestException("counters are transactional keys: read them from a snapshot");
+        var start = StoredNumbers.KeyOfShard(counter, 0);
+        var end = StoredNumbers.KeyOfShard(counter, StoredNumbers.Shards);
+        Int128 sum = 0;
+        await foreach (var (key, value) in reader.ScanAsync(start, end, null, cancellationToken).ConfigureAwait(false))
+            sum += StoredNumbers.Parse(key, value);
+        return checked((long)sum);
     }
 
     /// <summary>Writes an object as the value of a raw key (<see cref="IKeyReader.Serializer"/>).</summary>

@@ -31,7 +31,10 @@ public sealed class TikvSequence
     private int _blockSize = 1;
 
     /// <summary>Creates a sequence, without asking the cluster.</summary>
-    /// <param name="key">The transactional key that stores the highest reserved number, in decimal digits.</param>
+    /// <param name="key">
+    /// The transactional key that stores the highest reserved number, in decimal digits. Keep it out of the ranges that
+    /// serializable transactions scan: each reservation would make them conflict.
+    /// </param>
     /// <param name="maxBlockSize">
     /// The most numbers to reserve ahead. With 1, numbers increase over all processes: a call returns a higher number
     /// than any call that had ended before it began. Calls then wait for a commit, which concurrent ones share.
@@ -107,7 +110,9 @@ public sealed class TikvSequence
         _transactions.RunAsync(
             async transaction =>
             {
-                var before = await StoredNumber.AddAsync(transaction, _key, count, default).ConfigureAwait(false);
+                var stored = await transaction.LockAsync(_key).ConfigureAwait(false);
+                var before = StoredNumbers.Parse(_key, stored);
+                await transaction.PutAsync(_key, StoredNumbers.Format(checked(before + count))).ConfigureAwait(false);
                 return before + 1;
             },
             _options

@@ -33,6 +33,9 @@ internal sealed class Transaction : ITransaction
 
     /// <summary>Null unless the transaction is pessimistic or serializable.</summary>
     private readonly ReadSet? _reads;
+
+    /// <summary>The shard of each counter to which this transaction adds; null until it adds to one.</summary>
+    private int? _counterShard;
     private int _runningCalls;
     private volatile bool _hasEnded;
 
@@ -149,6 +152,28 @@ internal sealed class Transaction : ITransaction
         {
             if (!writes.TryInsert(requestKey, bytes))
                 throw KeyErrors.Exists(requestKey, _cluster.Keys);
+        }
+    }
+
+    public async Task AddToCounterAsync(
+        TikvBytes counter,
+        long amount = 1,
+        CancellationToken cancellationToken = default
+    )
+    {
+        using var running = StartCall();
+        using (EnterIfOpen())
+            _counterShard ??= (int)(_cluster.NextRandom() * StoredNumbers.Shards);
+        var key = StoredNumbers.KeyOfShard(counter, _counterShard.Value);
+        var value = await LockAsync(key, wait: null, cancellationToken).ConfigureAwait(false);
+        var requestKey = _cluster.RequestKey(key);
+        using (EnterIfOpen())
+        {
+            // A concurrent call may have added to the shard meanwhile.
+            if (_writes.Find(requestKey) is { IsWritten: true } own)
+                value = own.KnownValue?.ToByteArray();
+            var sum = checked(StoredNumbers.Parse(key, value) + amount);
+            _writes.Put(requestKey, ByteString.CopyFromUtf8(StoredNumbers.Format(sum)));
         }
     }
 

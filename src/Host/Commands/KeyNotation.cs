@@ -17,7 +17,7 @@ internal sealed class KeyNotation
 
     private readonly Option<bool> _tuples = new("--tuples")
     {
-        Description = "Read and print keys and values that are tuples as such: (\"order\", 42)",
+        Description = "Read and print keys and values that are tuples as such: (\"order\", 42); not in exports",
         Recursive = true,
     };
 
@@ -42,6 +42,13 @@ internal sealed class KeyNotation
             var reason = IsHex(parsed) ? "hexadecimal needs an even number of digits (0-9, a-f)" : e.Message;
             throw new Terminal.CommandException(Terminal.ExitCode.BadUsage, $"{name} \"{text}\": {reason}");
         }
+    }
+
+    /// <param name="text">The key as the user has typed it.</param>
+    public Terminal.CommandException NotFound(ParseResult parsed, string text)
+    {
+        var isTuple = !parsed.GetValue(_tuples) && text.StartsWith(TupleText.Beginning, StringComparison.Ordinal);
+        return new(Terminal.ExitCode.NotFound, $"no such key: {text}{(isTuple ? "; for a tuple, add --tuples" : "")}");
     }
 
     public string Format(ParseResult parsed, ReadOnlySpan<byte> bytes)

@@ -353,7 +353,7 @@ internal static class RawCommand
         );
 
     private static CommandException NotFound(ParseResult parsed, byte[] key) =>
-        new(ExitCode.NotFound, $"no such key: {_keys.Format(parsed, key)}");
+        _keys.NotFound(parsed, _keys.Format(parsed, key));
 
     /// <param name="value">Null leaves the field out.</param>
     /// <param name="ttl">Null leaves the field out.</param>

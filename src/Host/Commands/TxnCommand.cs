@@ -53,7 +53,7 @@ internal static class TxnCommand
                     var value = await (await client.SnapshotAsync(cancellation)).GetAsync(
                         _keys.Parse(parsed, "KEY", text),
                         cancellation
-                    ) ?? throw new CommandException(ExitCode.NotFound, $"no such key: {text}");
+                    ) ?? throw _keys.NotFound(parsed, text);
                     if (output.Json)
                         RawCommand.PairAsJson(output, text, _keys.Format(parsed, value));
                     else

@@ -108,7 +108,8 @@ internal sealed partial class TxnSession(
 
     /// <summary>
     /// Splits a line at blanks and tabs; other white space is part of a word. A word that begins with a quote ends at
-    /// the next quote. Quotes elsewhere are ordinary characters.
+    /// the next quote, and a tuple that begins with a string at its closing parenthesis. Quotes elsewhere are ordinary
+    /// characters.
     /// </summary>
     /// <exception cref="CommandException">A quoted word has no end.</exception>
     public static IReadOnlyList<string> Split(string line)
@@ -208,6 +209,16 @@ internal sealed partial class TxnSession(
             output.Line(value is null ? $"{key} is absent" : $"{key}\t{format(value)}");
     }
 
-    [GeneratedRegex("""^[ \t]*(?:(?:"(?<word>[^"]*)"|'(?<word>[^']*)'|(?<word>[^ \t"'][^ \t]*))(?:[ \t]+|$))*$""")]
+    [GeneratedRegex(
+        """
+            ^[ \t]*(?>(?:
+                "(?<word>[^"]*)"
+              | '(?<word>[^']*)'
+              | (?<word>\((?=")(?>"[^"]*"|[^"()]|(?<open>\()|(?<-open>\)))*(?(open)(?!))\)[^ \t]*)
+              | (?<word>[^ \t"'][^ \t]*)
+            )(?:[ \t]+|$))*$
+            """,
+        RegexOptions.IgnorePatternWhitespace
+    )]
     private static partial Regex Words();
 }

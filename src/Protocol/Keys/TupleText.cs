@@ -11,9 +11,31 @@ namespace TiKvActors.Protocol.Keys;
 [EditorBrowsable(EditorBrowsableState.Never)]
 public static class TupleText
 {
-    /// <returns>Null if the key is empty, or not a tuple.</returns>
-    public static string? TryFormat(ReadOnlySpan<byte> key) =>
-        TupleEncoding.TryDecode(key) is { Count: > 0 } parts ? Format(parts) : null;
+    /// <summary>How the text of a tuple begins that <see cref="Recognize"/> accepts.</summary>
+    public const string Beginning = "(\"";
+
+    /// <returns>Null if the key is empty or not a tuple, or if its text would read back as another key.</returns>
+    public static string? TryFormat(ReadOnlySpan<byte> key)
+    {
+        if (TupleEncoding.TryDecode(key) is not { Count: > 0 } parts)
+            return null;
+        var text = Format(parts);
+        return key.SequenceEqual(Parse(text)) ? text : null;
+    }
+
+    /// <summary>Returns a key as a tuple if <see cref="Recognize"/> accepts it, and else as escaped text.</summary>
+    public static string FormatAnyKey(ReadOnlySpan<byte> key)
+    {
+        if (Recognize(key) is { } tuple)
+            return tuple;
+        var text = KeyText.Escape(key);
+        return text.StartsWith(Beginning, StringComparison.Ordinal) ? $@"\x28{text[1..]}" : text;
+    }
+
+    /// <summary>The inverse of <see cref="FormatAnyKey"/>.</summary>
+    /// <exception cref="FormatException">The tuple or an escape is malformed.</exception>
+    public static byte[] ParseAnyKey(string text) =>
+        text.StartsWith(Beginning, StringComparison.Ordinal) ? Parse(text) : KeyText.Parse(text);
 
     /// <summary>
     /// Like <see cref="TryFormat"/>, but only for a tuple that begins with a string. Other keys, such as "&amp;", are

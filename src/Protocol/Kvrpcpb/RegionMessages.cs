@@ -180,6 +180,10 @@ public sealed partial class BatchRollbackRequest : IRegionRequest;
 
 public sealed partial class BatchRollbackResponse : IKeyErrorResponse;
 
+public sealed partial class CheckReadsRequest : IRegionRequest;
+
+public sealed partial class CheckReadsResponse : IKeyErrorResponse;
+
 public sealed partial class ScanLockRequest : IRegionRequest;
 
 public sealed partial class ScanLockResponse : IKeyErrorResponse;

@@ -55,9 +55,7 @@ internal static class Format
     /// </summary>
     public static string Preview(ReadOnlySpan<byte> bytes, int limit = 96)
     {
-        if (bytes.Length <= limit && TupleText.Recognize(bytes) is { } tuple)
-            return tuple;
-        var text = bytes.Length <= limit ? KeyText.Escape(bytes) : $"{KeyText.Escape(bytes[..limit])}…";
+        var text = bytes.Length <= limit ? TupleText.FormatAnyKey(bytes) : $"{KeyText.Escape(bytes[..limit])}…";
         text = text.StartsWith(' ') ? $@"\x20{text[1..]}" : text;
         return text.EndsWith(' ') ? $@"{text[..^1]}\x20" : text;
     }

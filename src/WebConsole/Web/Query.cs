@@ -40,7 +40,7 @@ internal sealed class Query
         value switch
         {
             Enum choice => Format.Words(choice).Replace(' ', '-'),
-            byte[] key => KeyText.Escape(key),
+            byte[] key => TupleText.FormatAnyKey(key),
             ByteString regionKey => Convert.ToHexStringLower(regionKey.Span),
             _ => Convert.ToString(value, CultureInfo.InvariantCulture) ?? "",
         };
@@ -85,12 +85,12 @@ internal sealed class Query
                     $"one of {string.Join(", ", Enum.GetValues<T>().Select(value => TextOf(value)))}"
                 );
 
-    /// <summary>Reads a key or a value, in which <c>\xNN</c> stands for a byte.</summary>
+    /// <summary>Reads a key or a value: a tuple, or text in which <c>\xNN</c> stands for a byte.</summary>
     public byte[]? Bytes(string name)
     {
         try
         {
-            return Text(name) is { } text ? KeyText.Parse(text) : null;
+            return Text(name) is { } text ? TupleText.ParseAnyKey(text) : null;
         }
         catch (FormatException e)
         {

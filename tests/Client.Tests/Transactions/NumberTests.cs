@@ -2,7 +2,7 @@ using TiKvActors.Protocol.Kvrpcpb;
 
 namespace TiKvActors.Client.Tests.Transactions;
 
-/// <summary>Tests <see cref="TikvSequence"/> and <see cref="TikvCounters"/>.</summary>
+/// <summary>Tests <see cref="TikvSequence"/> and counters.</summary>
 public sealed class NumberTests
 {
     private readonly FakeCluster _cluster = new();
@@ -85,6 +85,23 @@ public sealed class NumberTests
 
         Assert.Equal(400, await client.ReadCommitted().GetCounterAsync(counter));
         Assert.Equal(0, await client.ReadCommitted().GetCounterAsync("unused"));
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task Concurrent_additions_of_one_transaction_all_count_and_share_a_key(bool isPessimistic)
+    {
+        var client = await ConnectAsync();
+        var open = new TaskCompletionSource<IRegionResponse?>();
+        _cluster.OnKv = (_, _, _, _) => open.Task;
+        await using var transaction = await client.BeginAsync(new TransactionOptions { Pessimistic = isPessimistic });
+        var additions = Task.WhenAll(Enumerable.Range(0, 200).Select(_ => transaction.AddToCounterAsync("visits")));
+        open.SetResult(null);
+        await additions;
+        await transaction.CommitAsync();
+
+        Assert.Equal("200", (await client.ReadCommitted().ScanPrefixAsync("visits").SingleAsync()).ValueString);
     }
 
     private async Task<ITransactionClient> ConnectAsync() => (await _cluster.ConnectAsync()).Transactions;

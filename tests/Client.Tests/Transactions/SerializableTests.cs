@@ -71,6 +71,17 @@ public sealed class SerializableTests
         });
 
     [Fact]
+    public void Conflict_names_the_tuple_whose_range_was_scanned() =>
+        _time.Run(async () =>
+        {
+            var transaction = await BeginAsync();
+            await transaction.ScanPrefixAsync(new TupleKey("room", 7)).CountAsync();
+            _cluster.PutTxn($"{(TikvBytes)new TupleKey("room", 7, "ada")}", "");
+            var conflict = await ConflictAsync(transaction);
+            Assert.Contains("""key ("room", 7, "ada"), in the range of ("room", 7) that""", conflict!.Message);
+        });
+
+    [Fact]
     public void Read_survives_a_rollback_to_a_savepoint() =>
         _time.Run(async () =>
         {

@@ -127,7 +127,8 @@ public class CommandLineTests(SharedPlayground cluster)
         await shell.TypeAsync("""begin serializable""" + "\n" + """scan ("seat") ("seat")\xFF""");
         await shell.PrintsAsync("(\"seat\", 9)\tada");
         await RunAsync("txn", "put", "--tuples", """("seat", 10)""", "grace");
-        await shell.TypeAsync("put seats 1\ncommit");
+        Assert.Contains("add --tuples", (await RunAsync("txn", "get", """("seat", 10)""")).Error);
+        await shell.TypeAsync("""put ("seats", ("a )", 2)) 1""" + "\ncommit");
         Assert.Equal(1, await shell.ExitAsync());
         Assert.Contains("""wrote key ("seat", 10), in the range from ("seat") to""", shell.Output);
     }

@@ -87,7 +87,7 @@ internal static class PublishedProgram
             );
         }
 
-        var change = await client.WatchAsync(WatchRange.Key("orders"), start).SelectMany(u => u.Changes).FirstAsync();
+        var change = await client.WatchAsync(KeyRange.Key("orders"), start).SelectMany(u => u.Changes).FirstAsync();
         Console.WriteLine($"watch: {change.Key} = {change.Value}");
 
         var cache = services.GetRequiredService<IDistributedCache>();

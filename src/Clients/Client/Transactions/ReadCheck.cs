@@ -1,5 +1,4 @@
 using Google.Protobuf;
-using TiKvActors.Protocol;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Routing;
@@ -100,8 +99,7 @@ internal sealed class ReadCheck(TxnCluster cluster, ulong startTs, List<ReadRang
         var range = ranges.Find(range => range.Contains(key));
         var read = range.IsOneKey
             ? "which this one has read"
-            : $"in the range from {Bound(range.Start, "the first key")} to {Bound(range.End, "the last key")} "
-                + "that this one has read";
+            : $"in the range {Describe(range)} that this one has read";
         var userKey = cluster.Keys.ToUserKey(key).ToArray();
         return new WriteConflictException(
             $"another transaction {verb} key {KeyText.Brief(userKey)}, {read}: run this one again",
@@ -110,8 +108,21 @@ internal sealed class ReadCheck(TxnCluster cluster, ulong startTs, List<ReadRang
         );
     }
 
-    private string Bound(ByteString bound, string open) =>
-        cluster.Keys.Contains(bound) && cluster.Keys.ToUserKey(bound) is { IsEmpty: false } key
-            ? KeyText.Brief(key.Span)
-            : open;
+    private string Describe(ReadRange range)
+    {
+        var start = ToUserBound(range.Start);
+        var end = ToUserBound(range.End);
+        if (
+            start is [.. var prefix, 0]
+            && TupleText.Recognize(prefix) is { } tuple
+            && end.SequenceEqual([.. prefix, (byte)0xFF])
+        )
+            return $"of {tuple}";
+        return $"from {(start.IsEmpty ? "the first key" : KeyText.Brief(start))} "
+            + $"to {(end.IsEmpty ? "the last key" : KeyText.Brief(end))}";
+    }
+
+    /// <returns>Empty if the bound is no limit.</returns>
+    private ReadOnlySpan<byte> ToUserBound(ByteString bound) =>
+        cluster.Keys.Contains(bound) ? cluster.Keys.ToUserKey(bound).Span : [];
 }

@@ -139,7 +139,7 @@ internal sealed class GrpcTransport(TikvClientOptions options) : ITransport
                     or GetRequest
                     or BatchGetRequest
                     or RawGetKeyTTLRequest
-                    or Protocol.CheckReadsRequest => _reads,
+                    or CheckReadsRequest => _reads,
                     RawScanRequest
                     or RawBatchScanRequest
                     or RawDeleteRangeRequest

@@ -2,7 +2,6 @@ using Google.Protobuf;
 using Grpc.Core;
 using TiKvActors.Actors.Gateway;
 using TiKvActors.Hosting.Grpc.Guards;
-using TiKvActors.Protocol;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Tikvpb;
 using TiKvActors.Regions.Access;
