@@ -250,13 +250,25 @@ public sealed class WatchTests(SharedPlayground cluster) : RowTestBase
         await client.Admin.Regions.SplitAsync(["a", "z"], KeyKind.Transactional);
         await CommitAsync(client, ("k", "v"));
         var start = Protocol.Keys.RegionKeys.FromTxnKey(await KeyInAsync(client, name, "a"));
-        var found = await Eventually.NotNullAsync(
-            async () =>
-                (await client.Admin.Regions.ListAsync()).FirstOrDefault(r =>
-                    r.Region.StartKey == start && r.Leader is not null
-                ),
-            "PD knows the leader"
+        var events = await Eventually.NotNullAsync(() => SubscribeAsync(client, start), "the leader serves the region");
+
+        Assert.Equal(
+            ["Committed v", "Initialized "],
+            events.SelectMany(e => e.Entries?.Entries_ ?? []).Select(r => $"{r.Type} {r.Value.ToStringUtf8()}")
         );
+        Assert.Equal(
+            ["duplicateRequest", "epochNotMatch", "regionNotFound"],
+            events.Where(e => e.Error is not null).Select(e => $"{e.Error}".Split('"')[1])
+        );
+    }
+
+    /// <summary>Subscribes to a region, sends three wrong requests, and waits for all answers.</summary>
+    /// <returns>Null if PD has moved the leader or a replica meanwhile, as it often does after a split.</returns>
+    private static async Task<List<Event>?> SubscribeAsync(TikvClient client, Google.Protobuf.ByteString start)
+    {
+        var regions = await client.Admin.Regions.ListAsync();
+        if (regions.FirstOrDefault(r => r.Region.StartKey == start) is not { Leader: not null } found)
+            return null;
         var region = found.Region;
         var leader = found.Leader!;
         using var channel = GrpcChannel.ForAddress(
@@ -289,16 +301,14 @@ public sealed class WatchTests(SharedPlayground cluster) : RowTestBase
         while ((!isResolved || events.Count(e => e.Error is not null) < 3) && await call.ResponseStream.MoveNext())
         {
             events.AddRange(call.ResponseStream.Current.Events);
+            if (events.Exists(e => e.RegionId == region.Id && e.Error is { } error && HasMoved(e.RequestId, error)))
+                return null;
             isResolved |= call.ResponseStream.Current.ResolvedTs?.Regions.Single() == region.Id;
         }
 
-        Assert.Equal(
-            ["Committed v", "Initialized "],
-            events.SelectMany(e => e.Entries?.Entries_ ?? []).Select(r => $"{r.Type} {r.Value.ToStringUtf8()}")
-        );
-        Assert.Equal(
-            ["duplicateRequest", "epochNotMatch", "regionNotFound"],
-            events.Where(e => e.Error is not null).Select(e => $"{e.Error}".Split('"')[1])
-        );
+        return events;
+
+        static bool HasMoved(ulong requestId, Error error) =>
+            error.DuplicateRequest is null && (requestId == 0 || error.EpochNotMatch is null);
     }
 }
