@@ -45,6 +45,9 @@ internal sealed class TxnLoad(ITransactionClient client, int writes, bool pessim
                     var written = key;
                     if (i > 0)
                         written = apart ? DistantKey(key, i) : AdjacentKey(key, i);
+                    // The keys that are read stay as they were stored, so reads cause no conflicts.
+                    if (Reads > 0)
+                        written = [.. LoadGenerator.EndKey, .. written];
                     if (increments)
                         IncrementCounter(value, await transaction.LockAsync(written, null, cancellation));
                     await transaction.PutAsync(written, value, cancellation);

@@ -17,7 +17,7 @@ internal static partial class BenchCommand
 
     private static readonly Option<int> _reads = Numbers.Option(
         "--reads",
-        "Number of random keys that each transaction reads first; they are stored first if any is missing",
+        "Number of random keys that each transaction reads, before it writes others; missing ones are stored first",
         0,
         0,
         300_000
