@@ -40,7 +40,10 @@ public class TikvClientOptionsTests
         foreach (
             var property in typeof(TikvClientOptions)
                 .GetProperties()
-                .Where(p => p.PropertyType.IsValueType && p.PropertyType != typeof(Protocol.Keys.KeyspaceId))
+                .Where(p =>
+                    p.PropertyType is { IsValueType: true, IsEnum: false }
+                    && p.PropertyType != typeof(Protocol.Keys.KeyspaceId)
+                )
         )
         {
             if (Nullable.GetUnderlyingType(property.PropertyType) is not null)

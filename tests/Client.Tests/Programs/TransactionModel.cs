@@ -89,13 +89,27 @@ internal sealed class TransactionModel(
                 history.ValueAt(key, committed - 1) == value,
                 $"{name} has locked {key}, but {value} was not its latest value"
             );
-        var checkedReads = mode.Isolation == TransactionIsolation.Serializable ? _readFromSnapshot : [];
-        foreach (var key in _locked.Union(Writes.Keys).Union(checkedReads).Except(_latest.Keys))
+        if (mode.Isolation == TransactionIsolation.Serializable)
+            CheckReads(committed);
+        foreach (var key in _locked.Union(Writes.Keys).Except(_latest.Keys))
         {
             var own = Writes.ContainsKey(key) ? 1 : 0;
             Assert.True(
                 history.Writes(key, startTs, committed).Count() == own,
                 $"{name} is committed, although {key} had changed"
+            );
+        }
+    }
+
+    /// <summary>Compares values, because a transaction that inserts a key and deletes it again changes nothing.</summary>
+    private void CheckReads(ulong committed)
+    {
+        foreach (var key in _readFromSnapshot.Except(Writes.Keys))
+        {
+            var read = history.ValueAt(key, startTs);
+            Assert.True(
+                history.Writes(key, startTs, committed).All(value => value == read),
+                $"{name} is committed, although it has read {key}, which had changed"
             );
         }
     }

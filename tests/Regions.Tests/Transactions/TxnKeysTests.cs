@@ -98,8 +98,18 @@ public sealed class TxnKeysTests
         var endKey = ByteString.CopyFromUtf8(end);
         IRegionRequest[] requests =
         [
-            new PrepareFlashbackToVersionRequest { Context = context, StartKey = startKey, EndKey = endKey },
-            new FlashbackToVersionRequest { Context = context, StartKey = startKey, EndKey = endKey },
+            new PrepareFlashbackToVersionRequest
+            {
+                Context = context,
+                StartKey = startKey,
+                EndKey = endKey,
+            },
+            new FlashbackToVersionRequest
+            {
+                Context = context,
+                StartKey = startKey,
+                EndKey = endKey,
+            },
         ];
         Assert.All(requests, request => AssertRefused(refusal, RequestFactory.Check(request, APIVersion.V2)));
     }
