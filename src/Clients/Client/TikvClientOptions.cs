@@ -162,8 +162,8 @@ public sealed record TikvClientOptions : IBindableOptions
     public int MaxTransactionKeys { get; set; } = 300_000;
 
     /// <summary>
-    /// The maximum size in bytes of the keys and values that one transaction may write. It remembers its reads in no
-    /// more memory than that, either.
+    /// The maximum size in bytes of the keys and values that one transaction may write. A value below 32 MiB also
+    /// limits the memory in which a pessimistic or serializable transaction records the keys that it has read.
     /// </summary>
     public long MaxTransactionBytes { get; set; } = 100 << 20;
 

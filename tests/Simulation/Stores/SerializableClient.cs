@@ -48,7 +48,7 @@ internal sealed class SerializableClient : TransactionClient
             ScanPagePairs = World.Pick([2, 100]),
             // With 1, two writes make a transaction large, so that readers push it.
             MaxBatchRequests = World.Pick([1, 128]),
-            // With the lower limit, a few reads widen the read set.
+            // With 500 bytes, the read set is full after a few reads, and joins its ranges.
             MaxTransactionBytes = World.Pick([500, 1 << 20, 1 << 20]),
         };
         _client = new TikvClient(options, _ => new ClientLink(cluster, $"serializable client {number}")).Transactions;

@@ -7,8 +7,8 @@ using TiKvActors.Protocol.Routing;
 namespace TiKvActors.Client.Transactions;
 
 /// <summary>
-/// Finds the keys that are worth a try for <see cref="ITransaction.LockAvailableAsync"/>. Without it, each worker of a
-/// queue would ask for the lock of every job that the others are working on.
+/// Finds the keys that <see cref="ITransaction.LockAvailableAsync"/> tries to lock. One scan of the locks rules out
+/// the keys that other transactions hold, which saves a failed lock request for each of them.
 /// </summary>
 internal static class AvailableKeys
 {
