@@ -10,9 +10,18 @@ public static class DiskSpace
     /// <exception cref="IOException">The disk doesn't respond.</exception>
     public static long FreeBytes(string directory) => DriveOf(directory).AvailableFreeSpace;
 
-    /// <summary>Returns the size of the disk in bytes.</summary>
+    /// <summary>
+    /// Returns the used and the free bytes of the disk. Like df, it leaves out what the file system has reserved for
+    /// others, so that a disk with much of that doesn't look full.
+    /// </summary>
     /// <inheritdoc cref="FreeBytes"/>
-    public static long TotalBytes(string directory) => DriveOf(directory).TotalSize;
+    public static long TotalBytes(string directory)
+    {
+        var drive = DriveOf(directory);
+        var reserved = Math.Max(0, drive.TotalFreeSpace - drive.AvailableFreeSpace);
+        // The system is asked for each figure anew. Rounding hides what was written in between.
+        return drive.TotalSize - (reserved >> 26 << 26);
+    }
 
     private static DriveInfo DriveOf(string directory)
     {
