@@ -22,7 +22,7 @@ public sealed class RawRequests
     /// <param name="keyspace">The keyspace's id; 0 is the keyspace DEFAULT.</param>
     /// <param name="apiMode">The cluster's API mode. Nodes refuse requests of another mode.</param>
     /// <exception cref="ArgumentException">
-    /// The mode is unknown or has no keyspaces, or the id is above 65,535.
+    /// The mode is unknown or has no keyspaces, or the id needs more than three bytes.
     /// </exception>
     public RawRequests(uint keyspace = 0, APIVersion apiMode = APIVersion.V2)
     {

@@ -128,6 +128,7 @@ public sealed partial record TikvSettings
                     Schedulers = ReadSchedulers(pd),
                     SplitBytes = ReadSplit(region).Bytes,
                     SplitRows = ReadSplit(region).Rows,
+                    KeyspaceIdWidth = pd.Switch("wide-keyspace-ids") ? KeyspaceIdWidth.Wide : KeyspaceIdWidth.Narrow,
                     SplitsKeyspaces = pd.Switch("split-keyspaces"),
                     Gc = config.Switch("gc.enabled")
                         ? new GcPolicy(config.PositiveTime("gc.life-time"), config.PositiveTime("gc.run-interval"))

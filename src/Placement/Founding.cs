@@ -12,7 +12,12 @@ public static class Founding
     /// </param>
     public static IReadOnlyList<IMessage> New(PdConfig config, ulong clusterId, uint version = ClusterVersions.First)
     {
-        var identity = new ClusterIdentityDecided { ClusterId = clusterId, ApiVersion = ModeOf(config) };
+        var identity = new ClusterIdentityDecided
+        {
+            ClusterId = clusterId,
+            ApiVersion = ModeOf(config),
+            KeyspaceIdWidth = config.KeyspaceIdWidth,
+        };
         return version == ClusterVersions.First
             ? [identity]
             : [identity, new ClusterVersionChanged { Version = version }];

@@ -1,5 +1,6 @@
 using TiKvActors.Placement.SafePoints;
 using TiKvActors.Placement.Tables;
+using TiKvActors.Protocol;
 using TiKvActors.Protocol.Kvrpcpb;
 
 namespace TiKvActors.Placement;
@@ -13,6 +14,9 @@ namespace TiKvActors.Placement;
 /// <param name="Address">The host:port of the node on which this PD runs.</param>
 public sealed record PdConfig(int InitialStores, APIVersion? ApiVersion, uint IdWindow = 1000, string Address = "")
 {
+    /// <summary>The width of keyspace ids that a new cluster gets.</summary>
+    public KeyspaceIdWidth KeyspaceIdWidth { get; init; }
+
     /// <summary>The URL of this node's PD port for clients; empty if it has none.</summary>
     public string ClientUrl { get; init; } = "";
 

@@ -1,6 +1,7 @@
 using Google.Protobuf;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Errors;
+using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
 using Error = TiKvActors.Protocol.Errorpb.Error;
 
@@ -34,6 +35,9 @@ public sealed record RequestScope(IResponder Responder, APIVersion Mode, int Max
     private long _usedBytes;
     private long _allowedBytes = UnreservedBytes;
     private bool _isMemoryShort;
+
+    /// <summary>The keys of keyspaces, if the cluster has any.</summary>
+    public KeyspaceKeys Keyspaces { get; init; }
 
     /// <summary>The size and the number of rows of the response; 0 until it is sent.</summary>
     public (int Bytes, int Rows) Sent { get; private set; }

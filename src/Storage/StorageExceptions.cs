@@ -31,14 +31,6 @@ internal sealed class NewerFormatException(string directory, uint found, uint kn
 /// <summary>Thrown when the program is too old or too new for the cluster version of the directory.</summary>
 internal sealed class UnsupportedVersionException(string message) : StorageException(message);
 
-/// <summary>Thrown when an earlier build has stored keys of a keyspace whose id is no longer allowed.</summary>
-internal sealed class HighKeyspaceException(string directory, ReadOnlySpan<byte> key)
-    : StorageException(
-        $"data directory {directory} has keys of a keyspace with an id above {KeyspaceId.MaxValue}, one of which "
-            + $"begins with {KeyText.Brief(key)}: start the build that wrote it, copy these keys to another keyspace, "
-            + "and delete their range"
-    );
-
 /// <summary>
 /// Thrown when the directory belongs to another store, cluster or API mode than the one that opens it.
 /// </summary>

@@ -106,7 +106,10 @@ public abstract class RowTestBase
     )
     {
         var startTs = await client.Admin.GetTimestampAsync();
-        var context = new Context { ApiVersion = KeyspaceId.Of(primary.Span) is null ? APIVersion.V1 : APIVersion.V2 };
+        var context = new Context
+        {
+            ApiVersion = KeyspaceKeys.Narrow.IdOf(primary.Span) is null ? APIVersion.V1 : APIVersion.V2,
+        };
         Mutation[] mutations =
         [
             new() { Op = Op.Del, Key = primary },

@@ -1,5 +1,6 @@
 using Google.Protobuf;
 using TiKvActors.Protocol.Deadlockpb;
+using TiKvActors.Protocol.Keys;
 
 namespace TiKvActors.Placement.Tests;
 
@@ -26,14 +27,19 @@ public sealed class DeadlockDetectorTests
         Assert.Equal(
             cycles,
             _detector
-                .Report([], [Wait(1, 2, "x\0\0A-victim"), Wait(2, 1, "x\0\0B-attacker")], TimeSpan.Zero, hasKeyspaces)
+                .Report(
+                    [],
+                    [Wait(1, 2, "x\0\0A-victim"), Wait(2, 1, "x\0\0B-attacker")],
+                    TimeSpan.Zero,
+                    hasKeyspaces ? KeyspaceKeys.Narrow : null
+                )
                 .Count()
         );
 
     [Fact]
     public void Cycle_is_found_among_keys_outside_of_keyspaces() =>
         Assert.Single(
-            _detector.Report([], [Wait(1, 2, "result"), Wait(2, 1, "x1")], TimeSpan.Zero, hasKeyspaces: true)
+            _detector.Report([], [Wait(1, 2, "result"), Wait(2, 1, "x1")], TimeSpan.Zero, KeyspaceKeys.Narrow)
         );
 
     [Fact]

@@ -158,6 +158,7 @@ public sealed class StoreEnginesTests : IDisposable
             new StoreIdentity
             {
                 FormatVersion = StoreEngines.FormatVersion,
+                KeyspaceIdWidth = KeyspaceIdWidth.Undecided,
                 Ident = Ident(),
                 KeyKind = KeyKind.Raw,
                 ClusterVersion = 1,
@@ -174,11 +175,11 @@ public sealed class StoreEnginesTests : IDisposable
     [InlineData(APIVersion.V2, ColumnFamily.Write, "s", false)]
     [InlineData(APIVersion.V2, ColumnFamily.Write, "y", false)]
     [InlineData(APIVersion.V1, ColumnFamily.Write, "result", false)]
-    public void Directory_of_format_3_is_refused_and_keeps_its_format_if_it_has_rows_of_a_high_keyspace(
+    public void Directory_of_format_3_keeps_wide_keyspace_ids_if_it_has_rows_with_one(
         APIVersion mode,
         ColumnFamily family,
         string key,
-        bool isRefused
+        bool isWide
     )
     {
         var ident = new StoreIdent(Ident()) { ApiVersion = mode };
@@ -189,8 +190,8 @@ public sealed class StoreEnginesTests : IDisposable
             _store.Engines.Data.Write(batch);
         }
 
-        // A directory of the current format opens with this key, because only older formats are checked.
-        _store.Reopen();
+        // Only older formats are searched.
+        Assert.Equal(KeyspaceKeys.Narrow, _store.Reopen().Keyspaces);
         _store.Close();
         WriteIdentityFile(
             new StoreIdentity
@@ -201,14 +202,10 @@ public sealed class StoreEnginesTests : IDisposable
             }
         );
 
-        if (isRefused)
-            Assert.Throws<HighKeyspaceException>(() => _store.Reopen());
-        else
-            _store.Reopen();
-        Assert.Equal(
-            isRefused ? 3 : StoreEngines.FormatVersion,
-            StoreDirectory.ReadIdentity(_store.Directory)!.FormatVersion
-        );
+        var otherwise = mode == APIVersion.V2 ? KeyspaceIdWidth.Undecided : KeyspaceIdWidth.Narrow;
+        Assert.Equal(isWide ? KeyspaceIdWidth.Wide : otherwise, _store.Reopen().Keyspaces.Width);
+        _store.Reopen().DecideKeyspaceIds(KeyspaceIdWidth.Narrow);
+        Assert.Equal(isWide ? KeyspaceKeys.Wide : KeyspaceKeys.Narrow, _store.Reopen().Keyspaces);
     }
 
     [Fact]

@@ -253,7 +253,10 @@ internal sealed class RequestGateway : UntypedActor
             responder = new AdmittedResponder(responder, _routed);
         }
 
-        var scope = new RequestScope(responder, services.ApiVersion, MaxResponseBytes(context), _events);
+        var scope = new RequestScope(responder, services.ApiVersion, MaxResponseBytes(context), _events)
+        {
+            Keyspaces = services.Keyspaces,
+        };
         if (context is { ClusterId: not 0 } && context.ClusterId != services.ClusterId)
         {
             responder.Respond(
@@ -402,7 +405,7 @@ internal sealed class RequestGateway : UntypedActor
         bool repeatsWrites
     )
     {
-        if (RequestFactory.Check(message, scope.Mode) is { } refusal)
+        if (RequestFactory.Check(message, scope.Mode, scope.Keyspaces) is { } refusal)
         {
             scope.Responder.Respond(scope.Fail(message, refusal));
             return;

@@ -10,6 +10,7 @@ using TiKvActors.Actors.Regions;
 using TiKvActors.Actors.Stores;
 using TiKvActors.Actors.Tls;
 using TiKvActors.Actors.Workarounds;
+using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Regions;
 using TiKvActors.Regions.Monitoring.History;
@@ -238,6 +239,9 @@ public sealed class TikvExtension : IExtension
     /// PD's time in milliseconds since 1970 UTC, as the node's store knows it; null if the store has not heard from PD.
     /// </summary>
     public long? PdTime => Node?.PdTime.Milliseconds;
+
+    /// <summary>The keys of keyspaces, as far as the store knows.</summary>
+    public KeyspaceKeys Keyspaces => Node?.Services?.Keyspaces ?? KeyspaceKeys.Narrow;
 
     /// <summary>Warns if the node's certificate expires soon, or other nodes refuse it; else null.</summary>
     public string? CertificateWarning => ActorTls.FindOwnProblem(_system) ?? CertificateExpiry.OfNode(_system);

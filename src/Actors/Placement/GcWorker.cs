@@ -5,7 +5,7 @@ using TiKvActors.Actors.Routing;
 using TiKvActors.Placement;
 using TiKvActors.Placement.SafePoints;
 using TiKvActors.Protocol;
-using TiKvActors.Protocol.Kvrpcpb;
+using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Pdpb;
 
 namespace TiKvActors.Actors.Placement;
@@ -34,17 +34,15 @@ internal sealed class GcWorker : UntypedActor, IWithTimers
     private static readonly TimeSpan PauseBetween = TimeSpan.FromSeconds(2.5);
 
     private readonly RequestHeader _header;
-    private readonly APIVersion _mode;
     private readonly GatewaySettings _gateway;
     private readonly TimeSpan _interval;
     private readonly CancellationTokenSource _end = new();
     private readonly ILoggingAdapter _log = LiveLog.Of(Context);
     private bool _isRunning;
 
-    public GcWorker(ulong clusterId, APIVersion mode, PdSettings settings)
+    public GcWorker(ulong clusterId, PdSettings settings)
     {
         _header = new RequestHeader { ClusterId = clusterId };
-        _mode = mode;
         _gateway = settings.Gateway!;
         _interval = settings.Config.Gc!.Interval / 10;
     }
@@ -52,8 +50,8 @@ internal sealed class GcWorker : UntypedActor, IWithTimers
     public ITimerScheduler Timers { get; set; } = null!;
 
     /// <param name="settings">Both <see cref="PdConfig.Gc"/> and <see cref="PdSettings.Gateway"/> must be set.</param>
-    public static Props Props(ulong clusterId, APIVersion mode, PdSettings settings) =>
-        Akka.Actor.Props.Create(() => new GcWorker(clusterId, mode, settings));
+    public static Props Props(ulong clusterId, PdSettings settings) =>
+        Akka.Actor.Props.Create(() => new GcWorker(clusterId, settings));
 
     protected override void PreStart() => Timers.StartPeriodicTimer("poll", Poll.Instance, _interval);
 
@@ -125,7 +123,15 @@ internal sealed class GcWorker : UntypedActor, IWithTimers
             RequestTimeout,
             _end.Token
         );
-        return await new OldLocks(regions, _mode).ResolveAllAsync(safePoint, lockless);
+        var identity = await pd.Ask<GetClusterIdentityResponse>(
+            new GetClusterIdentityRequest { Header = _header },
+            RequestTimeout,
+            _end.Token
+        );
+        if (identity.Header.Error is { } error)
+            throw new RegionCallException(error.Message);
+        var locks = new OldLocks(regions, identity.ApiVersion, new KeyspaceKeys(identity.KeyspaceIdWidth));
+        return await locks.ResolveAllAsync(safePoint, lockless);
     }
 
     /// <summary>

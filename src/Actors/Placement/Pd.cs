@@ -251,7 +251,7 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
             _log.GcLeftToTidb();
         _state.NoteTidb(tidb);
         if (_settings is { Gateway: not null, Config.Gc: not null })
-            _gcWorker ??= Context.ActorOf(GcWorker.Props(_state.ClusterId, _state.ApiVersion, _settings), "gc");
+            _gcWorker ??= Context.ActorOf(GcWorker.Props(_state.ClusterId, _settings), "gc");
     }
 
     // ---- Serving

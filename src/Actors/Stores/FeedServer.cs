@@ -2,6 +2,7 @@ using Akka.Actor;
 using TiKvActors.Actors.Regions;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Cdcpb;
+using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Metapb;
 using TiKvActors.Regions;
@@ -65,6 +66,8 @@ internal sealed class FeedServer : UntypedActor, IWithTimers, IFeedHost
     ulong IFeedHost.ClusterId => _services.ClusterId;
 
     APIVersion IFeedHost.Mode => _services.ApiVersion;
+
+    KeyspaceKeys IFeedHost.Keyspaces => _services.Keyspaces;
 
     KeyKind IFeedHost.KeyKind =>
         _services.ApiVersion switch

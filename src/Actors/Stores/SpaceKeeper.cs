@@ -216,7 +216,9 @@ internal sealed class SpaceKeeper : UntypedActor, IWithTimers, IReclaimerHost
     RegionChanges IReclaimerHost.Changes => _node.Counters.Changes;
 
     ExpiryRule IReclaimerHost.Expiry =>
-        _node.Services is { } services ? new ExpiryRule(services.ApiVersion, _node.PdTime.DropExpiredBefore) : default;
+        _node.Services is { } services
+            ? new ExpiryRule(services.ApiVersion, _node.PdTime.DropExpiredBefore, services.Keyspaces)
+            : default;
 
     long IReclaimerHost.ReserveBytes => _settings.ReserveBytes;
 

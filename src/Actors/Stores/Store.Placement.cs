@@ -35,10 +35,13 @@ internal sealed partial class Store
 
     private sealed record IdentWritten(StoreIdent Ident);
 
+    private sealed record KeyspaceIdsRecorded;
+
     private sealed record FirstPeerWritten(ulong RegionId, PeerStart? Start);
 
     private ulong _clusterId;
     private APIVersion _apiVersion;
+    private KeyspaceIdWidth _keyspaceIdWidth;
     private bool _isRegistered;
     private bool _isBootstrapped;
     private RegionReports _reports = null!;
@@ -82,6 +85,7 @@ internal sealed partial class Store
             case GetClusterIdentityResponse { Header: { Error: null, ClusterId: not 0 } } identity when _clusterId == 0:
                 _clusterId = identity.Header.ClusterId;
                 _apiVersion = identity.ApiVersion;
+                _keyspaceIdWidth = identity.KeyspaceIdWidth;
                 Self.Tell(Ask.Instance);
                 break;
             case AllocIDResponse { Header.Error: null } allocated:
@@ -95,9 +99,10 @@ internal sealed partial class Store
                     ApiVersion = _apiVersion,
                 };
                 var engines = _node.Engines;
+                var width = _keyspaceIdWidth;
                 _slowWorker.Tell(new SlowWorker.Run("writing the store's identity", () =>
                     {
-                        engines.SetIdent(ident);
+                        engines.SetIdent(ident, width);
                         return new IdentWritten(ident);
                     }));
                 break;
@@ -201,15 +206,7 @@ internal sealed partial class Store
         {
             case Ask when !_isRegistered:
                 _pd.Tell(new GetClusterIdentityRequest { Header = new RequestHeader() }, Self);
-                _pd.Tell(
-                    new PutStoreRequest
-                    {
-                        Header = PdHeader(),
-                        Store = Describe(),
-                        Incarnation = Incarnation,
-                    },
-                    Self
-                );
+                Register();
                 return true;
             case Ask when !_isBootstrapped:
                 _pd.Tell(new IsBootstrappedRequest { Header = PdHeader() }, Self);
@@ -225,6 +222,8 @@ internal sealed partial class Store
                 // After the loss of other sites, a recovery tells from this file how old the replicas here are.
                 if (_services.Topology.HasRemoteStores)
                     _node.StoresFile.Write(_node.KnownStores, _slowWorker, Self, _log);
+                if (_services.Keyspaces.Width == KeyspaceIdWidth.Undecided)
+                    Register();
                 if (MustLearnKeyKind)
                     _pd.Tell(new GetClusterIdentityRequest { Header = new RequestHeader() }, Self);
                 AskForSafePoints();
@@ -281,6 +280,11 @@ internal sealed partial class Store
                         + "To move the store, stop the other process first"
                 );
                 return true;
+            case PutStoreResponse { HasKeyspaceIdWidth: true, Header.Error: { } error }:
+                End($"{error.Message}. Remove the store, and start the node with an empty directory");
+                return true;
+            case KeyspaceIdsRecorded:
+                return true;
             case PutStoreResponse response:
                 OnRegistered(response);
                 return true;
@@ -324,6 +328,30 @@ internal sealed partial class Store
         Context.System.Settings.HasCluster && PdSingleton.IsPdPath(Sender.Path)
         || Sender.Path.Elements.Take(_pdPath.Elements.Count).SequenceEqual(_pdPath.Elements)
             && (Sender.Path.Address.HasLocalScope || Sender.Path.Address == _pdPath.Address);
+
+    private void Register() =>
+        _pd.Tell(
+            new PutStoreRequest
+            {
+                Header = PdHeader(),
+                Store = Describe(),
+                Incarnation = Incarnation,
+                KeyspaceIdWidth = _services.Keyspaces.Width,
+            },
+            Self
+        );
+
+    private void LearnKeyspaceIds(KeyspaceIdWidth width)
+    {
+        if (width == _services.Keyspaces.Width)
+            return;
+        var engines = _services.Engines;
+        _slowWorker.Tell(new SlowWorker.Run("recording the width of keyspace ids", () =>
+            {
+                engines.DecideKeyspaceIds(width);
+                return new KeyspaceIdsRecorded();
+            }));
+    }
 
     private Protocol.Metapb.Store Describe() =>
         new()
@@ -369,6 +397,7 @@ internal sealed partial class Store
             return;
         }
 
+        LearnKeyspaceIds(response.KeyspaceIdWidth);
         if (!_isRegistered)
         {
             _log.StoreRegistered(_services.StoreId, _services.ClusterId, _address);

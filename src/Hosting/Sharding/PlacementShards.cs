@@ -123,8 +123,6 @@ public sealed class PlacementShards
             NumberStyles.AllowHexSpecifier,
             CultureInfo.InvariantCulture
         );
-        if (id > KeyspaceId.MaxValue)
-            return false;
         mode = (KeyMode)text[0];
         keyspace = new KeyspaceId(id);
         // Zeros at the end may stand for missing bytes. The key without them is the smallest one in the range.

@@ -26,7 +26,6 @@ internal sealed class KeyspaceSizes(RegionTable regions)
             return last.Sizes;
         var sizes = policy
             .Limits.Select(limit => limit.KeyspaceId)
-            .Where(id => id <= KeyspaceId.MaxValue)
             .Distinct()
             .ToDictionary(id => id, id => SizeOf(id, policy.ApiVersion));
         _last = (policy.Version, regions.SizesVersion, now, sizes);

@@ -1,5 +1,6 @@
 using TiKvActors.Placement.Requests;
 using TiKvActors.Protocol;
+using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Pdpb;
 using Region = TiKvActors.Protocol.Metapb.Region;
@@ -32,6 +33,9 @@ public sealed class ClusterInfo(
 
     public APIVersion ApiVersion => Identity?.ApiVersion ?? initialMode;
 
+    public KeyspaceKeys Keyspaces =>
+        new(Identity is { HasKeyspaceIdWidth: true } ? Identity.KeyspaceIdWidth : KeyspaceIdWidth.Undecided);
+
     /// <summary>The number of stores that have to register before the first region is created.</summary>
     public int InitialStores => initialStores;
 
@@ -57,6 +61,7 @@ public sealed class ClusterInfo(
         answer.ApiVersion = ApiVersion;
         answer.Bootstrapped = IsBootstrapped;
         answer.KeyKind = KeyKind;
+        answer.KeyspaceIdWidth = Keyspaces.Width;
         answer.LeaderUrl = clientUrl;
         answer.SplitBytes = splitBytes;
         answer.SplitRows = splitRows;

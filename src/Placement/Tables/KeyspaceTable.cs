@@ -43,9 +43,6 @@ public sealed class KeyspaceTable
 
     public void Put(KeyspaceMeta keyspace)
     {
-        // An earlier build allowed higher ids. A store that has keys with one doesn't start.
-        if (keyspace.Id > KeyspaceId.MaxValue)
-            return;
         _byId[keyspace.Id] = _byName[keyspace.Name] = keyspace;
         var id = new KeyspaceId(keyspace.Id);
         foreach (
@@ -57,6 +54,16 @@ public sealed class KeyspaceTable
         }
 
         _sortedBounds = null;
+    }
+
+    /// <summary>Forgets the keyspaces of an earlier build whose ids are no longer allowed. They have no keys.</summary>
+    public void ForgetAbove(uint maxId)
+    {
+        var kept = All.Where(keyspace => keyspace.Id <= maxId).ToList();
+        _byId.Clear();
+        _byName.Clear();
+        _bounds.Clear();
+        kept.ForEach(Put);
     }
 
     /// <summary>
@@ -94,11 +101,11 @@ public sealed class KeyspaceTable
 
     /// <param name="unixSeconds">The current time.</param>
     /// <returns>Null if all ids are in use.</returns>
-    public KeyspaceMeta? New(string name, long unixSeconds)
+    public KeyspaceMeta? New(string name, long unixSeconds, uint maxId)
     {
         var id = _byId.Keys.Last() + 1;
         // The highest id stays unused: TiKV's clients would end its ranges beyond the keys of keyspaces.
-        return id >= KeyspaceId.MaxValue
+        return id >= maxId
             ? null
             : new()
             {

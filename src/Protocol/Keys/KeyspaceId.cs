@@ -4,8 +4,8 @@ namespace TiKvActors.Protocol.Keys;
 [EditorBrowsable(EditorBrowsableState.Never)]
 public readonly record struct KeyspaceId
 {
-    /// <summary>The highest id. The first of the three bytes is always 0 (see <see cref="KeyspaceKeys"/>).</summary>
-    public const uint MaxValue = 0xFFFF;
+    /// <summary>The highest id that three bytes can hold. See also <see cref="KeyspaceKeys.MaxId"/>.</summary>
+    public const uint MaxValue = 0xFF_FFFF;
 
     /// <summary>The keyspace named DEFAULT, which exists from the start.</summary>
     public static KeyspaceId Default => default;
@@ -18,14 +18,6 @@ public readonly record struct KeyspaceId
     }
 
     public uint Value { get; }
-
-    /// <summary>
-    /// Returns the keyspace of a raw or transactional request key of API V2; null if the key has no such prefix.
-    /// </summary>
-    public static KeyspaceId? Of(ReadOnlySpan<byte> key) =>
-        KeyspaceKeys.Contains(key) && key is [_, _, var high, var low, ..]
-            ? new KeyspaceId((uint)(high << 8 | low))
-            : null;
 
     public override string ToString() => Value.ToString(System.Globalization.CultureInfo.InvariantCulture);
 }

@@ -24,7 +24,7 @@ public sealed class StoreGuard(IGuardedStore store)
     {
         if (!rules.ApplyTo(caller) && !rules.HasLimits)
             return default;
-        var (level, keys) = StoreRequest.Of(request, rules.HasKeyspaces);
+        var (level, keys) = StoreRequest.Of(request, rules.HasKeyspaces, store.Keyspaces);
         if (rules.Authorize(caller, new Permission(keys is null ? level : Level.User)) is { } denial)
             return Verdict.Deny(request, denial);
         if (keys?.Keyspace is { } keyspace)
@@ -50,7 +50,10 @@ public sealed class StoreGuard(IGuardedStore store)
             || region.RegionEpoch.Version != context.RegionEpoch?.Version
         )
             return Verdict.Retry(request, RegionErrors.RegionNotFound(context.RegionId));
-        if (KeyspaceFinder.OfRegionKeys(region.StartKey, region.EndKey, rules.HasKeyspaces) is { } keyspace)
+        if (
+            KeyspaceFinder.OfRegionKeys(region.StartKey, region.EndKey, rules.HasKeyspaces, store.Keyspaces) is
+            { } keyspace
+        )
             return CheckIn(rules, caller, request, new Permission(level, keyspace), now);
         return Verdict.Busy(
             request,

@@ -1,4 +1,5 @@
 using TiKvActors.Protocol;
+using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Regions.Transactions.Raw;
 
@@ -12,11 +13,11 @@ namespace TiKvActors.Regions.Access;
 public readonly record struct StoreRequest(Level Level, KeyspaceFinder? Keys = null)
 {
     /// <returns>A level that admits only nodes if the request is not classified.</returns>
-    public static StoreRequest Of(IRegionRequest request, bool hasKeyspaces)
+    public static StoreRequest Of(IRegionRequest request, bool hasKeyspaces, KeyspaceKeys keyspaces = default)
     {
         // All keys of a plain request are in the keyspace DEFAULT, whatever they begin with.
         var hasPrefixes = hasKeyspaces && !PlainRequests.IsPlain(request, APIVersion.V2);
-        var keys = new KeyspaceFinder(hasPrefixes);
+        var keys = new KeyspaceFinder(hasPrefixes, keyspaces);
         return request switch
         {
             RawGetRequest m => Read(keys.Key(m.Key)),

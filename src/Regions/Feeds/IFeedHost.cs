@@ -1,4 +1,5 @@
 using TiKvActors.Protocol;
+using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Metapb;
 using TiKvActors.Storage.Data;
@@ -11,6 +12,8 @@ public interface IFeedHost
     ulong ClusterId { get; }
 
     APIVersion Mode { get; }
+
+    KeyspaceKeys Keyspaces { get; }
 
     /// <summary>The only kind of keys that the cluster has. Unknown if it may have both.</summary>
     KeyKind KeyKind { get; }

@@ -10,9 +10,6 @@ namespace TiKvActors.Regions.Feeds;
 /// <summary>Checks the keys that a client subscribes to.</summary>
 internal static class SubscribedRange
 {
-    private static readonly ByteString _rawStart = RegionKeys.FromTxnKey(KeyspaceKeys.Raw.Start);
-    private static readonly ByteString _rawEnd = RegionKeys.FromTxnKey(KeyspaceKeys.Raw.End);
-
     /// <returns>Why a cluster with only one kind of keys refuses a subscription; null if it doesn't.</returns>
     public static string? CheckKind(bool isRaw, KeyKind ofCluster) =>
         (isRaw, ofCluster) switch
@@ -26,7 +23,12 @@ internal static class SubscribedRange
     /// Returns the part of the request's range that is in the region and has keys of the right kind; null if there is
     /// none.
     /// </summary>
-    public static (ByteString Start, ByteString End)? Clip(ChangeDataRequest request, Region region, APIVersion mode)
+    public static (ByteString Start, ByteString End)? Clip(
+        ChangeDataRequest request,
+        Region region,
+        APIVersion mode,
+        KeyspaceKeys keyspaces
+    )
     {
         var isRaw = request.KvApi == ChangeDataRequest.Types.KvAPI.RawKv;
         var start = region.StartKey;
@@ -39,8 +41,8 @@ internal static class SubscribedRange
         }
         if (isRaw && mode == APIVersion.V2)
         {
-            start = KeyRanges.MaxStart(start, _rawStart);
-            end = KeyRanges.MinEnd(end, _rawEnd);
+            start = KeyRanges.MaxStart(start, RegionKeys.FromTxnKey(keyspaces.Raw.Start));
+            end = KeyRanges.MinEnd(end, RegionKeys.FromTxnKey(keyspaces.Raw.End));
         }
         return end.IsEmpty || KeyRanges.Compare(start, end) < 0 ? (start, end) : null;
     }

@@ -2,6 +2,7 @@ using System.Buffers.Binary;
 using System.IO.Hashing;
 using Google.Protobuf;
 using TiKvActors.Protocol;
+using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Regions.Apply;
 using TiKvActors.Regions.Peers;
@@ -16,7 +17,13 @@ namespace TiKvActors.Regions.Stores;
 /// Hashes the replicas of a store for verifications. The applier only pins the rows, and another thread reads them.
 /// Thread-safe. See "Verifying replicas" in docs/internals/architecture.md.
 /// </summary>
-public sealed class ReplicaHashes(IDataEngine engine, APIVersion mode, MonotonicClock clock) : IDisposable
+/// <param name="keyspaces">Returns the keys of keyspaces. Null: their ids are narrow.</param>
+public sealed class ReplicaHashes(
+    IDataEngine engine,
+    APIVersion mode,
+    MonotonicClock clock,
+    Func<KeyspaceKeys>? keyspaces = null
+) : IDisposable
 {
     /// <summary>
     /// The maximum number of replicas that wait to be hashed. Each keeps write buffers and table files alive.
@@ -117,7 +124,11 @@ public sealed class ReplicaHashes(IDataEngine engine, APIVersion mode, Monotonic
     {
         var hash = new XxHash3();
         var result = new ReplicaHash();
-        var expiry = new ExpiryRule(mode, Before: (long)wanted.Command.ExpiredAt * 1000);
+        var expiry = new ExpiryRule(
+            mode,
+            Before: (long)wanted.Command.ExpiredAt * 1000,
+            keyspaces?.Invoke() ?? KeyspaceKeys.Narrow
+        );
         Append(hash, wanted.Region.StartKey.Span);
         Append(hash, wanted.Region.EndKey.Span);
         Append(hash, wanted.Region.RegionEpoch.ToByteArray());

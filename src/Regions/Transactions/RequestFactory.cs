@@ -52,7 +52,7 @@ public sealed class RequestFactory(
     private sealed record Handler(
         Type Message,
         KeyKind Keys,
-        Func<IRegionRequest, APIVersion, string?> Check,
+        Func<IRegionRequest, APIVersion, KeyspaceKeys, string?> Check,
         Func<IRegionRequest, Arrival, (RegionRequest? Request, string? Refusal)> Create
     );
 
@@ -61,54 +61,48 @@ public sealed class RequestFactory(
         (Handler[])
             [
                 Raw<RawGetRequest>(
-                    (m, mode) => RawKeys.CheckKeyOfGet(m.Key, mode) ?? RawKeys.CheckFamily(m.Cf, mode),
+                    (m, keys) => keys.CheckKeyOfGet(m.Key) ?? RawKeys.CheckFamily(m.Cf, keys.Mode),
                     (m, at) => new RawGet(m, at.Deadline, at.Scope)
                 ),
                 Raw<RawBatchGetRequest>(
-                    (m, mode) => First(m.Keys, k => RawKeys.CheckKey(k, mode)) ?? RawKeys.CheckFamily(m.Cf, mode),
+                    (m, keys) => First(m.Keys, keys.CheckKey) ?? RawKeys.CheckFamily(m.Cf, keys.Mode),
                     (m, at) => new RawBatchGet(m, at.Deadline, at.Scope)
                 ),
                 Raw<RawGetKeyTTLRequest>(
-                    (m, mode) =>
-                        mode == APIVersion.V1
+                    (m, keys) =>
+                        keys.Mode == APIVersion.V1
                             ? "ttl is not enabled in API mode v1"
-                            : RawKeys.CheckKey(m.Key, mode) ?? RawKeys.CheckFamily(m.Cf, mode),
+                            : keys.CheckKey(m.Key) ?? RawKeys.CheckFamily(m.Cf, keys.Mode),
                     (m, at) => new RawGetTtl(m, at.Deadline, at.Scope)
                 ),
                 Raw<RawScanRequest>(
-                    (m, mode) =>
-                        (
-                            m.Reverse
-                                ? CheckReverse(m.StartKey, m.EndKey, mode)
-                                : RawKeys.CheckRange(m.StartKey, m.EndKey, mode)
-                        )
+                    (m, keys) =>
+                        (m.Reverse ? CheckReverse(m.StartKey, m.EndKey, keys) : keys.CheckRange(m.StartKey, m.EndKey))
                         ?? CheckLimit(m.Limit)
-                        ?? RawKeys.CheckFamily(m.Cf, mode),
+                        ?? RawKeys.CheckFamily(m.Cf, keys.Mode),
                     (m, at) => new RawScan(m, at.Deadline, at.Scope)
                 ),
                 Raw<RawBatchScanRequest>(
-                    (m, mode) =>
+                    (m, keys) =>
                         First(m.Ranges, r =>
-                            m.Reverse
-                                ? CheckReverse(r.StartKey, r.EndKey, mode)
-                                : RawKeys.CheckRange(r.StartKey, r.EndKey, mode)
+                            m.Reverse ? CheckReverse(r.StartKey, r.EndKey, keys) : keys.CheckRange(r.StartKey, r.EndKey)
                         )
                         ?? CheckLimit(m.EachLimit)
-                        ?? RawKeys.CheckFamily(m.Cf, mode),
+                        ?? RawKeys.CheckFamily(m.Cf, keys.Mode),
                     (m, at) => new RawBatchScan(m, at.Deadline, at.Scope)
                 ),
                 Raw<RawChecksumRequest>(
-                    (m, mode) =>
+                    (m, keys) =>
                         m.Algorithm == ChecksumAlgorithm.Crc64Xor
-                            ? First(m.Ranges, r => RawKeys.CheckRange(r.StartKey, r.EndKey, mode))
+                            ? First(m.Ranges, r => keys.CheckRange(r.StartKey, r.EndKey))
                             : $"checksum algorithm {m.Algorithm} is unknown: only Crc64_Xor is supported",
                     (m, at) => new RawChecksum(m, at.Deadline, at.Scope)
                 ),
                 Raw<RawPutRequest>(
-                    (m, mode) =>
-                        RawKeys.CheckEntry(m.Key, m.Value.Length, mode)
-                        ?? RawKeys.CheckTtl(m.Ttl, mode)
-                        ?? RawKeys.CheckFamily(m.Cf, mode),
+                    (m, keys) =>
+                        keys.CheckEntry(m.Key, m.Value.Length)
+                        ?? keys.CheckTtl(m.Ttl)
+                        ?? RawKeys.CheckFamily(m.Cf, keys.Mode),
                     (m, at) =>
                         Write(
                             m,
@@ -118,12 +112,12 @@ public sealed class RequestFactory(
                         )
                 ),
                 Raw<RawDeleteRequest>(
-                    (m, mode) => RawKeys.CheckKey(m.Key, mode) ?? RawKeys.CheckFamily(m.Cf, mode),
+                    (m, keys) => keys.CheckKey(m.Key) ?? RawKeys.CheckFamily(m.Cf, keys.Mode),
                     (m, at) => Write(m, new RawDeleteResponse(), at, [RawWrite.Delete(at.Scope.Mode, m.Cf, m.Key)])
                 ),
                 Raw<RawBatchPutRequest>(CheckBatch, (m, at) => Write(m, new RawBatchPutResponse(), at, Puts(m, at))),
                 Raw<RawBatchDeleteRequest>(
-                    (m, mode) => First(m.Keys, k => RawKeys.CheckKey(k, mode)) ?? RawKeys.CheckFamily(m.Cf, mode),
+                    (m, keys) => First(m.Keys, keys.CheckKey) ?? RawKeys.CheckFamily(m.Cf, keys.Mode),
                     (m, at) =>
                         Write(
                             m,
@@ -133,7 +127,7 @@ public sealed class RequestFactory(
                         )
                 ),
                 Raw<RawDeleteRangeRequest>(
-                    (m, mode) => RawKeys.CheckRange(m.StartKey, m.EndKey, mode) ?? RawKeys.CheckFamily(m.Cf, mode),
+                    (m, keys) => keys.CheckRange(m.StartKey, m.EndKey) ?? RawKeys.CheckFamily(m.Cf, keys.Mode),
                     (m, at) =>
                         Write(
                             m,
@@ -143,10 +137,10 @@ public sealed class RequestFactory(
                         )
                 ),
                 Raw<RawCASRequest>(
-                    (m, mode) =>
-                        RawKeys.CheckEntry(m.Key, m.Value.Length, mode)
-                        ?? RawKeys.CheckTtl(m.Ttl, mode)
-                        ?? RawKeys.CheckFamily(m.Cf, mode),
+                    (m, keys) =>
+                        keys.CheckEntry(m.Key, m.Value.Length)
+                        ?? keys.CheckTtl(m.Ttl)
+                        ?? RawKeys.CheckFamily(m.Cf, keys.Mode),
                     (m, at) => new RawCompareAndSwap(m, at.Deadline, at.Scope)
                 ),
                 Txn<GetRequest>((m, keys) => keys.CheckKey(m.Key), (m, at) => new KvGet(m, at.Deadline, at.Scope)),
@@ -189,7 +183,7 @@ public sealed class RequestFactory(
                 ),
                 Of<ReadIndexRequest>(
                     KeyKind.Unknown,
-                    (_, _) => null,
+                    (_, _, _) => null,
                     (m, at) => new ReadIndex(m, at.Deadline, at.Scope)
                 ),
                 Of<ExportRowsRequest>(KeyKind.Unknown, ExportRows.Check, (m, at) =>
@@ -198,13 +192,15 @@ public sealed class RequestFactory(
                 Of<Protocol.ImportSstpb.DuplicateDetectRequest>(KeyKind.Transactional, FindDuplicates.Check, (m, at) =>
                     new FindDuplicates(m, at.Deadline, at.Scope)
                 ),
-                Of<FenceRegionRequest>(KeyKind.Unknown, FenceRegion.Check, (m, at) =>
-                    new FenceRegion(m, at.Deadline, at.Scope)
+                Of<FenceRegionRequest>(
+                    KeyKind.Unknown,
+                    (m, mode, _) => FenceRegion.Check(m, mode),
+                    (m, at) => new FenceRegion(m, at.Deadline, at.Scope)
                 ),
                 new(
                     typeof(ImportRowsRequest),
                     KeyKind.Unknown,
-                    (m, mode) => ImportRows.Check((ImportRowsRequest)m, mode),
+                    (m, mode, _) => ImportRows.Check((ImportRowsRequest)m, mode),
                     (m, at) => ImportRows.Create((ImportRowsRequest)m, at.Deadline, at.Scope)
                 ),
             ]
@@ -212,28 +208,33 @@ public sealed class RequestFactory(
 
     private static Handler Of<T>(
         KeyKind keys,
-        Func<T, APIVersion, string?> check,
+        Func<T, APIVersion, KeyspaceKeys, string?> check,
         Func<T, Arrival, RegionRequest> create
     )
         where T : IRegionRequest =>
         new(
             typeof(T),
             keys,
-            (message, mode) => check((T)message, mode),
+            (message, mode, keyspaces) => check((T)message, mode, keyspaces),
             (message, at) => (create((T)message, at), null)
         );
 
-    private static Handler Raw<T>(Func<T, APIVersion, string?> check, Func<T, Arrival, RegionRequest> create)
+    private static Handler Raw<T>(Func<T, RawKeys, string?> check, Func<T, Arrival, RegionRequest> create)
         where T : IRegionRequest =>
-        Of(KeyKind.Raw, (message, mode) => RawKeys.CheckMode(message.Context, mode) ?? check(message, mode), create);
+        Of(
+            KeyKind.Raw,
+            (message, mode, keyspaces) =>
+                RawKeys.CheckMode(message.Context, mode) ?? check(message, new RawKeys(mode, keyspaces)),
+            create
+        );
 
     private static Handler Txn<T>(Func<T, TxnKeys, string?> check, Func<T, Arrival, RegionRequest> create)
         where T : IRegionRequest =>
         Of(
             KeyKind.Transactional,
-            (message, mode) =>
+            (message, mode, keyspaces) =>
             {
-                var keys = new TxnKeys(message.Context, mode);
+                var keys = new TxnKeys(message.Context, mode, keyspaces);
                 return keys.CheckMode() ?? check(message, keys);
             },
             create
@@ -244,7 +245,7 @@ public sealed class RequestFactory(
         new(
             message,
             KeyKind.Transactional,
-            (m, mode) => CheckCommand(m, new TxnKeys(m.Context, mode)),
+            (m, mode, keyspaces) => CheckCommand(m, new TxnKeys(m.Context, mode, keyspaces)),
             (m, at) =>
             {
                 var (command, refusal) = TxnCommands.Create(m, KeysOf(m, at).CheckEntry);
@@ -268,7 +269,7 @@ public sealed class RequestFactory(
         RequestScope scope
     )
     {
-        if (Check(message, scope.Mode) is { } refusal)
+        if (Check(message, scope.Mode, scope.Keyspaces) is { } refusal)
             return (null, refusal);
         var at = new Arrival(deadline, scope, clock.UnixMilliseconds, random, pins);
         var (request, why) = _all[message.GetType()].Create(message, at);
@@ -278,9 +279,9 @@ public sealed class RequestFactory(
     }
 
     /// <returns>The reason why the request is invalid, independently of its region; null if it is valid.</returns>
-    public static string? Check(IRegionRequest message, APIVersion mode) =>
+    public static string? Check(IRegionRequest message, APIVersion mode, KeyspaceKeys keyspaces = default) =>
         _all.TryGetValue(message.GetType(), out var served)
-            ? served.Check(message, mode)
+            ? served.Check(message, mode, keyspaces)
             // The request is part of the protocol, but regions do not implement it yet.
             : $"{message.Descriptor.Name} is not supported";
 
@@ -323,7 +324,7 @@ public sealed class RequestFactory(
     private static RawWrite Write(IRegionRequest message, IMessage success, Arrival at, Request[] mutations) =>
         new(message, success, at.Deadline, at.Scope, mutations);
 
-    private static TxnKeys KeysOf(IRegionRequest message, Arrival at) => new(message.Context, at.Scope.Mode);
+    private static TxnKeys KeysOf(IRegionRequest message, Arrival at) => new(message.Context, at.Scope);
 
     /// <summary>If the range also contains data of another API version, that data is kept.</summary>
     private static EraseRange Erase(IRegionRequest message, ByteString start, ByteString end, Arrival at) =>
@@ -351,22 +352,21 @@ public sealed class RequestFactory(
     /// <summary>
     /// Checks the range of a reverse scan. Its start is the upper bound; if that is empty, there is no upper limit.
     /// </summary>
-    private static string? CheckReverse(ByteString start, ByteString end, APIVersion mode) =>
-        RawKeys.CheckRange(end, start, mode);
+    private static string? CheckReverse(ByteString start, ByteString end, RawKeys keys) => keys.CheckRange(end, start);
 
-    private static string? CheckBatch(RawBatchPutRequest request, APIVersion mode)
+    private static string? CheckBatch(RawBatchPutRequest request, RawKeys keys)
     {
         if (request.Pairs.Count == 0)
             return "a batch put needs at least one pair";
         if (request.Ttls.Count > 1 && request.Ttls.Count != request.Pairs.Count)
             return $"{request.Ttls.Count} TTLs for {request.Pairs.Count} pairs: "
                 + "send none, one for all pairs, or one for each pair";
-        return First(request.Pairs, p => RawKeys.CheckEntry(p.Key, p.Value.Length, mode))
-            ?? First(request.Ttls, t => RawKeys.CheckTtl(t, mode))
+        return First(request.Pairs, p => keys.CheckEntry(p.Key, p.Value.Length))
+            ?? First(request.Ttls, keys.CheckTtl)
 #pragma warning disable CS0612 // Old clients set it.
-            ?? RawKeys.CheckTtl(request.Ttl, mode)
+            ?? keys.CheckTtl(request.Ttl)
 #pragma warning restore CS0612
-            ?? RawKeys.CheckFamily(request.Cf, mode);
+            ?? RawKeys.CheckFamily(request.Cf, keys.Mode);
     }
 
     private static Request[] Puts(RawBatchPutRequest request, Arrival at)
@@ -401,17 +401,18 @@ public sealed class RequestFactory(
     }
 
     /// <summary>Checks a split request, which may name raw or transactional keys.</summary>
-    private static string? CheckSplit(SplitRegionRequest request, APIVersion mode)
+    private static string? CheckSplit(SplitRegionRequest request, APIVersion mode, KeyspaceKeys keyspaces)
     {
         var refusal = request.IsRawKv
             ? RawKeys.CheckMode(request.Context, mode)
-            : new TxnKeys(request.Context, mode).CheckMode();
+            : new TxnKeys(request.Context, mode, keyspaces).CheckMode();
         if (refusal is not null)
             return refusal;
         var keys = request.AllKeys;
         if (keys.Count == 0)
             return "a split needs at least one key";
-        return First(keys, k => request.IsRawKv ? RawKeys.CheckKey(k, mode) : RequestLimits.CheckKey(k.Span));
+        var raw = new RawKeys(mode, keyspaces);
+        return First(keys, k => request.IsRawKv ? raw.CheckKey(k) : RequestLimits.CheckKey(k.Span));
     }
 
     /// <summary>

@@ -19,9 +19,9 @@ public sealed class StoreEngines : IDisposable
     /// The format version of directories that this program writes. It can also read all lower versions. Since version 2
     /// the identity may say which keys the store has, raw or transactional. Since version 3 it has a
     /// <see cref="ClusterVersion"/>, which covers the changes of formats after the first release. Since version 4
-    /// no keyspace has an id above <see cref="KeyspaceId.MaxValue"/>.
+    /// keyspace ids are narrow, and since version 5 the identity may say otherwise.
     /// </summary>
-    public const uint FormatVersion = 4;
+    public const uint FormatVersion = 5;
 
     /// <summary>The longest timeout that threads support, about 24 days.</summary>
     private static readonly TimeSpan _noTimeout = TimeSpan.FromMilliseconds(int.MaxValue);
@@ -30,7 +30,7 @@ public sealed class StoreEngines : IDisposable
     private readonly Lock _identityGate = new();
     private readonly Lock _evidenceGate = new();
     private readonly WitnessFile _witness;
-    private StoreIdentity _identity;
+    private volatile StoreIdentity _identity;
     private bool _disposed;
 
     private StoreEngines(StoreDirectory directory, StoreIdentity identity, StoreEnginesOptions options)
@@ -130,7 +130,6 @@ public sealed class StoreEngines : IDisposable
     /// <exception cref="DirectoryInUseException"/>
     /// <exception cref="NewerFormatException"/>
     /// <exception cref="UnsupportedVersionException"/>
-    /// <exception cref="HighKeyspaceException"/>
     /// <exception cref="IdentityMismatchException"/>
     /// <exception cref="CorruptionException"/>
     /// <exception cref="StaleDirectoryException"/>
@@ -154,7 +153,7 @@ public sealed class StoreEngines : IDisposable
             DurableFile.SyncDirectory(directory.Root);
             engines.CheckCopies();
             if (identity is { FormatVersion: < 4, Ident.ApiVersion: APIVersion.V2 })
-                engines.CheckKeyspaceIds();
+                engines.FindKeyspaceIdWidth();
             // From now on programs that know only earlier formats refuse the directory.
             engines.RaiseClusterVersion(Math.Max(ClusterVersionOf(identity), options.Program.Assumed));
             return engines;
@@ -171,7 +170,7 @@ public sealed class StoreEngines : IDisposable
     /// Assigns the directory to a store, durably. Calling it again with the same identity changes nothing.
     /// </summary>
     /// <exception cref="IdentityMismatchException">The directory already belongs to another store.</exception>
-    public void SetIdent(StoreIdent ident)
+    public void SetIdent(StoreIdent ident, KeyspaceIdWidth width = KeyspaceIdWidth.Narrow)
     {
         if (ident.ClusterId == 0 || ident.StoreId == 0)
             throw new ArgumentException(
@@ -191,7 +190,7 @@ public sealed class StoreEngines : IDisposable
             }
             // Write the copies in the engines first: once the identity file names a store, both engines must agree with
             // it.
-            var identity = new StoreIdentity(_identity) { Ident = ident.Clone() };
+            var identity = new StoreIdentity(_identity) { Ident = ident.Clone(), KeyspaceIdWidth = width };
             Data.WriteIdentity(identity);
             Journal.WriteIdentity(identity);
             _directory.WriteIdentity(identity);
@@ -225,6 +224,22 @@ public sealed class StoreEngines : IDisposable
             // Only the identity file contains the kind of keys. The copies in the engines only say which store owns
             // them.
             var identity = new StoreIdentity(_identity) { KeyKind = kind };
+            _directory.WriteIdentity(identity);
+            _identity = identity;
+        }
+    }
+
+    /// <summary>The keys of keyspaces, as far as the store knows. Never blocks.</summary>
+    public KeyspaceKeys Keyspaces => new(_identity.KeyspaceIdWidth);
+
+    /// <summary>Stores the width that PD has decided, unless the store knows one; durable on return.</summary>
+    public void DecideKeyspaceIds(KeyspaceIdWidth width)
+    {
+        lock (_identityGate)
+        {
+            if (_identity.KeyspaceIdWidth != KeyspaceIdWidth.Undecided)
+                return;
+            var identity = new StoreIdentity(_identity) { KeyspaceIdWidth = width };
             _directory.WriteIdentity(identity);
             _identity = identity;
         }
@@ -399,12 +414,18 @@ public sealed class StoreEngines : IDisposable
         }
     }
 
-    // Earlier formats gave all keys that begin with 'r' or 'x' to keyspaces. Transactions without a keyspace would take
-    // the rows of the higher ids for their own.
-    private void CheckKeyspaceIds()
+    // Earlier formats allowed wide ids. If this store has no key with one, another store may. The result is written
+    // together with the new format version.
+    private void FindKeyspaceIdWidth()
+    {
+        var width = HasWideKeyspaceIds() ? KeyspaceIdWidth.Wide : KeyspaceIdWidth.Undecided;
+        _identity = new StoreIdentity(_identity) { KeyspaceIdWidth = width };
+    }
+
+    private bool HasWideKeyspaceIds()
     {
         using var snapshot = Data.NewSnapshot();
-        foreach (var start in new[] { KeyspaceKeys.Raw.End, KeyspaceKeys.Transactional.End })
+        foreach (var start in new[] { KeyspaceKeys.Narrow.Raw.End, KeyspaceKeys.Narrow.Transactional.End })
         {
             var nextLetter = KeyRanges.EndOfPrefix(start.Span[..1]);
             foreach (var family in ColumnFamilies.OfData)
@@ -412,9 +433,11 @@ public sealed class StoreEngines : IDisposable
                 using var cursor = snapshot.OpenCursor(family, start.Span, nextLetter, fillCache: false);
                 cursor.SeekToFirst();
                 if (cursor.Valid)
-                    throw new HighKeyspaceException(Directory, Memcomparable.FirstBytes(cursor.Key));
+                    return true;
             }
         }
+
+        return false;
     }
 
     private static string Describe(StoreIdent ident) =>

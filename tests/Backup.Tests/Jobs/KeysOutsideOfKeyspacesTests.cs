@@ -87,6 +87,32 @@ public sealed class KeysOutsideOfKeyspacesTests : BackupTestBase
     }
 
     [Fact]
+    [Trait("Tier", "Full")]
+    public async Task Cluster_with_wide_ids_restores_their_rows_but_no_keys_that_it_reserves()
+    {
+        await WriteEarlierBackupAsync("earlier", "r\u0001\0\0k", "x\u00ff\0\0k");
+        await using var narrow = await PlaygroundProcess.StartAsync(OneStore);
+        await PutAllAsync(narrow.Client, "harmless", ["a", "t", "z"]);
+        await narrow.RunAsync(0, "backup", "create", $"{Location}", "--name", "harmless");
+        await PutAllAsync(narrow.Client, "reserved");
+        await narrow.RunAsync(0, "backup", "create", $"{Location}", "--name", "reserved");
+        await using var wide = await PlaygroundProcess.StartAsync($"{OneStore} --set tikv.pd.wide-keyspace-ids=on");
+
+        Assert.Contains(
+            "wide-keyspace-ids = off",
+            (await wide.RunAsync(1, "restore", $"{Location}", "reserved")).Error
+        );
+        await wide.RunAsync(0, "restore", $"{Location}", "harmless");
+        await wide.RunAsync(0, "restore", $"{Location}", "earlier");
+
+        await wide.RunAsync(0, "backup", "compare", $"{Location}", "earlier");
+        Assert.Equal(LongValue("harmless"), await GetAsync(wide.Client, "t"));
+        Assert.Equal(5, (await wide.Client.Backups.CreateAsync(Location, new() { Name = "wide" })).Keys);
+        await using var empty = await PlaygroundProcess.StartAsync(OneStore);
+        Assert.Contains("wide-keyspace-ids = on", (await empty.RunAsync(1, "restore", $"{Location}", "wide")).Error);
+    }
+
+    [Fact]
     public async Task Log_is_replayed_on_a_backup_of_an_earlier_build_that_has_no_part_for_its_keys()
     {
         var saved = new Content([], new Dictionary<string, string>(), [], [EmptySection("s", "x")]);
@@ -142,9 +168,9 @@ public sealed class KeysOutsideOfKeyspacesTests : BackupTestBase
     /// <summary>Returns a value for the family default, which ends like a raw value that expired in 1970.</summary>
     private static string LongValue(string text) => text.PadRight(300, '.') + "\0\0\0\0\0\0\0\u0005\u0001";
 
-    private static async Task PutAllAsync(TikvClient client, string text)
+    private static async Task PutAllAsync(TikvClient client, string text, string[]? keys = null)
     {
-        foreach (var key in _keys.Select(Bytes))
+        foreach (var key in (keys ?? _keys).Select(Bytes))
         {
             var startTs = await client.Admin.GetTimestampAsync();
             var prewrite = new PrewriteRequest

@@ -17,7 +17,9 @@ public class RawKeySpaceTests
         Assert.Equal("72000203616263", Hex(space.ToRequestKey("abc"u8)));
         Assert.Equal("72000203", Hex(space.ToRequestStart([])));
         Assert.Equal("72000204", Hex(space.ToRequestEnd([])));
-        Assert.Equal("7201", Hex(new RawKeySpace(APIVersion.V2, new KeyspaceId(KeyspaceId.MaxValue)).ToRequestEnd([])));
+        Assert.Equal("7201", Hex(new RawKeySpace(APIVersion.V2, new KeyspaceId(65_535)).ToRequestEnd([])));
+        Assert.Equal("72010001", Hex(new RawKeySpace(APIVersion.V2, new KeyspaceId(65_536)).ToRequestEnd([])));
+        Assert.Equal("73", Hex(new RawKeySpace(APIVersion.V2, new KeyspaceId(KeyspaceId.MaxValue)).ToRequestEnd([])));
     }
 
     [Fact]

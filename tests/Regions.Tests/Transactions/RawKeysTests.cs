@@ -14,14 +14,23 @@ public sealed class RawKeysTests
     [InlineData(APIVersion.V2)]
     public void Range_bound_may_be_the_successor_of_a_key_of_maximum_length(APIVersion mode)
     {
-        Assert.Null(RawKeys.CheckKey(Key(mode, RequestLimits.MaxKeyBytes), mode));
-        Assert.Contains("max key size exceeded", RawKeys.CheckKey(Key(mode, RequestLimits.MaxKeyBytes + 1), mode));
+        Assert.Null(new RawKeys(mode, default).CheckKey(Key(mode, RequestLimits.MaxKeyBytes)));
+        Assert.Contains(
+            "max key size exceeded",
+            new RawKeys(mode, default).CheckKey(Key(mode, RequestLimits.MaxKeyBytes + 1))
+        );
         Assert.Null(
-            RawKeys.CheckRange(Key(mode, RequestLimits.MaxKeyBytes + 1), Key(mode, RequestLimits.MaxKeyBytes + 1), mode)
+            new RawKeys(mode, default).CheckRange(
+                Key(mode, RequestLimits.MaxKeyBytes + 1),
+                Key(mode, RequestLimits.MaxKeyBytes + 1)
+            )
         );
         Assert.Contains(
             "max key size exceeded",
-            RawKeys.CheckRange(Key(mode, RequestLimits.MaxKeyBytes + 2), Key(mode, RequestLimits.MaxKeyBytes + 2), mode)
+            new RawKeys(mode, default).CheckRange(
+                Key(mode, RequestLimits.MaxKeyBytes + 2),
+                Key(mode, RequestLimits.MaxKeyBytes + 2)
+            )
         );
     }
 

@@ -1,5 +1,6 @@
 using TiKvActors.Actors.Routing;
 using TiKvActors.Protocol;
+using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Metapb;
 using TiKvActors.Regions;
@@ -45,6 +46,8 @@ internal sealed class SimFeeds : IFeedHost
     public ulong ClusterId => StoreCluster.ClusterId;
 
     public APIVersion Mode => APIVersion.V2;
+
+    public KeyspaceKeys Keyspaces => KeyspaceKeys.Narrow;
 
     public KeyKind KeyKind => KeyKind.Unknown;
 

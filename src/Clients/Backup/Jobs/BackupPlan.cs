@@ -3,7 +3,6 @@ using TiKvActors.Backup.Cluster;
 using TiKvActors.Backup.Format;
 using TiKvActors.Client;
 using TiKvActors.Protocol;
-using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
 
 namespace TiKvActors.Backup.Jobs;
@@ -106,8 +105,8 @@ internal static class BackupPlan
     /// </summary>
     private static IEnumerable<RowRange> OutsideOfKeyspaces(BulkClient cluster, SavedKeyspace last)
     {
-        var raw = KeyspaceKeys.Raw;
-        var transactional = KeyspaceKeys.Transactional;
+        var raw = cluster.Keyspaces.Raw;
+        var transactional = cluster.Keyspaces.Transactional;
         RowRange[] ranges =
         [
             Outside(KeyKind.Transactional, ByteString.Empty, raw.Start),

@@ -83,12 +83,9 @@ internal sealed class RestoreJob
     {
         var content = manifest.Content!;
         var job = new RestoreJob(cluster, files, options, manifest, content);
-        for (var i = 0; i < job._sections.Count; i++)
-        {
-            if (HighKeyspaces.AreIn(content, job._sections[i]))
-                job._sections[i] = await HighKeyspaces.CutOffAsync(job._sections[i], files, cancellation);
-        }
-
+        var sections = await KeyspaceSections.FitAsync(content, job._sections, cluster.Keyspaces, files, cancellation);
+        job._sections.Clear();
+        job._sections.AddRange(sections);
         foreach (
             var keyspace in content.Keyspaces.Count == 0 ? [] : await cluster.Admin.Keyspaces.ListAsync(cancellation)
         )
@@ -281,7 +278,6 @@ internal sealed class RestoreJob
         var start = RegionKeys.ToTxnKey(rule.StartKey);
         var end = RegionKeys.ToTxnKey(rule.EndKey);
         var home = SelectedKeyspaces()
-            .Where(k => k.Id <= KeyspaceId.MaxValue)
             .SelectMany(k =>
                 new[] { KeyKind.Raw, KeyKind.Transactional }.Select(kind =>
                     RowRange.Of(_cluster.KeysOf(kind, k.Id), k.Name)

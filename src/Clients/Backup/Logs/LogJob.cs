@@ -7,7 +7,6 @@ using TiKvActors.Backup.Jobs;
 using TiKvActors.Client;
 using TiKvActors.Client.Watches;
 using TiKvActors.Protocol;
-using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
 
 namespace TiKvActors.Backup.Logs;
@@ -119,7 +118,7 @@ internal sealed class LogJob(
             space,
             none,
             cluster.ApiVersion == APIVersion.V2
-                ? [(none, KeyspaceKeys.Raw.Start), (KeyspaceKeys.Raw.End, none)]
+                ? [(none, cluster.Keyspaces.Raw.Start), (cluster.Keyspaces.Raw.End, none)]
                 : [(none, none)]
         );
     }

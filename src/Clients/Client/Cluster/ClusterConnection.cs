@@ -50,6 +50,9 @@ internal sealed class ClusterConnection : IAsyncDisposable
     /// </summary>
     public KeyKind KeyKind => Cluster.KeyKind;
 
+    /// <summary>The keys of keyspaces, as far as the client knows. See <see cref="LearnKeyKindAsync"/>.</summary>
+    public KeyspaceKeys Keyspaces => Cluster.Keyspaces;
+
     /// <summary>Routes requests for raw keys.</summary>
     public RegionRouter Router => Cluster.Router;
 
@@ -115,16 +118,20 @@ internal sealed class ClusterConnection : IAsyncDisposable
 
     /// <summary>
     /// Asks PD whether a cluster of API mode v1 holds raw or transactional keys, unless the client already knows. The
-    /// cluster's first write decides that permanently.
+    /// cluster's first write decides that permanently. Does the same for the width of keyspace ids in mode v2.
     /// </summary>
     /// <exception cref="ConnectionFailedException">No endpoint answered in time.</exception>
     public async Task LearnKeyKindAsync(Call call)
     {
         await ConnectAsync(call).ConfigureAwait(false);
-        if (KeyKind != KeyKind.Unknown || Keys.ApiVersion == APIVersion.V2)
+        var isKnown =
+            Keys.ApiVersion == APIVersion.V2
+                ? Keyspaces.Width != KeyspaceIdWidth.Undecided
+                : KeyKind != KeyKind.Unknown;
+        if (isKnown)
             return;
         var identity = await Pd.ConnectAsync(call).ConfigureAwait(false);
-        _parts = Cluster with { KeyKind = identity.KeyKind };
+        _parts = Cluster with { KeyKind = identity.KeyKind, Keyspaces = new KeyspaceKeys(identity.KeyspaceIdWidth) };
     }
 
     public Call Start(Operation operation, CallKind kind, CancellationToken cancellation) =>
@@ -206,6 +213,7 @@ internal sealed class ClusterConnection : IAsyncDisposable
             keys,
             txnKeys,
             identity.KeyKind,
+            new KeyspaceKeys(identity.KeyspaceIdWidth),
             new RegionRouter(keys, Pd, _transport, Environment),
             new RegionRouter(txnKeys, Pd, _transport, Environment)
         );
@@ -260,6 +268,7 @@ internal sealed class ClusterConnection : IAsyncDisposable
         RawKeySpace Keys,
         TxnKeySpace TxnKeys,
         KeyKind KeyKind,
+        KeyspaceKeys Keyspaces,
         RegionRouter Router,
         RegionRouter TxnRouter
     );

@@ -1,6 +1,5 @@
 using System.Collections.Concurrent;
 using Google.Protobuf;
-using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Routing;
 
@@ -144,9 +143,9 @@ internal sealed class LockResolver
         public Exception ToException(KeyError error) => KeyErrors.ToException(error, call, cluster.Keys);
 
         /// <summary>A backup also meets the locks of clients that use API V1 in a cluster of mode v2.</summary>
-        private static IRegionRequest InModeOf(ByteString key, IRegionRequest request)
+        private IRegionRequest InModeOf(ByteString key, IRegionRequest request)
         {
-            if (!KeyspaceKeys.Contains(key.Span))
+            if (!cluster.Keyspaces.Contains(key.Span))
                 request.Context ??= new Context { ApiVersion = APIVersion.V1 };
             return request;
         }

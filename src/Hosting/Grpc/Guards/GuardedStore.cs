@@ -1,6 +1,7 @@
 using Akka.Actor;
 using Google.Protobuf;
 using TiKvActors.Actors.Nodes;
+using TiKvActors.Protocol.Keys;
 using TiKvActors.Regions.Access;
 
 namespace TiKvActors.Hosting.Grpc.Guards;
@@ -9,6 +10,8 @@ namespace TiKvActors.Hosting.Grpc.Guards;
 internal sealed class GuardedStore(Func<ActorSystem> system) : IGuardedStore
 {
     public long? PdTime => Tikv.Get(system()).PdTime;
+
+    public KeyspaceKeys Keyspaces => Tikv.Get(system()).Keyspaces;
 
     public Protocol.Metapb.Region? FindRegion(ulong regionId) => Tikv.Get(system()).FindRegion(regionId);
 

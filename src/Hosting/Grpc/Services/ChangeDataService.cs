@@ -4,6 +4,7 @@ using Grpc.Core;
 using TiKvActors.Actors.Stores;
 using TiKvActors.Hosting.Grpc.Guards;
 using TiKvActors.Protocol.Cdcpb;
+using TiKvActors.Protocol.Keys;
 using TiKvActors.Regions.Access;
 using TiKvActors.Regions.Feeds;
 
@@ -17,7 +18,7 @@ internal sealed class ChangeDataService(NodeActors actors) : ChangeData.ChangeDa
         IServerStreamWriter<ChangeDataEvent> responseStream,
         ServerCallContext context
     ) =>
-        new Connection(actors.Feeds, StreamPermit.Of(context)).RunAsync(
+        new Connection(actors.Feeds, StreamPermit.Of(context), actors.Keyspaces).RunAsync(
             requestStream,
             responseStream,
             context.CancellationToken
@@ -38,7 +39,7 @@ internal sealed class ChangeDataService(NodeActors actors) : ChangeData.ChangeDa
             : EventFeed(requestStream, responseStream, context);
     }
 
-    private sealed class Connection(IActorRef feeds, StreamPermit? permit) : IFeedClient
+    private sealed class Connection(IActorRef feeds, StreamPermit? permit, KeyspaceKeys keyspaces) : IFeedClient
     {
         private const int MaxWaitingRequests = 64;
 
@@ -100,7 +101,8 @@ internal sealed class ChangeDataService(NodeActors actors) : ChangeData.ChangeDa
         private string? Authorize(ChangeDataRequest request) =>
             request is { WindowUpdate: null, Deregister: null, NotifyTxnStatus: null }
                 ? permit?.Require(rules =>
-                    KeyspaceFinder.OfRegionKeys(request.StartKey, request.EndKey, rules.HasKeyspaces) is { } keyspace
+                    KeyspaceFinder.OfRegionKeys(request.StartKey, request.EndKey, rules.HasKeyspaces, keyspaces)
+                        is { } keyspace
                         ? new Permission(Level.Read, keyspace)
                         : new Permission(Level.Admin)
                 )

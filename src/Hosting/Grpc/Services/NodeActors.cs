@@ -2,6 +2,7 @@ using Akka.Actor;
 using Grpc.Core;
 using TiKvActors.Actors.Nodes;
 using TiKvActors.Protocol.Errors;
+using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Pdpb;
 
@@ -34,6 +35,8 @@ internal sealed class NodeActors(Func<ActorSystem> system)
     /// <summary><c>/user/tikv/store/feeds</c>.</summary>
     /// <exception cref="RpcException">UNAVAILABLE: the store is closed.</exception>
     public IActorRef Feeds => OfStore(Node.Feeds);
+
+    public KeyspaceKeys Keyspaces => Node.Keyspaces;
 
     /// <summary>Returns the gateway for a request, so that those for one region can travel on together.</summary>
     /// <exception cref="RpcException">UNAVAILABLE: the store is closed.</exception>

@@ -35,9 +35,15 @@ internal sealed class FindDuplicates(DuplicateDetectRequest request, TimeSpan de
 
     public override bool IsBackground => true;
 
-    public static string? Check(DuplicateDetectRequest request, APIVersion mode) =>
+    public static string? Check(DuplicateDetectRequest request, APIVersion mode, KeyspaceKeys keyspaces) =>
         BulkKeys.CheckKind(KeyKind.Transactional, mode)
-        ?? BulkKeys.CheckRange(new() { Kind = KeyKind.Transactional }, request.StartKey, request.EndKey, mode);
+        ?? BulkKeys.CheckRange(
+            new() { Kind = KeyKind.Transactional },
+            request.StartKey,
+            request.EndKey,
+            mode,
+            keyspaces
+        );
 
     public override Error? CheckKeys(Region region) => CheckKey(region, _start);
 

@@ -4,6 +4,7 @@ using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Rows;
 using TiKvActors.Regions.Transactions.Raw;
+using TiKvActors.Regions.Transactions.Reads;
 using TiKvActors.Storage;
 using TiKvActors.Storage.Mvcc;
 using TiKvActors.Storage.Raw;
@@ -16,7 +17,7 @@ namespace TiKvActors.Regions.Transactions.Bulk;
 /// </summary>
 internal sealed class ImportEncoder(
     ImportRowsRequest request,
-    APIVersion mode,
+    RequestScope scope,
     Action<ColumnFamily, ReadOnlySpan<byte>, ReadOnlySpan<byte>> put
 )
 {
@@ -29,14 +30,14 @@ internal sealed class ImportEncoder(
         byte[] key = [.. request.Space.Prefix.Span, .. row.Key];
         if (CheckRow(key, row, request.Kind) is { } refusal)
             throw new InvalidDataException(refusal);
-        return BulkKeys.IsEncoded(request.Kind, mode) ? Memcomparable.Encode(key) : key;
+        return BulkKeys.IsEncoded(request.Kind, scope.Mode) ? Memcomparable.Encode(key) : key;
     }
 
     public void Put(byte[] regionKey, PackedRow row)
     {
         if (request.Kind == KeyKind.Raw)
         {
-            put(_rawFamily, regionKey, RawValue.Encode(mode, row.Value, RawValue.ExpiryAt(row.LivesUntil)));
+            put(_rawFamily, regionKey, RawValue.Encode(scope.Mode, row.Value, RawValue.ExpiryAt(row.LivesUntil)));
             return;
         }
 
@@ -54,13 +55,19 @@ internal sealed class ImportEncoder(
 
     private string? CheckRow(ReadOnlySpan<byte> key, PackedRow row, KeyKind kind)
     {
-        var hasKeyspace = mode == APIVersion.V2 && KeyspaceKeys.Contains(key);
+        var hasKeyspace = scope.Mode == APIVersion.V2 && scope.Keyspaces.Contains(key);
         var userKey = hasKeyspace ? key[Math.Min(KeyspaceKeys.PrefixBytes, key.Length)..] : key;
         if (RequestLimits.CheckEntry(userKey, row.Value.Length) is { } refusal)
             return refusal;
-        if (mode == APIVersion.V2 && KeyspaceKeys.IsRaw(key) != (kind == KeyKind.Raw))
+        if (scope.Mode == APIVersion.V2 && scope.Keyspaces.IsRaw(key) != (kind == KeyKind.Raw))
             return $"invalid key mode: key {KeyText.Brief(key)} is not of the request's kind";
-        return row.LivesUntil != 0 && (kind == KeyKind.Transactional || mode == APIVersion.V1)
+        if (
+            scope.Mode == APIVersion.V2
+            && !hasKeyspace
+            && TxnKeys.CheckUnreserved(key, scope.Keyspaces) is { } reserved
+        )
+            return reserved;
+        return row.LivesUntil != 0 && (kind == KeyKind.Transactional || scope.Mode == APIVersion.V1)
             ? $"key {KeyText.Brief(key)} cannot expire: only raw keys in the API modes v1ttl and v2 can"
             : null;
     }

@@ -60,7 +60,7 @@ internal sealed class ImportRows(ImportRowsRequest request, TimeSpan deadline, R
         if (request.Upload is not null)
             return (new UploadRows(request, deadline, scope), null);
         var import = new ImportRows(request, deadline, scope);
-        var encoder = new ImportEncoder(request, scope.Mode, import.Put);
+        var encoder = new ImportEncoder(request, scope, import.Put);
         try
         {
             foreach (var row in PackedRow.All(request.Rows.Span))

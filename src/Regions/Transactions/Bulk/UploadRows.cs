@@ -21,7 +21,7 @@ internal sealed class UploadRows(ImportRowsRequest request, TimeSpan deadline, R
         // An applier has to see each row of column family lock.
         if ((request.Rows.IsEmpty && !onlyEnds) || RawKeys.Family(request.Space.Cf) != ColumnFamily.Default)
             throw new InvalidDataException("each part of an upload needs rows, and only of column family default");
-        var encoder = new ImportEncoder(request, scope.Mode, files.Put);
+        var encoder = new ImportEncoder(request, scope, files.Put);
         foreach (var row in PackedRow.All(request.Rows.Span))
         {
             var key = encoder.RegionKeyOf(row);

@@ -10,11 +10,13 @@ namespace TiKvActors.Regions.Transactions.Raw;
 /// Checks raw requests before they go to a region: API mode, keys, sizes and TTL. Each check returns null if the
 /// request is valid. Otherwise it returns a sentence that names the input and the limit.
 /// </summary>
-internal static class RawKeys
+internal readonly struct RawKeys(APIVersion mode, KeyspaceKeys keyspaces)
 {
     // The maximum length of a range bound, without its prefix. It is one byte longer than a key, because a scan
     // continues from the successor of the last key that it found.
     private const int MaxBoundBytes = RequestLimits.MaxKeyBytes + 1;
+
+    public APIVersion Mode => mode;
 
     /// <param name="context">The context of the request. Null: the request uses the cluster's API mode.</param>
     public static string? CheckMode(Context? context, APIVersion cluster)
@@ -41,27 +43,25 @@ internal static class RawKeys
             };
     }
 
-    public static string? CheckKey(ByteString key, APIVersion mode) =>
-        CheckPrefix(key, mode) ?? RequestLimits.CheckKey(UserKey(key, mode));
+    public string? CheckKey(ByteString key) => CheckPrefix(key) ?? RequestLimits.CheckKey(UserKey(key));
 
     /// <summary>A get may ask for the empty key, which never exists. client-java does so at each start.</summary>
-    public static string? CheckKeyOfGet(ByteString key, APIVersion mode) =>
-        CheckPrefix(key, mode) ?? (UserKey(key, mode).IsEmpty ? null : CheckKey(key, mode));
+    public string? CheckKeyOfGet(ByteString key) => CheckPrefix(key) ?? (UserKey(key).IsEmpty ? null : CheckKey(key));
 
-    public static string? CheckEntry(ByteString key, long valueBytes, APIVersion mode) =>
-        CheckPrefix(key, mode) ?? RequestLimits.CheckEntry(UserKey(key, mode), valueBytes);
+    public string? CheckEntry(ByteString key, long valueBytes) =>
+        CheckPrefix(key) ?? RequestLimits.CheckEntry(UserKey(key), valueBytes);
 
     /// <summary>
     /// Checks the range [start, end). In V1, an empty end means no limit. In V2, both bounds must belong to the same
     /// keyspace, or the end is where the next keyspace begins. Beyond that are the keys of other keyspaces, and
     /// transactional data, which has another format.
     /// </summary>
-    public static string? CheckRange(ByteString start, ByteString end, APIVersion mode)
+    public string? CheckRange(ByteString start, ByteString end)
     {
         if (mode == APIVersion.V2 && CheckBounds(start, end) is { } outside)
             return outside;
-        return CheckBound(start, mode)
-            ?? CheckBound(end, mode)
+        return CheckBound(start)
+            ?? CheckBound(end)
             ?? (
                 end.IsEmpty || KeyRanges.Compare(start, end) <= 0
                     ? null
@@ -69,24 +69,23 @@ internal static class RawKeys
             );
     }
 
-    private static string? CheckBounds(ByteString start, ByteString end)
+    private string? CheckBounds(ByteString start, ByteString end)
     {
         if (start.IsEmpty || end.IsEmpty)
             return $"the range from {KeyText.Brief(start.Span)} to {KeyText.Brief(end.Span)} lacks a bound: "
                 + "in API mode v2 both bounds must begin with 'r' and the keyspace's three bytes";
-        if (CheckPrefix(start, APIVersion.V2) is { } refusal)
+        if (CheckPrefix(start) is { } refusal)
             return refusal;
-        var keyspace = new RawKeySpace(APIVersion.V2, KeyspaceId.Of(start.Span)!.Value);
-        if (keyspace.Contains(end) || end.Equals(keyspace.ToRequestEnd([])) || KeyRanges.Compare(start, end) > 0)
+        if (end.Span.SequenceCompareTo(keyspaces.EndOf(start.Span)) <= 0)
             return null;
         return $"the range from {KeyText.Brief(start.Span)} to {KeyText.Brief(end.Span)} extends beyond keyspace "
-            + $"{keyspace.Keyspace}: in API mode v2 a range must not end after the start of the next keyspace";
+            + $"{keyspaces.IdOf(start.Span)}: in API mode v2 a range must not end after the start of the next keyspace";
     }
 
-    private static string? CheckBound(ByteString key, APIVersion mode) =>
+    private string? CheckBound(ByteString key) =>
         key.Length <= MaxBoundBytes + (mode == APIVersion.V2 ? KeyspaceKeys.PrefixBytes : 0)
             ? null
-            : RequestLimits.CheckKey(UserKey(key, mode));
+            : RequestLimits.CheckKey(UserKey(key));
 
     /// <summary>
     /// Checks the column family. In API mode v2, raw and transactional data share the store, and transactions own the
@@ -109,7 +108,7 @@ internal static class RawKeys
             : throw new ArgumentException($"unknown column family \"{cf}\"", nameof(cf));
 
     /// <param name="ttlSeconds">The time to live; 0 if the key does not expire.</param>
-    public static string? CheckTtl(ulong ttlSeconds, APIVersion mode)
+    public string? CheckTtl(ulong ttlSeconds)
     {
         if (ttlSeconds == 0)
             return null;
@@ -118,13 +117,13 @@ internal static class RawKeys
         return RequestLimits.CheckTtl(ttlSeconds > long.MaxValue ? long.MaxValue : (long)ttlSeconds);
     }
 
-    private static string? CheckPrefix(ByteString key, APIVersion mode) =>
-        mode != APIVersion.V2 || KeyspaceKeys.HasPrefix(key.Span, RawKeySpace.RawPrefix)
+    private string? CheckPrefix(ByteString key) =>
+        mode != APIVersion.V2 || keyspaces.HasPrefix(key.Span, RawKeySpace.RawPrefix)
             ? null
             : $"invalid key mode: key {KeyText.Brief(key.Span)} does not begin with 'r' and the keyspace's three "
-                + $"bytes, as raw keys of API mode v2 do (the highest id is {KeyspaceId.MaxValue})";
+                + $"bytes, as raw keys of API mode v2 do (the highest id is {keyspaces.MaxId})";
 
-    private static ReadOnlySpan<byte> UserKey(ByteString key, APIVersion mode) =>
+    private ReadOnlySpan<byte> UserKey(ByteString key) =>
         mode == APIVersion.V2 ? key.Span[KeyspaceKeys.PrefixBytes..] : key.Span;
 
     private static string Name(APIVersion version) => version.ToString().ToLowerInvariant();

@@ -43,7 +43,7 @@ internal sealed class MvccGetByStartTs(MvccGetByStartTsRequest request, TimeSpan
 
     private readonly IReadOnlyList<(ByteString Start, ByteString End)> _parts = new TxnKeys(
         request.Context,
-        scope.Mode
+        scope
     ).PartsOf(ByteString.Empty, ByteString.Empty);
 
     public override bool IsScan => true;
