@@ -1,6 +1,5 @@
 using TiKvActors.Placement.SafePoints;
 using TiKvActors.Placement.Tables;
-using TiKvActors.Protocol;
 using TiKvActors.Protocol.Kvrpcpb;
 
 namespace TiKvActors.Placement;

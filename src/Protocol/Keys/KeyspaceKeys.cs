@@ -1,4 +1,5 @@
 using Google.Protobuf;
+using TiKvActors.Protocol.Kvrpcpb;
 
 namespace TiKvActors.Protocol.Keys;
 

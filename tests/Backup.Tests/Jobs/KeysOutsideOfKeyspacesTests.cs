@@ -93,9 +93,9 @@ public sealed class KeysOutsideOfKeyspacesTests : BackupTestBase
         await WriteEarlierBackupAsync("earlier", "r\u0001\0\0k", "x\u00ff\0\0k");
         await using var narrow = await PlaygroundProcess.StartAsync(OneStore);
         await PutAllAsync(narrow.Client, "harmless", ["a", "t", "z"]);
-        await narrow.RunAsync(0, "backup", "create", $"{Location}", "--name", "harmless");
+        await narrow.Client.Backups.CreateAsync(Location, new() { Name = "harmless" });
         await PutAllAsync(narrow.Client, "reserved");
-        await narrow.RunAsync(0, "backup", "create", $"{Location}", "--name", "reserved");
+        await narrow.Client.Backups.CreateAsync(Location, new() { Name = "reserved" });
         await using var wide = await PlaygroundProcess.StartAsync($"{OneStore} --set tikv.pd.wide-keyspace-ids=on");
 
         Assert.Contains(

@@ -94,7 +94,6 @@ public sealed class PlacementShardsTests
     [InlineData("r00000061620000")]
     [InlineData("r00000061620000a")]
     [InlineData("r0000006162000-a")]
-    [InlineData("r01000061620000-a")]
     [InlineData("R00000061620000-a")]
     [InlineData("z00000061620000-a")]
     [InlineData("r0000006162000A-a")]

@@ -1,5 +1,6 @@
 using System.Text;
 using TiKvActors.Protocol.Keys;
+using TiKvActors.Protocol.Kvrpcpb;
 
 namespace TiKvActors.Protocol.Tests.Keys;
 
