@@ -51,7 +51,7 @@ public class RequestBuilderTests
         Action[] calls =
         [
             () => _ = new RawRequests(7, APIVersion.V1),
-            () => _ = new RawRequests(1 << 16),
+            () => _ = new RawRequests(1 << 24),
             () => _ = new RawRequests(0, APIVersion.V3),
             () => raw.Get(""),
             () => raw.Get((string)null!),
