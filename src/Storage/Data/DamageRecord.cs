@@ -48,7 +48,8 @@ internal sealed partial class DamageRecord
     public bool IsAboutTable(RocksDbException error) =>
         error.Message.StartsWith("Corruption", StringComparison.Ordinal)
         && TableName().Match(error.Message) is { Success: true } table
-        && error.Message.Contains(Path.Combine(_directory, table.Value), StringComparison.Ordinal);
+        // RocksDB joins paths with a slash, on Windows, too.
+        && error.Message.Contains($"{_directory}/{table.Value}", StringComparison.Ordinal);
 
     /// <summary>Records the damage, unless some is known already. Blocks on the disk.</summary>
     /// <param name="stopCompactions">Called for the first damage.</param>
