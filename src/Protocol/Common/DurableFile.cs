@@ -66,7 +66,7 @@ public static partial class DurableFile
         if (descriptor < 0)
             throw new IOException($"cannot open directory {path}: {Marshal.GetLastPInvokeErrorMessage()}");
         using var handle = new SafeFileHandle(descriptor, ownsHandle: true);
-        if (FSync(descriptor) != 0)
+        if (!TrySync(descriptor))
             throw new IOException($"cannot sync directory {path}: {Marshal.GetLastPInvokeErrorMessage()}");
     }
 
@@ -76,9 +76,28 @@ public static partial class DurableFile
     public static void Sync(FileStream file)
     {
         file.Flush(flushToDisk: OperatingSystem.IsWindows());
-        if (!OperatingSystem.IsWindows() && FSync((int)file.SafeFileHandle.DangerousGetHandle()) != 0)
+        if (!OperatingSystem.IsWindows() && !TrySync((int)file.SafeFileHandle.DangerousGetHandle()))
             throw new IOException($"cannot sync {file.Name}: {Marshal.GetLastPInvokeErrorMessage()}");
     }
+
+    /// <summary>On macOS, fsync leaves the data in the disk's cache. Some file systems there offer no more.</summary>
+    private static bool TrySync(int descriptor)
+    {
+        const int fullSync = 51;
+        const int ioError = 5;
+        if (OperatingSystem.IsMacOS())
+        {
+            if (Control(descriptor, fullSync) != -1)
+                return true;
+            if (Marshal.GetLastPInvokeError() == ioError)
+                return false;
+        }
+
+        return FSync(descriptor) == 0;
+    }
+
+    [LibraryImport("libc", EntryPoint = "fcntl", SetLastError = true)]
+    private static partial int Control(int descriptor, int command);
 
     [LibraryImport("libc", EntryPoint = "open", SetLastError = true, StringMarshalling = StringMarshalling.Utf8)]
     private static partial int Open(string path, int flags);
