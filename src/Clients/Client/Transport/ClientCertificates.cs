@@ -3,6 +3,7 @@ using System.Net.Security;
 using System.Security.Authentication;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
+using TiKvActors.Protocol.Common;
 
 namespace TiKvActors.Client.Transport;
 
@@ -101,9 +102,7 @@ internal sealed class ClientCertificates : IDisposable
         var texts = (Certificate: File.ReadAllText(_files.CertificateFile), Key: File.ReadAllText(_files.KeyFile!));
         if (texts == _ownTexts)
             return;
-        using var loaded = X509Certificate2.CreateFromPem(texts.Certificate, texts.Key);
-        // Windows cannot use a key that is in memory only.
-        var own = X509CertificateLoader.LoadPkcs12(loaded.Export(X509ContentType.Pfx), null);
+        var own = PemCertificate.WithKey(texts.Certificate, texts.Key);
         // A server may know only the root, so the client sends the intermediate certificates in its file.
         var chain = new X509Certificate2Collection();
         chain.ImportFromPem(texts.Certificate);

@@ -3,6 +3,7 @@ using System.Security.Authentication;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using TiKvActors.Actors.Tls;
+using TiKvActors.Protocol.Common;
 
 namespace TiKvActors.Hosting.Grpc.Web;
 
@@ -114,7 +115,7 @@ internal sealed class TlsFiles
 
     private static NodeCertificates Load(Contents contents)
     {
-        var certificate = X509Certificate2.CreateFromPem(contents.Certificate, contents.Key);
+        var certificate = PemCertificate.WithKey(contents.Certificate, contents.Key);
         var context = SslStreamCertificateContext.Create(certificate, ChainOf(contents), offline: true);
         return new NodeCertificates(context, contents.ClientAuthority is { } pem ? ClientPolicy(pem) : null);
     }
