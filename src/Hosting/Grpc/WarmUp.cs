@@ -30,6 +30,8 @@ internal static class WarmUp
         Action<string, Exception?> report
     )
     {
+        if (!Socket.OSSupportsUnixDomainSockets)
+            return Task.CompletedTask;
         lock (_gate)
             return _warmUp ??= RunAsync(services, mode, report, _timeout);
     }
