@@ -1,6 +1,7 @@
 using System.Buffers.Binary;
 using System.Diagnostics.CodeAnalysis;
 using Google.Protobuf;
+using TiKvActors.Protocol.Common;
 using TiKvActors.Protocol.Errors;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Routing;
@@ -107,6 +108,9 @@ internal sealed class ClientEnvironment(TikvClientOptions options)
     {
         var (operation, limit, tries, (problem, text, _), replicas) = timeout;
         var message = $"{operation} did not finish within {limit} ({tries}; last: {text})";
+        // Answers then wait in this process, so whatever seems to have gone wrong in the cluster may not have.
+        if (PoolThreads.Starvation is { } starvation)
+            return new DeadlineExceededException($"{starvation}. Probably for that reason, {message}");
         return problem switch
         {
             Problem.Tls => new ConnectionFailedException(message),

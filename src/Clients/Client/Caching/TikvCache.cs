@@ -1,5 +1,6 @@
 using System.Buffers;
 using Microsoft.Extensions.Caching.Distributed;
+using TiKvActors.Protocol.Common;
 
 namespace TiKvActors.Client.Caching;
 
@@ -83,28 +84,25 @@ public sealed class TikvCache : IBufferDistributedCache
     public Task RemoveAsync(string key, CancellationToken token = default) =>
         AwaitWriteAsync(_raw.DeleteAsync(RawKey(key), token), token);
 
-#pragma warning disable VSTHRD002 // The interface has blocking calls. No await here returns to the caller's synchronization context.
     /// <inheritdoc/>
-    public byte[]? Get(string key) => GetAsync(key).GetAwaiter().GetResult();
+    public byte[]? Get(string key) => Blocking.Wait(GetAsync(key));
 
     /// <inheritdoc/>
-    public bool TryGet(string key, IBufferWriter<byte> destination) =>
-        TryGetAsync(key, destination).AsTask().GetAwaiter().GetResult();
+    public bool TryGet(string key, IBufferWriter<byte> destination) => Blocking.Wait(TryGetAsync(key, destination));
 
     /// <inheritdoc/>
     public void Set(string key, byte[] value, DistributedCacheEntryOptions options) =>
-        SetAsync(key, value, options).GetAwaiter().GetResult();
+        Blocking.Wait(SetAsync(key, value, options));
 
     /// <inheritdoc/>
     public void Set(string key, ReadOnlySequence<byte> value, DistributedCacheEntryOptions options) =>
-        SetAsync(key, value, options).AsTask().GetAwaiter().GetResult();
+        Blocking.Wait(SetAsync(key, value, options));
 
     /// <inheritdoc/>
-    public void Refresh(string key) => RefreshAsync(key).GetAwaiter().GetResult();
+    public void Refresh(string key) => Blocking.Wait(RefreshAsync(key));
 
     /// <inheritdoc/>
-    public void Remove(string key) => RemoveAsync(key).GetAwaiter().GetResult();
-#pragma warning restore VSTHRD002
+    public void Remove(string key) => Blocking.Wait(RemoveAsync(key));
 
     /// <summary>
     /// Reports a cancelled write as the users of <see cref="IDistributedCache"/> expect it, even if it was sent.

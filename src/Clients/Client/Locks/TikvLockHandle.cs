@@ -1,5 +1,6 @@
 using Medallion.Threading;
 using TiKvActors.Protocol;
+using TiKvActors.Protocol.Common;
 
 namespace TiKvActors.Client.Locks;
 

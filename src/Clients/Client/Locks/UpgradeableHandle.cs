@@ -1,4 +1,5 @@
 using Medallion.Threading;
+using TiKvActors.Protocol.Common;
 
 namespace TiKvActors.Client.Locks;
 
