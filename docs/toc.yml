@@ -12,6 +12,7 @@
     - href: coding/dotnet.md
     - href: coding/patterns.md
     - href: coding/applications.md
+    - href: coding/instances.md
     - href: coding/watch.md
     - href: coding/persistence.md
     - href: coding/locks.md

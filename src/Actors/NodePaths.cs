@@ -12,6 +12,7 @@ public static class NodePaths
     public const string LocalKv = "/user/tikv/kv";
 
     public const string ClusterName = "cluster";
+    public const string MembersName = "members";
     public const string MonitorName = "monitor";
 
     /// <summary>

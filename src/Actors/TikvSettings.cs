@@ -128,6 +128,7 @@ public sealed partial record TikvSettings
                     Schedulers = ReadSchedulers(pd),
                     SplitBytes = ReadSplit(region).Bytes,
                     SplitRows = ReadSplit(region).Rows,
+                    MaxReplicas = (uint)pd.Count("max-replicas"),
                     KeyspaceIdWidth = pd.Switch("wide-keyspace-ids") ? KeyspaceIdWidth.Wide : KeyspaceIdWidth.Narrow,
                     SplitsKeyspaces = pd.Switch("split-keyspaces"),
                     Gc = config.Switch("gc.enabled")
@@ -159,6 +160,7 @@ public sealed partial record TikvSettings
             )
             {
                 Labels = ReadLabels(config),
+                ReplacesLost = config.Switch("store.replace-lost"),
                 SafeTsInterval = store.PositiveTime("safe-ts-interval"),
                 ElectionsPerTick = 32 * Environment.ProcessorCount,
                 ApplyGatherTime = store.TimeOrZero("apply-gather-time"),

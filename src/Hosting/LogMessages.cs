@@ -10,7 +10,10 @@ namespace TiKvActors.Hosting;
 /// </summary>
 internal static partial class LogMessages
 {
-    /// <remarks>The node's name does not resolve to its machine. Wait, or correct the name or its DNS record.</remarks>
+    /// <remarks>
+    /// The node's name does not resolve to its machine, or the node has not found its cluster. Wait, or correct the
+    /// name, its DNS record, or the nodes to join.
+    /// </remarks>
     private const string NameAwaitedText = "TKA166 Waiting to start the actor system: {Reason}";
 
     public static void NameAwaited(this ILoggingAdapter log, string reason) => log.Warning(NameAwaitedText, reason);
@@ -25,6 +28,28 @@ internal static partial class LogMessages
 
     [LoggerMessage(191, LogLevel.Warning, "TKA191 Stopping the application, because its node has left the cluster")]
     public static partial void NodeLeft(this ILogger log);
+
+    /// <remarks>Start the nodes that are missing, or let them catch up.</remarks>
+    [LoggerMessage(192, LogLevel.Warning, "TKA192 Waiting to stop until the cluster can spare this node: {Reason}")]
+    public static partial void StopAwaited(this ILogger log, string reason);
+
+    /// <remarks>
+    /// Normal if all nodes stop. Otherwise raise HostOptions.ShutdownTimeout, or stop nodes further apart.
+    /// </remarks>
+    [LoggerMessage(193, LogLevel.Warning, "TKA193 The time to wait is over, so this node stops although {Reason}")]
+    public static partial void StoppingUnsafely(this ILogger log, string reason);
+
+    /// <remarks>
+    /// Find the code that blocks, such as Task.Wait or Thread.Sleep, for example with dotnet-stack. If no threads were
+    /// added, other nodes may take this one for dead.
+    /// </remarks>
+    [LoggerMessage(
+        194,
+        LogLevel.Warning,
+        "TKA194 Thread pool starvation: the node's work has waited {WaitedMs} ms, because {BusyThreads} threads "
+            + "of .NET's pool are blocked. The node has added {AddedThreads}"
+    )]
+    public static partial void ThreadPoolStarved(this ILogger log, long waitedMs, int busyThreads, int addedThreads);
 
     public static void ShardNotWithLeader(
         this ILoggingAdapter log,

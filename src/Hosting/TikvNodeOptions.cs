@@ -22,8 +22,11 @@ public sealed record TikvNodeOptions : IBindableOptions
 {
     private const int MaxInitialStores = 3;
     private const string RolesKey = "akka.cluster.roles";
+    private const string InitialStoresKey = "tikv.pd.initial-stores";
     private const string LabelsKey = "tikv.store.labels";
     private const string SitePrefix = $"{Sites.Label}=";
+
+    internal static readonly TimeSpan MaxStopWait = TimeSpan.FromDays(1);
 
     private static readonly Lazy<Config> _known = new(() => new TikvNodeOptions().ToConfig());
 
@@ -55,6 +58,21 @@ public sealed record TikvNodeOptions : IBindableOptions
     public int? PublicPort { get; set; }
 
     /// <summary>
+    /// The <c>host:port</c> of the nodes through which this one finds its cluster, spelled as they spell themselves.
+    /// Give all nodes the same list, with at least three if there are so many. The first nodes to arrive become PD
+    /// nodes, up to <c>tikv.pd.max-replicas</c>, and a node that has lost its directory takes its own place again. If
+    /// all listed nodes are new, they found a cluster. Use this, <see cref="JoinService"/> or <see cref="Members"/>.
+    /// </summary>
+    public IReadOnlyList<string> Join { get; set; } = [];
+
+    /// <summary>
+    /// Like <see cref="Join"/>, with the nodes that Akka.Discovery finds for this service and the port name
+    /// <c>tikv</c>. Choose its method in <see cref="Settings"/>. The nodes found a cluster only if
+    /// <see cref="InitialStores"/> is set.
+    /// </summary>
+    public string? JoinService { get; set; }
+
+    /// <summary>
     /// The PD nodes as <c>id@host:port</c>, the same list on all nodes (<c>tikv.meta.members</c>). If it is empty, the
     /// list in <see cref="Settings"/> applies. If there is none either, a node with the role pd is the only PD node,
     /// with id 1.
@@ -74,7 +92,8 @@ public sealed record TikvNodeOptions : IBindableOptions
 
     /// <summary>
     /// The number of stores with which a new cluster starts. Each of them gets a replica of the first region. Null: the
-    /// number of PD nodes, but at most three.
+    /// number of PD nodes, but at most three. With <see cref="Join"/>, so many new nodes found a cluster even if the
+    /// other listed ones don't answer, provided that the one with the lowest address is among them.
     /// </summary>
     public int? InitialStores { get; set; }
 
@@ -96,6 +115,13 @@ public sealed record TikvNodeOptions : IBindableOptions
     /// (<c>tikv.grpc.advertised-host</c>).
     /// </summary>
     public string? AdvertisedHost { get; set; }
+
+    /// <summary>
+    /// The longest time for which the node of a stopping application serves on, until every region and PD keep a
+    /// majority without it. The wait always ends five seconds before the host's <c>ShutdownTimeout</c>. Null: only
+    /// that limit applies. Zero: the node stops at once.
+    /// </summary>
+    public TimeSpan? StopWait { get; set; }
 
     /// <summary>
     /// Further settings in HOCON, for example <c>tikv.resources.share = 0.25</c>. They override the defaults, and the
@@ -120,6 +146,12 @@ public sealed record TikvNodeOptions : IBindableOptions
 
     /// <summary>The configuration of a node whose options are all left as they are.</summary>
     internal static Config Defaults => _known.Value;
+
+    /// <summary>Whether the node gets its <see cref="Members"/> from a <see cref="ClusterSearch"/>.</summary>
+    internal bool SearchesCluster => Join.Count > 0 || JoinService is not null;
+
+    /// <summary>The number of initial stores that an option or a setting gives; null if none does.</summary>
+    internal int? GivenInitialStores => InitialStores ?? Given().GetValue(InitialStoresKey)?.GetInt();
 
     internal List<Func<ActorSystem, ITikvClient, Task>> ActorStarters { get; } = [];
 
@@ -205,19 +237,20 @@ public sealed record TikvNodeOptions : IBindableOptions
     /// <exception cref="FormatException"><see cref="Settings"/> is malformed, or has an unknown name.</exception>
     internal Config ToConfig()
     {
-        var role = ConfigurationFactory.FromResource(
-            $"TiKvActors.Hosting.{TikvRoles.FileOf(Roles)}",
-            typeof(TikvNodeOptions).Assembly
-        );
-        var given = Config is null ? role : Config.WithFallback(role);
-        if (!string.IsNullOrWhiteSpace(Settings))
-            given = StrictHocon.WithKnownRoots(StrictHocon.Parse(Settings, _known.Value)).WithFallback(given);
+        var given = Given();
         return ConfigurationFactory
             .ParseString(ToHocon(given))
             .WithFallback(given)
             .WithFallback(SessionSettings.Reference)
             .WithFallback(GrpcNodeSettings.Reference)
             .WithFallback(TikvSettings.Reference());
+    }
+
+    /// <summary>Returns the number of stores with which a cluster of so many PD nodes starts.</summary>
+    internal int InitialStoresOf(int pdNodes)
+    {
+        var replicas = Given().GetInt("tikv.pd.max-replicas", MaxInitialStores);
+        return GivenInitialStores ?? Math.Clamp(Math.Min(pdNodes, replicas), 1, MaxInitialStores);
     }
 
     /// <summary>Returns the node's site; null if it has none.</summary>
@@ -227,6 +260,38 @@ public sealed record TikvNodeOptions : IBindableOptions
             .GetStringList(LabelsKey, [])
             .FirstOrDefault(label => label.StartsWith(SitePrefix, StringComparison.Ordinal))
             ?[SitePrefix.Length..];
+
+    /// <returns>Null if the options that name other nodes fit together.</returns>
+    internal string? FindJoinProblem()
+    {
+        if (!SearchesCluster)
+            return null;
+        if (
+            Members.Count > 0
+            || Given().GetStringList("tikv.meta.members", []).Count > 0
+            || (Join.Count > 0 && JoinService is not null)
+        )
+            return $"{nameof(Join)}, {nameof(JoinService)} and {nameof(Members)} exclude each other: set only one";
+        if (JoinService is not null && !Given().HasPath("akka.discovery.method"))
+            return $"{nameof(JoinService)} needs akka.discovery.method in {nameof(Settings)}";
+        return
+            Join.FirstOrDefault(address => address.Contains('@') || NetworkAddress.Split(address) is null) is { } wrong
+            ? $"{nameof(Join)} has \"{wrong}\", which is not host:port"
+            : null;
+    }
+
+    /// <summary>Returns the settings of the user and of the roles.</summary>
+    private Config Given()
+    {
+        var role = ConfigurationFactory.FromResource(
+            $"TiKvActors.Hosting.{TikvRoles.FileOf(Roles)}",
+            typeof(TikvNodeOptions).Assembly
+        );
+        var given = Config is null ? role : Config.WithFallback(role);
+        return string.IsNullOrWhiteSpace(Settings)
+            ? given
+            : StrictHocon.WithKnownRoots(StrictHocon.Parse(Settings, _known.Value)).WithFallback(given);
+    }
 
     private string? FindProblem(Config config)
     {
@@ -244,9 +309,13 @@ public sealed record TikvNodeOptions : IBindableOptions
                 + "it must be 1 to 65535, or 0 on a node with the role client";
         if (PublicPort is < 1 or > IPEndPoint.MaxPort)
             return $"{nameof(PublicPort)} = {PublicPort} is not allowed: it must be 1 to 65535";
-        if (config.GetStringList("tikv.meta.members").Count == 0)
+        if (FindJoinProblem() is { } problem)
+            return problem;
+        if (!SearchesCluster && config.GetStringList("tikv.meta.members").Count == 0)
             return $"{nameof(Members)} is empty: a node without the role pd needs the PD nodes of its cluster, "
                 + "as id@host:port";
+        if (StopWait < TimeSpan.Zero)
+            return $"{nameof(StopWait)} = {StopWait} is not allowed: it must not be negative";
         if (!string.IsNullOrEmpty(Client.Endpoints))
             return $"{nameof(Client)}.{nameof(Client.Endpoints)} must be empty: "
                 + "the node's client finds PD through the node";
@@ -289,10 +358,10 @@ public sealed record TikvNodeOptions : IBindableOptions
 
         if (ApiMode is not null)
             Set("tikv.pd.api-version", Quote(ApiMode));
-        if (InitialStores is { } stores)
-            Set("tikv.pd.initial-stores", Number(stores));
-        else if (!given.HasPath("tikv.pd.initial-stores"))
-            Set("tikv.pd.initial-stores", Number(Math.Clamp(members.Count, 1, MaxInitialStores)));
+        if (InitialStores is not null || !given.HasPath(InitialStoresKey))
+            Set(InitialStoresKey, Number(InitialStoresOf(members.Count)));
+        if (SearchesCluster && !given.HasPath("tikv.store.replace-lost"))
+            Set("tikv.store.replace-lost", "on");
         if (ServesClients is { } servesClients)
             Set("tikv.grpc.enabled", servesClients ? "on" : "off");
         foreach (var key in new[] { "tikv.grpc.port", "tikv.grpc.pd-port", "tikv.grpc.status-port" })

@@ -1,9 +1,12 @@
 using Akka;
 using Akka.Actor;
+using Akka.Actor.Setup;
 using Akka.Cluster.Sharding;
 using Akka.Configuration;
+using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
+using Microsoft.Extensions.Options;
 using TiKvActors.Client;
 using TiKvActors.Hosting.Applications;
 using TiKvActors.Hosting.Grpc;
@@ -23,10 +26,12 @@ public sealed class TikvService
 
     private readonly TikvNodeOptions _options;
     private readonly Config _config;
+    private readonly CancellationTokenSource _ended = new();
     private readonly IHostApplicationLifetime? _lifetime;
     private readonly ILoggerFactory _loggers;
     private readonly ILogger _log;
     private readonly Func<Task<TikvHost>>? _startHost;
+    private readonly StopWait? _stopWait;
     private readonly CancellationTokenSource _stopping = new();
     private readonly Lock _gate = new();
     private volatile TikvHost? _host;
@@ -34,7 +39,9 @@ public sealed class TikvService
     private Task? _stopped;
     private Task _watching = Task.CompletedTask;
 
-    /// <param name="lifetime">The application to stop when the node ends; null if there is none.</param>
+    /// <param name="application">
+    /// The services of the application that the node stops with; null if there is none.
+    /// </param>
     /// <param name="startHost">
     /// Starts the node in the application's actor system. Null: the node gets an actor system of its own.
     /// </param>
@@ -42,17 +49,17 @@ public sealed class TikvService
     internal TikvService(
         TikvNodeOptions options,
         ILoggerFactory loggers,
-        IHostApplicationLifetime? lifetime,
+        IServiceProvider? application,
         Func<Task<TikvHost>>? startHost = null
     )
     {
-        _options = options;
         _loggers = loggers;
-        _lifetime = lifetime;
+        _lifetime = application?.GetService<IHostApplicationLifetime>();
         _startHost = startHost;
         _log = loggers.CreateLogger(NodeLogger.Category);
         var logging = NodeLogger.ConfigFor(_log);
-        _config = (options with { Config = options.Config?.WithFallback(logging) ?? logging }).ToCheckedConfig();
+        _options = options with { Config = options.Config?.WithFallback(logging) ?? logging };
+        _config = _options.ToCheckedConfig();
         Client = NodeTransport.CreateClient(
             options.Client with
             {
@@ -62,6 +69,11 @@ public sealed class TikvService
             GrpcNodeSettings.From(_config),
             FindPorts
         );
+        if (_lifetime is not null)
+        {
+            var host = application!.GetRequiredService<IOptions<HostOptions>>().Value;
+            _stopWait = new StopWait(_lifetime, options.StopWait, host.ShutdownTimeout, _log);
+        }
     }
 
     /// <summary>
@@ -81,6 +93,8 @@ public sealed class TikvService
 
     /// <exception cref="InvalidOperationException">The node has not started yet.</exception>
     internal TikvHost Host => _host ?? throw new InvalidOperationException("the node has not started yet");
+
+    internal bool HasStarted => _host is not null;
 
     /// <summary>
     /// Waits until the node is a member of its cluster and serves clients. After a restart, that includes the time that
@@ -140,7 +154,8 @@ public sealed class TikvService
     }
 
     /// <summary>
-    /// Transfers the node's leaderships, stops its entities, closes the client, and leaves the cluster. Never fails.
+    /// Waits until the cluster can spare the node, transfers its leaderships, stops its entities, closes the client,
+    /// and leaves the cluster. Never fails.
     /// </summary>
     /// <inheritdoc cref="TikvHost.StopAsync" path="/param"/>
     internal Task StopAsync(bool handsOver = true)
@@ -148,6 +163,13 @@ public sealed class TikvService
         lock (_gate)
             return _stopped ??= Task.Run(() => StopNodeAsync(handsOver));
     }
+
+    /// <inheritdoc cref="StopWait.WaitAsync"/>
+    internal Task WaitUntilSparedAsync() =>
+        _host is { } host && _stopWait is not null ? _stopWait.WaitAsync(host) : Task.CompletedTask;
+
+    /// <inheritdoc cref="StopWait.End"/>
+    internal void EndStopWait() => _stopWait?.End();
 
     /// <summary>
     /// Returns the node's ports to its client. Starts the node if the client is used before the host has started.
@@ -164,6 +186,7 @@ public sealed class TikvService
 
     private async Task StartNodeAsync()
     {
+        new ThreadPoolWatch(_config.GetBoolean("tikv.resources.add-threads"), _log).Start(_ended.Token);
         await NodeNames.WaitAsync(_config, _log.NameAwaited, _stopping.Token).ConfigureAwait(false);
         _host = await StartHostAsync().ConfigureAwait(false);
         _watching = StopApplicationWithAsync(_host);
@@ -174,19 +197,20 @@ public sealed class TikvService
     {
         try
         {
-            return await (
-                _startHost?.Invoke()
-                ?? TikvHost.StartAsync(
-                    _config,
-                    [
-                        new TikvClientSetup(_ => Client),
-                        .. _options.Setups,
-                        new NodeLogger.Target(_loggers),
-                        NodeLogger.GuardFor(_log),
-                    ],
-                    StartActorsAsync
-                )
-            ).ConfigureAwait(false);
+            if (_startHost is not null)
+                return await _startHost().ConfigureAwait(false);
+            Setup[] setups =
+            [
+                new TikvClientSetup(_ => Client),
+                .. _options.Setups,
+                new NodeLogger.Target(_loggers),
+                NodeLogger.GuardFor(_log),
+            ];
+            var node = await ClusterSearch
+                .CompleteAsync(_options, setups, _log.NameAwaited, _stopping.Token)
+                .ConfigureAwait(false);
+            var config = node.SearchesCluster ? node.ToConfig() : _config;
+            return await TikvHost.StartAsync(config, setups, StartActorsAsync).ConfigureAwait(false);
         }
         catch (PortInUseException e)
         {
@@ -218,6 +242,7 @@ public sealed class TikvService
 
     private async Task StopNodeAsync(bool handsOver)
     {
+        await WaitUntilSparedAsync().ConfigureAwait(false);
         await _stopping.CancelAsync().ConfigureAwait(false);
         // Task.WhenAny waits without throwing. A failed start is reported to the caller of StartAsync, and a later
         // failure is logged.
@@ -236,6 +261,7 @@ public sealed class TikvService
 
         await CloseClientAsync().ConfigureAwait(false);
         await _watching.ConfigureAwait(false);
+        await _ended.CancelAsync().ConfigureAwait(false);
     }
 
     /// <summary>Stops all entities at once. When the whole cluster stops, no other node can take them over.</summary>

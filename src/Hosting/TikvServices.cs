@@ -2,7 +2,6 @@ using Akka.Configuration;
 using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
-using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Options;
 using TiKvActors.Client;
@@ -41,7 +40,7 @@ public static class TikvServices
                 new TikvService(
                     provider.GetRequiredService<IOptions<TikvNodeOptions>>().Value,
                     provider.GetRequiredService<ILoggerFactory>(),
-                    provider.GetService<IHostApplicationLifetime>()
+                    provider
                 )
             ));
         services.AddSingleton(provider => provider.GetRequiredService<NodeLifecycle>().Node);

@@ -69,7 +69,9 @@ public sealed class TikvTestCluster : IAsyncDisposable
             foreach (var node in OptionsOfNodes(options.Nodes, cluster._directory.FullName))
             {
                 options.ConfigureNode?.Invoke(node);
-                nodes.Add(new TikvService(node, options.LoggerFactory ?? NullLoggerFactory.Instance, lifetime: null));
+                nodes.Add(
+                    new TikvService(node, options.LoggerFactory ?? NullLoggerFactory.Instance, application: null)
+                );
             }
 
             await Task.WhenAll(nodes.Select(node => node.StartAsync()))

@@ -13,6 +13,9 @@ namespace TiKvActors.Placement;
 /// <param name="Address">The host:port of the node on which this PD runs.</param>
 public sealed record PdConfig(int InitialStores, APIVersion? ApiVersion, uint IdWindow = 1000, string Address = "")
 {
+    /// <summary>The number of replicas that regions get as stores arrive; 0 if they keep theirs.</summary>
+    public uint MaxReplicas { get; init; }
+
     /// <summary>The width of keyspace ids that a new cluster gets.</summary>
     public KeyspaceIdWidth KeyspaceIdWidth { get; init; }
 

@@ -112,7 +112,7 @@ public sealed class PdState
         On<GetTimelineRequest, GetTimelineResponse>(Needs.ClusterId, Timeline.Get);
 
         _stores = new StoreTable(config.StoreDisconnectTime) { MaxStoreDownTime = config.Scheduling.MaxStoreDownTime };
-        _replicas = new ReplicaCount(_cluster, _stores);
+        _replicas = new ReplicaCount(_cluster, _stores, config.MaxReplicas);
         _settings = new RuntimeSettings(config.Scheduling, _stores, _replicas);
         var rules = new PlacementRuleService(_placement, _stores, _replicas, _settings);
         On<GetClusterConfigRequest, GetClusterConfigResponse>(Needs.Bootstrap, _replicas.GetClusterConfig);
@@ -131,7 +131,16 @@ public sealed class PdState
         _controller = new OperatorController(_cluster, _ids, _stores, Regions, _operators, views, borders, merges);
         _patrol = new Patrol(views, _controller, merges, rules);
         _coordinator = new Coordinator(_stores, Regions, _operators, _schedulers, views, _controller, _patrol);
-        _replication = new ReplicationMonitor(_cluster, _members, _stores, Regions, rules, _patrol, _controller);
+        _replication = new ReplicationMonitor(
+            _cluster,
+            _members,
+            _stores,
+            Regions,
+            _replicas,
+            rules,
+            _patrol,
+            _controller
+        );
         var operators = new OperatorService(Regions, _operators, views, _controller);
         var schedulers = new SchedulerService(_schedulers, _stores, _operators);
         On<ListOperatorsRequest, ListOperatorsResponse>(Needs.Bootstrap, operators.List);
@@ -466,10 +475,14 @@ public sealed class PdState
             return [];
         _removal.Watch(now);
         var events = new List<IMessage>(_coordinator.Run(now, wall, _recovery.IsUnderWay(now), random));
+        _replicas.Grow(events, now);
         _verifications.Run(events, now, wall);
         _backups.BeginDue(events, wall);
         return events;
     }
+
+    /// <inheritdoc cref="StoreRemoval.FindMemberToRetire"/>
+    public ulong? FindMemberToRetire() => IsServing ? _removal.FindMemberToRetire() : null;
 
     /// <inheritdoc cref="OperatorController.TakePushes"/>
     public IReadOnlyList<PdPush> TakePushes() => [.. _controller.TakePushes(), .. _verifier.TakePushes()];
@@ -565,6 +578,7 @@ public sealed class PdState
                 break;
             case ReplicasChanged changed:
                 _replicas.Explicit = changed.Replicas;
+                _replicas.IsAutomatic = changed.IsAutomatic;
                 _settings.Refresh();
                 break;
             case SettingChanged changed:
@@ -628,6 +642,7 @@ public sealed class PdState
             Keyspaces = { _keyspaces.All },
             Access = _access.Saved,
             Replicas = _replicas.Explicit,
+            AreReplicasAutomatic = _replicas.IsAutomatic,
             Settings = { _settings.Changes },
             Schedulers = { _schedulers.Changes },
             PlacementRules = { _placement.All.Where(rule => !rule.IsDefault) },
@@ -660,6 +675,7 @@ public sealed class PdState
             _keyspaces.Put(keyspace);
         _access.Saved = snapshot.Access;
         _replicas.Explicit = snapshot.Replicas;
+        _replicas.IsAutomatic = snapshot.AreReplicasAutomatic;
         foreach (var setting in snapshot.Settings)
             _settings.Apply(setting);
         foreach (var scheduler in snapshot.Schedulers)

@@ -19,7 +19,7 @@ public sealed class ConsoleSite(ConsoleOptions options)
     /// No script but the console's own can run, even if a key or value were to get into a page as markup.
     /// </summary>
     private const string ContentPolicy =
-        "default-src 'self'; style-src 'self' 'unsafe-inline'; img-src 'self' data:; base-uri 'none'; "
+        "default-src 'self'; style-src 'self' 'unsafe-inline'; img-src 'self' data:; base-uri 'self'; "
         + "form-action 'self'; frame-ancestors 'none'";
 
     private static readonly TimeSpan _pageTimeout = TimeSpan.FromSeconds(3);
@@ -27,20 +27,21 @@ public sealed class ConsoleSite(ConsoleOptions options)
 
     private static readonly Dictionary<string, Type> _pages = new()
     {
-        ["/"] = typeof(OverviewPage),
-        ["/cluster"] = typeof(ClusterPage),
-        ["/stores"] = typeof(StoresPage),
-        ["/regions"] = typeof(RegionsPage),
-        ["/region"] = typeof(RegionPage),
-        ["/heat"] = typeof(HeatPage),
-        ["/transactions"] = typeof(TransactionsPage),
-        ["/backups"] = typeof(BackupsPage),
-        ["/data"] = typeof(DataPage),
-        ["/key"] = typeof(KeyPage),
-        ["/watch"] = typeof(WatchPage),
-        ["/access"] = typeof(AccessPage),
-        ["/events"] = typeof(EventsPage),
-        ["/settings"] = typeof(SettingsPage),
+        [""] = typeof(OverviewPage),
+        ["application"] = typeof(ApplicationPage),
+        ["cluster"] = typeof(ClusterPage),
+        ["stores"] = typeof(StoresPage),
+        ["regions"] = typeof(RegionsPage),
+        ["region"] = typeof(RegionPage),
+        ["heat"] = typeof(HeatPage),
+        ["transactions"] = typeof(TransactionsPage),
+        ["backups"] = typeof(BackupsPage),
+        ["data"] = typeof(DataPage),
+        ["key"] = typeof(KeyPage),
+        ["watch"] = typeof(WatchPage),
+        ["access"] = typeof(AccessPage),
+        ["events"] = typeof(EventsPage),
+        ["settings"] = typeof(SettingsPage),
     };
 
     private readonly ClusterCache _cache = new();
@@ -63,7 +64,7 @@ public sealed class ConsoleSite(ConsoleOptions options)
 
     private async Task RouteAsync(HttpContext http)
     {
-        var path = http.Request.Path.Value ?? "/";
+        var path = Visit.PathOf(http.Request);
         if (path.StartsWith(EmbeddedFiles.Prefix, StringComparison.Ordinal))
         {
             RequireMethod(http, HttpMethods.Get);
@@ -76,7 +77,7 @@ public sealed class ConsoleSite(ConsoleOptions options)
         }
         else
         {
-            var page = _pages.GetValueOrDefault(path) ?? throw RefusalException.NotFound($"There is no page {path}.");
+            var page = _pages.GetValueOrDefault(path) ?? throw RefusalException.NotFound($"There is no page /{path}.");
             RequireMethod(http, HttpMethods.Get);
             await using var visit = NewVisit(http, _pageTimeout);
             await RenderAsync(http, page, new() { [nameof(Visit)] = visit });
@@ -135,6 +136,7 @@ public sealed class ConsoleSite(ConsoleOptions options)
                     AllowsChanges = false,
                     ReadsData = false,
                     WritesData = false,
+                    IsRestricted = true,
                 },
             _cache,
             timeout
@@ -182,9 +184,23 @@ public sealed class ConsoleSite(ConsoleOptions options)
 
     private static async Task RenderAsync(HttpContext http, Type page, Dictionary<string, object?> parameters)
     {
+        RenderFragment content = builder =>
+        {
+            builder.OpenComponent(0, page);
+            builder.AddMultipleAttributes(1, parameters!);
+            builder.CloseComponent();
+        };
+        var root = ParameterView.FromDictionary(
+            new Dictionary<string, object?>
+            {
+                [nameof(CascadingValue<>.Value)] = http.Request,
+                [nameof(CascadingValue<>.IsFixed)] = true,
+                [nameof(CascadingValue<>.ChildContent)] = content,
+            }
+        );
         await using var renderer = new HtmlRenderer(http.RequestServices, NullLoggerFactory.Instance);
         var html = await renderer.Dispatcher.InvokeAsync(async () =>
-            (await renderer.RenderComponentAsync(page, ParameterView.FromDictionary(parameters))).ToHtmlString()
+            (await renderer.RenderComponentAsync<CascadingValue<HttpRequest>>(root)).ToHtmlString()
         );
         http.Response.ContentType = "text/html; charset=utf-8";
         await http.Response.WriteAsync(html, http.RequestAborted);

@@ -38,7 +38,11 @@ public class DependencyTests
     [InlineData("Client", "", "DistributedLock Grpc.Core.Api Grpc.Net.Client")]
     [InlineData("Akka", "ActorProtocol Client", "Akka")]
     [InlineData("Backup", "Client", "AWSSDK ZstdSharp")]
-    [InlineData("Hosting", "ActorProtocol Actors Akka Backup Client Placement Regions Storage", "Akka Grpc Hyperion")]
+    [InlineData(
+        "Hosting",
+        "ActorProtocol Actors Akka Backup Client Placement Regions Storage WebConsole",
+        "Akka Grpc Hyperion OpenTelemetry"
+    )]
     [InlineData("WebConsole", "Client Regions", "")]
     public void Project_uses_only_the_allowed_assemblies(string project, string projects, string packages)
     {

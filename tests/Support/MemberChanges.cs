@@ -11,6 +11,17 @@ internal static class MemberChanges
             Add = new MetaMembersRequest.Types.Add { Id = id, Address = address },
         };
 
+    public static MetaMembersRequest Join(string address, ulong lostId = 0) =>
+        new()
+        {
+            Join = new()
+            {
+                Address = address,
+                LostId = lostId,
+                MaxMembers = 3,
+            },
+        };
+
     public static MetaMembersRequest Remove(ulong id) =>
         new() { Remove = new MetaMembersRequest.Types.Remove { Id = id } };
 

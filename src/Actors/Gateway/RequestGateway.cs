@@ -1,6 +1,7 @@
 using Akka.Actor;
 using Akka.Event;
 using Google.Protobuf;
+using TiKvActors.Actors.Membership;
 using TiKvActors.Actors.Regions;
 using TiKvActors.Actors.Routing;
 using TiKvActors.Actors.Stores;
@@ -440,14 +441,20 @@ internal sealed class RequestGateway : UntypedActor
 
     private int MaxResponseBytes(Context? context) =>
         context is { MaxResponseBytes: > 0 }
-            // A sender in the same process has no frame limit. Check IsLocal and not the sender's path, which costs
-            // more, because it may have to be created first.
             ? (int)
                 Math.Min(
                     context.MaxResponseBytes,
-                    Sender is IActorRefScope { IsLocal: true } ? int.MaxValue : (uint)_settings.Gateway.MaxResponseBytes
+                    IsSenderInProcess ? int.MaxValue : (uint)_settings.Gateway.MaxResponseBytes
                 )
             : RequestScope.DefaultMaxResponseBytes;
+
+    /// <summary>
+    /// Whether the response needs no frame. Only real actors are asked for their path: others would have to create it.
+    /// </summary>
+    private bool IsSenderInProcess =>
+        Sender is ActorRefWithCell actor
+            ? !Receptionist.IsTunnel(actor.Path)
+            : Sender is IActorRefScope { IsLocal: true };
 
     private TimeSpan DeadlineOf(Context context) =>
         context.MaxExecutionDurationMs == 0

@@ -12,7 +12,7 @@ namespace TiKvActors.Actors.Meta;
 /// <c>members</c> of the data directory, if there is one, so that a node with an old configured list finds the group
 /// after a restart. It is only a hint, so the file is replaced as a whole and not synced. Thread-safe.
 /// </summary>
-internal sealed class MemberCache
+public sealed class MemberCache
 {
     /// <param name="Members">Not empty.</param>
     public sealed record Contents(MetaMemberBook Book, IReadOnlyList<MetaMember> Members);
@@ -28,15 +28,19 @@ internal sealed class MemberCache
     /// <param name="directory">The data directory; empty if there is none.</param>
     public MemberCache(IReadOnlyList<MetaMember> listed, string directory, ILoggingAdapter log)
     {
-        _file = directory.Length == 0 ? null : Path.Combine(directory, "members");
+        _file = directory.Length == 0 ? null : FileIn(directory);
         _log = log;
         _current = new Contents(new MetaMemberBook(), listed);
         // If the table knows none of the configured members, it is that of a group which was lost and replaced.
-        if (Read() is { Table: { } table } book && listed.Any(m => MemberTable.Find(table, m.Id) is not null))
+        if (Read(_file, log) is { Table: { } table } book && listed.Any(m => MemberTable.Find(table, m.Id) is not null))
             _current = ContentsOf(book) ?? _current;
     }
 
     public Contents Current => _current;
+
+    /// <summary>Returns the members that a node has saved in its directory; null if it has saved none.</summary>
+    public static IReadOnlyList<MetaMember>? Peek(string directory) =>
+        Read(FileIn(directory), NoLogger.Instance)?.Table is { } table ? MemberTable.Present(table) : null;
 
     /// <returns>Whether this changed the member list.</returns>
     public bool Update(MetaMemberBook book)
@@ -80,16 +84,18 @@ internal sealed class MemberCache
     private bool IsNewEntry(MetaMember member) =>
         _current.Book.Table is not { } table || !MemberTable.Present(table).Contains(member);
 
-    private MetaMemberBook? Read()
+    private static string FileIn(string directory) => Path.Combine(directory, "members");
+
+    private static MetaMemberBook? Read(string? file, ILoggingAdapter log)
     {
         try
         {
-            return _file is null || !File.Exists(_file) ? null : MetaMemberBook.Parser.Parse(File.ReadAllBytes(_file));
+            return file is null || !File.Exists(file) ? null : MetaMemberBook.Parser.Parse(File.ReadAllBytes(file));
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException or InvalidDataException)
         {
             // The file isn't synced, so it can be damaged after a crash of the machine.
-            _log.MembersFileFailed(_file!, e);
+            log.MembersFileFailed(file!, e);
             return null;
         }
     }

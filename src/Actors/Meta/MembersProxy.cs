@@ -34,10 +34,12 @@ internal sealed class MembersProxy(MetaSettings settings) : UntypedActor
             Why = "this node does not know the meta group: its tikv.meta.members is empty",
         };
 
-    private static async Task<MetaMembersResponse> AskAsync(
+    /// <param name="listed">The configured members, which the answer marks.</param>
+    /// <returns>The group's answer, or the verdict Unknown.</returns>
+    public static async Task<MetaMembersResponse> AskAsync(
         MetaClient group,
         MetaMembersRequest request,
-        IReadOnlyList<MetaMember> listed
+        params IReadOnlyList<MetaMember> listed
     )
     {
         try

@@ -179,7 +179,7 @@ internal sealed partial class MetaGroup
             RequestMemberTable();
         else if (OldAddress(rows.Book?.Table) is { } old)
             Move(old);
-        _node.MemberAcceptance = IsRemoved || IsVoterIn(rows.Region) ? Acceptance.Given : Acceptance.Awaited;
+        _node.MemberAcceptance = IsRemoved || HasItsRoleIn(rows) ? Acceptance.Given : Acceptance.Awaited;
         if (IsRemoved && rows.Region is null && !_hasReportedRemoval)
         {
             _hasReportedRemoval = true;
@@ -196,10 +196,16 @@ internal sealed partial class MetaGroup
     }
 
     /// <summary>
-    /// Returns whether this member is a voter. Until then, only the other members count towards a majority.
+    /// Returns whether this member is a voter, or a learner that stands by. Until it is a voter, only the other members
+    /// count towards a majority.
     /// </summary>
-    private bool IsVoterIn(Region? region) =>
-        region is not null && RegionState.FindPeer(region, _self) is { Role: not Protocol.Metapb.PeerRole.Learner };
+    private bool HasItsRoleIn(RowsRead rows) =>
+        rows.Region is { } region
+        && RegionState.FindPeer(region, _self) is { } peer
+        && (
+            peer.Role != Protocol.Metapb.PeerRole.Learner
+            || (rows.Book is { } book && MemberTable.Find(book.Table, _self) is { IsStandby: true })
+        );
 
     /// <returns>The address that the group has for this member; null if that is the current one.</returns>
     private string? OldAddress(MetaMemberTable? table)

@@ -116,7 +116,7 @@ internal sealed class TikvNode : UntypedActor, IWithTimers
         _log.BudgetChosen(_settings);
         Context.ActorOf(ResourceLog.Props(), "resources");
         StartPd();
-        Context.ActorOf(MembersProxy.Props(_settings.Meta), "members");
+        Context.ActorOf(MembersProxy.Props(_settings.Meta), NodePaths.MembersName);
         if (_extension.KeepsData)
             Open();
         StartHeatKeeper();
@@ -166,7 +166,7 @@ internal sealed class TikvNode : UntypedActor, IWithTimers
     {
         if (message is not AddActor added)
             return base.AroundReceive(receive, message);
-        Context.ActorOf(added.Props, added.Name);
+        Receptionist.Offer(Context.System, Context.ActorOf(added.Props, added.Name));
         return true;
     }
 
@@ -306,6 +306,8 @@ internal sealed class TikvNode : UntypedActor, IWithTimers
         List<IActorRef> gateways = [Start(RequestGateway.Props(_settings, node, isFirst: true), "kv")];
         for (var i = 2; i <= _settings.Gateway.Shards; i++)
             gateways.Add(Start(RequestGateway.Props(_settings, node, isFirst: false), $"kv-{i}"));
+        if (_settings.StoreEnabled)
+            Receptionist.Offer(Context.System, gateways[0]);
         return new(gateways);
     }
 

@@ -117,6 +117,7 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
     private IActorRef? _backupRunner;
     private IActorRef? _etcd;
     private IActorRef? _gcWorker;
+    private MemberRetirement? _retirement;
     private bool _isClockBehind;
     private IReadOnlyCollection<string> _warnings = [];
     private bool _isReleasing;
@@ -308,6 +309,8 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
                 NoteClock();
                 PersistThen(_state.Schedule(_clock.Now, Time, _schedulingRandom), PushOperatorSteps);
                 NoteOperators();
+                if (_state.FindMemberToRetire() is { } member)
+                    (_retirement ??= new MemberRetirement(_group)).Retire(member, _clock.Now);
                 SendBackupOrders();
                 _sites.Update(_state.PreferredSites, _clock.Now);
                 _events.NoteStores(_state.StoreConditionsAt(_clock.Now));

@@ -337,6 +337,7 @@ internal sealed partial class Store
                 Store = Describe(),
                 Incarnation = Incarnation,
                 KeyspaceIdWidth = _services.Keyspaces.Width,
+                ReplacesLostStore = _settings.Store.ReplacesLost,
             },
             Self
         );

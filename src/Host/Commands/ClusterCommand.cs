@@ -2,8 +2,8 @@ using System.CommandLine;
 using System.Diagnostics;
 using TiKvActors.Client;
 using TiKvActors.Client.Admin;
-using TiKvActors.Host.Management;
 using TiKvActors.Host.Terminal;
+using TiKvActors.Hosting.Management;
 using TiKvActors.Protocol;
 
 namespace TiKvActors.Host.Commands;

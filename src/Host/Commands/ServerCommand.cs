@@ -105,6 +105,13 @@ internal static class ServerCommand
                 + "(default: this node alone)",
             HelpName = "HOST:PORT[,...]",
         };
+        var join = new Option<string[]>("--join")
+        {
+            Description =
+                "Instead of --seed: nodes through which this one finds its cluster, or founds it if all are new; "
+                + "the first three to arrive become PD nodes",
+            HelpName = "HOST:PORT[,...]",
+        };
         var set = Setting();
         var noGrpc = new Option<bool>("--no-grpc")
         {
@@ -143,6 +150,7 @@ internal static class ServerCommand
             port,
             portOffset,
             seed,
+            join,
             noGrpc,
             allowPlaintext,
             probes,
@@ -175,6 +183,9 @@ internal static class ServerCommand
                     Seeds = parsed.GetValue(seed) is { Length: > 0 } seeds
                         ? [.. seeds.SelectMany(Split)]
                         : Split(SystemText.Variable("TKV_SEED")),
+                    Join = parsed.GetValue(join) is { Length: > 0 } nodes
+                        ? [.. nodes.SelectMany(Split)]
+                        : Split(SystemText.Variable("TKV_JOIN")),
                 };
                 var output = new Output(
                     parsed.InvocationConfiguration.Output,

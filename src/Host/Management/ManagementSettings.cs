@@ -2,18 +2,11 @@ using System.Globalization;
 using Akka.Configuration;
 using TiKvActors.Actors.Journal;
 using TiKvActors.Actors.Serialization;
+using TiKvActors.Hosting;
 using TiKvActors.Hosting.Grpc.Web;
 using TiKvActors.Protocol;
 
 namespace TiKvActors.Host.Management;
-
-/// <summary>What the console may do with values.</summary>
-internal enum DataAccess
-{
-    Off,
-    Read,
-    Write,
-}
 
 /// <summary>The settings under <c>tikv.management</c>; reference.conf explains each.</summary>
 internal sealed record ManagementSettings(bool Enabled, string Host, int Port, bool AllowsChanges)
@@ -21,7 +14,7 @@ internal sealed record ManagementSettings(bool Enabled, string Host, int Port, b
     /// <summary>The certificates of the port; null for plaintext.</summary>
     public TlsSettings? Tls { get; init; }
 
-    public DataAccess Data { get; init; } = DataAccess.Read;
+    public TikvDataAccess Data { get; init; } = TikvDataAccess.Read;
 
     public string Url => $"{(Tls is null ? "http" : "https")}://{NetworkAddress.Join(Host, Port)}";
 
@@ -53,9 +46,9 @@ internal sealed record ManagementSettings(bool Enabled, string Host, int Port, b
             Tls = TlsSettings.From(system),
             Data = config.Text("data") switch
             {
-                "off" => DataAccess.Off,
-                "read" => DataAccess.Read,
-                "write" => DataAccess.Write,
+                "off" => TikvDataAccess.Off,
+                "read" => TikvDataAccess.Read,
+                "write" => TikvDataAccess.Write,
                 _ => throw config.Invalid("data", "off, read or write"),
             },
         };

@@ -1,6 +1,7 @@
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Http;
 using TiKvActors.Hosting.Grpc.Web;
+using TiKvActors.Hosting.Management;
 using TiKvActors.Hosting.Nodes;
 using TiKvActors.Storage.Resources;
 
@@ -14,15 +15,13 @@ internal sealed class ProbeServer : IAsyncDisposable
 {
     private const string Option = "--probes";
 
-    private readonly TikvHost _node;
     private readonly WebApplication _web;
-    private readonly Lock _gate = new();
-    private Task<NodeReadiness>? _readiness;
+    private readonly StatusProbes _probes;
 
     private ProbeServer(TikvHost node, WebApplication web)
     {
-        _node = node;
         _web = web;
+        _probes = new StatusProbes(async () => (await NodeReadiness.OfAsync(node)).IsReady);
     }
 
     /// <exception cref="Akka.Configuration.ConfigurationException">The host or port doesn't exist.</exception>
@@ -43,20 +42,11 @@ internal sealed class ProbeServer : IAsyncDisposable
         await _web.DisposeAsync();
     }
 
-    private async Task AnswerAsync(HttpContext http) =>
-        http.Response.StatusCode = http.Request.Path.Value switch
+    private Task AnswerAsync(HttpContext http) =>
+        http.Request.Path.Value switch
         {
-            "/alive" => StatusCodes.Status200OK,
-            "/ready" => (await ReadinessAsync()).IsReady
-                ? StatusCodes.Status200OK
-                : StatusCodes.Status503ServiceUnavailable,
-            _ => StatusCodes.Status404NotFound,
+            "/alive" => StatusProbes.AliveAsync(http),
+            "/ready" => _probes.ReadyAsync(http),
+            _ => Results.NotFound().ExecuteAsync(http),
         };
-
-    /// <summary>Concurrent requests share one check, so that strangers can't flood PD through this port.</summary>
-    private Task<NodeReadiness> ReadinessAsync()
-    {
-        lock (_gate)
-            return _readiness is { IsCompleted: false } ? _readiness : _readiness = NodeReadiness.OfAsync(_node);
-    }
 }

@@ -6,6 +6,7 @@ using TiKvActors.Host.Server;
 using TiKvActors.Host.Terminal;
 using TiKvActors.Hosting;
 using TiKvActors.Hosting.Grpc.Endpoints;
+using TiKvActors.Hosting.Management;
 using TiKvActors.Hosting.Nodes;
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Storage;

@@ -72,6 +72,9 @@ internal sealed record ServerOptions
     /// <summary>The PD nodes, in any order; see <see cref="SeedList"/>.</summary>
     public IReadOnlyList<string> Seeds { get; init; } = [];
 
+    /// <summary>See <see cref="TikvNodeOptions.Join"/>.</summary>
+    public IReadOnlyList<string> Join { get; init; } = [];
+
     /// <summary>The address of the <see cref="ProbeServer"/>; null for none.</summary>
     public (string Host, int Port)? Probes { get; init; }
 
@@ -112,6 +115,7 @@ internal sealed record ServerOptions
             Port = given + PortOffset,
             PublicPort = publicPort,
             Members = Seeds.Count == 0 ? [] : SeedList.Number(Seeds, host, FoundersIn(directory)),
+            Join = Join,
             Site = Site,
             ApiMode = ApiMode,
             ServesClients = HasGrpc ? null : false,

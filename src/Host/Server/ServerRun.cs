@@ -7,6 +7,7 @@ using TiKvActors.Host.Terminal;
 using TiKvActors.Hosting;
 using TiKvActors.Hosting.Grpc;
 using TiKvActors.Hosting.Grpc.Endpoints;
+using TiKvActors.Hosting.Management;
 using TiKvActors.Hosting.Nodes;
 using TiKvActors.Protocol;
 using TiKvActors.Storage;
@@ -19,7 +20,6 @@ internal sealed class ServerRun(ServerOptions options, Output output)
     private const string PublicHostKey = "akka.remote.dot-netty.tcp.public-hostname";
 
     private static readonly TimeSpan _pollInterval = TimeSpan.FromMilliseconds(100);
-    private static readonly TimeSpan _surveyInterval = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan _reportInterval = TimeSpan.FromSeconds(5);
 
     /// <summary>Serves until it is cancelled.</summary>
@@ -34,6 +34,9 @@ internal sealed class ServerRun(ServerOptions options, Output output)
         if (!await WaitForNamesAsync(node, cancellation))
             return;
         await CheckNameAsync(node, cancellation);
+        node = await FindClusterAsync(node, cancellation);
+        if (node is null)
+            return;
         var management = options.Management(node);
         using var traces = TraceExport.Start(node.Config ?? Config.Empty);
         await using var host = await StartAsync(node, management);
@@ -67,30 +70,13 @@ internal sealed class ServerRun(ServerOptions options, Output output)
         }
     }
 
-    /// <summary>
-    /// Waits until the cluster can spare the node. The time is limited, because the other nodes may have stopped for
-    /// good.
-    /// </summary>
     private async Task WaitUntilSafeAsync(TikvHost host)
     {
         if (options.StopWait == TimeSpan.Zero)
             return;
-        var watch = Stopwatch.StartNew();
-        var reported = "";
-        while (!host.Ended.IsCompleted && await Tikv.Get(host.System).TryReserveStopAsync() is { Count: > 0 } reasons)
-        {
-            var why = string.Join("; ", reasons);
-            if (watch.Elapsed >= options.StopWait)
-            {
-                output.Alert($"warning: --stop-wait is over, so this node stops although {why}");
-                return;
-            }
-
-            if (why != reported)
-                Report($"not safe to stop: {reported = why}");
-            // The random part separates nodes that were told to stop at the same time.
-            await Task.Delay(_surveyInterval * (0.5 + Random.Shared.NextDouble()));
-        }
+        using var limit = new CancellationTokenSource(options.StopWait);
+        if (await SafeStop.WaitAsync(host, why => Report($"not safe to stop: {why}"), limit.Token) is { } needed)
+            output.Alert($"warning: --stop-wait is over, so this node stops although {needed}");
     }
 
     /// <summary>
@@ -112,6 +98,24 @@ internal sealed class ServerRun(ServerOptions options, Output output)
         catch (OperationCanceledException) when (cancellation.IsCancellationRequested)
         {
             return false;
+        }
+    }
+
+    /// <returns>Null if the node was stopped meanwhile.</returns>
+    private async Task<TikvNodeOptions?> FindClusterAsync(TikvNodeOptions node, CancellationToken cancellation)
+    {
+        if (node.FindJoinProblem() is not null)
+            throw new CommandException(
+                ExitCode.BadUsage,
+                "--join takes host:port, and excludes --seed and tikv.meta.members"
+            );
+        try
+        {
+            return await ClusterSearch.CompleteAsync(node, node.Setups, Report, cancellation);
+        }
+        catch (OperationCanceledException) when (cancellation.IsCancellationRequested)
+        {
+            return null;
         }
     }
 

@@ -47,11 +47,16 @@ internal static class AttachedNode
         var node = new TikvService(
             options,
             services.GetService<ILoggerFactory>() ?? NullLoggerFactory.Instance,
-            lifetime,
+            services,
             member is null ? null : () => member.StartAsync(system)
         );
         // No service can be added any more. This event is the only other way to make the host wait for the node.
         lifetime?.ApplicationStopped.Register(new NodeLifecycle(node).Dispose);
+        // Akka.Hosting ends a shared system among the host's services, so the node must wait before they stop.
+#pragma warning disable VSTHRD002 // The event's handlers can't await.
+        if (member is not null)
+            lifetime?.ApplicationStopping.Register(() => node.WaitUntilSparedAsync().GetAwaiter().GetResult());
+#pragma warning restore VSTHRD002
         // The event never comes if the host fails to start, or is disposed of without being stopped.
         system.RegisterOnTermination(() =>
         {

@@ -22,7 +22,11 @@ internal sealed class NodeLifecycle(TikvService node) : IHostedLifecycleService,
 
     public Task StopAsync(CancellationToken cancellationToken) => Task.CompletedTask;
 
-    public Task StoppedAsync(CancellationToken cancellationToken) => node.StopAsync().WaitAsync(cancellationToken);
+    public async Task StoppedAsync(CancellationToken cancellationToken)
+    {
+        using var impatience = cancellationToken.Register(node.EndStopWait);
+        await node.StopAsync().WaitAsync(cancellationToken).ConfigureAwait(false);
+    }
 
     public ValueTask DisposeAsync() => new(node.StopAsync());
 

@@ -57,6 +57,9 @@ internal sealed class TikvHost : IAsyncDisposable
     /// <summary>The access control of all ports of the node.</summary>
     public NodeAccess Access { get; }
 
+    /// <summary>The certificates of the node's ports; null if they have no TLS.</summary>
+    public TlsSettings? Tls => _plan.Grpc.Common.Tls;
+
     /// <summary>The current actor system. A restart replaces it.</summary>
     public ActorSystem System => _system;
 
@@ -103,7 +106,7 @@ internal sealed class TikvHost : IAsyncDisposable
         OpenAsync(async () =>
         {
             var plan = NodePlan.Of(await NodeNames.WithAddressFamilyAsync(config).ConfigureAwait(false), setups ?? []);
-            return new TikvHost(Create(plan), plan, ownsSystem: true, restarted);
+            return new TikvHost(CreateSystem(plan), plan, ownsSystem: true, restarted);
         });
 
     /// <summary>
@@ -181,7 +184,8 @@ internal sealed class TikvHost : IAsyncDisposable
         ConnectSessions();
     }
 
-    private static ActorSystem Create(NodePlan plan) =>
+    /// <summary>Creates an actor system with a node's address and certificates, but starts no node in it.</summary>
+    public static ActorSystem CreateSystem(NodePlan plan) =>
         JsonLogger.CreateSystem(plan.Config, config => Create(plan, config));
 
     private static ActorSystem Create(NodePlan plan, Config config)
@@ -292,7 +296,7 @@ internal sealed class TikvHost : IAsyncDisposable
             await _system.Terminate().ConfigureAwait(false);
             if (_stop.IsCancellationRequested)
                 return;
-            _system = Create(_plan);
+            _system = CreateSystem(_plan);
             StartNode();
             StartAccessKeeper();
             if (_restarted is not null)

@@ -2,6 +2,7 @@ using Akka.Actor;
 using Akka.Cluster;
 using Akka.Cluster.Sharding;
 using Akka.Event;
+using TiKvActors.Actors.Membership;
 using TiKvActors.Protocol;
 using Kind = TiKvActors.Protocol.TxnSessionError.Types.Kind;
 
@@ -366,6 +367,7 @@ internal sealed class Session : UntypedActor, IWithTimers
         var path = caller.Path;
         return !caller.Equals(Context.System.DeadLetters)
             && path.Elements is not ["temp", ..]
+            && !Receptionist.IsTunnel(path)
             && (
                 path.Address.HasLocalScope
                 || Cluster.Get(Context.System).State.Members.Any(m => m.Address.Equals(path.Address))

@@ -176,6 +176,8 @@ internal sealed class ClusterView(
     {
         if (!IsUp(storeId))
             return "it is not up";
+        if (config.AwaitsStores)
+            return "no data spreads before there are enough stores to replicate it";
         if (stores.StatsOf(storeId) is { Damage.Length: > 0 })
             return "it has a damaged file";
         if (stores.PolicyOf(storeId).RegionWeight <= 0)

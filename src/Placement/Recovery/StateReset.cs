@@ -33,6 +33,7 @@ internal sealed class StateReset(
             // create a replica.
             cluster.FirstRegion = new Region();
             replicas.Explicit = reset.Replicas;
+            replicas.IsAutomatic = true;
         }
 
         foreach (var store in reset.Stores.Where(s => stores.Find(s.Id) is null))

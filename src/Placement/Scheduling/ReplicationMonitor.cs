@@ -15,6 +15,7 @@ internal sealed class ReplicationMonitor(
     PdMembers members,
     StoreTable stores,
     RegionTable regions,
+    ReplicaCount replicas,
     PlacementRuleService rules,
     Patrol patrol,
     OperatorController controller
@@ -65,7 +66,7 @@ internal sealed class ReplicationMonitor(
                         ? "if a store is lost, so is its data"
                         : "a region stops serving if one of its stores is lost"
                 )
-                + $". {(up < safe ? $"Start {safe - up} more, then run" : "Run")} tkv ctl region replicate {safe}";
+                + $". {Remedy(up)}";
         }
 
         if (up > 1 && members.Count <= 1)
@@ -74,5 +75,13 @@ internal sealed class ReplicationMonitor(
                 + "if that node is lost, the cluster is lost. Store it on other nodes, too: "
                 + "tkv ctl member add ID HOST:PORT (docs/operating/nodes.md)";
         }
+    }
+
+    private string Remedy(int up)
+    {
+        const int safe = ReplicaCount.Safe;
+        if (replicas.Wanted >= safe)
+            return $"PD adds replicas once {safe} stores are up";
+        return $"{(up < safe ? $"Start {safe - up} more, then run" : "Run")} tkv ctl region replicate {safe}";
     }
 }

@@ -10,10 +10,12 @@ using TiKvActors.Protocol.Pdpb;
 namespace TiKvActors.Placement.Settings;
 
 /// <summary>
-/// The setting max-replicas: the number of voters of a region, unless a placement rule has another. Until it is set,
-/// regions inherit the number of the first region when they are split.
+/// The setting max-replicas: the number of voters of a region, unless a placement rule has another. A cluster begins
+/// with the number of its first region, and grows to the configured one as stores arrive. A number that an
+/// administrator sets replaces both.
 /// </summary>
-public sealed class ReplicaCount(ClusterInfo cluster, StoreTable stores)
+/// <param name="configured">The number to grow to; 0 if the cluster doesn't grow.</param>
+public sealed class ReplicaCount(ClusterInfo cluster, StoreTable stores, uint configured = 0)
 {
     /// <summary>
     /// The smallest number of replicas with which the loss of one store neither loses data nor stops a region.
@@ -23,10 +25,20 @@ public sealed class ReplicaCount(ClusterInfo cluster, StoreTable stores)
     /// <summary>The number that was set durably; 0 if none was set.</summary>
     public uint Explicit { get; set; }
 
-    /// <summary>The number that a new cluster has.</summary>
-    public int Initial => cluster.InitialStores;
+    /// <summary>Whether PD has set <see cref="Explicit"/> by itself.</summary>
+    public bool IsAutomatic { get; set; }
 
-    public uint Current => Explicit != 0 ? Explicit : (uint)(cluster.FirstRegion?.Peers.Count ?? Initial);
+    /// <summary>The number that applies unless an administrator sets another.</summary>
+    public uint Initial => Math.Max((uint)cluster.InitialStores, configured);
+
+    /// <summary>The number that regions have once there are enough stores.</summary>
+    public uint Wanted =>
+        Explicit == 0 || IsAutomatic ? Math.Max(Current, IsAutomatic ? Initial : configured) : Current;
+
+    /// <summary>Whether regions wait for the stores on which they can be replicated safely.</summary>
+    public bool AwaitsStores => Current < Math.Min(Wanted, Safe);
+
+    public uint Current => Explicit != 0 ? Explicit : (uint)(cluster.FirstRegion?.Peers.Count ?? cluster.InitialStores);
 
     /// <summary>
     /// The number of voters that PD gives each region; 0 if regions keep theirs. PD never reduces a region to an unsafe
@@ -42,8 +54,27 @@ public sealed class ReplicaCount(ClusterInfo cluster, StoreTable stores)
     public void MakeExplicit(List<IMessage> events)
     {
         if (Explicit == 0)
-            events.Add(new ReplicasChanged { Replicas = Current });
+            events.Add(new ReplicasChanged { Replicas = Current, IsAutomatic = true });
     }
+
+    /// <summary>
+    /// Adds the event that raises the number if there are stores for that. On the way it skips even numbers, which
+    /// depend on one more store and survive no more losses. It never lowers the number: stores may be missing by
+    /// accident.
+    /// </summary>
+    public void Grow(List<IMessage> events, TimeSpan now)
+    {
+        if (Current == Wanted)
+            return;
+        var up = stores.All.Count(s => stores.IsUp(s.Id, now));
+        var reachable = up >= Wanted ? (int)Wanted : up - (1 - up % 2);
+        if (reachable > Current)
+            events.Add(new ReplicasChanged { Replicas = (uint)reachable, IsAutomatic = true });
+    }
+
+    /// <summary>Returns to the configured number.</summary>
+    internal void Reset(PdCall call) =>
+        call.Events.Add(new ReplicasChanged { Replicas = Math.Min(Current, Initial), IsAutomatic = true });
 
     internal void GetClusterConfig(GetClusterConfigRequest request, PdCall<GetClusterConfigResponse> call) =>
         call.Response.Cluster = new Cluster { Id = cluster.Id, MaxPeerCount = Current };
@@ -64,7 +95,7 @@ public sealed class ReplicaCount(ClusterInfo cluster, StoreTable stores)
                     + "start more nodes first (tkv ctl store list)"
             );
         }
-        else if (replicas != Explicit)
+        else if (replicas != Explicit || IsAutomatic)
         {
             call.Events.Add(new ReplicasChanged { Replicas = replicas });
         }

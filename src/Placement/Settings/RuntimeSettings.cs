@@ -46,7 +46,7 @@ public sealed class RuntimeSettings(SchedulingConfig initial, StoreTable stores,
     /// </summary>
     public void Refresh()
     {
-        _current = ConfigWith("", "") with { MaxReplicas = replicas.Enforced };
+        _current = ConfigWith("", "") with { MaxReplicas = replicas.Enforced, AwaitsStores = replicas.AwaitsStores };
         stores.MaxStoreDownTime = _current.MaxStoreDownTime;
     }
 
@@ -65,10 +65,9 @@ public sealed class RuntimeSettings(SchedulingConfig initial, StoreTable stores,
         if (request.StoreId == 0 && request.Name == SchedulingSettings.MaxReplicas)
         {
             // An empty value is the one of the configuration file, as for every setting.
-            if (
-                uint.TryParse(request.Value.Length > 0 ? request.Value : $"{replicas.Initial}", out var count)
-                && count > 0
-            )
+            if (request.Value.Length == 0)
+                replicas.Reset(call);
+            else if (uint.TryParse(request.Value, out var count) && count > 0)
                 replicas.Set(count, call);
             else
                 call.Fail(ErrorType.InvalidValue, $"{request.Value} is not valid: it must be a number, at least 1");
@@ -137,7 +136,7 @@ public sealed class RuntimeSettings(SchedulingConfig initial, StoreTable stores,
                 new PdSetting
                 {
                     Name = SchedulingSettings.MaxReplicas,
-                    Value = $"{replicas.Current}",
+                    Value = $"{replicas.Wanted}",
                     InitialValue = $"{replicas.Initial}",
                     Description = "voters of each region",
                 }

@@ -74,7 +74,7 @@ internal sealed class StoreRegistry(
             FailRemoved(call, known);
         else if (
             IsOnlyProcess(store, known, request.Incarnation, call)
-            && IsAddressFree(store, known, call)
+            && IsAddressFree(store, known, request.ReplacesLostStore, call)
             && _keyspaceIds.Admit(request, call)
         )
             Register(store, known, call);
@@ -156,20 +156,26 @@ internal sealed class StoreRegistry(
     }
 
     /// <summary>Returns whether no other store has the store's address. Otherwise fails the call.</summary>
-    private bool IsAddressFree(Store store, Store? known, PdCall call)
+    private bool IsAddressFree(Store store, Store? known, bool replacesLost, PdCall call)
     {
         var other = stores.All.FirstOrDefault(s =>
             s.Id != store.Id && s.Address == store.Address && !StoreTable.IsGone(s) && !_moving.Contains(s.Id)
         );
         if (other is null)
             return true;
+        var remedy =
+            known is null && replacesLost
+                ? removal.TryRemoveLost(other, call)
+                : "if the node's data directory was emptied or replaced, remove the old store: "
+                    + $"tkv ctl store remove {other.Id} --force";
+        if (remedy is null)
+            return true;
         if (known is not null && known.Address != store.Address)
             _moving.Add(store.Id);
         call.Fail(
             ErrorType.DuplicatedEntry,
-            $"duplicated store address {store.Address}: it belongs to store {other.Id}, this is store {store.Id}. "
-                + $"If the node's data directory was emptied or replaced, remove the old store: "
-                + $"tkv ctl store remove {other.Id} --force"
+            $"duplicated store address {store.Address}: it belongs to store {other.Id}, this is store {store.Id}; "
+                + remedy
         );
         return false;
     }

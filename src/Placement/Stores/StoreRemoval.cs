@@ -51,10 +51,39 @@ internal sealed class StoreRemoval(
             return;
         }
 
+        Begin(store, request.PhysicallyDestroyed, call);
+    }
+
+    /// <summary>Removes a store as destroyed, because a new one has its address, unless that would do harm.</summary>
+    /// <returns>Null if it is removed; otherwise why not.</returns>
+    public string? TryRemoveLost(Store store, PdCall call)
+    {
+        if (stores.IsAlive(store.Id, call.Now))
+            return "PD waits until it is disconnected, and then replaces it";
+        if (WhyCannotRemove(store, isDestroyed: true, call.Now) is { } why)
+            return why;
+        Begin(store, isDestroyed: true, call);
+        return null;
+    }
+
+    /// <summary>
+    /// Returns a member of the meta group whose store is removed and empty; null if there is none. The group keeps as
+    /// many members as regions have replicas.
+    /// </summary>
+    public ulong? FindMemberToRetire() =>
+        members.Count <= replicas.Current
+            ? null
+            : stores
+                .All.Where(s => s.State == StoreState.Offline && regions.PeersOn(s.Id) == 0)
+                .Select(MetaMemberOn)
+                .FirstOrDefault(id => id is not null);
+
+    private static void Begin(Store store, bool isDestroyed, PdCall call)
+    {
         var removed = store.Clone();
         removed.State = StoreState.Offline;
         removed.NodeState = NodeState.Removing;
-        removed.PhysicallyDestroyed |= request.PhysicallyDestroyed;
+        removed.PhysicallyDestroyed |= isDestroyed;
         if (!removed.Equals(store))
             call.Events.Add(new StoreTableChanged { Store = removed });
     }

@@ -11,6 +11,9 @@ public sealed record SchedulingConfig
     /// </summary>
     public uint MaxReplicas { get; init; }
 
+    /// <summary>Whether regions have too few replicas for lack of stores. They then stay together.</summary>
+    public bool AwaitsStores { get; init; }
+
     /// <summary>The maximum number of operators that only transfer leaders.</summary>
     public int LeaderScheduleLimit { get; init; } = 4;
 

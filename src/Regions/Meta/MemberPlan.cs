@@ -88,11 +88,18 @@ public static class MemberPlan
             null => MemberTable.IsKnown(member) ? Changes((ConfChangeType.AddLearnerNode, member.Id)) : null,
             PeerRole.Learner when IsBeingReplaced(member, table, view) || !HasCaughtUp(member.Id, view) => null,
             PeerRole.Learner when replaces && view.IsVoter(old!.Id) => Exchange(old.Id, member.Id, view),
-            PeerRole.Learner => Changes((ConfChangeType.AddNode, member.Id)),
+            PeerRole.Learner when !IsStandingBy(member, table, view) => Changes((ConfChangeType.AddNode, member.Id)),
             _ when replaces => new MemberStep.Record(MemberTable.Replaced(table, old!.Id, member.Id)),
             _ => null,
         };
     }
+
+    /// <summary>Returns whether a learner waits for a third member, and the only voter stays.</summary>
+    private static bool IsStandingBy(Entry learner, MetaMemberTable table, MemberView view) =>
+        learner.IsStandby
+        && view.Voters.ToList() is [var voter]
+        && MemberTable.Find(table, voter) is { Removed: false }
+        && !table.Members.Any(m => !m.Removed && m.Id != voter && m.Id != learner.Id && HasCaughtUp(m.Id, view));
 
     /// <summary>
     /// Returns whether the member's replacement is already a voter, but the table doesn't say so yet.

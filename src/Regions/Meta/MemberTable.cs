@@ -66,6 +66,7 @@ public static class MemberTable
         {
             MetaMembersRequest.KindOneofCase.List => Unchanged(table),
             MetaMembersRequest.KindOneofCase.Add => Add(request.Add.Id, request.Add.Address, table),
+            MetaMembersRequest.KindOneofCase.Join => Join(request.Join, table, view),
             MetaMembersRequest.KindOneofCase.Remove => Remove(request.Remove.Id, table, view),
             MetaMembersRequest.KindOneofCase.Replace => Replace(
                 request.Replace.OldId,
@@ -89,6 +90,28 @@ public static class MemberTable
             : With(table, new Entry { Id = id, Address = address });
     }
 
+    /// <remarks>A repeated request changes nothing, even after the node's new member has been admitted.</remarks>
+    private static MemberDecision Join(MetaMembersRequest.Types.Join join, MetaMemberTable table, MemberView view)
+    {
+        var present = table.Members.Where(m => !m.Removed).ToList();
+        var id = table.Members.Max(m => m.Id) + 1;
+        if (present.LastOrDefault(m => m.Address == join.Address) is { } earlier)
+            return earlier.Id == join.LostId ? Replace(earlier.Id, id, join.Address, table, view) : Unchanged(table);
+        if (present.Count(m => m.Replaces == 0) >= join.MaxMembers)
+            return Unchanged(table);
+        return WhyNotNew(id, join.Address, 0, table) is { } why
+            ? Refused(why, table)
+            : With(
+                table,
+                new Entry
+                {
+                    Id = id,
+                    Address = join.Address,
+                    IsStandby = true,
+                }
+            );
+    }
+
     private static MemberDecision Remove(ulong id, MetaMemberTable table, MemberView view)
     {
         if (Find(table, id) is not { } member)
@@ -98,6 +121,10 @@ public static class MemberTable
         if (view.IsVoter(id))
         {
             var left = Staying(table, view).Where(v => v != id).ToList();
+            if (left.Count == 0)
+                left.AddRange(
+                    table.Members.Where(m => m is { IsStandby: true, Removed: false } && m.Id != id).Select(m => m.Id)
+                );
             if (left.Count == 0)
                 return Refused($"member {id} is the last voter: add another member first", table);
             if (!view.HasQuorum(left))
@@ -153,6 +180,7 @@ public static class MemberTable
                 Id = newId,
                 Address = address,
                 Replaces = oldId,
+                IsStandby = old.IsStandby && !view.IsVoter(oldId),
             }
         );
     }

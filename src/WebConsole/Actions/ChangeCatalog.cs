@@ -10,7 +10,7 @@ namespace TiKvActors.WebConsole.Actions;
 /// </summary>
 internal static class ChangeCatalog
 {
-    public const string Prefix = "/actions/";
+    public const string Prefix = "actions/";
 
     private static readonly Dictionary<string, Func<Visit, Task<Change>>> _ofCluster = new()
     {
@@ -48,10 +48,13 @@ internal static class ChangeCatalog
         if (_ofCluster.TryGetValue(name, out var prepare))
             Require(
                 visit.Options.AllowsChanges,
-                "Actions are off. To allow them, set tikv.management.allow-changes = on."
+                visit.Options.WhyNot($"Actions are off. To allow them, set {visit.Options.ChangesOption}.")
             );
         else if (_ofData.TryGetValue(name, out prepare))
-            Require(visit.Options.WritesData, "Data is read-only. To allow writes, set tikv.management.data = write.");
+            Require(
+                visit.Options.WritesData,
+                visit.Options.WhyNot($"Data is read-only. To allow writes, set {visit.Options.DataOption} = write.")
+            );
         else
             throw RefusalException.NotFound($"There is no action {name}.");
         await visit.ReadReportAsync();

@@ -128,8 +128,8 @@ function navigateByMouse(element, chart) {
     [start, box.hidden] = [null, true];
     // A rectangle that reaches the newest column stays live.
     location.href = isClick
-      ? `/regions?${new URLSearchParams({ start: firstKey, end: endKey })}`
-      : `/heat?${new URLSearchParams({ metric, start: firstKey, end: endKey, from, to: to === times.at(-1) ? '' : to })}`;
+      ? `regions?${new URLSearchParams({ start: firstKey, end: endKey })}`
+      : `heat?${new URLSearchParams({ metric, start: firstKey, end: endKey, from, to: to === times.at(-1) ? '' : to })}`;
   });
 }
 

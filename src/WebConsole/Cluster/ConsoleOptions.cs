@@ -33,4 +33,20 @@ public sealed record ConsoleOptions
 
     /// <summary>Whether keys may be written and deleted.</summary>
     public bool WritesData { get; init; }
+
+    /// <summary>The option and value that allow changes, for error messages.</summary>
+    public required string ChangesOption { get; init; }
+
+    /// <summary>The option that allows reading and writing values, for error messages.</summary>
+    public required string DataOption { get; init; }
+
+    /// <summary>Reads the actor system of the node's application; null if there is none.</summary>
+    public Func<Task<ApplicationState>>? Application { get; init; }
+
+    /// <summary>Whether these are the options of a user who is no administrator.</summary>
+    internal bool IsRestricted { get; init; }
+
+    /// <summary>Returns why something is refused: because of the user, or else because of an option.</summary>
+    internal string WhyNot(string ofOption) =>
+        IsRestricted ? "Only administrators may see values and make changes." : ofOption;
 }

@@ -18,7 +18,7 @@ internal sealed record UserKey(string? Keyspace, KeyKind Kind, byte[] Key)
     /// <summary>The keyspace and kind, such as "shop · raw"; empty without a keyspace.</summary>
     public string Place => Keyspace is null ? "" : $"{Keyspace} · {(Kind == KeyKind.Raw ? "raw" : "txn")}";
 
-    public string Url => Query.Url("/key", ("keyspace", Keyspace), ("kind", Kind), ("key", Key));
+    public string Url => Query.Url("key", ("keyspace", Keyspace), ("kind", Kind), ("key", Key));
 }
 
 /// <summary>

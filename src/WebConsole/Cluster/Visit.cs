@@ -63,7 +63,10 @@ public sealed class Visit : IAsyncDisposable
     }
 
     /// <summary>Returns this page's URL with some parameters changed.</summary>
-    internal string UrlWith(params (string Name, object? Value)[] changes) => Query.With(Http.Request.Path, changes);
+    internal string UrlWith(params (string Name, object? Value)[] changes) => Query.With(PathOf(Http.Request), changes);
+
+    /// <summary>Returns the path of a request as links have it: relative to the console's own.</summary>
+    internal static string PathOf(HttpRequest request) => request.Path.Value is ['/', .. var rest] ? rest : "";
 
     /// <exception cref="RefusalException">The node has no ports for clients.</exception>
     internal TikvClient Client(string? keyspace = null)
@@ -132,7 +135,7 @@ public sealed class Visit : IAsyncDisposable
     {
         if (!Options.ReadsData)
             throw new RefusalException(
-                "This node shows no data (tikv.management.data = off).",
+                Options.WhyNot($"This node shows no data ({Options.DataOption} = off)."),
                 StatusCodes.Status403Forbidden
             );
         await ReadReportAsync();

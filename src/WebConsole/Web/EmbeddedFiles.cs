@@ -7,7 +7,7 @@ namespace TiKvActors.WebConsole.Web;
 /// <summary>Serves the scripts, styles and images that are embedded in this assembly. Thread-safe.</summary>
 internal static class EmbeddedFiles
 {
-    public const string Prefix = "/assets/";
+    public const string Prefix = "assets/";
 
     private static readonly string _build = $"{typeof(EmbeddedFiles).Module.ModuleVersionId:N}"[..12];
     private static readonly ConcurrentDictionary<string, byte[]> _compressed = new();

@@ -30,6 +30,53 @@ public sealed class MemberPlanTests
     }
 
     [Fact]
+    public void Second_node_to_join_stands_by_until_the_third_has_caught_up_and_the_fourth_gets_no_member()
+    {
+        var group = new Group(1);
+        Join(group, 2);
+        Assert.Null(group.Next());
+
+        Join(group, 3);
+        Assert.Equal(("AddNode 2", "AddNode 3"), (group.Step(), group.Step()));
+
+        Assert.Equal("accepted", group.Ask(MemberChanges.Join("host-4:1")));
+        Assert.Equal(3, group.Table.Members.Count);
+    }
+
+    [Fact]
+    public void Member_that_stands_by_takes_over_when_the_only_voter_is_removed()
+    {
+        var group = new Group(1);
+        Join(group, 2);
+
+        group.Ask(MemberChanges.Remove(1));
+
+        Assert.Equal(("AddNode 2", "transfer to 2", "RemoveNode 1"), (group.Step(), group.Step(), group.Step()));
+    }
+
+    [Fact]
+    public void Node_that_lost_its_directory_replaces_its_member_once_however_often_it_asks()
+    {
+        var group = new Group(3);
+        var request = MemberChanges.Join("host-3:1", lostId: 3);
+
+        group.Ask(request);
+        group.Ask(request);
+        group.Come(4);
+        group.Ask(request);
+
+        Assert.Equal([(1ul, 0ul), (2, 0), (3, 0), (4, 3)], group.Table.Members.Select(m => (m.Id, m.Replaces)));
+    }
+
+    private static void Join(Group group, ulong id)
+    {
+        group.Ask(MemberChanges.Join($"host-{id}:1"));
+        group.Come(id);
+        Assert.Equal($"AddLearnerNode {id}", group.Step());
+        group.CatchUp(id);
+    }
+
+    [Fact]
     public void Replacement_swaps_both_voters_in_one_joint_change_after_the_new_one_has_caught_up()
     {
         var group = new Group(3);

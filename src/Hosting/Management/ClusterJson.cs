@@ -2,7 +2,7 @@ using System.Text;
 using System.Text.Json;
 using TiKvActors.Protocol;
 
-namespace TiKvActors.Host.Management;
+namespace TiKvActors.Hosting.Management;
 
 /// <summary>
 /// Writes the members of the Akka cluster, as one node sees them, and whether one of them is safe to stop, as JSON.

@@ -1,9 +1,10 @@
 using Microsoft.AspNetCore.Builder;
+using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Routing;
 using OpenTelemetry;
 using OpenTelemetry.Metrics;
 
-namespace TiKvActors.Host.Management;
+namespace TiKvActors.Hosting.Management;
 
 /// <summary>Serves all metrics of this process in Prometheus' text format. Thread-safe.</summary>
 internal static class MetricsEndpoint
@@ -25,11 +26,17 @@ internal static class MetricsEndpoint
     );
 
     /// <summary>Adds <c>/metrics</c> to a port's endpoints.</summary>
-    public static void Map(IEndpointRouteBuilder routes) =>
-        routes.MapPrometheusScrapingEndpoint(
-            "/metrics",
-            _provider.Value,
-            configureBranchedPipeline: null,
-            optionsName: null
-        );
+    public static void Map(IEndpointRouteBuilder routes) => routes.MapGet("/metrics", Create(routes.ServiceProvider));
+
+    /// <summary>Returns the handler of scrapes. Measuring begins with the first call.</summary>
+    public static RequestDelegate Create(IServiceProvider services) =>
+        new ApplicationBuilder(services)
+            .UseOpenTelemetryPrometheusScrapingEndpoint(
+                _provider.Value,
+                predicate: _ => true,
+                path: null,
+                configureBranchedPipeline: null,
+                optionsName: null
+            )
+            .Build();
 }

@@ -1,0 +1,51 @@
+using System.Diagnostics.CodeAnalysis;
+using Akka.Actor;
+using Microsoft.AspNetCore.Builder;
+using Microsoft.AspNetCore.Http;
+using Microsoft.AspNetCore.Routing;
+using Microsoft.Extensions.DependencyInjection;
+using TiKvActors.Hosting.Management;
+
+namespace TiKvActors.Hosting;
+
+/// <summary>Adds the management endpoints of an application's node to its ASP.NET Core host.</summary>
+public static class TikvEndpoints
+{
+    /// <summary>
+    /// Maps what the management port of <c>tkv server</c> has: the console, <c>alive</c>, <c>ready</c>,
+    /// <c>safe-to-stop</c>, <c>metrics</c>, <c>config</c> and <c>cluster/members</c>. They refuse every request until
+    /// you call <c>RequireAuthorization</c> or <c>AllowAnonymous</c> on the result.
+    /// </summary>
+    /// <param name="routes">The application, or a group of its routes.</param>
+    /// <param name="path">The path of the console, below which the other endpoints are.</param>
+    /// <param name="configure">Sets what users may do.</param>
+    /// <returns>The builder of the endpoints.</returns>
+    /// <exception cref="InvalidOperationException">The application has no node.</exception>
+    public static IEndpointConventionBuilder MapTikvManagement(
+        this IEndpointRouteBuilder routes,
+        [StringSyntax("Route")] string path = "/tikv",
+        Action<TikvManagementOptions>? configure = null
+    )
+    {
+        ArgumentNullException.ThrowIfNull(routes);
+        ArgumentNullException.ThrowIfNull(path);
+        var services = routes.ServiceProvider.GetRequiredService<IServiceProviderIsService>();
+        if (!services.IsService(typeof(TikvService)) && !services.IsService(typeof(ActorSystem)))
+            throw new InvalidOperationException("the application has no node: call AddTiKvActors or WithTikv");
+        var options = new TikvManagementOptions();
+        configure?.Invoke(options);
+
+        var site = new ApplicationSite(routes.ServiceProvider, options with { });
+        var group = routes.MapGroup(path).ExcludeFromDescription();
+        group.Map($"/{{**{ApplicationSite.RestOfPath}}}", site.HandleAsync);
+        if (options.AllowAnonymousProbes)
+        {
+            group.Map("/alive", StatusProbes.AliveAsync).AllowAnonymous();
+            group.Map("/ready", site.Probes.ReadyAsync).AllowAnonymous();
+        }
+
+        if (options.AllowAnonymousMetrics)
+            group.MapGet("/metrics", site.Metrics).AllowAnonymous();
+        return group;
+    }
+}
