@@ -22,10 +22,10 @@ builder
 builder.Services.AddAuthorizationBuilder().AddPolicy("operators", policy => policy.RequireUserName("admin"));
 
 var app = builder.Build();
-app.MapTikvManagement("/tikv", console =>
+app.MapTikvManagement("/tikv", options =>
     {
-        console.AllowChanges = true;
-        console.AllowAnonymousProbes = true;
+        options.AllowChanges = true;
+        options.AllowAnonymousProbes = true;
     })
     .RequireAuthorization("operators");
 

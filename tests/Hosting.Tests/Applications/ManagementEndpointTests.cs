@@ -110,11 +110,11 @@ public sealed class ManagementEndpointTests(ManagementEndpointTests.Shop shop)
             app.UseAuthorization();
             app.MapTikvManagement("/closed");
             // begin
-            app.MapTikvManagement("/tikv", console =>
+            app.MapTikvManagement("/tikv", options =>
                 {
-                    console.AllowChanges = true;
-                    console.AdminPolicy = "admins";
-                    console.AllowAnonymousProbes = true;
+                    options.AllowChanges = true;
+                    options.AdminPolicy = "admins";
+                    options.AllowAnonymousProbes = true;
                 })
                 .RequireAuthorization("operators");
             // end

@@ -79,7 +79,7 @@ public sealed class ConfigurationExampleTests : IDisposable
               "Tikv": {
                 "DataDirectory": "/var/lib/shop",
                 "Host": "shop-1",
-                "Members": [ "1@shop-1:2551", "2@shop-2:2551", "3@shop-3:2551" ],
+                "Join": [ "shop-1:2551", "shop-2:2551", "shop-3:2551" ],
                 "Settings": "tikv.allow-plaintext = on",
                 "Client": { "CallTimeout": "00:00:05" }
               }
@@ -93,7 +93,7 @@ public sealed class ConfigurationExampleTests : IDisposable
         var options = services.GetRequiredService<IOptions<TikvNodeOptions>>().Value;
         Assert.Equal(
             ("shop-1", 3, TimeSpan.FromSeconds(5)),
-            (options.Host, options.Members.Count, options.Client.CallTimeout)
+            (options.Host, options.Join.Count, options.Client.CallTimeout)
         );
         Assert.True(options.ToConfig().GetBoolean("tikv.allow-plaintext"));
     }
