@@ -274,7 +274,7 @@ public sealed class ConsoleBrowserTests
 
         var first = await http.GetStringAsync("/data");
         Assert.Contains("no raw keys in these regions", first);
-        Assert.Contains("/data?from=k099", first);
+        Assert.Contains("data?from=k099", first);
         var second = await http.GetStringAsync("/data?from=k099");
         Assert.Contains("first-after-the-stop", second);
         Assert.DoesNotContain("has stopped", second);

@@ -188,7 +188,7 @@ public sealed class StoreRemovalTests
     /// removed.
     /// </summary>
     [Fact]
-    public async Task Store_removal_waits_until_the_meta_group_member_on_its_node_is_removed()
+    public async Task Store_removal_takes_a_spare_member_of_the_meta_group_with_it()
     {
         // The last store asks PD less often, so most probably it joins too late to get a peer of the first region.
         await using var cluster = await TestCluster.StartAsync(
@@ -215,20 +215,13 @@ public sealed class StoreRemovalTests
         await admin.Stores.RemoveAsync(storeId);
         await Eventually.TrueAsync(
             async () =>
-                (await admin.Stores.GetStatusAsync(storeId))!.WaitsFor.Contains(
-                    "its node is member 1 of the meta group",
-                    StringComparison.Ordinal
-                ),
-            "the removal says what it waits for"
-        );
-        await Eventually.TrueAsync(
-            async () =>
-                (
-                    await cluster
-                        .Node(2)
-                        .System.ActorSelection("/user/tikv/members")
-                        .Ask<MetaMembersResponse>(MemberChanges.Remove(1), TimeSpan.FromSeconds(20))
-                ).Verdict == Verdict.Accepted,
+            {
+                var group = await cluster
+                    .Node(2)
+                    .System.ActorSelection("/user/tikv/members")
+                    .Ask<MetaMembersResponse>(new MetaMembersRequest { List = new() }, TimeSpan.FromSeconds(20));
+                return group.Members.Any(member => member is { Id: 1, Removed: true });
+            },
             "the member is removed"
         );
         Assert.DoesNotContain(

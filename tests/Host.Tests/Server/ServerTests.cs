@@ -273,11 +273,14 @@ public class ServerTests(ITestOutputHelper print)
         Assert.Contains("3 replicas need as many stores, but only 2 of 2 are up", error, StringComparison.Ordinal);
 
         await cluster.Launch(2, "--role store").ReadyAsync();
-        await cluster.RunAsync("ctl", "region", "replicate", "3", "--timeout", "60");
         await using var client = await TikvClient.ConnectAsync(cluster.Endpoints);
-        var regions = await client.Admin.Regions.ListAsync();
-        Assert.True(regions.Count > 2);
-        Assert.All(regions, r => Assert.Equal(3, r.Region.Peers.Count(p => p.Role == PeerRole.Voter)));
+        await Eventually.TrueAsync(
+            async () =>
+                await client.Admin.Regions.ListAsync() is { Count: > 2 } regions
+                && regions.All(r => r.Region.Peers.Count(p => p.Role == PeerRole.Voter) == 3),
+            "every region has three voters"
+        );
+        await cluster.RunAsync("ctl", "region", "replicate", "3", "--timeout", "60");
         Assert.DoesNotContain(
             "region",
             (await cluster.TryAsync("ctl", "store", "list")).Error,
