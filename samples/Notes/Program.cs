@@ -60,4 +60,11 @@ app.MapPost("/login", async (HttpContext http, IConfiguration configuration) =>
 });
 app.MapGet("/denied", () => Results.Text("Only operators may see this.", statusCode: StatusCodes.Status403Forbidden));
 
-await app.RunAsync();
+try
+{
+    await app.RunAsync();
+}
+catch (OperationCanceledException)
+{
+    // The application was stopped while its node was still looking for the cluster.
+}

@@ -421,10 +421,11 @@ internal sealed partial class Store
     private void EndRemoved(string why)
     {
         var directory = _node.Engines.Directory;
-        var member = _node.FindMemberAt(_address) is { } self
-            ? $". The directory also contains member {self} of the meta group: replace it first, with "
-                + $"tkv ctl member replace {self} NEW-ID HOST:PORT"
-            : "";
+        var member =
+            _node.FindMemberAt(_address) is { } self && self == _node.Engines.MetaMembership?.MemberId
+                ? $". The directory also contains member {self} of the meta group: replace it first, with "
+                    + $"tkv ctl member replace {self} NEW-ID HOST:PORT"
+                : "";
         End(
             $"{why}. Its data directory {directory} cannot be used again: start the node with an empty directory, "
                 + $"and it joins as a new store{member}"

@@ -25,7 +25,8 @@ internal sealed class NodeLifecycle(TikvService node) : IHostedLifecycleService,
     public async Task StoppedAsync(CancellationToken cancellationToken)
     {
         using var impatience = cancellationToken.Register(node.EndStopWait);
-        await node.StopAsync().WaitAsync(cancellationToken).ConfigureAwait(false);
+        // Leaving takes longer if the other nodes stop, too. That is no failure, and disposal waits for the rest.
+        await node.StopAsync().WaitAsync(cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
     }
 
     public ValueTask DisposeAsync() => new(node.StopAsync());

@@ -38,9 +38,11 @@ internal static class JoinPlan
         var fresh = With(Contact.New);
         var silent = With(Contact.Silent);
         var unanswered = silent.Count == 0 ? "" : $"{string.Join(", ", silent)} did not answer, and ";
+        if (!contacts.ContainsKey(self))
+            return $"{unanswered}this node ({self}) is not among the nodes to join: "
+                + "spell each as its own host is spelled";
         if (!fresh.Contains(self))
-            return $"{unanswered}this node ({self}) founds no cluster: "
-                + "it isn't among the nodes to join, has data, or lacks the role pd";
+            return $"{unanswered}this node founds no cluster, because it has data or lacks the role pd";
         if (needed is null)
             return $"{unanswered}discovered nodes found a cluster only if InitialStores is set";
         if (fresh.Count < needed)

@@ -96,7 +96,7 @@ public static class MemberTable
         var present = table.Members.Where(m => !m.Removed).ToList();
         var id = table.Members.Max(m => m.Id) + 1;
         if (present.LastOrDefault(m => m.Address == join.Address) is { } earlier)
-            return earlier.Id == join.LostId ? Replace(earlier.Id, id, join.Address, table, view) : Unchanged(table);
+            return earlier.Id == join.LostId ? ReplaceLost(earlier, id, table, view) : Unchanged(table);
         if (present.Count(m => m.Replaces == 0) >= join.MaxMembers)
             return Unchanged(table);
         return WhyNotNew(id, join.Address, 0, table) is { } why
@@ -110,6 +110,16 @@ public static class MemberTable
                     IsStandby = true,
                 }
             );
+    }
+
+    private static MemberDecision ReplaceLost(Entry lost, ulong newId, MetaMemberTable table, MemberView view)
+    {
+        if (view.IsVoter(lost.Id) || Find(table, lost.Replaces) is not { Removed: false } first)
+            return Replace(lost.Id, newId, lost.Address, table, view);
+        // The lost member had not taken its predecessor's place yet, so the new one does that instead.
+        var without = With(table, new Entry(lost) { Removed = true }).Table;
+        var decision = Replace(first.Id, newId, lost.Address, without, view);
+        return decision.Verdict == Verdict.Accepted ? decision : decision with { Table = table };
     }
 
     private static MemberDecision Remove(ulong id, MetaMemberTable table, MemberView view)

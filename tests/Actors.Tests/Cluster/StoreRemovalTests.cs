@@ -2,7 +2,6 @@ using System.Text;
 using Akka.Actor;
 using TiKvActors.Client;
 using TiKvActors.Protocol;
-using Verdict = TiKvActors.Protocol.MetaMembersResponse.Types.Verdict;
 
 namespace TiKvActors.Actors.Tests.Cluster;
 

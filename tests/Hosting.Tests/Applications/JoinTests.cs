@@ -16,7 +16,8 @@ public sealed class JoinTests
     [InlineData("a:New b:New c:Other", 1, "no cluster answers through c")]
     [InlineData("A:New a:New", 2, "A has the lowest address")]
     [InlineData("A:Silent a:New b:New", 2, "A has the lowest address")]
-    [InlineData("b:New c:New", 2, "this node (a) founds no cluster")]
+    [InlineData("b:New c:New", 2, "this node (a) is not among")]
+    [InlineData("a:Silent b:New", 1, "because it has data")]
     [InlineData("a:New", null, "only if InitialStores is set")]
     [InlineData("", 1, "no node was discovered")]
     public void Node_founds_a_cluster_only_with_evidence_that_there_is_none(string seen, int? needed, string? why)

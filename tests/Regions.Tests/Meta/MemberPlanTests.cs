@@ -68,6 +68,24 @@ public sealed class MemberPlanTests
         Assert.Equal([(1ul, 0ul), (2, 0), (3, 0), (4, 3)], group.Table.Members.Select(m => (m.Id, m.Replaces)));
     }
 
+    [Fact]
+    public void Node_that_loses_its_directory_again_while_it_catches_up_still_replaces_its_first_member()
+    {
+        var group = new Group(3);
+        group.Living.Remove(3);
+        group.Ask(MemberChanges.Join("host-3:1", lostId: 3));
+        group.Come(4);
+        group.Step();
+
+        Assert.Equal("accepted", group.Ask(MemberChanges.Join("host-3:1", lostId: 4)));
+
+        group.Come(5);
+        group.CatchUp(5);
+        while (group.Step() is not null)
+            group.LeaveJoint();
+        Assert.Equal([1ul, 2, 5], group.Region.Peers.Select(peer => peer.Id));
+    }
+
     private static void Join(Group group, ulong id)
     {
         group.Ask(MemberChanges.Join($"host-{id}:1"));
