@@ -29,11 +29,11 @@ public sealed record TikvManagementOptions
     public string? AdminPolicy { get; set; }
 
     /// <summary>
-    /// Whether everybody may call <c>alive</c> and <c>ready</c>, as Kubernetes and load balancers need to. These then
-    /// answer with a status and no body.
+    /// Whether the endpoints <c>alive</c> and <c>ready</c> need no login, for Kubernetes and load balancers. They then
+    /// return only an HTTP status.
     /// </summary>
     public bool AllowAnonymousProbes { get; set; }
 
-    /// <summary>Whether everybody may read <c>metrics</c>. Metrics have no keys or values.</summary>
+    /// <summary>Whether the endpoint <c>metrics</c> needs no login. It shows no keys or values.</summary>
     public bool AllowAnonymousMetrics { get; set; }
 }

@@ -162,8 +162,9 @@ public sealed record TikvClientOptions : IBindableOptions
     public int MaxTransactionKeys { get; set; } = 300_000;
 
     /// <summary>
-    /// The maximum size in bytes of the keys and values that one transaction may write. A value below 32 MiB also
-    /// limits the memory in which a pessimistic or serializable transaction records the keys that it has read.
+    /// The maximum size in bytes of the keys and values that one transaction may write. A pessimistic or
+    /// serializable transaction also records the keys that it has read, in at most this much memory or 32 MiB,
+    /// whichever is less.
     /// </summary>
     public long MaxTransactionBytes { get; set; } = 100 << 20;
 

@@ -21,7 +21,8 @@ internal sealed class ThreadPoolWatch(bool addsThreads, ILogger log)
     private const int ManyBlocked = 16;
 
     /// <summary>
-    /// The time between two probes, and the time that one may wait. Both are far below an election timeout.
+    /// The pause between two probes of the pool. It is also how long a probe may wait before the pool counts as
+    /// starved, which must be far below an election timeout.
     /// </summary>
     private static readonly TimeSpan _delay = TimeSpan.FromMilliseconds(200);
 

@@ -9,7 +9,7 @@ internal static class PoolThreads
     /// <summary>The most threads by which the pool's minimum is raised. Each reserves a stack.</summary>
     private const int MaxAdded = 2048;
 
-    /// <summary>With so many waiting work items, a pool that has grown beyond its minimum is worth a hint.</summary>
+    /// <summary>The number of waiting work items from which <see cref="Starvation"/> reports the pool.</summary>
     private const int LongQueue = 32;
 
     private static readonly Lock _gate = new();

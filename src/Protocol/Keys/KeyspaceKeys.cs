@@ -29,8 +29,8 @@ public readonly record struct KeyspaceKeys(KeyspaceIdWidth Width)
     public uint MaxId => IsWide ? KeyspaceId.MaxValue : ushort.MaxValue;
 
     /// <summary>
-    /// The keys that transactions without a keyspace must not use. While the width is undecided, nobody may use those
-    /// that it is about.
+    /// The keys that transactions without a keyspace must not use. Until PD has decided the width, these are the keys
+    /// of wide ids, because another store may have such keyspaces.
     /// </summary>
     public KeyspaceKeys Reserved => Width == KeyspaceIdWidth.Narrow ? Narrow : Wide;
 
