@@ -56,60 +56,53 @@ internal sealed class RegionShares(RegionRouter router, CallEnvironment environm
     /// <param name="hasLargeAnswers">
     /// True if answers may exceed the maximum size. A store refuses such requests with the error that it is busy.
     /// </param>
-    public Task RunAsync(
+    public async Task RunAsync(
         Call call,
         IReadOnlyList<ShareItem> items,
         Func<Call, CachedRegion, IReadOnlyList<ShareItem>, Task<IReadOnlyList<ShareItem>>> send,
         bool hasLargeAnswers = false
-    ) =>
-        RunAsync(
-            call,
-            items,
-            send,
-            new SemaphoreSlim(environment.Limits.MaxParallelShares),
-            environment.Limits.MaxBatchRequests,
-            hasLargeAnswers
-        );
-
-    private async Task RunAsync(
-        Call call,
-        IReadOnlyList<ShareItem> items,
-        Func<Call, CachedRegion, IReadOnlyList<ShareItem>, Task<IReadOnlyList<ShareItem>>> send,
-        SemaphoreSlim slots,
-        int maxItems,
-        bool hasLargeAnswers
     )
     {
-        var shares = await PlanAsync(call, items, maxItems).ConfigureAwait(false);
-        var sends = new Task[shares.Count];
-        for (var i = 0; i < sends.Length; i++)
-            sends[i] = SendAsync(sends.Length == 1 ? call : call.ForPart(), shares[i].Region, shares[i].Items);
-        try
+        var slots = new SemaphoreSlim(environment.Limits.MaxParallelShares);
+        var planned = await PlanAsync(call, items, environment.Limits.MaxBatchRequests).ConfigureAwait(false);
+        await SendAllAsync(call, planned, environment.Limits.MaxBatchRequests).ConfigureAwait(false);
+
+        async Task SendAllAsync(Call part, List<(CachedRegion Region, List<ShareItem> Items)> shares, int maxItems)
         {
-            await (sends.Length == 1 ? sends[0] : Task.WhenAll(sends)).ConfigureAwait(false);
-        }
-        catch (Exception) when (sends.Length > 1)
-        {
-            throw CombineFailures(call, sends);
+            // Retries are a loop. As a recursion, hundreds of them would all be on the stack when the call ends.
+            while (shares is [var (region, shareItems)])
+            {
+                var again = await SendAsync(part, region, shareItems).ConfigureAwait(false);
+                if (again.Count == 0)
+                    return;
+                if (hasLargeAnswers && part.FailedOnBusyStore)
+                    maxItems = Math.Max(1, shareItems.Count / Pieces);
+                shares = await PlanAsync(part, again, maxItems).ConfigureAwait(false);
+            }
+
+            Task[] sends = [.. shares.Select(share => SendAllAsync(part.ForPart(), [share], maxItems))];
+            try
+            {
+                await Task.WhenAll(sends).ConfigureAwait(false);
+            }
+            catch (Exception)
+            {
+                throw CombineFailures(part, sends);
+            }
         }
 
-        async Task SendAsync(Call part, CachedRegion region, IReadOnlyList<ShareItem> shareItems)
+        async Task<IReadOnlyList<ShareItem>> SendAsync(Call part, CachedRegion region, List<ShareItem> shareItems)
         {
-            IReadOnlyList<ShareItem> again;
             if (!slots.Wait(0, CancellationToken.None))
                 await EnterAsync(part, slots).ConfigureAwait(false);
             try
             {
-                again = await send(part, region, shareItems).ConfigureAwait(false);
+                return await send(part, region, shareItems).ConfigureAwait(false);
             }
             finally
             {
                 slots.Release();
             }
-            if (again.Count == 0)
-                return;
-            var most = hasLargeAnswers && part.FailedOnBusyStore ? Math.Max(1, shareItems.Count / Pieces) : maxItems;
-            await RunAsync(part, again, send, slots, most, hasLargeAnswers).ConfigureAwait(false);
         }
     }
 

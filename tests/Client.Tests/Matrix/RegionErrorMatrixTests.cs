@@ -96,6 +96,8 @@ public class RegionErrorMatrixTests
             Assert.IsAssignableFrom<DeadlineExceededException>(scene.Failure);
         // The pauses between attempts must grow, so that clients do not overload a server in trouble.
         Assert.InRange(scene.Requests, 1, 400);
+        // Attempts must not nest, because threads on Windows have small stacks.
+        Assert.InRange(scene.Failure.StackTrace!.Count('\n'), 0, 50);
     }
 
     [Theory]
