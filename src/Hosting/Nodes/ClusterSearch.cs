@@ -115,16 +115,10 @@ internal sealed class ClusterSearch
         }
 
         var isSpare = node.Roles.Contains(TikvRoles.Store) && listed.All(member => member.Address != self);
+        var newestAtEachAddress = listed.GroupBy(m => m.Address, (_, members) => members.MaxBy(m => m.Id)!);
         return node with
         {
-            Members =
-            [
-                .. listed
-                    .OrderByDescending(m => m.Id)
-                    .DistinctBy(m => m.Address)
-                    .Reverse()
-                    .Select(m => $"{m.Id}@{m.Address}"),
-            ],
+            Members = [.. newestAtEachAddress.OrderBy(m => m.Id).Select(m => $"{m.Id}@{m.Address}")],
             Roles = isSpare ? [TikvRoles.Store] : node.Roles,
         };
     }

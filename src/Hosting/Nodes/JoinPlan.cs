@@ -58,12 +58,11 @@ internal static class JoinPlan
 
     /// <summary>Returns the member whose directory the node had before it was lost; 0 if there is none.</summary>
     public static ulong LostMember(string self, MetaMembersResponse group) =>
-        Newest(group).FirstOrDefault(member => member.Address == self) is { Known: true } lost ? lost.Id : 0;
+        group.Members.Where(m => !m.Removed && m.Address == self).MaxBy(m => m.Id) is { Known: true } lost
+            ? lost.Id
+            : 0;
 
-    /// <summary>Returns the members that a node's configuration lists: the newest one at each address.</summary>
-    public static IReadOnlyList<MetaMember> MembersOf(MetaMembersResponse group) =>
-        [.. Newest(group).Select(member => new MetaMember { Id = member.Id, Address = member.Address })];
-
-    private static IEnumerable<MetaMembersResponse.Types.Member> Newest(MetaMembersResponse group) =>
-        group.Members.Where(m => !m.Removed).OrderByDescending(m => m.Id).DistinctBy(m => m.Address).Reverse();
+    /// <summary>Returns the members that have not been removed. Several may have the same address.</summary>
+    public static IEnumerable<MetaMember> MembersOf(MetaMembersResponse group) =>
+        group.Members.Where(m => !m.Removed).Select(m => new MetaMember { Id = m.Id, Address = m.Address });
 }
