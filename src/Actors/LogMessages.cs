@@ -285,8 +285,8 @@ internal static class LogMessages
             cause.Message
         );
 
-    public static void MessagesRefused(this ILoggingAdapter log, ulong storeId, string address, string reason) =>
-        log.Warning("TKA301 Refusing messages from store {StoreId} at {Address}: {Reason}", storeId, address, reason);
+    public static void MessagesRefused(this ILoggingAdapter log, string store, string address, string reason) =>
+        log.Warning("TKA301 Refusing messages from {Store} at {Address}: {Reason}", store, address, reason);
 
     public static void MessagesDropped(this ILoggingAdapter log, ulong storeId, long messageCount) =>
         log.Warning(

@@ -422,9 +422,9 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
         {
             if (IsNewRefusal($"{from} {Sender.Path.Address}"))
                 _log.MessagesRefused(
-                    from,
+                    NameOf(from),
                     $"{Sender.Path.Address}",
-                    $"store {from} is registered at {_services.Addresses[from]}, "
+                    $"{NameOf(from)} is registered at {_services.Addresses[from]}, "
                         + "and another process may run on a copy of its directory"
                 );
             return;
@@ -461,7 +461,7 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
         catch (InvalidDataException e)
         {
             if (IsNewRefusal($"{batch.Header.FromStoreId} {e.Message}"))
-                _log.MessagesRefused(batch.Header.FromStoreId, $"{Sender.Path.Address}", e.Message);
+                _log.MessagesRefused(NameOf(batch.Header.FromStoreId), $"{Sender.Path.Address}", e.Message);
             return null;
         }
     }
@@ -481,14 +481,14 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
             _ when header.GroupId != 0 && GroupId != 0 && header.GroupId != GroupId =>
                 "they come from another meta group",
             _ when header.ToStoreId != _services.StoreId =>
-                $"they are for store {header.ToStoreId}, but this is store {_services.StoreId}, "
-                    + "which may have got the other store's address",
+                $"they are for {NameOf(header.ToStoreId)}, but this is {NameOf(_services.StoreId)}, "
+                    + "which may have got the other's address",
             _ => null,
         };
         if (wrong is null)
             return true;
         if (IsNewRefusal($"{header?.FromStoreId} {wrong}"))
-            _log.MessagesRefused(header?.FromStoreId ?? 0, $"{Sender.Path.Address}", wrong);
+            _log.MessagesRefused(NameOf(header?.FromStoreId ?? 0), $"{Sender.Path.Address}", wrong);
         return false;
     }
 
