@@ -6,7 +6,7 @@ using TiKvActors.Regions;
 namespace TiKvActors.Actors.Metrics;
 
 /// <summary>
-/// The metrics of a node's actor system: its view of the Akka cluster, the mailboxes of its actors, and dead letters.
+/// The metrics of a node's actor system: its view of the Akka cluster, its actors, their mailboxes, and dead letters.
 /// </summary>
 internal static class AkkaMetrics
 {
@@ -29,6 +29,9 @@ internal static class AkkaMetrics
             Mailboxes(root)
                 .GroupBy(m => m.Actor, m => m.Messages)
                 .Select(actor => new Sample(actor.Sum(), ("actor", actor.Key)))
+        );
+        metrics.Gauge("akka.actors", "Actors of the node, and Akka's own system actors", () =>
+            ActorsBelow(root) + ActorsBelow(system.SystemGuardian)
         );
         if (system.Provider is not IClusterActorRefProvider)
             return;
@@ -73,6 +76,8 @@ internal static class AkkaMetrics
     /// </summary>
     private static string KindOf(string name) =>
         name.StartsWith('$') ? "other" : name.AsSpan().TrimEnd("-0123456789").ToString();
+
+    private static int ActorsBelow(IActorRef actor) => 1 + ChildrenOf(actor).Sum(ActorsBelow);
 
     private static int MessagesBelow(ActorRefWithCell actor) =>
         actor.Underlying.NumberOfMessages + ChildrenOf(actor).Sum(MessagesBelow);
