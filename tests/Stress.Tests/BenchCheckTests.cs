@@ -74,6 +74,7 @@ public class BenchCheckTests
         var (exitCode, output, error) = await RunAsync("bench", "campaign", "--minutes", "1", "--seed", "5");
         Assert.True(exitCode == 0, error + output);
         Assert.Contains("none lost", output, StringComparison.Ordinal);
+        Assert.Contains("bulk loads 4 ingested; all rows are right", output, StringComparison.Ordinal);
         Assert.Contains("backups    4 restored", output, StringComparison.Ordinal);
     }
 

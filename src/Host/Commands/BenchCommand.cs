@@ -156,6 +156,7 @@ internal static partial class BenchCommand
             "Start a cluster, and check or measure it",
             ScriptCommand.Create("bench check", "Check that a cluster stays consistent and loses no data under faults"),
             ScriptCommand.Create("bench campaign", "Check a cluster and its use of resources under faults for hours"),
+            ScriptCommand.Create("bench soak", "Run a steady load for hours, and watch the use of resources"),
             ScriptCommand.Create(
                 "bench stops",
                 "Measure how long clients wait when a node stops, or when a region changes"

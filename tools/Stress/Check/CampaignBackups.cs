@@ -1,5 +1,3 @@
-using System.Diagnostics;
-using System.Globalization;
 using TiKvActors.Backup;
 using TiKvActors.Client;
 
@@ -20,27 +18,11 @@ internal sealed class CampaignBackups(
 {
     private const string Process = "backups";
 
-    private static readonly TimeSpan _longestInterval = TimeSpan.FromMinutes(10);
-    private static readonly TimeSpan _retryInterval = TimeSpan.FromSeconds(5);
-
     private readonly BackupLocation _location = BackupLocation.Open(Path.Combine(directory, Process));
+    private readonly RepeatedJob _job = new("backup", options.Duration, TimeSpan.FromMinutes(10), messages);
 
-    /// <summary>The complete backups, with the moment of <see cref="HistoryWriter.Now"/> at which each began.</summary>
-    private readonly List<(string Name, long Began)> _made = [];
-
-    public async Task RunAsync(CancellationToken cancellation)
-    {
-        var interval = options.Duration / 4 < _longestInterval ? options.Duration / 4 : _longestInterval;
-        var watch = Stopwatch.StartNew();
-        for (var due = interval / 2; due < options.Duration; due += interval)
-        {
-            await Task.Delay(due > watch.Elapsed ? due - watch.Elapsed : TimeSpan.Zero, cancellation);
-            var name = string.Create(CultureInfo.InvariantCulture, $"backup-{_made.Count + 1}");
-            var began = HistoryWriter.Now;
-            await CreateAsync(name, () => watch.Elapsed < options.Duration, cancellation);
-            _made.Add((name, began));
-        }
-    }
+    public Task RunAsync(CancellationToken cancellation) =>
+        _job.RunAsync(name => client.Backups.CreateAsync(_location, new() { Name = name }, cancellation), cancellation);
 
     /// <summary>
     /// Restores each backup into a keyspace of its own. A restore compares the stores' checksums with the backup's.
@@ -50,7 +32,7 @@ internal sealed class CampaignBackups(
     {
         using var history = new HistoryWriter(Path.Combine(directory, HistoryWriter.FileNameOf(Process)), Process);
         TikvBytes[] accounts = [.. Enumerable.Range(0, options.Keys).Select(key => (TikvBytes)CheckLoad.Key(key))];
-        foreach (var (name, began) in _made)
+        foreach (var (name, began) in _job.Completed)
         {
             await client.Backups.RestoreAsync(
                 _location,
@@ -77,32 +59,8 @@ internal sealed class CampaignBackups(
             messages($"{name} restored");
         }
 
-        return _made.Count;
+        return _job.Completed.Count;
     }
 
     public void Dispose() => _location.Dispose();
-
-    /// <summary>Makes a backup, and resumes it after each failure for as long as faults may be the cause.</summary>
-    private async Task CreateAsync(string name, Func<bool> hasFaults, CancellationToken cancellation)
-    {
-        while (true)
-        {
-            var beganUnderFaults = hasFaults();
-            try
-            {
-                var backup = await client.Backups.CreateAsync(
-                    _location,
-                    new BackupOptions { Name = name },
-                    cancellation
-                );
-                messages(string.Create(CultureInfo.InvariantCulture, $"{name} complete, with {backup.Keys:N0} keys"));
-                return;
-            }
-            catch (TikvException e) when (beganUnderFaults)
-            {
-                messages($"{name} interrupted: {e.Message}");
-                await Task.Delay(_retryInterval, cancellation);
-            }
-        }
-    }
 }

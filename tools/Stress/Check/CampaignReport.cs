@@ -1,15 +1,22 @@
 using System.Globalization;
 using TiKvActors.Host.Terminal;
+using TiKvActors.Stress.Resources;
 
 namespace TiKvActors.Stress.Check;
 
 /// <summary>What a campaign has found, apart from its history.</summary>
 /// <param name="Writes">The acknowledged writes of <see cref="OverwriteLoad"/>.</param>
 /// <param name="Loss">The first of these that was lost; null if none was.</param>
-internal sealed record CampaignReport(long Writes, string? Loss, int RestoredBackups, ResourceTrend Trend)
+/// <param name="DamagedLoad">The first bulk load whose rows are wrong; null if all are right.</param>
+internal sealed record CampaignReport(
+    long Writes,
+    string? Loss,
+    int Loads,
+    string? DamagedLoad,
+    int RestoredBackups,
+    ResourceTrend Trend
+)
 {
-    private const int PrintedPeriods = 6;
-
     /// <summary>The verdict if the campaign has failed; else null.</summary>
     public string? Failure
     {
@@ -17,6 +24,8 @@ internal sealed record CampaignReport(long Writes, string? Loss, int RestoredBac
         {
             if (Loss is not null)
                 return "A WRITE WAS LOST";
+            if (DamagedLoad is not null)
+                return "A BULK LOAD HAS WRONG ROWS";
             if (Trend.Growing.Count > 0)
                 return "RESOURCES DO NOT LEVEL OFF";
             return null;
@@ -28,31 +37,12 @@ internal sealed record CampaignReport(long Writes, string? Loss, int RestoredBac
         output.Line(
             $"raw keys   {Text(Writes)} writes of large values; {(Loss is null ? "none lost" : $"LOST: {Loss}")}"
         );
+        var rows = DamagedLoad is null ? "all rows are right" : $"WRONG ROWS in {DamagedLoad}";
+        output.Line($"bulk loads {Text(Loads)} ingested; {rows}");
         output.Line($"backups    {Text(RestoredBackups)} restored, and checked as part of the history");
         output.Line("");
-        output.Table(
-            ["until minute", .. ResourceTrend.Resources.Select(r => $"{r.Name} (peak)")],
-            Trend
-                .Periods(PrintedPeriods)
-                .Select(period =>
-                    (string[])
-                        [
-                            period.Key.TotalMinutes.ToString("0.#", CultureInfo.InvariantCulture),
-                            .. ResourceTrend.Resources.Select(r =>
-                                $"{Text(period.Average(r.ValueOf))} ({Text(period.Max(r.ValueOf))})"
-                            ),
-                        ]
-                )
-        );
-        output.Line("");
-        var resources = Trend switch
-        {
-            { IsLongEnough: false } => "not judged: that takes a campaign of an hour",
-            { Growing.Count: 0 } => "level off",
-            _ => $"STILL GROW: {string.Join(", ", Trend.Growing)}",
-        };
-        output.Line($"resources  {resources}");
+        new ResourceReport(Trend).Print(output);
     }
 
-    private static string Text(double number) => number.ToString("N0", CultureInfo.InvariantCulture);
+    private static string Text(long number) => number.ToString("N0", CultureInfo.InvariantCulture);
 }

@@ -19,12 +19,14 @@ internal static class CampaignCommand
             """
             Check a cluster under faults for hours, with backups, and watch its use of resources
 
-            Runs ./tkv bench check --workload txn with all kinds of faults, TLS and access control. Meanwhile it overwrites 16 MiB of raw
-            keys again and again, and makes backups, which it restores at the end. One store is not killed before the last tenth of the
-            time, so that its memory and descriptors can be measured. Needs Linux and gcc.
+            Runs ./tkv bench check --workload txn with all kinds of faults, TLS and access control. Meanwhile it
+            overwrites 16 MiB of raw keys again and again, runs bulk loads, and makes backups, which it restores at the
+            end. One store is not killed before the last tenth of the time, so that its memory and descriptors can be
+            measured. Needs Linux and gcc.
 
-            Exit status 0: the check has passed, no raw write was lost, and each backup is a snapshot of the accounts. In a campaign of an
-            hour or more, the use of memory, descriptors and disk space must also level off. 1: one of these is not true.
+            Exit status 0: the check has passed, no raw write or loaded row was lost, and each backup is a snapshot of
+            the accounts. In a campaign of an hour or more, the use of memory, descriptors and disk space must also
+            level off. 1: one of these is not true.
 
             Example: ./tkv bench campaign --minutes 120
             """

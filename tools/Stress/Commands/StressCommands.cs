@@ -17,6 +17,7 @@ internal static class StressCommands
             {
                 CheckCommand.Create(),
                 CampaignCommand.Create(),
+                SoakCommand.Create(),
                 StopsCommand.Create(),
                 ManyRegionsCommand.Create(),
                 ScaleCommand.Create(),

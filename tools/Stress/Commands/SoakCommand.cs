@@ -1,0 +1,63 @@
+using System.CommandLine;
+using TiKvActors.Host.Commands;
+using TiKvActors.Host.Terminal;
+using TiKvActors.Stress.Bench;
+using TiKvActors.Stress.Resources;
+
+namespace TiKvActors.Stress.Commands;
+
+/// <summary>The command <c>tkv bench soak</c>, which looks for leaks.</summary>
+internal static class SoakCommand
+{
+    public static Command Create()
+    {
+        var minutes = Numbers.Option("--minutes", "Duration of the load in minutes", 120, 1, 10_080);
+        var chart = new Option<string>("--chart")
+        {
+            Description = "Also write the figures as an SVG chart",
+            HelpName = "FILE",
+        };
+        var command = new Command(
+            "soak",
+            """
+            Run a steady load for hours, and watch the use of resources
+
+            Starts three nodes with 512 MiB each in a temporary directory. The load has transactions, keys that expire,
+            watches and clients that come and go, a log backup, and an open console. Needs Linux.
+
+            Exit status 0: no call has failed. In a run of an hour or more, memory, descriptors, threads, actors, disk
+            space and latency must also level off. 1: one of these is not true.
+
+            Example: ./tkv bench soak --chart soak.svg
+            """
+        )
+        {
+            minutes,
+            chart,
+        };
+        command.SetAction(
+            async (parsed, cancellation) =>
+            {
+                var messages = TextWriter.Synchronized(parsed.InvocationConfiguration.Error);
+                var output = new Output(parsed.InvocationConfiguration.Output, messages, json: false);
+                var chartFile = ResultFile.Of(parsed, chart);
+                var directory = Directory.CreateTempSubdirectory("tkv-soak-");
+                try
+                {
+                    var run = new SoakRun(directory.FullName, messages.WriteLine);
+                    var trend = await run.RunAsync(TimeSpan.FromMinutes(parsed.GetValue(minutes)), cancellation);
+                    var report = new ResourceReport(trend);
+                    report.Print(output);
+                    output.Flush();
+                    chartFile?.Write(writer => writer.Write(report.Chart()));
+                    return trend.Growing.Count == 0 ? ExitCode.Done : ExitCode.Failed;
+                }
+                finally
+                {
+                    directory.Delete(recursive: true);
+                }
+            }
+        );
+        return command;
+    }
+}
