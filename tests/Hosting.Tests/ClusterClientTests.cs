@@ -17,7 +17,7 @@ public sealed class ClusterClientTests(SharedPlayground cluster)
     [Theory]
     [InlineData("on")]
     [InlineData("off")]
-    public async Task Cluster_client_carries_raw_requests_and_transactions_but_no_poison_pill(string legacy)
+    public async Task Cluster_client_carries_raw_requests_transactions_and_watches_but_no_poison_pill(string legacy)
     {
         var config = ConfigurationFactory.ParseString(
             $$"""
@@ -56,6 +56,20 @@ public sealed class ClusterClientTests(SharedPlayground cluster)
         transaction.Observe(await AskAsync<TxnBeginResponse>(transaction.Begin()));
         Assert.Null((await AskAsync<TxnPutResponse>(transaction.Put($"through:{legacy}", "a client"))).Error);
         Assert.Null((await AskAsync<TxnCommitResponse>(transaction.Commit())).Error);
+
+        using (var subscriber = Inbox.Create(system))
+        {
+            var subscription = WatchRequests.Prefix($"through:{legacy}");
+            subscription.CurrentValues = true;
+            subscriber.Send(client, new ClusterClient.Send("/user/tikv/watch", subscription, localAffinity: true));
+            var first = Assert.IsType<ChangeBatch>(await subscriber.ReceiveAsync(timeout));
+            var next = WatchRequests.Next(first);
+            subscriber.Send(client, new ClusterClient.Send("/user/tikv/watch", next, localAffinity: true));
+            var second = Assert.IsType<ChangeBatch>(await subscriber.ReceiveAsync(timeout));
+            var changes = first.Updates.Concat(second.Updates).SelectMany(update => update.Changes);
+            Assert.Equal("a client", Assert.Single(changes).Value.ToStringUtf8());
+        }
+
         await system.Terminate();
 
         Task<T> AskAsync<T>(object message) =>

@@ -63,7 +63,7 @@ public sealed class ResourceTests
     }
 
     /// <summary>A link to itself makes opening the file fail, as a lack of descriptors or of disk space does.</summary>
-    [Fact]
+    [UnixFact]
     public void Lock_file_that_cannot_be_opened_is_not_blamed_on_another_process()
     {
         using var directory = new TemporaryDirectory();

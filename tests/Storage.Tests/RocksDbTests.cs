@@ -200,7 +200,7 @@ public sealed class RocksDbTests : IDisposable
         Assert.Equal("bccb", keys);
     }
 
-    [Fact]
+    [UnixFact]
     public void Finalizers_do_not_close_a_database()
     {
         var path = Path.Combine(_store.Directory, "abandoned");

@@ -271,7 +271,7 @@ public sealed class StoreEnginesTests : IDisposable
         Assert.Contains("3 of cluster 77", error.Message);
     }
 
-    [Fact]
+    [UnixFact]
     public void Directory_whose_pid_file_cannot_be_written_is_refused_and_not_left_locked()
     {
         _store.Reopen();

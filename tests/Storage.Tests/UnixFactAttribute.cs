@@ -1,0 +1,10 @@
+namespace TiKvActors.Storage.Tests;
+
+/// <summary>
+/// A test that Windows skips. There, symbolic links need a privilege, and an open file can't be deleted.
+/// </summary>
+[AttributeUsage(AttributeTargets.Method)]
+internal sealed class UnixFactAttribute : FactAttribute
+{
+    public UnixFactAttribute() => Skip = OperatingSystem.IsWindows() ? "needs the files of Unix" : null;
+}
