@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using System.Text;
+using System.Text.RegularExpressions;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
@@ -295,7 +296,8 @@ public sealed class StoreEnginesTests : IDisposable
             DiskErrors.TranslateErrors<int>(_store.Directory, () => throw cause)
         );
         Assert.Matches(
-            $@"^the disk of {_store.Directory} \(/.*\) is full: \d+ bytes free, .*Free some space, then start again$",
+            $@"^the disk of {Regex.Escape(_store.Directory)} \(.+\) is full: \d+ bytes free, "
+                + ".*Free some space, then start again$",
             error.Message
         );
         Assert.Same(cause, error.InnerException);
@@ -377,8 +379,7 @@ public sealed class StoreEnginesTests : IDisposable
             ApiVersion = APIVersion.V2,
         };
 
-    private static int OpenFiles() =>
-        Directory.Exists("/proc/self/fd") ? Directory.GetFiles("/proc/self/fd").Length : 0;
+    private static int OpenFiles() => OperatingSystem.IsLinux() ? Directory.GetFiles("/proc/self/fd").Length : 0;
 
     private static int Threads()
     {
