@@ -1,4 +1,5 @@
 using System.Runtime.CompilerServices;
+using System.Runtime.InteropServices;
 using System.Text;
 using RocksDbSharp;
 using TiKvActors.Protocol.RaftServerpb;
@@ -90,7 +91,7 @@ public sealed class RocksDbTests : IDisposable
         Assert.Equal([0xFF, 0xFF], Data.Db.Get(Keys.ApplyState(1), Data.Handle(ColumnFamily.Raft)));
     }
 
-    [Fact]
+    [UnixFact]
     public void Errors_have_the_text_of_RocksDB()
     {
         var error = Assert.Throws<RocksDbException>(() =>
@@ -235,7 +236,9 @@ public sealed class RocksDbTests : IDisposable
     [Fact]
     public void Table_files_are_ingested_in_a_directory_whose_name_is_not_ASCII()
     {
-        using var engines = StoreEngines.Open(Path.Combine(_store.Directory, "größer 数据"));
+        var directory = Path.Combine(_store.Directory, "größer 数据");
+        StoreEngines.Open(directory).Dispose();
+        using var engines = StoreEngines.Open(directory);
         var folder = StagingId.OfSnapshot(regionId: 1, index: 5, term: 5);
         using var staged = new FileBuilder(engines.Data.Staging, folder);
         staged.Put(ColumnFamily.Write, "a"u8, "1"u8);
@@ -247,6 +250,14 @@ public sealed class RocksDbTests : IDisposable
         using var snapshot = engines.Data.NewSnapshot();
         Assert.Equal("1", Text(snapshot.Get(ColumnFamily.Write, "a"u8)));
         Assert.Equal("", Text(snapshot.Get(ColumnFamily.Write, "b"u8)));
+    }
+
+    [Fact]
+    public void Damage_is_recognized_in_a_directory_whose_name_is_not_ASCII()
+    {
+        var directory = Path.Combine(_store.Directory, "größer 数据");
+        var text = Marshal.StringToCoTaskMemUTF8($"Corruption: block checksum mismatch in {directory}/000012.sst");
+        Assert.True(new DamageRecord(directory).IsAboutTable(new RocksDbException(text)));
     }
 
     [Theory]

@@ -1,7 +1,8 @@
 namespace TiKvActors.Storage.Tests;
 
 /// <summary>
-/// A test that Windows skips. There, symbolic links need a privilege, and an open file can't be deleted.
+/// A test that Windows skips. There, symbolic links need a privilege, an open file can't be deleted, and RocksDB's
+/// errors have other words.
 /// </summary>
 [AttributeUsage(AttributeTargets.Method)]
 internal sealed class UnixFactAttribute : FactAttribute

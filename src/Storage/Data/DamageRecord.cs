@@ -2,6 +2,7 @@ using System.Text;
 using System.Text.RegularExpressions;
 using RocksDbSharp;
 using TiKvActors.Protocol.Common;
+using TiKvActors.Storage.Engines;
 
 namespace TiKvActors.Storage.Data;
 
@@ -49,7 +50,7 @@ internal sealed partial class DamageRecord
         error.Message.StartsWith("Corruption", StringComparison.Ordinal)
         && TableName().Match(error.Message) is { Success: true } table
         // RocksDB joins paths with a slash, on Windows, too.
-        && error.Message.Contains($"{_directory}/{table.Value}", StringComparison.Ordinal);
+        && error.Message.Contains($"{NativePaths.AsInErrors(_directory)}/{table.Value}", StringComparison.Ordinal);
 
     /// <summary>Records the damage, unless some is known already. Blocks on the disk.</summary>
     /// <param name="stopCompactions">Called for the first damage.</param>

@@ -259,8 +259,21 @@ public sealed partial class DataEngine : IDataEngine
     /// after a crash. The time limit for writes doesn't apply, because a large file takes long. Concurrent writes still
     /// detect a disk that hangs.
     /// </summary>
-    internal void Ingest(ColumnFamily family, params string[] files) =>
-        Change(() => _db.IngestExternalFiles(files, EngineOptions.IngestByLink, Handle(family)), isWatched: false);
+    internal void Ingest(ColumnFamily family, params string[] files)
+    {
+        using var paths = new NativePaths(files);
+        Change(
+            () =>
+                Native.Instance.rocksdb_ingest_external_file_cf(
+                    _db.Handle,
+                    Handle(family).Handle,
+                    paths.Pointers,
+                    (nuint)files.Length,
+                    EngineOptions.IngestByLink.Handle
+                ),
+            isWatched: false
+        );
+    }
 
     /// <summary>Notes the error of a read, which may have met a damaged table file.</summary>
     internal void NoteReadError(RocksDbException error)

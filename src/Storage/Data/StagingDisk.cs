@@ -77,7 +77,8 @@ internal sealed class StagingDisk(string root, DataEngine engine, EngineSettings
         var writer = EngineOptions.NewTableWriter(settings);
         try
         {
-            writer.Open(PathOf(folder, name));
+            using var path = new NativePaths(PathOf(folder, name));
+            Native.Instance.rocksdb_sstfilewriter_open(writer.Handle, path.Pointers[0]);
             return new TableWriter(writer, family, fullBytes);
         }
         catch
