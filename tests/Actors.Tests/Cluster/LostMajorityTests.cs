@@ -72,6 +72,7 @@ public sealed class LostMajorityTests
         await using var cluster = await TestCluster.StartAsync(
             3,
             Config.Replace("initial-stores = 3", "initial-stores = 1", StringComparison.Ordinal)
+                + "\ntikv.pd.max-replicas = 1"
         );
         await using var tikv = await ActorClient.ConnectAsync($"127.0.0.1:{cluster.Node(1).Port}");
         var admin = tikv.Admin;
