@@ -162,9 +162,8 @@ public sealed record TikvClientOptions : IBindableOptions
     public int MaxTransactionKeys { get; set; } = 300_000;
 
     /// <summary>
-    /// The maximum size in bytes of the keys and values that one transaction may write. A pessimistic or
-    /// serializable transaction also records the keys that it has read, in at most this much memory or 32 MiB,
-    /// whichever is less.
+    /// The number of bytes of keys and values that one transaction may write. Pessimistic and serializable
+    /// transactions also record the keys that they read. That record has the same limit, but never more than 32 MiB.
     /// </summary>
     public long MaxTransactionBytes { get; set; } = 100 << 20;
 

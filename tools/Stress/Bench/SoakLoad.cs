@@ -25,7 +25,7 @@ internal sealed class SoakLoad(ProcessCluster cluster, TikvClient client, HttpCl
     private readonly Lock _latenciesLock = new();
     private LatencyHistogram _latencies = new();
 
-    /// <summary>Runs until it is canceled, or a call fails.</summary>
+    /// <summary>Starts the parts of the load. Each runs until it is cancelled, or one of its calls fails.</summary>
     public IEnumerable<Task> Start(CancellationToken cancellation) =>
         [
             RepeatAsync(TimeSpan.FromMilliseconds(40), TransactAsync, cancellation),
