@@ -59,6 +59,8 @@ public sealed class DeploymentFileTests
             ("tls.secretName=s,pdMembers={1,2,2}", "pdMembers"),
             ("tls.secretName=s,pdMembers={1}", "three pdMembers"),
             ("tls.secretName=s,replica=5", "replica"),
+            ("tls.secretName=s,resources.limit.memory=2Gi", "limit"),
+            ("tls.secretName=s,env={AWS_REGION}", "env"),
         ];
         foreach (var (values, error) in cases)
         {
