@@ -12,8 +12,14 @@ internal sealed class ResultFile(string option, string path)
     /// <exception cref="CommandException">The file cannot be written.</exception>
     public static ResultFile? Of(ParseResult parsed, Option<string> option)
     {
-        var file = parsed.GetValue(option) is { } path ? new ResultFile(option.Name, path) : null;
-        file?.Write(_ => { }, append: true, ExitCode.BadUsage);
+        if (parsed.GetValue(option) is not { } path)
+            return null;
+        var file = new ResultFile(option.Name, path);
+        var isNew = !File.Exists(path);
+        file.Write(_ => { }, append: true, ExitCode.BadUsage);
+        // A measurement that fails must not leave an empty file.
+        if (isNew)
+            File.Delete(path);
         return file;
     }
 
