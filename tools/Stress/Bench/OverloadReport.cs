@@ -1,4 +1,3 @@
-using System.Text;
 using TiKvActors.Host.Bench;
 using TiKvActors.Host.Terminal;
 using static System.FormattableString;
@@ -53,22 +52,15 @@ internal sealed class OverloadReport(IReadOnlyList<OverloadStep> steps)
     public string Chart()
     {
         var kinds = steps.Where(step => step.Load.Options.Rate is not null).GroupBy(step => step.Kind).ToList();
-        var size = Invariant($"width='{2 * PanelWidth}' height='{(kinds.Count + 1) / 2 * PanelHeight}'");
-        var svg = new StringBuilder();
-        svg.AppendLine(
-            Invariant($"<svg xmlns='http://www.w3.org/2000/svg' {size} font-family='sans-serif' font-size='12'>")
+        var panels = kinds.SelectMany(
+            (kind, i) =>
+                SvgChart.At(
+                    x: (i % 2 * PanelWidth) + 70,
+                    y: (i / 2 * PanelHeight) + PlotHeight + 45,
+                    Panel(kind.Key, [.. kind.Select(step => step.Load)])
+                )
         );
-        svg.AppendLine("<rect width='100%' height='100%' fill='white'/>");
-        foreach (var (i, kind) in kinds.Index())
-        {
-            var left = (i % 2 * PanelWidth) + 70;
-            var bottom = (i / 2 * PanelHeight) + PlotHeight + 45;
-            svg.AppendLine(Invariant($"<g transform='translate({left} {bottom})'>"));
-            foreach (var element in Panel(kind.Key, [.. kind.Select(step => step.Load)]))
-                svg.AppendLine(Invariant(element));
-            svg.AppendLine("</g>");
-        }
-        return svg.AppendLine("</svg>").ToString();
+        return SvgChart.Image(2 * PanelWidth, (kinds.Count + 1) / 2 * PanelHeight, panels);
     }
 
     /// <summary>Returns the elements of a panel, relative to the point where its axes meet.</summary>

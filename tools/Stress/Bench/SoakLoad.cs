@@ -1,6 +1,7 @@
 using System.Diagnostics;
 using TiKvActors.Client;
 using TiKvActors.Host.Bench;
+using TiKvActors.Host.Terminal;
 using static System.FormattableString;
 
 namespace TiKvActors.Stress.Bench;
@@ -43,6 +44,20 @@ internal sealed class SoakLoad(ProcessCluster cluster, TikvClient client, HttpCl
             var p99 = _latencies.Percentile(0.99);
             _latencies = new();
             return p99;
+        }
+    }
+
+    /// <summary>Returns a page of a node's management port.</summary>
+    /// <exception cref="CommandException">The node does not answer, or answers with an error.</exception>
+    public async Task<string> GetPageAsync(Uri page, CancellationToken cancellation)
+    {
+        try
+        {
+            return await console.GetStringAsync(page, cancellation);
+        }
+        catch (HttpRequestException e)
+        {
+            throw new CommandException(ExitCode.Failed, $"GET {page} failed: {e.Message}");
         }
     }
 
@@ -109,5 +124,5 @@ internal sealed class SoakLoad(ProcessCluster cluster, TikvClient client, HttpCl
     }
 
     private Task RefreshConsoleAsync(int round, CancellationToken cancellation) =>
-        console.GetStringAsync(new Uri(_pages[round % _pages.Length], UriKind.Relative), cancellation);
+        GetPageAsync(new Uri(console.BaseAddress!, _pages[round % _pages.Length]), cancellation);
 }

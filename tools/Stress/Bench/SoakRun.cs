@@ -2,6 +2,7 @@ using System.Globalization;
 using TiKvActors.Client;
 using TiKvActors.Client.Admin;
 using TiKvActors.Host.Playground;
+using TiKvActors.Host.Terminal;
 using TiKvActors.Stress.Resources;
 
 namespace TiKvActors.Stress.Bench;
@@ -28,8 +29,10 @@ internal sealed class SoakRun(string directory, Action<string> messages)
     };
 
     /// <exception cref="TikvException">A call of the load has failed.</exception>
+    /// <exception cref="CommandException">The console or the metrics of a node could not be read.</exception>
     public async Task<ResourceTrend> RunAsync(TimeSpan duration, CancellationToken cancellation)
     {
+        messages("starting three nodes");
         await using var cluster = await ProcessCluster.StartAsync(_options, messages, cancellation);
         await using var client = await cluster.ConnectAsync(new TikvClientOptions(), cancellation);
         using var console = new HttpClient { BaseAddress = ManagementOf(cluster.Nodes[0]) };
@@ -43,7 +46,7 @@ internal sealed class SoakRun(string directory, Action<string> messages)
         await client.Admin.Feeds.CreateAsync(feed, cancellation);
 
         var load = new SoakLoad(cluster, client, console);
-        var sampler = new ResourceSampler(token => MeasureAsync(cluster, console, load, token), messages);
+        var sampler = new ResourceSampler(token => MeasureAsync(cluster, load, token), messages);
         using var stop = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
         List<Task> tasks = [sampler.RunAsync(duration, stop.Token), .. load.Start(stop.Token)];
         var first = await Task.WhenAny(tasks);
@@ -54,11 +57,17 @@ internal sealed class SoakRun(string directory, Action<string> messages)
     }
 
     /// <summary>Adds up the series whose names begin with a prefix, on a page in Prometheus's text format.</summary>
-    private static double Sum(string page, string prefix) =>
-        page.Split('\n')
+    /// <exception cref="CommandException">There is no such series. As 0, it would seem to level off.</exception>
+    private static double Sum(string page, string prefix)
+    {
+        var values = page.Split('\n')
             .Where(line => line.StartsWith(prefix, StringComparison.Ordinal))
             .Select(line => line[(line.LastIndexOf('}') + 1)..].Split(' ')[1])
-            .Sum(value => double.Parse(value, CultureInfo.InvariantCulture));
+            .ToList();
+        if (values.Count == 0)
+            throw new CommandException(ExitCode.Failed, $"a node has no metric {prefix}");
+        return values.Sum(value => double.Parse(value, CultureInfo.InvariantCulture));
+    }
 
     private Uri ManagementOf(NodeProcess node) =>
         new UriBuilder("http", "127.0.0.1", PlaygroundAddress.ManagementOf(node.Number, _options).Port).Uri;
@@ -66,13 +75,12 @@ internal sealed class SoakRun(string directory, Action<string> messages)
     /// <summary>Measures all nodes. Of the figures of a process, it returns the highest.</summary>
     private async Task<OrderedDictionary<Resource, double>> MeasureAsync(
         ProcessCluster cluster,
-        HttpClient http,
         SoakLoad load,
         CancellationToken cancellation
     )
     {
         var pages = await Task.WhenAll(
-            cluster.Nodes.Select(node => http.GetStringAsync(new Uri(ManagementOf(node), "metrics"), cancellation))
+            cluster.Nodes.Select(node => load.GetPageAsync(new Uri(ManagementOf(node), "metrics"), cancellation))
         );
         List<int> processIds = [.. cluster.Nodes.Select(node => node.ProcessId!.Value)];
         return new()

@@ -20,11 +20,7 @@ internal static class OverloadCommand
         var warmup = Numbers.Option("--warmup", "Seconds of load before the first step of a kind", 20, 0, 600);
         var stores = Numbers.Option("--stores", "Number of nodes", 3, 1, 9);
         var connections = Numbers.Option("--connections", "Number of separate clients that share the load", 1, 1, 256);
-        var chart = new Option<string>("--chart")
-        {
-            Description = "Also write the rates as an SVG chart",
-            HelpName = "FILE",
-        };
+        var chart = SvgChart.Option("the rates");
         var command = new Command(
             "overload",
             """

@@ -12,11 +12,7 @@ internal static class SoakCommand
     public static Command Create()
     {
         var minutes = Numbers.Option("--minutes", "Duration of the load in minutes", 120, 1, 10_080);
-        var chart = new Option<string>("--chart")
-        {
-            Description = "Also write the figures as an SVG chart",
-            HelpName = "FILE",
-        };
+        var chart = SvgChart.Option("the figures");
         var command = new Command(
             "soak",
             """
@@ -26,7 +22,7 @@ internal static class SoakCommand
             watches and clients that come and go, a log backup, and an open console. Needs Linux.
 
             Exit status 0: no call has failed. In a run of an hour or more, memory, descriptors, threads, actors, disk
-            space and latency must also level off. 1: one of these is not true.
+            space and latency must also level off. 1: one of these is not true, or the run was interrupted.
 
             Example: ./tkv bench soak --chart soak.svg
             """

@@ -1,4 +1,3 @@
-using System.Text;
 using System.Text.Json;
 using TiKvActors.Host.Terminal;
 
@@ -7,6 +6,12 @@ namespace TiKvActors.Stress.Comparison;
 /// <summary>Shows the rows of a comparison as a table, as JSON and as a chart.</summary>
 internal sealed class ComparisonReport(string etcdVersion, IReadOnlyList<Row> rows)
 {
+    private const int ChartWidth = 800;
+    private const int BarsLeft = 350;
+    private const int BarsTop = 44;
+    private const int LongestBar = 380;
+    private const int RowHeight = 28;
+
     public void PrintTable(Output output)
     {
         output.Table(
@@ -64,49 +69,27 @@ internal sealed class ComparisonReport(string etcdVersion, IReadOnlyList<Row> ro
     /// <summary>Returns an SVG image with a bar for each ratio to etcd.</summary>
     public string Chart()
     {
-        const int left = 350,
-            longest = 380,
-            top = 44,
-            step = 28;
         var bars = rows.Where(r => r.Work.IsAgainstEtcd).OrderByDescending(r => r.Ratio).ToList();
-        var unit = longest / bars.Select(r => r.Ratio).Append(1).Max();
-        var bottom = top + (step * bars.Count);
-        var svg = new StringBuilder().AppendLine(
-            Text(
-                $"""
-                <svg xmlns="http://www.w3.org/2000/svg" width="800" height="{bottom
-                    + 28}" font-family="sans-serif" font-size="13">
-                <rect width="100%" height="100%" fill="white"/>
-                <text x="{left}" y="26" font-weight="bold">Throughput as a multiple of etcd {etcdVersion}</text>
-                """
-            )
-        );
+        var height = BarsTop + (RowHeight * (bars.Count + 1));
+        return SvgChart.Image(ChartWidth, height, SvgChart.At(BarsLeft, BarsTop, Bars(bars)));
+    }
+
+    /// <summary>Returns the elements of the chart, relative to the upper left corner of the first bar.</summary>
+    private IEnumerable<FormattableString> Bars(List<Row> bars)
+    {
+        var unit = LongestBar / bars.Select(r => r.Ratio).Append(1).Max();
+        yield return $"<text y='-18' font-weight='bold'>Throughput as a multiple of etcd {etcdVersion}</text>";
         foreach (var (i, row) in bars.Index())
         {
-            var y = top + (step * i);
-            svg.AppendLine(
-                Text(
-                    $"""
-                    <text x="{left - 10}" y="{y + 15}" text-anchor="end">{row.Work.Title}</text>
-                    <rect x="{left}" y="{y}" width="{row.Ratio * unit:0}" height="20" fill="{(
-                        row.Ratio < 1 ? "#e69f00" : "#56b4e9"
-                    )}"/>
-                    <text x="{left + (Math.Max(1, row.Ratio) * unit) + 8:0}" y="{y + 15}">{row.Ratio:0.00}</text>
-                    """
-                )
-            );
+            var y = RowHeight * i;
+            var colour = row.Ratio < 1 ? "#e69f00" : "#56b4e9";
+            yield return $"<text x='-10' y='{y + 15}' text-anchor='end'>{row.Work.Title}</text>";
+            yield return $"<rect y='{y}' width='{row.Ratio * unit:0}' height='20' fill='{colour}'/>";
+            yield return $"<text x='{(Math.Max(1, row.Ratio) * unit) + 8:0}' y='{y + 15}'>{row.Ratio:0.00}</text>";
         }
-
-        return svg.AppendLine(
-                Text(
-                    $"""
-                    <path d="M{left + unit:0} {top - 6}V{bottom}" stroke="black" stroke-dasharray="3"/>
-                    <text x="{left + unit:0}" y="{bottom + 16}" text-anchor="middle">etcd</text>
-                    </svg>
-                    """
-                )
-            )
-            .ToString();
+        var bottom = RowHeight * bars.Count;
+        yield return $"<path d='M{unit:0} -6V{bottom}' stroke='black' stroke-dasharray='3'/>";
+        yield return $"<text x='{unit:0}' y='{bottom + 16}' text-anchor='middle'>etcd</text>";
     }
 
     private static void Write(Utf8JsonWriter json, string name, Turn turn)

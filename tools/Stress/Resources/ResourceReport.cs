@@ -1,4 +1,3 @@
-using System.Text;
 using TiKvActors.Host.Terminal;
 using static System.FormattableString;
 
@@ -37,22 +36,15 @@ internal sealed class ResourceReport(ResourceTrend trend)
     public string Chart()
     {
         var rows = (trend.Resources.Count + PanelsInRow - 1) / PanelsInRow;
-        var size = Invariant($"width='{PanelsInRow * PanelWidth}' height='{rows * PanelHeight}'");
-        var svg = new StringBuilder();
-        svg.AppendLine(
-            Invariant($"<svg xmlns='http://www.w3.org/2000/svg' {size} font-family='sans-serif' font-size='12'>")
+        var panels = trend.Resources.SelectMany(
+            (resource, i) =>
+                SvgChart.At(
+                    x: (i % PanelsInRow * PanelWidth) + 55,
+                    y: (i / PanelsInRow * PanelHeight) + PlotHeight + 35,
+                    Panel(resource)
+                )
         );
-        svg.AppendLine("<rect width='100%' height='100%' fill='white'/>");
-        foreach (var (i, resource) in trend.Resources.Index())
-        {
-            var left = (i % PanelsInRow * PanelWidth) + 55;
-            var bottom = (i / PanelsInRow * PanelHeight) + PlotHeight + 35;
-            svg.AppendLine(Invariant($"<g transform='translate({left} {bottom})'>"));
-            foreach (var element in Panel(resource))
-                svg.AppendLine(Invariant(element));
-            svg.AppendLine("</g>");
-        }
-        return svg.AppendLine("</svg>").ToString();
+        return SvgChart.Image(PanelsInRow * PanelWidth, rows * PanelHeight, panels);
     }
 
     private static string Cell(IEnumerable<ResourceSample> period, Resource resource)
