@@ -162,8 +162,9 @@ public sealed record TikvClientOptions : IBindableOptions
     public int MaxTransactionKeys { get; set; } = 300_000;
 
     /// <summary>
-    /// The number of bytes of keys and values that one transaction may write. Pessimistic and serializable
-    /// transactions also record the keys that they read. That record has the same limit, but never more than 32 MiB.
+    /// The maximum size of a transaction's writes, in bytes of keys and values. A write that exceeds it is refused.
+    /// It also limits the memory in which a pessimistic or serializable transaction records the keys that it has read.
+    /// That memory never exceeds 32 MiB.
     /// </summary>
     public long MaxTransactionBytes { get; set; } = 100 << 20;
 
