@@ -36,13 +36,17 @@ internal sealed class BackupScheduler(ClusterInfo cluster, KeyspaceTable keyspac
     private readonly SortedDictionary<string, BackupScheduleRecord> _schedules = new(StringComparer.Ordinal);
 
     /// <summary>The attempts that run on this incarnation's node, by the name of their backup. Not durable.</summary>
-    private readonly Dictionary<string, BackupRunProgress> _running = [];
+    private readonly Dictionary<string, Attempt> _running = [];
 
     public IReadOnlyCollection<BackupScheduleRecord> All => _schedules.Values;
+
+    /// <summary>The backups that still run, although their schedule was paused or removed.</summary>
+    private IEnumerable<string> Stopping => _running.Keys.Where(name => OwnerOf(name) is null);
 
     public void List(ListBackupSchedulesRequest request, PdCall<ListBackupSchedulesResponse> call)
     {
         call.Response.Schedules.AddRange(All.Select(schedule => StatusOf(schedule, call.Wall)));
+        call.Response.Stopping.AddRange(Stopping.Select(name => _running[name].Schedule));
         call.Response.NowMillis = call.Wall - timeline.Lead;
     }
 
@@ -134,10 +138,7 @@ internal sealed class BackupScheduler(ClusterInfo cluster, KeyspaceTable keyspac
     /// <summary>Returns the attempts that the node has to stop, and those that it has to start.</summary>
     public IReadOnlyList<BackupOrder> TakeOrders(long wall)
     {
-        List<BackupOrder> orders =
-        [
-            .. _running.Keys.Where(name => OwnerOf(name) is null).Select(name => new StopBackup(name)),
-        ];
+        List<BackupOrder> orders = [.. Stopping.Select(name => new StopBackup(name))];
         var waiting = All.Where(s => s.Current is { } run && !_running.ContainsKey(run.Name) && wall >= s.RetryAt);
         foreach (
             var schedule in waiting
@@ -145,7 +146,7 @@ internal sealed class BackupScheduler(ClusterInfo cluster, KeyspaceTable keyspac
                 .Take(MaxRunning - _running.Count)
         )
         {
-            _running.Add(schedule.Current.Name, new BackupRunProgress());
+            _running.Add(schedule.Current.Name, new Attempt(schedule.Spec.Name, new BackupRunProgress()));
             orders.Add(new StartBackup(schedule.Current.Name, schedule.Spec, SeriesOf(schedule.Spec, wall)));
         }
 
@@ -154,8 +155,8 @@ internal sealed class BackupScheduler(ClusterInfo cluster, KeyspaceTable keyspac
 
     public PdDecision NoteProgress(BackupProgressed report)
     {
-        if (_running.ContainsKey(report.Name))
-            _running[report.Name] = report.Progress;
+        if (_running.TryGetValue(report.Name, out var attempt))
+            _running[report.Name] = attempt with { Progress = report.Progress };
         return PdDecision.Reply(cluster.OkHeader());
     }
 
@@ -272,7 +273,7 @@ internal sealed class BackupScheduler(ClusterInfo cluster, KeyspaceTable keyspac
 
     private BackupScheduleStatus StatusOf(BackupScheduleRecord schedule, long wall)
     {
-        var progress = schedule.Current is { } run ? _running.GetValueOrDefault(run.Name) : null;
+        var progress = schedule.Current is { } run ? _running.GetValueOrDefault(run.Name)?.Progress : null;
         var state = schedule switch
         {
             _ when progress is not null => State.Running,
@@ -293,4 +294,6 @@ internal sealed class BackupScheduler(ClusterInfo cluster, KeyspaceTable keyspac
             NextAt = nextAt == 0 ? 0 : nextAt - timeline.Lead,
         };
     }
+
+    private sealed record Attempt(string Schedule, BackupRunProgress Progress);
 }

@@ -31,7 +31,12 @@ internal sealed class FeedTable(ClusterInfo cluster, KeyspaceTable keyspaces, Sa
 
     public IReadOnlyCollection<FeedRecord> All => _feeds.Values;
 
-    public void List(ListFeedsRequest request, PdCall<ListFeedsResponse> call) =>
+    /// <summary>The feeds that still run, although they were paused or removed.</summary>
+    private IEnumerable<string> Stopping => _running.Keys.Where(name => FindRunning(name) is not { IsPaused: false });
+
+    public void List(ListFeedsRequest request, PdCall<ListFeedsResponse> call)
+    {
+        call.Response.Stopping.AddRange(Stopping);
         call.Response.Feeds.AddRange(
             All.Select(feed => new FeedStatus
             {
@@ -46,6 +51,7 @@ internal sealed class FeedTable(ClusterInfo cluster, KeyspaceTable keyspaces, Sa
                 },
             })
         );
+    }
 
     public void Create(CreateFeedRequest request, PdCall<FeedResponse> call)
     {
@@ -101,12 +107,7 @@ internal sealed class FeedTable(ClusterInfo cluster, KeyspaceTable keyspaces, Sa
     /// <summary>Returns the feeds that the node has to stop, and those that it has to start.</summary>
     public IReadOnlyList<BackupOrder> TakeOrders(long wall)
     {
-        List<BackupOrder> orders =
-        [
-            .. _running
-                .Keys.Where(name => FindRunning(name) is not { IsPaused: false })
-                .Select(name => new StopFeed(name)),
-        ];
+        List<BackupOrder> orders = [.. Stopping.Select(name => new StopFeed(name))];
         foreach (var (name, feed) in _feeds)
         {
             if (!feed.IsPaused && wall >= _retryAt.GetValueOrDefault(name) && _running.TryAdd(name, feed.CreatedAt))

@@ -57,6 +57,36 @@ public sealed class LogBackupTests(SharedPlayground cluster) : BackupTestBase
             moments.Add((await client.Admin.GetTimestampAsync(), await ScanTransactionalAsync(client)));
     }
 
+    [ProgramFact("mkfifo")]
+    public async Task Removal_waits_until_the_feed_has_stopped()
+    {
+        var (name, client) = await cluster.CreateKeyspaceAsync();
+        var feeds = client.Admin.Feeds;
+        using var folder = new TemporaryDirectory();
+        var keyFile = folder.File("key");
+        await Programs.RunAsync("mkfifo", keyFile);
+        await feeds.CreateAsync(
+            new Feed
+            {
+                Name = name,
+                Location = $"{Location}",
+                KeyFile = keyFile,
+            }
+        );
+        Task removal;
+
+        // The pipe opens when the feed reads its key, and holds the feed until it is closed.
+        await using (await Task.Run(() => File.Open(keyFile, FileMode.Open, FileAccess.Write, FileShare.ReadWrite)))
+        {
+            removal = feeds.RemoveAsync(name);
+            await Eventually.TrueAsync(async () => await feeds.GetAsync(name) is null, "PD forgets the feed");
+            Assert.DoesNotContain(name, (await cluster.RunAsync(0, "ctl", "feed", "list")).Output);
+            Assert.False(removal.IsCompleted);
+        }
+
+        await removal;
+    }
+
     [Fact]
     [Trait("Tier", "Full")]
     public async Task Feed_that_has_lost_changes_leaves_a_gap_and_later_deletes_what_has_expired()

@@ -102,6 +102,25 @@ public sealed class BackupSchedulerTests
         Assert.Empty(_pd.State.ToSnapshot().BackupSchedules);
     }
 
+    [Theory]
+    [InlineData(Change.Pause)]
+    [InlineData(Change.Remove)]
+    public void Schedule_is_listed_as_stopping_until_its_backup_has_ended(Change change)
+    {
+        var schedule = Status.Record.Spec.Name;
+        var backup = Started(After(minutes: 30));
+        Assert.Empty(Stopping());
+
+        Send(change);
+
+        Assert.Equal([schedule], Stopping());
+        Fail(backup);
+        Assert.Empty(Stopping());
+
+        IEnumerable<string> Stopping() =>
+            _pd.Ask<ListBackupSchedulesResponse>(new ListBackupSchedulesRequest()).Stopping;
+    }
+
     [Fact]
     public void Resumed_schedule_makes_up_for_the_backup_that_its_pause_has_stopped()
     {

@@ -22,7 +22,7 @@ public sealed class FeedTests
         Assert.IsType<StartFeed>(Assert.Single(Orders()));
     }
 
-    private FeedStatus Status => Assert.Single(_pd.Ask<ListFeedsResponse>(new ListFeedsRequest()).Feeds);
+    private FeedStatus Status => Assert.Single(List().Feeds);
 
     private IEnumerable<ulong> Barriers =>
         _pd.Ask<GetGCStateResponse>(new GetGCStateRequest()).GcState.GcBarriers.Select(b => b.BarrierTs);
@@ -69,6 +69,20 @@ public sealed class FeedTests
         Assert.Equal(0ul, Assert.IsType<StartFeed>(Assert.Single(Orders())).Feed.Progress.Checkpoint);
     }
 
+    [Theory]
+    [InlineData(Change.Pause)]
+    [InlineData(Change.Remove)]
+    public void Feed_is_listed_as_stopping_until_its_node_has_stopped_it(Change change)
+    {
+        Assert.Empty(List().Stopping);
+        _pd.Ask<FeedResponse>(new ChangeFeedRequest { Name = "log", Change = change });
+        Assert.IsType<StopFeed>(Assert.Single(Orders()));
+
+        Assert.Equal(["log"], List().Stopping);
+        _pd.Process<ResponseHeader>(new FeedEnded("log", null));
+        Assert.Empty(List().Stopping);
+    }
+
     [Fact]
     public void Creation_may_be_repeated_but_changes_no_feed()
     {
@@ -81,6 +95,8 @@ public sealed class FeedTests
 
     private string? Create(FeedSpec spec) =>
         _pd.Ask<FeedResponse>(new CreateFeedRequest { Spec = spec }).Header.Error?.Message;
+
+    private ListFeedsResponse List() => _pd.Ask<ListFeedsResponse>(new ListFeedsRequest());
 
     private IReadOnlyList<BackupOrder> Orders() => _pd.State.TakeBackupOrders(_pd.Wall);
 

@@ -43,6 +43,32 @@ internal static class AdminCalls
         return await cluster.Pd.ChangeAsync<T>(call, build).ConfigureAwait(false);
     }
 
+    /// <summary>Waits until PD's node has stopped the work that a recorded change has ended.</summary>
+    /// <exception cref="UndeterminedException">The work did not stop in time.</exception>
+    public static async Task WaitUntilStoppedAsync<T>(
+        this ClusterConnection cluster,
+        string what,
+        Func<IPdRequest> build,
+        Func<T, bool> isRunning,
+        CancellationToken cancellationToken
+    )
+        where T : class, IPdResponse
+    {
+        var call = cluster.StartRead(what, cancellationToken);
+        try
+        {
+            while (isRunning(await cluster.AskPdAsync<T>(call, build).ConfigureAwait(false)))
+            {
+                call.Failed(Problem.Other, "it still runs on PD's node; does its storage answer?");
+                await call.PauseAsync(BackoffKind.NotReady).ConfigureAwait(false);
+            }
+        }
+        catch (DeadlineExceededException e)
+        {
+            throw new UndeterminedException($"PD has recorded the change, but {e.Message}", e);
+        }
+    }
+
     public static Task<T> AskNodeAsync<T>(
         this ClusterConnection cluster,
         string what,

@@ -74,20 +74,35 @@ public sealed class BackupScheduleApi
     public async Task<BackupScheduleInfo> RunAsync(string name, CancellationToken cancellationToken = default) =>
         new(await ChangeAsync(name, Change.Run, cancellationToken).ConfigureAwait(false));
 
-    /// <summary>Pauses a schedule, and stops its current backup.</summary>
-    /// <inheritdoc cref="RunAsync"/>
+    /// <summary>Pauses a schedule, stops its current backup, and waits for that.</summary>
+    /// <exception cref="ServerErrorException">There is no such schedule.</exception>
+    /// <exception cref="UndeterminedException">PD did not answer in time, or the backup did not stop.</exception>
     public async Task<BackupScheduleInfo> PauseAsync(string name, CancellationToken cancellationToken = default) =>
-        new(await ChangeAsync(name, Change.Pause, cancellationToken).ConfigureAwait(false));
+        new(await StopAsync(name, Change.Pause, cancellationToken).ConfigureAwait(false));
 
     /// <summary>Resumes a schedule. If it has missed a backup, it begins one at once.</summary>
     /// <inheritdoc cref="RunAsync"/>
     public async Task<BackupScheduleInfo> ResumeAsync(string name, CancellationToken cancellationToken = default) =>
         new(await ChangeAsync(name, Change.Resume, cancellationToken).ConfigureAwait(false));
 
-    /// <summary>Removes a schedule, and stops its current backup. Its backups are not deleted.</summary>
-    /// <inheritdoc cref="RunAsync"/>
+    /// <summary>Removes a schedule, stops its current backup, and waits for that. Its backups stay.</summary>
+    /// <inheritdoc cref="PauseAsync" path="/exception"/>
     public Task RemoveAsync(string name, CancellationToken cancellationToken = default) =>
-        ChangeAsync(name, Change.Remove, cancellationToken);
+        StopAsync(name, Change.Remove, cancellationToken);
+
+    private async Task<BackupScheduleStatus> StopAsync(string name, Change change, CancellationToken cancellationToken)
+    {
+        var status = await ChangeAsync(name, change, cancellationToken).ConfigureAwait(false);
+        await _cluster
+            .WaitUntilStoppedAsync<ListBackupSchedulesResponse>(
+                $"stopping the backup of schedule {name}",
+                () => new ListBackupSchedulesRequest(),
+                response => response.Stopping.Contains(name),
+                cancellationToken
+            )
+            .ConfigureAwait(false);
+        return status;
+    }
 
     private Task<BackupScheduleStatus> ChangeAsync(string name, Change change, CancellationToken cancellationToken) =>
         SendAsync(

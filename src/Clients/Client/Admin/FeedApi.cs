@@ -50,21 +50,40 @@ public sealed class FeedApi
         );
     }
 
-    /// <summary>Pauses a feed. It still holds garbage collection back, up to <see cref="Feed.MaxGcLag"/>.</summary>
+    /// <summary>
+    /// Pauses a feed, and waits until it has stopped writing. It still holds garbage collection back, up to
+    /// <see cref="Feed.MaxGcLag"/>.
+    /// </summary>
     /// <exception cref="ServerErrorException">There is no such feed.</exception>
-    /// <exception cref="UndeterminedException">PD did not answer in time.</exception>
+    /// <exception cref="UndeterminedException">PD did not answer in time, or the feed did not stop in time.</exception>
     public Task PauseAsync(string name, CancellationToken cancellationToken = default) =>
-        ChangeAsync(name, Change.Pause, cancellationToken);
+        StopAsync(name, Change.Pause, cancellationToken);
 
     /// <summary>Lets a feed go on from its checkpoint.</summary>
-    /// <inheritdoc cref="PauseAsync"/>
+    /// <exception cref="ServerErrorException">There is no such feed.</exception>
+    /// <exception cref="UndeterminedException">PD did not answer in time.</exception>
     public Task ResumeAsync(string name, CancellationToken cancellationToken = default) =>
         ChangeAsync(name, Change.Resume, cancellationToken);
 
-    /// <summary>Removes a feed. What it has written stays, and can be restored.</summary>
-    /// <inheritdoc cref="PauseAsync"/>
+    /// <summary>
+    /// Removes a feed, and waits until it has stopped writing. What it has written stays, and can be restored.
+    /// </summary>
+    /// <inheritdoc cref="PauseAsync" path="/exception"/>
     public Task RemoveAsync(string name, CancellationToken cancellationToken = default) =>
-        ChangeAsync(name, Change.Remove, cancellationToken);
+        StopAsync(name, Change.Remove, cancellationToken);
+
+    private async Task StopAsync(string name, Change change, CancellationToken cancellationToken)
+    {
+        await ChangeAsync(name, change, cancellationToken).ConfigureAwait(false);
+        await _cluster
+            .WaitUntilStoppedAsync<ListFeedsResponse>(
+                $"stopping feed {name}",
+                () => new ListFeedsRequest(),
+                response => response.Stopping.Contains(name),
+                cancellationToken
+            )
+            .ConfigureAwait(false);
+    }
 
     private Task<FeedResponse> ChangeAsync(string name, Change change, CancellationToken cancellationToken) =>
         _cluster.ChangePdAsync<FeedResponse>(
