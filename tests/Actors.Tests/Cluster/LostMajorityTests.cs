@@ -87,6 +87,11 @@ public sealed class LostMajorityTests
         );
         await MoveAsync(cluster, admin, "a", cluster.Node(1));
         await MoveAsync(cluster, admin, "p", dead);
+        // A recovery would restore the keys from an old replica that has not learned of its removal.
+        await Eventually.TrueAsync(
+            () => cluster.Nodes.Sum(n => n.Checksums().Count) == 2,
+            "each region has only its new replica"
+        );
         var lost = new[] { dead.StoreId };
         await dead.StopAsync();
         await Eventually.TrueAsync(async () => await HaveFallenSilentAsync(admin, lost), "PD misses the lost store");
