@@ -22,11 +22,10 @@ public sealed class LostMajorityTests
         var members = cluster.Nodes.Where(n => n.Checksums().Count > 0).ToList();
         var dead = members.Where(n => n.Number != 1).Take(2).ToList();
         var survivor = members.Except(dead).Single();
+        // A write is acknowledged before it is applied, so replicas that are equal may all lack it.
         await Eventually.TrueAsync(
-            () =>
-                dead[0].Checksums().Count == 2
-                && dead.TrueForAll(n => n.Checksums().All(r => survivor.Checksums().Contains(r))),
-            "all replicas have the data"
+            () => survivor.Checksums().Values.Count(region => region.Sum.TotalKvs == 1) == 2,
+            "the survivor has the key of each region"
         );
         var lost = dead.Select(n => n.StoreId).ToList();
         foreach (var node in dead)
