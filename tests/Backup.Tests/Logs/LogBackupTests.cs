@@ -78,10 +78,21 @@ public sealed class LogBackupTests(SharedPlayground cluster) : BackupTestBase
         // The pipe opens when the feed reads its key, and holds the feed until it is closed.
         await using (await Task.Run(() => File.Open(keyFile, FileMode.Open, FileAccess.Write, FileShare.ReadWrite)))
         {
+            using var cancel = new CancellationTokenSource();
+            var pause = feeds.PauseAsync(name, cancel.Token);
+            await Eventually.TrueAsync(
+                async () => (await feeds.GetAsync(name))!.State == FeedState.Paused,
+                "PD pauses the feed"
+            );
+
             removal = feeds.RemoveAsync(name);
             await Eventually.TrueAsync(async () => await feeds.GetAsync(name) is null, "PD forgets the feed");
             Assert.DoesNotContain(name, (await cluster.RunAsync(0, "ctl", "feed", "list")).Output);
             Assert.False(removal.IsCompleted);
+
+            await cancel.CancelAsync();
+            var cancelled = await Assert.ThrowsAsync<UndeterminedException>(() => pause);
+            Assert.Contains("PD has recorded the change", cancelled.Message, StringComparison.Ordinal);
         }
 
         await removal;

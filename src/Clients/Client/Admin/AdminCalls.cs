@@ -44,7 +44,7 @@ internal static class AdminCalls
     }
 
     /// <summary>Waits until PD's node has stopped the work that a recorded change has ended.</summary>
-    /// <exception cref="UndeterminedException">The work did not stop in time.</exception>
+    /// <exception cref="UndeterminedException">The work did not stop in time, or the wait was cancelled.</exception>
     public static async Task WaitUntilStoppedAsync<T>(
         this ClusterConnection cluster,
         string what,
@@ -66,6 +66,10 @@ internal static class AdminCalls
         catch (DeadlineExceededException e)
         {
             throw new UndeterminedException($"PD has recorded the change, but {e.Message}", e);
+        }
+        catch (OperationCanceledException e)
+        {
+            throw new UndeterminedException($"PD has recorded the change, but the wait for {what} was cancelled", e);
         }
     }
 
