@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using System.Net;
 using System.Text.Json;
 using Grpc.Net.Client;
@@ -12,6 +13,9 @@ internal sealed class ServerCluster : IAsyncDisposable
     private readonly TemporaryDirectory _directory = new();
     private readonly HttpClient _http = new() { Timeout = TimeSpan.FromSeconds(10) };
     private readonly TkvProcess?[] _nodes;
+
+    /// <summary>The earlier processes of nodes that were launched again.</summary>
+    private readonly ConcurrentQueue<TkvProcess> _replaced = new();
 
     private readonly TapNetwork? _network;
     private readonly ITestOutputHelper? _print;
@@ -86,6 +90,8 @@ internal sealed class ServerCluster : IAsyncDisposable
         var place = _network is null
             ? $"--port-offset {PortOffset + node}"
             : $"--host {_network.AddressOf(node + 1)} --allow-plaintext";
+        if (_nodes[node] is { } earlier)
+            _replaced.Enqueue(earlier);
         return _nodes[node] = new TkvProcess(
             $"server {place} --data \"{Path.Combine(Root ?? _directory.Path, $"node-{node}")}\" {seed} {Settings} "
                 + $"{arguments} "
@@ -187,7 +193,7 @@ internal sealed class ServerCluster : IAsyncDisposable
     /// </summary>
     public async ValueTask DisposeAsync()
     {
-        await Task.WhenAll(_nodes.OfType<TkvProcess>().Select(n => n.DisposeAsync().AsTask()));
+        await Task.WhenAll(_nodes.OfType<TkvProcess>().Concat(_replaced).Select(n => n.DisposeAsync().AsTask()));
         for (var node = 0; node < _nodes.Length; node++)
             _print?.WriteLine(
                 $"---- {AddressOf(node)}\n{string.Join('\n', (_nodes[node]?.Output ?? "").Split('\n').TakeLast(60))}"

@@ -7,15 +7,30 @@ public class TkvProcess : TestProcess
 {
     private readonly TaskCompletionSource _ready = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
+    /// <summary>The TMPDIR of the process, which can't delete its temporary files when it is killed.</summary>
+    private readonly TemporaryDirectory _temporary;
+    private bool _isDisposed;
+
     /// <param name="within">
     /// A command that executes the command after it in the same process, such as <c>ip netns exec</c>.
     /// </param>
     public TkvProcess(string arguments, IReadOnlyDictionary<string, string>? environment = null, string? within = null)
-        : base(Parse($"{within} dotnet \"{Program}\" {arguments}"), environment) { }
+        : this(Parse($"{within} dotnet \"{Program}\" {arguments}"), environment, new TemporaryDirectory()) { }
 
     /// <param name="command">A command that ends up as <c>tkv</c> in the same process.</param>
     public TkvProcess(string[] command, string? directory = null)
-        : base(command, directory: directory) { }
+        : this(
+            new ProcessStartInfo(command[0], command[1..]) { WorkingDirectory = directory },
+            environment: null,
+            new TemporaryDirectory()
+        ) { }
+
+    private TkvProcess(
+        ProcessStartInfo start,
+        IReadOnlyDictionary<string, string>? environment,
+        TemporaryDirectory temporary
+    )
+        : base(WithTemporaryDirectory(start, temporary), environment) => _temporary = temporary;
 
     public static string Program { get; } = Path.Combine(AppContext.BaseDirectory, "tkv.dll");
 
@@ -36,6 +51,16 @@ public class TkvProcess : TestProcess
         }
     }
 
+    public override async ValueTask DisposeAsync()
+    {
+        if (_isDisposed)
+            return;
+        _isDisposed = true;
+        await base.DisposeAsync();
+        await Eventually.TrueAsync(TryDeleteTemporaryDirectory, $"{_temporary.Path} is deleted");
+        GC.SuppressFinalize(this);
+    }
+
     protected override void OnLine(string? line, bool isError)
     {
         base.OnLine(line, isError);
@@ -43,6 +68,26 @@ public class TkvProcess : TestProcess
             _ready.TrySetException(new InvalidOperationException("it ended"));
         else if (line.StartsWith("ready in", StringComparison.Ordinal))
             _ready.TrySetResult();
+    }
+
+    private bool TryDeleteTemporaryDirectory()
+    {
+        try
+        {
+            _temporary.Dispose();
+            return true;
+        }
+        catch (IOException)
+        {
+            // The child processes of a killed playground still write while they shut down.
+            return false;
+        }
+    }
+
+    private static ProcessStartInfo WithTemporaryDirectory(ProcessStartInfo start, TemporaryDirectory temporary)
+    {
+        start.Environment["TMPDIR"] = temporary.Path;
+        return start;
     }
 
     private static ProcessStartInfo Parse(string commandLine)
