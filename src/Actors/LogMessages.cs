@@ -370,13 +370,6 @@ internal static class LogMessages
     public static void PdCannotStart(this ILoggingAdapter log, string reason) =>
         log.Error("TKA406 PD cannot start: {Reason}", reason);
 
-    public static void PdNotReleased(this ILoggingAdapter log, string address) =>
-        log.Warning(
-            "TKA410 PD at {Address} did not release its lease before it stopped, "
-                + "so its successor issues timestamps only when the lease has expired",
-            address
-        );
-
     public static void StoreChanged(
         this ILoggingAdapter log,
         ulong storeId,

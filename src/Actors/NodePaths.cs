@@ -11,6 +11,9 @@ public static class NodePaths
     /// <summary>The gateway of this node.</summary>
     public const string LocalKv = "/user/tikv/kv";
 
+    /// <summary>The actor of this node that forwards requests to PD.</summary>
+    public const string LocalPd = "/user/tikv/pd";
+
     public const string ClusterName = "cluster";
     public const string MembersName = "members";
     public const string MonitorName = "monitor";

@@ -28,10 +28,6 @@ internal static class PdSingleton
     /// </summary>
     private static readonly TimeSpan _removalMargin = TimeSpan.FromMilliseconds(1);
 
-    /// <summary>Returns whether PD runs as a singleton. Otherwise it runs where <c>tikv.pd.enabled</c> is on.</summary>
-    public static bool IsUsedBy(ActorSystem system, TikvSettings settings) =>
-        system.Settings.HasCluster && settings.Meta.Members.Count > 0;
-
     public static string ManagerName(string site) => site.Length == 0 ? "pd-singleton" : "pd-singleton-site";
 
     /// <param name="release">Tells the singleton to hand over to its successor.</param>

@@ -31,12 +31,10 @@ public sealed partial record TikvSettings
     /// <summary>Empty on a node that keeps no data.</summary>
     public required string DataDirectory { get; init; }
 
+    /// <summary>Whether the node has the role <c>pd</c>, so that PD may run on it.</summary>
     public required bool PdEnabled { get; init; }
 
     public required bool StoreEnabled { get; init; }
-
-    /// <summary>host:port of the actor protocol.</summary>
-    public required string PdEndpoint { get; init; }
 
     public required int InitialStores { get; init; }
 
@@ -101,10 +99,6 @@ public sealed partial record TikvSettings
         var tick = store.PositiveTime("tick-interval");
         var meta = ReadMeta(system);
         var budget = ResourceBudget.From(system);
-        if (pd.Switch("enabled") && meta.Members.Count == 0)
-            throw new ConfigurationException(
-                "tikv.meta.members is empty: a node that runs PD needs a meta group, of which it can be the only member"
-            );
         APIVersion? apiVersion = pd.Text("api-version") is { Length: > 0 } mode ? ParseApiVersion(mode) : null;
         var directory = config.Text("data-directory");
         if (directory.Length == 0 && config.Switch("store.enabled"))
@@ -112,9 +106,8 @@ public sealed partial record TikvSettings
         return new TikvSettings
         {
             DataDirectory = directory,
-            PdEnabled = pd.Switch("enabled"),
+            PdEnabled = system.GetStringList("akka.cluster.roles", []).Contains(PdSingleton.Role),
             StoreEnabled = config.Switch("store.enabled"),
-            PdEndpoint = NetworkAddress.Normalize(pd.Text("endpoint")),
             InitialStores = pd.Count("initial-stores"),
             ApiVersion = apiVersion,
             Storage = StorageSettings.From(system, budget),
@@ -446,7 +439,7 @@ public sealed partial record TikvSettings
 
 /// <param name="Members">
 /// The members of the meta group when it was created, with their addresses. For a node that is to be added: itself, and
-/// some members that it asks. Empty if the node doesn't use the group.
+/// some members that it asks.
 /// </param>
 /// <param name="DataDirectory">Empty on a system without a store.</param>
 public sealed record MetaSettings(

@@ -342,9 +342,6 @@ public sealed record TikvNodeOptions : IBindableOptions
             Set("tikv.meta.members", List(members));
         if (DataDirectory is not null)
             Set("tikv.data-directory", Quote(DataDirectory));
-        // Every node of a cluster knows where PD runs, so the node's own address will do.
-        if (DataDirectory is not null)
-            Set("tikv.pd.endpoint", Quote(Address));
         if (SiteIn(given) is { } site)
         {
             var labels = given

@@ -65,7 +65,7 @@ internal sealed class RequestGateway : UntypedActor
         _routed = node.RoutedRequests;
         _responses = new MemoryAccount(node.ResponseMemory);
         _firstWrites = new FirstWrites(Self, settings.Gateway, settings.Peer.BusyBackoff);
-        _pd = Context.ActorSelection(NodePaths.Pd(Context.System, settings.PdEndpoint));
+        _pd = Context.ActorSelection(NodePaths.LocalPd);
     }
 
     /// <param name="isFirst">

@@ -90,7 +90,7 @@ internal sealed class HeatKeeper(
     private List<string> FindNodes()
     {
         var system = (ExtendedActorSystem)Context.System;
-        var members = system.Settings.HasCluster ? Cluster.Get(system).State.Members.Select(m => m.Address) : [];
+        var members = Cluster.Get(system).State.Members.Select(m => m.Address);
         var addresses = members.Append(system.Provider.DefaultAddress).Select(a => a.HostAndPort());
         return [.. addresses.Union(storeAddresses()).Order(StringComparer.Ordinal)];
     }

@@ -12,7 +12,7 @@ public static class Receptionist
     /// <summary>Offers a child of <c>/user/tikv</c> to cluster clients if it is for them, until it stops.</summary>
     internal static void Offer(ActorSystem system, IActorRef actor)
     {
-        if (_services.Contains(actor.Path.Name) && system.Settings.HasCluster)
+        if (_services.Contains(actor.Path.Name))
             ClusterClientReceptionist.Get(system).RegisterService(actor);
     }
 

@@ -50,7 +50,7 @@ public sealed class TikvMembership : IExtension
         _cluster = Cluster.Get(system);
         if (!_cluster.Settings.SeedNodes.IsEmpty)
             throw new ArgumentException(
-                "akka.cluster.seed-nodes must be empty if tikv.meta.members is set: "
+                "akka.cluster.seed-nodes must be empty: "
                     + "the nodes find each other by tikv.meta.members, and a seed node could form a second cluster"
             );
         var settings = TikvSettings.ReadCluster(system.Settings.Config);

@@ -21,18 +21,8 @@ internal sealed class MembersProxy(MetaSettings settings) : UntypedActor
             return;
         }
 
-        if (settings.Members.Count == 0)
-            Sender.Tell(NoGroup());
-        else
-            AskAsync(MetaClient.Get(Context.System), request, settings.Members).PipeTo(Sender, Self);
+        AskAsync(MetaClient.Get(Context.System), request, settings.Members).PipeTo(Sender, Self);
     }
-
-    private static MetaMembersResponse NoGroup() =>
-        new()
-        {
-            Verdict = Verdict.Refused,
-            Why = "this node does not know the meta group: its tikv.meta.members is empty",
-        };
 
     /// <param name="listed">The configured members, which the answer marks.</param>
     /// <returns>The group's answer, or the verdict Unknown.</returns>

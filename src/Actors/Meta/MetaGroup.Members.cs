@@ -493,11 +493,10 @@ internal sealed partial class MetaGroup
 
     private void OnStatus(PeerStatus status)
     {
-        if (status.Term != _status?.Term)
-            _announcer = Context.System.Settings.HasCluster ? new PdSiteAnnouncer(Context.System, _client) : null;
+        if (_announcer is null || status.Term != _status?.Term)
+            _announcer = new PdSiteAnnouncer(Context.System, _client);
         _status = status;
-        if (_announcer is not null)
-            _services.Topology.SetSites(_announcer.SitesOfMembers());
+        _services.Topology.SetSites(_announcer.SitesOfMembers());
         if (status.Leader is null)
             TryConfiguredAddresses();
         if (status.Leader?.Id != _self || _rows?.Region is not { } region)
@@ -521,7 +520,7 @@ internal sealed partial class MetaGroup
             status.Followers.ToDictionary(f => f.Id, f => f.MatchIndex),
             _lastHeardAt.Where(h => now - h.Value < _livenessTimeout).Select(h => h.Key).Append(_self).ToHashSet()
         );
-        var move = _rows.PdSites is { } sites ? _announcer?.Announce(sites, status, _view, now) : null;
+        var move = _rows.PdSites is { } sites ? _announcer.Announce(sites, status, _view, now) : null;
         if (_stepDeadline is { } until && now < until)
             return;
         // Plan only if the table and the configuration were read together and are still current. The epoch in the

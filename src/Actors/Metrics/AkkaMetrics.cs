@@ -33,8 +33,6 @@ internal static class AkkaMetrics
         metrics.Gauge("akka.actors", "Actors of the node, and Akka's own system actors", () =>
             ActorsBelow(root) + ActorsBelow(system.SystemGuardian)
         );
-        if (system.Provider is not IClusterActorRefProvider)
-            return;
         metrics.Gauge("akka.cluster.members", "Members of the Akka cluster, as this node sees them", () =>
         {
             var members = Cluster.Get(system).State.Members;

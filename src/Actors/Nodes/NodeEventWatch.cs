@@ -15,7 +15,7 @@ internal sealed class NodeEventWatch : UntypedActor
 {
     private readonly EventLog _events = NodeRecords.Get(Context.System).Events;
     private readonly LogFilterEvaluator _filter = Context.System.Settings.LogFilter;
-    private readonly Cluster? _cluster = Context.System.Settings.HasCluster ? Cluster.Get(Context.System) : null;
+    private readonly Cluster _cluster = Cluster.Get(Context.System);
 
     public static Props Props() => Akka.Actor.Props.Create(() => new NodeEventWatch());
 
@@ -23,7 +23,7 @@ internal sealed class NodeEventWatch : UntypedActor
     {
         Context.System.EventStream.Subscribe(Self, typeof(Warning));
         Context.System.EventStream.Subscribe(Self, typeof(Error));
-        _cluster?.Subscribe(
+        _cluster.Subscribe(
             Self,
             ClusterEvent.InitialStateAsEvents,
             typeof(ClusterEvent.IMemberEvent),
@@ -34,7 +34,7 @@ internal sealed class NodeEventWatch : UntypedActor
     protected override void PostStop()
     {
         Context.System.EventStream.Unsubscribe(Self);
-        _cluster?.Unsubscribe(Self);
+        _cluster.Unsubscribe(Self);
     }
 
     protected override void OnReceive(object message)
@@ -46,7 +46,7 @@ internal sealed class NodeEventWatch : UntypedActor
                 break;
             // A node that joins is told of all members as if they had just joined. So each node records only its own
             // arrival.
-            case ClusterEvent.MemberUp { Member: var member } when member.UniqueAddress == _cluster!.SelfUniqueAddress:
+            case ClusterEvent.MemberUp { Member: var member } when member.UniqueAddress == _cluster.SelfUniqueAddress:
                 Record(
                     member,
                     "joined the cluster, with the roles "
@@ -60,7 +60,7 @@ internal sealed class NodeEventWatch : UntypedActor
                 Record(member, "is reachable again");
                 break;
             // A node that stops is told that all members were removed.
-            case ClusterEvent.MemberRemoved removed when !_cluster!.IsTerminated:
+            case ClusterEvent.MemberRemoved removed when !_cluster.IsTerminated:
                 Record(
                     removed.Member,
                     removed.PreviousStatus == MemberStatus.Down

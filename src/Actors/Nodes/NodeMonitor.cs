@@ -30,7 +30,7 @@ internal sealed class NodeMonitor : UntypedActor, IWithTimers
 
     private readonly TikvExtension _tikv;
     private readonly NodeRecords _records = NodeRecords.Get(Context.System);
-    private readonly Cluster? _cluster = Context.System.Settings.HasCluster ? Cluster.Get(Context.System) : null;
+    private readonly Cluster _cluster = Cluster.Get(Context.System);
     private readonly ILoggingAdapter _log = LiveLog.Of(Context);
     private readonly RoundTrips _roundTrips;
     private readonly NodeReporter _reporter;
@@ -114,9 +114,7 @@ internal sealed class NodeMonitor : UntypedActor, IWithTimers
     }
 
     private List<ClusterMember> OtherMembers() =>
-        _cluster is null
-            ? []
-            : [.. ClusterAdministration.State(_cluster).Members.Where(m => m.Address != _tikv.Address)];
+        [.. ClusterAdministration.State(_cluster).Members.Where(m => m.Address != _tikv.Address)];
 
     /// <returns>Why the level has not changed; empty if it has.</returns>
     private string SetLogLevel(string name)

@@ -89,14 +89,7 @@ internal sealed class NodeReporter(ActorSystem system, TikvExtension tikv, Round
         return report;
     }
 
-    private IEnumerable<string> Roles() =>
-        system.Settings.HasCluster
-            ? Cluster.Get(system).SelfRoles.Order(StringComparer.Ordinal)
-            : new[]
-            {
-                tikv.Settings.PdEnabled ? PdSingleton.Role : null,
-                tikv.Settings.StoreEnabled ? "store" : null,
-            }.OfType<string>();
+    private IEnumerable<string> Roles() => Cluster.Get(system).SelfRoles.Order(StringComparer.Ordinal);
 
     /// <param name="removal">Why the node was removed from the cluster; null if it was not.</param>
     private IEnumerable<string> Problems(string? removal)
@@ -107,7 +100,7 @@ internal sealed class NodeReporter(ActorSystem system, TikvExtension tikv, Round
             yield return outage;
         foreach (var refusal in tikv.Refusals)
             yield return refusal;
-        if (tikv.Membership?.Obstacle is { Length: > 0 } obstacle)
+        if (tikv.Membership.Obstacle is { Length: > 0 } obstacle)
             yield return $"{ErrorTexts.NotClusterMember}: {obstacle}";
         if (tikv.Disk.Full is { } full)
             yield return $"the store refuses new data, because {full}. Free some space, or add a store";

@@ -31,13 +31,11 @@ internal static class NodeSettingList
         "tikv.grpc.pd-port",
         "tikv.grpc.status-port",
         "tikv.grpc.advertised-",
-        "tikv.pd.endpoint",
         "tikv.data-directory",
         "tikv.tls.",
         // What follows from the node's roles, its place and its machine.
         "akka.cluster.roles",
         "akka.cluster.failure-detector.implementation-class",
-        "tikv.pd.enabled",
         "tikv.store.enabled",
         "tikv.store.labels",
         "tikv.resources.",

@@ -1,6 +1,5 @@
 using Akka;
 using Akka.Actor;
-using Akka.Cluster;
 using Akka.Event;
 using Google.Protobuf;
 using TiKvActors.Actors.Journal;
@@ -62,13 +61,13 @@ public sealed class TikvExtension : IExtension
 
     /// <exception cref="ArgumentException">A setting is missing or out of its range.</exception>
     /// <exception cref="Akka.Configuration.ConfigurationException">
-    /// A setting of Akka would endanger the node's data.
+    /// A setting of Akka would endanger the node's data, or the system doesn't use Akka.Cluster.
     /// </exception>
     public TikvExtension(ExtendedActorSystem system)
     {
         _system = system;
         _log = LiveLog.Of(system, typeof(TikvExtension));
-        Settings = SettingsOf(system);
+        Settings = TikvSettings.From(system.Settings.Config);
         AkkaSettingsCheck.Run(system, Settings);
         var address = system.Provider.DefaultAddress;
         Address = address.HostAndPort();
@@ -104,11 +103,7 @@ public sealed class TikvExtension : IExtension
         CoordinatedShutdown
             .Get(system)
             .AddTask(CoordinatedShutdown.PhaseBeforeServiceUnbind, "tikv-hand-over", HandOverAsync);
-        CoordinatedShutdown
-            .Get(system)
-            .AddTask(CoordinatedShutdown.PhaseBeforeServiceUnbind, "tikv-pd-release", ReleasePdAsync);
-        if (system.Provider is IClusterActorRefProvider && Settings.Meta.Members.Count > 0)
-            Membership = TikvMembership.Get(system);
+        Membership = TikvMembership.Get(system);
         NodeConnections.Get(system);
         Root = system.ActorOf(TikvNode.Props(Settings, this, new MonotonicClock(NodeRecords.Get(system).Time)), "tikv");
         PublishMetrics(metrics, system);
@@ -150,8 +145,8 @@ public sealed class TikvExtension : IExtension
     /// <summary>The node's latest events, which its reports list. Thread-safe.</summary>
     public EventLog Events => NodeRecords.Get(_system).Events;
 
-    /// <summary>Null if the system is not a member of a cluster, or doesn't use the meta group.</summary>
-    public TikvMembership? Membership { get; }
+    /// <summary>The system's membership in the Akka cluster.</summary>
+    public TikvMembership Membership { get; }
 
     /// <summary>Counters since the process started.</summary>
     public StoreCounters Counters { get; } = new();
@@ -206,9 +201,6 @@ public sealed class TikvExtension : IExtension
     internal string? WhyClosed { get; set; }
 
     internal NodeState? Node { get; set; }
-
-    /// <summary>PD's supervisor, if PD runs on this node, but isn't a cluster singleton.</summary>
-    internal IActorRef? Pd { get; set; }
 
     internal OpenSnapshots Snapshots { get; } = new();
 
@@ -342,7 +334,7 @@ public sealed class TikvExtension : IExtension
 
     /// <summary>
     /// Whether the node hands over what it leads before the system ends: its regions and the meta group
-    /// (tikv.store.hand-over-timeout), and PD (tikv.pd.release-timeout). Set it to false when all stores stop.
+    /// (tikv.store.hand-over-timeout). Set it to false when all stores stop.
     /// </summary>
     public bool HandsOver { get; set; } = true;
 
@@ -361,20 +353,6 @@ public sealed class TikvExtension : IExtension
             return;
         RaftMetrics.Publish(metrics, () => Node?.Services, Counters);
         TransactionMetrics.Publish(metrics, () => Node, Counters);
-    }
-
-    /// <summary>
-    /// Reads the settings. If PD is a cluster singleton, the node's role decides whether PD may run on it.
-    /// </summary>
-    private static TikvSettings SettingsOf(ActorSystem system)
-    {
-        var settings = TikvSettings.From(system.Settings.Config);
-        return PdSingleton.IsUsedBy(system, settings)
-            ? settings with
-            {
-                PdEnabled = Cluster.Get(system).SelfRoles.Contains(PdSingleton.Role),
-            }
-            : settings;
     }
 
     /// <summary>
@@ -494,21 +472,6 @@ public sealed class TikvExtension : IExtension
                 _log.LeadersNotMoved(what, Settings.DataDirectory);
             }
         }
-    }
-
-    private async Task<Done> ReleasePdAsync()
-    {
-        if (
-            HandsOver
-            && Pd is { } pd
-            && !await pd.GracefulStop(Settings.Pd.ReleaseTimeout + _handOverGrace, Placement.Pd.Release.Instance)
-                .ConfigureAwait(false)
-        )
-        {
-            _log.PdNotReleased(Address);
-        }
-
-        return Done.Instance;
     }
 
     internal void ReportStartFailure(Exception cause) => _started.TrySetException(cause);

@@ -108,10 +108,8 @@ internal sealed class TikvNode : UntypedActor, IWithTimers
     {
         Context.ActorOf(NodeEventWatch.Props(), "events");
         Context.ActorOf(NodeMonitor.Props(_extension), NodePaths.MonitorName);
-        if (_extension.Membership is not null)
-            Context.ActorOf(ClusterAdministration.Props(_extension.WhyUnsafeToStopAsync), NodePaths.ClusterName);
-        if (Context.System.Settings.HasCluster)
-            Context.ActorOf(ClockWatch.Props(), ClockWatch.Name);
+        Context.ActorOf(ClusterAdministration.Props(_extension.WhyUnsafeToStopAsync), NodePaths.ClusterName);
+        Context.ActorOf(ClockWatch.Props(), ClockWatch.Name);
         _slowWorker = Context.ActorOf(SlowWorker.Props().WithDispatcher("tikv.dispatchers.slow"), "slow-worker");
         _log.BudgetChosen(_settings);
         Context.ActorOf(ResourceLog.Props(), "resources");
@@ -140,13 +138,6 @@ internal sealed class TikvNode : UntypedActor, IWithTimers
     private void StartPd()
     {
         var system = Context.System;
-        if (!PdSingleton.IsUsedBy(system, _settings))
-        {
-            if (_settings.PdEnabled)
-                _extension.Pd = Context.ActorOf(PdProps(), "pd");
-            return;
-        }
-
         string[] sites = _settings.PdEnabled ? ["", Sites.OfRoles(Cluster.Get(system).SelfRoles)] : [];
         foreach (var site in sites.Distinct())
         {
@@ -250,7 +241,7 @@ internal sealed class TikvNode : UntypedActor, IWithTimers
     {
         Become(Serving);
         _failure = null;
-        var group = _settings.Meta.Members.Count > 0 ? MetaClient.Get(Context.System) : null;
+        var group = MetaClient.Get(Context.System);
         var node = new NodeState(
             opened.Engines,
             _extension.Snapshots,
@@ -265,8 +256,8 @@ internal sealed class TikvNode : UntypedActor, IWithTimers
             RequestMonitor = _extension.RequestMonitor,
             ResponseMemory = _extension.ResponseMemory,
             ReportRemoval = _extension.ReportRemoval,
-            Identity = group?.Identity,
-            FindMemberAt = address => group?.MemberAt(address),
+            Identity = group.Identity,
+            FindMemberAt = group.MemberAt,
             StoreAcceptance = _settings.StoreEnabled ? Acceptance.Awaited : Acceptance.Given,
             MemberAcceptance = opened.MemberId is null ? Acceptance.Given : Acceptance.Awaited,
         };
@@ -286,10 +277,10 @@ internal sealed class TikvNode : UntypedActor, IWithTimers
         Start(SpaceKeeper.Props(node, _settings.Disk, _extension.FreeSpace), "space");
         if (opened.MemberId is { } member)
             node.MetaGroup = Start(MetaGroup.Props(_settings, node, member, _extension.Address), "meta");
-        else if (node.Identity is { } identity)
+        else
         {
-            identity.SetCluster(opened.Engines.Ident?.ClusterId ?? 0);
-            identity.SetGroup(0, []);
+            node.Identity.SetCluster(opened.Engines.Ident?.ClusterId ?? 0);
+            node.Identity.SetGroup(0, []);
         }
 
         if (_settings.StoreEnabled)

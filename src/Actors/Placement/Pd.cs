@@ -137,12 +137,12 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
         _settings = settings;
         _random = random;
         _clock = _group.Clock;
-        var cluster = Context.System.Settings.HasCluster ? Cluster.Get(Context.System) : null;
+        var cluster = Cluster.Get(Context.System);
         _state = new PdState(
             settings.Config,
             random.IncarnationId(),
             () => _group.Members,
-            () => cluster is null ? [] : ClusterAdministration.State(cluster).Members
+            () => ClusterAdministration.State(cluster).Members
         );
         _timestamps = new TimestampOracle<TimestampCaller>(settings.Timestamps);
         _metrics = new PdMetrics(settings.Config.Address, _state);

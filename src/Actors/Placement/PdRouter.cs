@@ -5,7 +5,7 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Actors.Placement;
 
 /// <summary>
-/// The actor <c>/user/tikv/pd</c> in a cluster. Forwards requests to the singleton of the site in which PD serves.
+/// The actor <c>/user/tikv/pd</c>. Forwards requests to the singleton of the site in which PD serves.
 /// </summary>
 internal sealed class PdRouter : UntypedActor
 {

@@ -69,8 +69,8 @@ internal sealed class NodeState(
     /// </summary>
     public required Action<string> ReportRemoval { get; init; }
 
-    /// <summary>The cluster that the node belongs to; null if the cluster has no meta group.</summary>
-    public required NodeIdentity? Identity { get; init; }
+    /// <summary>The cluster that the node belongs to.</summary>
+    public required NodeIdentity Identity { get; init; }
 
     /// <summary>Returns the id of the meta group's member at an address; null if this node knows of none.</summary>
     public required Func<string, ulong?> FindMemberAt { get; init; }

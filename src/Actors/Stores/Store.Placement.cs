@@ -324,10 +324,7 @@ internal sealed partial class Store
     /// Whether the sender is PD. Any process that can connect to the port can send messages that look like PD's
     /// answers.
     /// </summary>
-    private bool IsFromPd =>
-        Context.System.Settings.HasCluster && PdSingleton.IsPdPath(Sender.Path)
-        || Sender.Path.Elements.Take(_pdPath.Elements.Count).SequenceEqual(_pdPath.Elements)
-            && (Sender.Path.Address.HasLocalScope || Sender.Path.Address == _pdPath.Address);
+    private bool IsFromPd => PdSingleton.IsPdPath(Sender.Path);
 
     private void Register() =>
         _pd.Tell(
@@ -375,7 +372,7 @@ internal sealed partial class Store
         {
             OnRefused(
                 $"{_node.Engines.Directory} belongs to cluster {_services.ClusterId}, "
-                    + $"but PD at {_settings.PdEndpoint} serves cluster {identity.Header.ClusterId}"
+                    + $"but PD serves cluster {identity.Header.ClusterId}"
             );
         }
     }

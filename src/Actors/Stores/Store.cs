@@ -18,7 +18,6 @@ namespace TiKvActors.Actors.Stores;
 internal sealed partial class Store : PeerSupervisor
 {
     private readonly ICanTell _pd;
-    private readonly ActorPath _pdPath;
     private readonly string _address;
     private readonly ClientAddresses _clients;
     private IActorRef _collector = ActorRefs.Nobody;
@@ -28,8 +27,7 @@ internal sealed partial class Store : PeerSupervisor
     {
         _address = address;
         _clients = clients;
-        _pdPath = ActorPath.Parse(NodePaths.Pd(Context.System, settings.PdEndpoint));
-        _pd = Context.ActorSelection(_pdPath);
+        _pd = Context.ActorSelection(NodePaths.LocalPd);
     }
 
     public static Props Props(TikvSettings settings, NodeState node, string address, ClientAddresses clients) =>
@@ -66,7 +64,7 @@ internal sealed partial class Store : PeerSupervisor
     {
         OpenServices(ident.ClusterId, ident.StoreId, ident.ApiVersion, _node.Counters, _pd);
         _services.KeyKind = _node.Engines.KeyKind;
-        _node.Identity?.SetCluster(ident.ClusterId);
+        _node.Identity.SetCluster(ident.ClusterId);
         _log.NodeOpened(_node.Engines.Directory, ident.StoreId, ident.ClusterId);
         Become(Loading);
         var engine = _node.Engines.Data;

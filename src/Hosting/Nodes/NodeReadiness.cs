@@ -92,7 +92,7 @@ internal sealed record NodeReadiness(bool StorageOpen, bool MemberUp, bool PdKno
         {
             Refusals = tikv.Refusals,
             Outages = NodeOutages.Of(tikv),
-            Obstacle = tikv.Membership?.Obstacle ?? "",
+            Obstacle = tikv.Membership.Obstacle,
         };
         if (!now.IsReady)
             return now;
@@ -104,7 +104,7 @@ internal sealed record NodeReadiness(bool StorageOpen, bool MemberUp, bool PdKno
             Warnings =
             [
                 .. status?.Replication?.Warnings ?? [],
-                .. tikv.Membership?.Warnings ?? [],
+                .. tikv.Membership.Warnings,
                 .. NodeOutages.Warnings(tikv),
             ],
         };

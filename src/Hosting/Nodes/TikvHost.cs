@@ -251,8 +251,6 @@ internal sealed class TikvHost : IAsyncDisposable
 
     private void ConnectSessions()
     {
-        if (Tikv.Get(_system).Membership is null)
-            return;
         TikvSessions.Get(_system).CreateClient = _clients is { } ports
             ? () => NodeTransport.CreateClient(new TikvClientOptions(), _plan.Grpc, () => ports)
             : null;
@@ -320,8 +318,8 @@ internal sealed class TikvHost : IAsyncDisposable
     private async Task<RestartReason?> EndOfSystemAsync(ActorSystem system)
     {
         var tikv = Tikv.Get(system);
-        var restart = tikv.Membership?.RestartNeeded ?? Never<RestartReason>();
-        var refused = tikv.Membership?.Refused ?? Never<string>();
+        var restart = tikv.Membership.RestartNeeded;
+        var refused = tikv.Membership.Refused;
         var stop = Task.Delay(Timeout.Infinite, _stop.Token);
         var first = await Task.WhenAny(
                 stop,
@@ -344,6 +342,4 @@ internal sealed class TikvHost : IAsyncDisposable
             ? throw new IOException($"Akka has terminated the actor system ({reason.GetType().Name}). The log says why")
             : null;
     }
-
-    private static Task<T> Never<T>() => new TaskCompletionSource<T>().Task;
 }

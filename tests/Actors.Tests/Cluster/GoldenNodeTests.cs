@@ -24,12 +24,12 @@ public sealed class GoldenNodeTests
         await using var cluster = await TestCluster.StartAsync(1, $"tikv.pd.api-version = {mode}", c =>
         {
             TemporaryDirectory.Copy(Path.Combine(AppContext.BaseDirectory, "golden", name), c.Node(1).DataDirectory);
-            c.Node(1).RunsPd = false;
+            c.Node(1).MayRunPd = false;
         });
         var node = cluster.Node(1);
         await GivePdItsEventsAsync(node);
         await node.StopAsync();
-        node.RunsPd = true;
+        node.MayRunPd = true;
         node.Start();
         await cluster.LeaderOfAsync("a");
         Assert.Equal(1ul, node.StoreId);

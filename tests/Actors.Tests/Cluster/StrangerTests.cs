@@ -1,4 +1,5 @@
 using TiKvActors.Protocol;
+using AkkaCluster = Akka.Cluster.Cluster;
 
 namespace TiKvActors.Actors.Tests.Cluster;
 
@@ -17,8 +18,14 @@ public sealed class StrangerTests
         var there = other.Node(1).Tikv.Node!.Services!.ClusterId;
         var stray = other.Node(2);
         await stray.StopAsync();
-        stray.PdPort = cluster.Node(1).Port;
+        stray.Config = cluster.Config;
         stray.Start();
+        var why = await stray.Tikv.Membership.Refused.WaitAsync(TimeSpan.FromSeconds(60));
+        Assert.Contains($"the data directory belongs to cluster {there}", why, StringComparison.Ordinal);
+        Assert.Contains($"belongs to cluster {here}", why, StringComparison.Ordinal);
+
+        // PD refuses the store, too, if its node gets into the Akka cluster nevertheless.
+        AkkaCluster.Get(stray.System).Join(AkkaCluster.Get(cluster.Node(1).System).SelfAddress);
         await Eventually.TrueAsync(
             () =>
                 stray

@@ -10,14 +10,14 @@ using TiKvActors.Regions.Peers;
 namespace TiKvActors.Actors.Tests.Cluster;
 
 /// <summary>
-/// Nodes in this process, numbered from 1, with real remoting and directories that survive a restart.
+/// An Akka cluster of nodes in this process, numbered from 1, with real remoting and directories that survive a
+/// restart. The members of the meta group have the role <c>pd</c>, and PD runs on the oldest of them.
 /// </summary>
 internal sealed class TestCluster : IAsyncDisposable
 {
     /// <summary>
-    /// The setting that turns off the failure detector of an Akka cluster. Otherwise a pause of this process gets
-    /// members removed, and no host restarts their actor systems here. A stopped node is still removed while its port
-    /// refuses connections.
+    /// The setting that turns off the failure detector. Otherwise a long pause of this process gets members removed,
+    /// and moves their singletons and shards. A stopped node is still removed while its port refuses connections.
     /// </summary>
     public const string NoFailureDetector = "akka.cluster.failure-detector.acceptable-heartbeat-pause = 1h";
 
@@ -27,14 +27,17 @@ internal sealed class TestCluster : IAsyncDisposable
     private readonly List<TestNode> _nodes = [];
     private readonly List<(int Id, int Port)> _members;
     private readonly string _settings;
+    private readonly bool _restartsSystems;
     private ActorSystem? _clientSystem;
 
-    /// <summary>Creates nodes without starting them. They don't run PD unless a test enables it.</summary>
+    /// <summary>Creates nodes without starting them.</summary>
     /// <param name="members">How many of the first nodes form the meta group. Null: all.</param>
-    public TestCluster(string config = "", int nodes = 3, int? members = null)
+    /// <param name="restartsSystems">See <see cref="TestNode.RestartsItself"/>.</param>
+    public TestCluster(string config = "", int nodes = 3, int? members = null, bool restartsSystems = true)
     {
         var ports = FreePorts(nodes);
         _settings = config;
+        _restartsSystems = restartsSystems;
         _members = [.. ports.Take(members ?? nodes).Select((port, i) => (i + 1, port))];
         foreach (var port in ports)
             Add(_nodes.Count + 1, isMember: false, port);
@@ -52,10 +55,10 @@ internal sealed class TestCluster : IAsyncDisposable
 
     public IEnumerable<TestNode> Running => Nodes.Where(n => n.IsRunning);
 
-    /// <summary>Starts a cluster in which node 1 runs PD.</summary>
+    /// <summary>Starts a cluster.</summary>
     /// <param name="prepare">Called before any node starts.</param>
     /// <param name="allAreMembers">
-    /// Whether all nodes are members of the meta group. Otherwise node 1 is its only member.
+    /// Whether all nodes are members of the meta group. Otherwise node 1 is its only member, and runs PD.
     /// </param>
     /// <param name="later">
     /// How many of the nodes, counted from the last one, are not started here. The test starts them later.
@@ -74,7 +77,6 @@ internal sealed class TestCluster : IAsyncDisposable
             nodes,
             members: allAreMembers ? nodes : 1
         );
-        cluster.Node(1).RunsPd = true;
         cluster._clientSystem = StartClientSystem();
         cluster.Client = new TestClient(cluster._clientSystem, cluster);
         prepare?.Invoke(cluster);
@@ -90,10 +92,13 @@ internal sealed class TestCluster : IAsyncDisposable
     public TestNode Add(int number, bool isMember = true, int? port = null)
     {
         var at = port ?? FreePorts(1)[0];
-        var members = isMember ? _members.Where(member => member.Port != at).Append((number, at)) : _members;
+        var members = isMember ? _members.Where(member => member.Port != at).Append((Id: number, Port: at)) : _members;
         var config = $"{MemberList(members)}\n{_settings}";
-        var pdPort = _nodes.FirstOrDefault()?.Port ?? at;
-        var node = new TestNode(number, at, pdPort, _directory.File($"node-{number}"), config) { RunsPd = false };
+        var node = new TestNode(number, at, _directory.File($"node-{number}"), config)
+        {
+            MayRunPd = members.Any(member => member.Port == at),
+            RestartsItself = _restartsSystems,
+        };
         _nodes.Add(node);
         return node;
     }

@@ -1,6 +1,7 @@
 using Akka.Actor;
 using Akka.Actor.Setup;
 using Akka.Configuration;
+using TiKvActors.Actors.Membership;
 using TiKvActors.Actors.Nodes;
 using TiKvActors.Actors.Workarounds;
 using TiKvActors.Regions.Peers;
@@ -10,12 +11,16 @@ using TiKvActors.Storage.Data;
 namespace TiKvActors.Actors.Tests.Cluster;
 
 /// <summary>
-/// A node with its own actor system and real remoting. Its data directory remains when the node stops.
+/// A member of an Akka cluster, with its own actor system and real remoting. Like a host, it replaces a system that
+/// can't be a member any more. Its data directory remains when the node stops.
 /// </summary>
-internal sealed class TestNode(int number, int port, int pdPort, string directory, string extraConfig)
-    : IAsyncDisposable
+internal sealed class TestNode(int number, int port, string directory, string extraConfig) : IAsyncDisposable
 {
-    private ActorSystem? _system;
+    private readonly Lock _gate = new();
+    private volatile ActorSystem? _system;
+
+    /// <summary>Completes when the node has stopped, or fails if it could not restart its actor system.</summary>
+    private Task _restarts = Task.CompletedTask;
 
     public int Number => number;
 
@@ -30,11 +35,11 @@ internal sealed class TestNode(int number, int port, int pdPort, string director
     /// <summary>Further setups of the actor system; a change takes effect at the next start.</summary>
     public Setup[] Setups { get; set; } = [];
 
-    /// <summary>Whether the node runs PD; a change takes effect at the next start.</summary>
-    public bool RunsPd { get; set; } = number == 1;
+    /// <summary>Whether the node has the role <c>pd</c>; a change takes effect at the next start.</summary>
+    public bool MayRunPd { get; set; } = true;
 
-    /// <summary>The port of the node that this node asks for PD; a change takes effect at the next start.</summary>
-    public int PdPort { get; set; } = pdPort;
+    /// <summary>False if the test itself reacts to <see cref="TikvMembership.RestartNeeded"/>.</summary>
+    public bool RestartsItself { get; set; } = true;
 
     /// <summary>Called at every start, as soon as the actor system exists, while the store is still starting.</summary>
     public Action? Started { get; set; }
@@ -51,6 +56,30 @@ internal sealed class TestNode(int number, int port, int pdPort, string director
 
     public void Start()
     {
+        var system = StartSystem();
+        if (RestartsItself)
+            _restarts = Task.Run(() => RestartWhenNeededAsync(system));
+    }
+
+    private async Task RestartWhenNeededAsync(ActorSystem system)
+    {
+        while (true)
+        {
+            var needed = TikvMembership.Get(system).RestartNeeded;
+            if (await Task.WhenAny(system.WhenTerminated, needed) != needed)
+                return;
+            await EndAsync(system, handsOver: true);
+            lock (_gate)
+            {
+                if (_system != system)
+                    return;
+                system = StartSystem();
+            }
+        }
+    }
+
+    private ActorSystem StartSystem()
+    {
         var config = ConfigurationFactory
             .ParseString(Config)
             .WithFallback(
@@ -58,7 +87,13 @@ internal sealed class TestNode(int number, int port, int pdPort, string director
                     $$"""
                     akka {
                       loglevel = WARNING
-                      actor.provider = remote
+                      actor.provider = cluster
+                      # To the other nodes, a terminated system looks as if it had been killed.
+                      coordinated-shutdown.run-by-actor-system-terminate = off
+                      cluster {
+                        roles = [{{(MayRunPd ? "pd, store" : "store")}}]
+                        periodic-tasks-initial-delay = 100ms
+                      }
                       remote.dot-netty.tcp {
                         hostname = "127.0.0.1"
                         port = {{Port}}
@@ -67,8 +102,6 @@ internal sealed class TestNode(int number, int port, int pdPort, string director
                     tikv {
                       data-directory = "{{directory}}"
                       pd {
-                        enabled = {{(RunsPd ? "on" : "off")}}
-                        endpoint = "127.0.0.1:{{PdPort}}"
                         # Most tests begin with one region.
                         split-keyspaces = off
                         # Most tests expect that leaders and peers stay where they are.
@@ -87,7 +120,7 @@ internal sealed class TestNode(int number, int port, int pdPort, string director
                 )
             )
             .WithFallback(TikvSettings.Reference());
-        _system = ActorSystem.Create(
+        var system = ActorSystem.Create(
             "tikv",
             ActorSystemSetup.Create([
                 BootstrapSetup.Create().WithConfig(config),
@@ -95,26 +128,42 @@ internal sealed class TestNode(int number, int port, int pdPort, string director
                 .. Setups,
             ])
         );
-        ActorClient.Started(Port, _system);
-        Log.Follow(_system);
-        _ = Tikv;
+        Log.Follow(system);
+        Actors.Nodes.Tikv.Get(system);
+        ActorClient.Started(Port, system);
+        _system = system;
         Started?.Invoke();
+        return system;
     }
 
     /// <param name="handsOver">
-    /// Whether the node transfers its leaderships first. Otherwise, other nodes have to elect new leaders when it has
-    /// stopped.
+    /// Whether the node transfers its leaderships and leaves the cluster first. Otherwise, the other nodes have to
+    /// remove it and elect new leaders, as after a crash.
     /// </param>
     public async Task StopAsync(bool handsOver = false)
     {
-        if (_system is null)
+        ActorSystem? system;
+        lock (_gate)
+        {
+            system = _system;
+            _system = null;
+        }
+
+        if (system is null)
             return;
-        var system = _system;
-        _system = null;
+        await EndAsync(system, handsOver);
+        await _restarts;
+    }
+
+    private async Task EndAsync(ActorSystem system, bool handsOver)
+    {
         ActorClient.Stopping(system);
         var tikv = Actors.Nodes.Tikv.Get(system);
-        tikv.HandsOver = handsOver;
-        await system.Terminate();
+        if (handsOver)
+            _ = CoordinatedShutdown.Get(system).Run(CoordinatedShutdown.ActorSystemTerminateReason.Instance);
+        else
+            _ = system.Terminate();
+        await system.WhenTerminated;
         // Without a coordinated shutdown the directory is closed a moment later.
         await Eventually.TrueAsync(() => !tikv.HoldsDirectory, $"node {number} has closed its directory");
     }

@@ -43,7 +43,7 @@ public sealed class ClusterFormationTests : IAsyncLifetime
         }
         """;
 
-    private readonly TestCluster _group = new(Config);
+    private readonly TestCluster _group = new(Config, restartsSystems: false);
 
     public Task InitializeAsync() => Task.CompletedTask;
 
@@ -188,7 +188,7 @@ public sealed class ClusterFormationTests : IAsyncLifetime
     [Trait("Tier", "Full")]
     public async Task Crashed_members_are_removed_without_waiting_for_the_failure_detector()
     {
-        await using var group = new TestCluster($"{Config}\n{TestCluster.NoFailureDetector}");
+        await using var group = new TestCluster($"{Config}\n{TestCluster.NoFailureDetector}", restartsSystems: false);
         group.Start();
         await AreOneClusterAsync(group.Nodes);
         // The second node to stop is the one that removed the first.
@@ -360,7 +360,7 @@ public sealed class ClusterFormationTests : IAsyncLifetime
 
     private static async Task StartAgainAsync(TestNode node, RestartCause cause)
     {
-        Assert.Equal(cause, (await node.Tikv.Membership!.RestartNeeded.WaitAsync(TimeSpan.FromSeconds(60))).Cause);
+        Assert.Equal(cause, (await node.Tikv.Membership.RestartNeeded.WaitAsync(TimeSpan.FromSeconds(60))).Cause);
         await node.StopAsync();
         node.Start();
     }

@@ -41,7 +41,6 @@ public sealed class MemberChangeTests : IAsyncLifetime
     [Fact]
     public async Task Fourth_member_is_added_while_writes_and_PD_continue()
     {
-        _group.Nodes[0].RunsPd = true;
         _group.Start();
         await WriteAsync(_group.Nodes[0], 5);
         var pd = _group.Nodes[0].System.ActorSelection("/user/tikv/pd");

@@ -160,16 +160,7 @@ public sealed class MetaGroupTests : IAsyncLifetime
         original.TakeImage();
         var directory = original.DataDirectory + ".copy";
         Directory.Move(original.DataDirectory + ".image", directory);
-        await using var copy = new TestNode(
-            2,
-            TestCluster.FreePorts(1)[0],
-            _group.Nodes[0].Port,
-            directory,
-            _group.Config
-        )
-        {
-            RunsPd = false,
-        };
+        await using var copy = new TestNode(2, TestCluster.FreePorts(1)[0], directory, _group.Config);
         foreach (var node in copyIsFirst ? [copy, original] : new[] { original, copy })
         {
             node.Start();
@@ -194,7 +185,7 @@ public sealed class MetaGroupTests : IAsyncLifetime
             Writer = writer,
             Payload = ByteString.CopyFrom(new byte[bytes]),
         };
-        var append = new Command.AppendEvents { PersistenceId = "pd", Events = { e } };
+        var append = new Command.AppendEvents { PersistenceId = "x", Events = { e } };
         return new MetaRequest { Command = new MetaCommand { AppendEvents = append } };
     }
 
@@ -202,7 +193,7 @@ public sealed class MetaGroupTests : IAsyncLifetime
     {
         var read = new Query.ReadEvents
         {
-            PersistenceId = "pd",
+            PersistenceId = "x",
             ToSequenceNr = long.MaxValue,
             MaxEvents = 1000,
             MaxBytes = 1 << 20,

@@ -10,16 +10,16 @@ public sealed class NodeSettingListTests
     public void Origin_is_the_strongest_source_that_has_the_value_in_force()
     {
         var settings = List(
-            computed: "tikv.data-directory = here, tikv.pd.endpoint = \"a:2\"",
+            computed: "tikv.data-directory = here, tikv.pd.initial-stores = 2",
             flags: "tikv.store.appliers = 5",
-            file: "tikv.store { appliers = 4, scan-readers = 3, point-readers = 2 }\ntikv.pd.endpoint = \"a:1\""
+            file: "tikv.store { appliers = 4, scan-readers = 3, point-readers = 2 }\ntikv.pd.initial-stores = 1"
         );
         Assert.Equal(("5", "command line", false), Of("tikv.store.appliers"));
         Assert.Equal(("3", "my.conf", false), Of("tikv.store.scan-readers"));
         Assert.Equal(("2", "my.conf", false), Of("tikv.store.point-readers"));
         Assert.Equal(("256 MiB", "default", false), Of("tikv.region.split-size"));
         Assert.Equal(("here", "application", true), Of("tikv.data-directory"));
-        Assert.Equal(("a:2", "application", true), Of("tikv.pd.endpoint"));
+        Assert.Equal(("2", "application", true), Of("tikv.pd.initial-stores"));
 
         (string, string, bool) Of(string name) =>
             (settings[name].Value, settings[name].Origin, settings[name].IsPerNode);

@@ -34,7 +34,6 @@ public sealed partial class TikvSettingsTests
     [InlineData("tikv.store.labels = [\"zone\"]", "store.labels")]
     [InlineData("tikv.store.labels = [\"zone=a\", \"zone=b\"]", "store.labels")]
     [InlineData("tikv.pd.store-disconnect-time = 0s", "store-disconnect-time")]
-    [InlineData("tikv.pd.enabled = on", "meta.members")]
     [InlineData("tikv.meta.members = [\"127.0.0.1:2551\"]", "meta.members")]
     [InlineData("tikv.meta.members = [\"1@a:1\", \"1@b:1\"]", "meta.members")]
     public void Error_of_an_invalid_setting_names_it(string hocon, string named) =>

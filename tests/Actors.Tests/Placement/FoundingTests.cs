@@ -15,8 +15,7 @@ public sealed class FoundingTests
         var store = cluster.Node(2);
         await store.StopAsync();
         store.Config = TestCluster.MembersAt([store.Port]);
-        store.RunsPd = true;
-        store.PdPort = store.Port;
+        store.MayRunPd = true;
         store.Start();
         await Eventually.TrueAsync(() => store.Log.Of("TKA406").Any(), "PD refuses to start");
     }

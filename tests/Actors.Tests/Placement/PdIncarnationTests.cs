@@ -22,7 +22,7 @@ public sealed class PdIncarnationTests : IAsyncLifetime
         """
     );
 
-    public PdIncarnationTests() => _group.Start();
+    public PdIncarnationTests() => _group.StartWithoutPd();
 
     public Task InitializeAsync() => Task.CompletedTask;
 
@@ -278,7 +278,7 @@ public sealed class PdIncarnationTests : IAsyncLifetime
     public async Task Node_that_shuts_down_releases_PD()
     {
         await _group.Nodes[0].StopAsync();
-        _group.Nodes[0].RunsPd = true;
+        _group.Nodes[0].MayRunPd = true;
         _group.Nodes[0].Start();
         await _group.Nodes[0].System.ActorSelection("/user/tikv/pd").ClusterIdAsync();
         await _group.Nodes[0].StopAsync(handsOver: true);

@@ -22,10 +22,7 @@ public sealed class PdSingletonTests(ITestOutputHelper output) : IAsyncLifetime
         tikv.pd.initial-stores = 3
         tikv.pd.restart-backoff = 50ms
         tikv.store.hand-over-timeout = 0s
-        akka.actor.provider = cluster
-        akka.coordinated-shutdown.run-by-actor-system-terminate = off
         akka.cluster {
-          roles = [pd]
           gossip-interval = 100ms
           leader-actions-interval = 100ms
         }
@@ -34,8 +31,6 @@ public sealed class PdSingletonTests(ITestOutputHelper output) : IAsyncLifetime
 
     public async Task InitializeAsync()
     {
-        foreach (var node in _group.Nodes)
-            node.PdPort = node.Port;
         _group.Start();
         await Eventually.TrueAsync(
             () =>

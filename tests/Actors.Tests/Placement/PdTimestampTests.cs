@@ -21,7 +21,7 @@ public sealed class PdTimestampTests : IAsyncLifetime
         """
     );
 
-    public PdTimestampTests() => _group.Start();
+    public PdTimestampTests() => _group.StartWithoutPd();
 
     public Task InitializeAsync() => Task.CompletedTask;
 

@@ -13,7 +13,7 @@ public sealed class TimestampWindowTests : IAsyncLifetime
         """
     );
 
-    public TimestampWindowTests() => _group.Start();
+    public TimestampWindowTests() => _group.StartWithoutPd();
 
     public Task InitializeAsync() => Task.CompletedTask;
 

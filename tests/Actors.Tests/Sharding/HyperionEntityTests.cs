@@ -26,18 +26,14 @@ public sealed class HyperionEntityTests
         // begin
         var setup = TikvHyperion.Allow(typeof(AddItem), typeof(CartState));
         // end
-        var config = "akka { actor.provider = cluster, cluster.roles = [pd, store] }\n" + TestCluster.NoFailureDetector;
         await using var cluster = await TestCluster.StartAsync(
             nodes: 2,
-            config,
+            TestCluster.NoFailureDetector,
             allAreMembers: true,
             prepare: prepared =>
             {
                 foreach (var node in prepared.Nodes)
-                {
-                    node.PdPort = node.Port;
                     node.Setups = [setup];
-                }
             }
         );
         await Eventually.TrueAsync(

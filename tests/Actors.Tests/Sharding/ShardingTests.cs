@@ -28,10 +28,9 @@ public sealed partial class ShardingTests : IAsyncLifetime
         akka {
           actor.provider = cluster
           extensions = ["{{typeof(Carts).FullName}}, {{typeof(Carts).Assembly.GetName().Name}}"]
-          # A node that is stopped here is gone, as after a kill.
+          # The client is gone when it is stopped, as after a kill.
           coordinated-shutdown.run-by-actor-system-terminate = off
           cluster {
-            roles = [pd, store]
             gossip-interval = 200ms
             leader-actions-interval = 200ms
             sharding { rebalance-interval = 200ms, retry-interval = 200ms, coordinator-failure-backoff = 200ms }
@@ -57,11 +56,7 @@ public sealed partial class ShardingTests : IAsyncLifetime
 
     public async Task InitializeAsync()
     {
-        _cluster = await TestCluster.StartAsync(config: _config, allAreMembers: true, prepare: cluster =>
-        {
-            foreach (var node in cluster.Nodes)
-                node.PdPort = node.Port;
-        });
+        _cluster = await TestCluster.StartAsync(config: _config, allAreMembers: true);
         _client = ActorSystem.Create(
             "tikv",
             ConfigurationFactory

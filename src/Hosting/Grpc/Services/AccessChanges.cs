@@ -44,11 +44,9 @@ internal sealed class AccessChanges(NodeActors actors)
     /// Includes the stores that are no members at the moment, because a store that is cut off still serves.
     /// </summary>
     private IEnumerable<string> Nodes() =>
-        (
-            actors.Node.Membership is null
-                ? []
-                : Cluster.Get(actors.System).State.Members.Select(m => $"{m.Address.Host}:{m.Address.Port}")
-        )
+        Cluster
+            .Get(actors.System)
+            .State.Members.Select(m => $"{m.Address.Host}:{m.Address.Port}")
             .Concat(actors.Node.KnownStores.Select(store => store.Address))
             .Append(actors.Node.Address)
             .Distinct();

@@ -50,9 +50,7 @@ internal sealed class ClusterReporter(NodeActors actors, TimeProvider clock)
     {
         time = time.AtMost(_timeout);
         var node = actors.Node;
-        var cluster = node.Membership is null
-            ? new ClusterStateResponse { Self = new ClusterMember { Address = node.Address } }
-            : ClusterAdministration.State(Cluster.Get(actors.System));
+        var cluster = ClusterAdministration.State(Cluster.Get(actors.System));
         var now = clock.GetTimestamp();
         if (
             clock.GetElapsedTime(Interlocked.Exchange(ref _gatheredAt, now), now) > _maxPause
@@ -64,7 +62,7 @@ internal sealed class ClusterReporter(NodeActors actors, TimeProvider clock)
         var isMember = cluster.Members.Any(m => m.Address == node.Address);
         var addresses = isMember
             ? cluster.Members.Select(m => m.Address)
-            : StoresWithoutPd(node).Select(s => s.Address).Concat(node.Membership?.PdNodes ?? []).Append(node.Address);
+            : StoresWithoutPd(node).Select(s => s.Address).Concat(node.Membership.PdNodes).Append(node.Address);
         var askingNodes = Task.WhenAll(
             addresses.Distinct().Select(address => AskNodeAsync(address, cluster, parts, time))
         );
@@ -100,7 +98,7 @@ internal sealed class ClusterReporter(NodeActors actors, TimeProvider clock)
 
         var layout = new ClusterLayout(
             pd is null ? StoresWithoutPd(node) : [.. report.Stores.Select(s => s.Store)],
-            meta is null ? node.Membership?.PdNodes ?? [] : ClusterLayout.VotersOf(meta),
+            meta is null ? node.Membership.PdNodes : ClusterLayout.VotersOf(meta),
             (pd ?? _last)?.Regions.VoterSets
         );
         report.Nodes.AddRange(layout.Complete(nodes, cluster));
@@ -161,7 +159,7 @@ internal sealed class ClusterReporter(NodeActors actors, TimeProvider clock)
         CallTime time
     )
     {
-        if (node.Membership is not null && cluster.Members.Count == 0)
+        if (cluster.Members.Count == 0)
             return (null, $"the node that reports, {node.Address}, is not a member of the cluster");
         if (cluster.Pd != node.Address && IsAway(cluster.Pd, cluster))
             return (null, $"its node, {cluster.Pd}, is unreachable");
