@@ -17,7 +17,7 @@ x-node: &node
   stop_grace_period: 40s
 
 x-environment: &environment
-  TKV_SEED: tkv1:2551,tkv2:2551,tkv3:2551
+  TKV_JOIN: tkv1:2551,tkv2:2551,tkv3:2551
   TKV_ENDPOINT: tkv1:2379,tkv2:2379,tkv3:2379
 
 services:

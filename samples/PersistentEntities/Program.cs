@@ -19,7 +19,7 @@ var offset = builder.Configuration.GetValue("port-offset", 0);
 builder.Services.AddTiKvActors(node =>
 {
     node.DataDirectory = $"data/bank-{self}";
-    node.Members = [.. nodes.Select(n => $"{n}@127.0.0.1:{2550 + offset + n}")];
+    node.Join = [.. nodes.Select(n => $"127.0.0.1:{2550 + offset + n}")];
     node.Port = 2550 + offset + self;
     node.ClientPortOffset = offset + self - 1;
 });

@@ -366,7 +366,7 @@ internal static class LogMessages
     public static void GcLeftToTidb(this ILoggingAdapter log) =>
         log.Info("TKA471 TiDB uses this cluster, so PD leaves it to TiDB to advance the safe points");
 
-    /// <remarks>The node's directory belongs to another cluster. Check <c>--seed</c>.</remarks>
+    /// <remarks>The node's directory belongs to another cluster. Check <c>--join</c>.</remarks>
     public static void PdCannotStart(this ILoggingAdapter log, string reason) =>
         log.Error("TKA406 PD cannot start: {Reason}", reason);
 
@@ -535,7 +535,7 @@ internal static class LogMessages
             address
         );
 
-    /// <remarks>Its directory belongs to another cluster. Give it an empty one, or its own cluster's seeds.</remarks>
+    /// <remarks>Its directory belongs to another cluster. Give it an empty one, or its own cluster's nodes.</remarks>
     public static void NodeRefused(this ILoggingAdapter log, string reason) =>
         log.Error("TKA607 This node cannot join the cluster: {Reason}", reason);
 
@@ -545,4 +545,22 @@ internal static class LogMessages
             "TKA608 Removing {Address} from the cluster: its port refuses connections, so its process has ended",
             address
         );
+
+    public static void RoleChanges(this ILoggingAdapter log, string reason) =>
+        log.Info("TKA609 The actor system restarts with other roles: {Reason}", reason);
+
+    /// <remarks>The node keeps serving. The message says what to change.</remarks>
+    public static void JoinListWrong(this ILoggingAdapter log, string problem) =>
+        log.Warning("TKA610 Check the join list: {Problem}", problem);
+
+    public static void StoreRemovalComplete(this ILoggingAdapter log, ulong storeId, string directory) =>
+        log.Info(
+            "TKA611 The removal of store {StoreId} is complete, so the node stops. Delete its directory {Directory}",
+            storeId,
+            directory
+        );
+
+    /// <remarks>The node keeps trying. The message says what to start or to change.</remarks>
+    public static void JoinWaits(this ILoggingAdapter log, string reason) =>
+        log.Warning("TKA612 Waiting to join the cluster: {Reason}", reason);
 }

@@ -1,4 +1,5 @@
 using TiKvActors.Protocol;
+using TiKvActors.Regions.Membership;
 
 namespace TiKvActors.Actors;
 
@@ -10,44 +11,40 @@ internal sealed class NodeIdentity
 {
     private readonly Lock _gate = new();
     private readonly TaskCompletionSource _known = new(TaskCreationOptions.RunContinuationsAsynchronously);
-    private volatile ClusterIdentity? _current;
-    private volatile IReadOnlyList<string> _founders = [];
-    private ulong _clusterId;
-    private ulong _groupId;
+    private volatile LocalNode _node = new(new ClusterIdentity(), new MetaMemberBook());
 
     /// <summary>Completes when the directory has been read.</summary>
     public Task Known => _known.Task;
 
     /// <summary>The node's identity; null until the directory has been read. Must not be modified.</summary>
-    public ClusterIdentity? Current => _current;
-
-    /// <summary>
-    /// The addresses in the first configuration of the node's meta group; empty if the node isn't a member of one.
-    /// </summary>
-    public IReadOnlyList<string> Founders => _founders;
+    public ClusterIdentity? Current => Describe()?.Identity;
 
     /// <summary>
     /// The id of the meta group that the node sends requests to: its own group, or that of the cluster that it joins.
     /// 0 if it is not known yet.
     /// </summary>
-    public ulong GroupId => Interlocked.Read(ref _groupId);
+    public ulong GroupId => _node.GroupId;
 
-    /// <summary>
-    /// Sets the meta group. Called when the directory has been read, and when its member has been admitted to the
-    /// group.
-    /// </summary>
-    /// <param name="groupId">
-    /// The id of the group; 0 if the node has no member, or the member has not been admitted.
-    /// </param>
-    public void SetGroup(ulong groupId, IReadOnlyList<string> founders)
+    /// <returns>The node without its book and view; null until the directory has been read.</returns>
+    public LocalNode? Describe() => Known.IsCompleted ? _node : null;
+
+    /// <summary>Sets the directory's member. Called when the directory has been read, and after each change.</summary>
+    /// <param name="membership">Null if the directory has no member.</param>
+    /// <param name="isRunning">False if the member was never admitted, and does not ask for admission.</param>
+    public void SetMember(MetaMembership? membership, bool isRunning)
     {
+        var groupId = isRunning ? MetaAdmission.GroupIdOf(membership!) : 0;
         lock (_gate)
         {
-            _founders = founders;
-            _current = new ClusterIdentity { ClusterId = _clusterId, GroupId = groupId };
+            _node = _node with
+            {
+                Identity = new ClusterIdentity(_node.Identity) { GroupId = groupId },
+                GroupId = groupId == 0 ? _node.GroupId : groupId,
+                Membership = membership,
+                MemberId = isRunning ? membership!.MemberId : 0,
+            };
         }
 
-        UseGroup(groupId);
         _known.TrySetResult();
     }
 
@@ -57,19 +54,21 @@ internal sealed class NodeIdentity
     {
         lock (_gate)
         {
-            if (clusterId == 0 || clusterId == _clusterId)
-                return;
-            _clusterId = clusterId;
-            if (_current is { } current)
-                _current = new ClusterIdentity { ClusterId = clusterId, GroupId = current.GroupId };
+            if (clusterId != 0 && clusterId != _node.Identity.ClusterId)
+                _node = _node with { Identity = new ClusterIdentity(_node.Identity) { ClusterId = clusterId } };
         }
     }
 
-    /// <summary>Sets the meta group for requests when the node joins that group's cluster.</summary>
-    /// <param name="groupId">0 changes nothing.</param>
+    /// <summary>Sets the meta group for requests, before the node joins that group's cluster.</summary>
     public void UseGroup(ulong groupId)
     {
-        if (groupId != 0)
-            Interlocked.Exchange(ref _groupId, groupId);
+        lock (_gate)
+            _node = _node with { GroupId = groupId };
+    }
+
+    public void NoteStoreRegistered()
+    {
+        lock (_gate)
+            _node = _node with { IsStoreRegistered = true };
     }
 }

@@ -1,5 +1,6 @@
 using TiKvActors.Placement;
 using TiKvActors.Placement.Etcd;
+using TiKvActors.Placement.Settings;
 
 namespace TiKvActors.Actors;
 
@@ -20,6 +21,9 @@ internal sealed record PdSettings(
     /// <summary>The id under which PD persists its events.</summary>
     public const string PersistenceId = "pd";
 
+    /// <summary>Stands for as many initial stores as there are PD nodes, which a new node doesn't know yet.</summary>
+    public const int AutoInitialStores = 0;
+
     /// <summary>How often PD looks for regions to move.</summary>
     public TimeSpan ScheduleInterval { get; init; } = TimeSpan.FromMilliseconds(200);
 
@@ -28,4 +32,13 @@ internal sealed record PdSettings(
 
     /// <summary>The settings for PD's own requests to regions. Required if PD runs garbage collection.</summary>
     public GatewaySettings? Gateway { get; init; }
+
+    /// <summary>Returns <see cref="Config"/> for a cluster with so many PD nodes.</summary>
+    public PdConfig ConfigFor(int pdNodes) =>
+        Config.InitialStores == AutoInitialStores
+            ? Config with
+            {
+                InitialStores = Math.Clamp(Math.Min(pdNodes, (int)Config.MaxReplicas), 1, ReplicaCount.Safe),
+            }
+            : Config;
 }

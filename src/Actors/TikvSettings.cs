@@ -1,4 +1,3 @@
-using System.Globalization;
 using System.Text.RegularExpressions;
 using Akka.Cluster.Sharding;
 using Akka.Cluster.Tools.PublishSubscribe;
@@ -17,6 +16,7 @@ using TiKvActors.Protocol.Metapb;
 using TiKvActors.Raft;
 using TiKvActors.Regions;
 using TiKvActors.Regions.Feeds;
+using TiKvActors.Regions.Membership;
 using TiKvActors.Regions.Meta;
 using TiKvActors.Regions.Monitoring.Requests;
 using TiKvActors.Storage;
@@ -35,8 +35,6 @@ public sealed partial record TikvSettings
     public required bool PdEnabled { get; init; }
 
     public required bool StoreEnabled { get; init; }
-
-    public required int InitialStores { get; init; }
 
     /// <summary>Null for the mode with which the cluster was created; a new cluster gets v2.</summary>
     public required APIVersion? ApiVersion { get; init; }
@@ -98,6 +96,7 @@ public sealed partial record TikvSettings
         var region = config.Section("region");
         var tick = store.PositiveTime("tick-interval");
         var meta = ReadMeta(system);
+        var initialStores = JoinConfig.Read(system).InitialStores;
         var budget = ResourceBudget.From(system);
         APIVersion? apiVersion = pd.Text("api-version") is { Length: > 0 } mode ? ParseApiVersion(mode) : null;
         var directory = config.Text("data-directory");
@@ -108,13 +107,12 @@ public sealed partial record TikvSettings
             DataDirectory = directory,
             PdEnabled = system.GetStringList("akka.cluster.roles", []).Contains(PdSingleton.Role),
             StoreEnabled = config.Switch("store.enabled"),
-            InitialStores = pd.Count("initial-stores"),
             ApiVersion = apiVersion,
             Storage = StorageSettings.From(system, budget),
             Budget = budget,
             Feeds = new FeedSettings(config.Size("store.max-feeds-size", auto: budget.FeedBytes)),
             Pd = new PdSettings(
-                new PdConfig(pd.Count("initial-stores"), apiVersion, (uint)pd.Count("id-window"))
+                new PdConfig(initialStores ?? PdSettings.AutoInitialStores, apiVersion, (uint)pd.Count("id-window"))
                 {
                     StoreDisconnectTime = pd.PositiveTime("store-disconnect-time"),
                     Scheduling = ReadScheduling(pd),
@@ -153,7 +151,6 @@ public sealed partial record TikvSettings
             )
             {
                 Labels = ReadLabels(config),
-                ReplacesLost = config.Switch("store.replace-lost"),
                 SafeTsInterval = store.PositiveTime("safe-ts-interval"),
                 ElectionsPerTick = 32 * Environment.ProcessorCount,
                 ApplyGatherTime = store.TimeOrZero("apply-gather-time"),
@@ -204,7 +201,6 @@ public sealed partial record TikvSettings
             config.PositiveTime("meta.retry-backoff")
         );
         return new MetaSettings(
-            ReadMembers(config),
             calls,
             config.Text("data-directory"),
             config.PositiveTime("meta.member-check-interval")
@@ -379,37 +375,6 @@ public sealed partial record TikvSettings
         );
     }
 
-    private static IReadOnlyList<MetaMember> ReadMembers(SettingsSection config)
-    {
-        var members = config.List("meta.members").Select(text => ParseMember(config, text)).ToList();
-        if (
-            members.DistinctBy(m => m.Id).Count() < members.Count
-            || members.DistinctBy(m => m.Address).Count() < members.Count
-        )
-            throw config.Invalid(
-                "meta.members",
-                "a list without duplicate ids and addresses",
-                string.Join(", ", members)
-            );
-        return members;
-    }
-
-    private static MetaMember ParseMember(SettingsSection config, string text)
-    {
-        var at = text.IndexOf('@', StringComparison.Ordinal);
-        if (
-            at < 1
-            || at + 1 == text.Length
-            || !ulong.TryParse(text.AsSpan(0, at), NumberStyles.None, CultureInfo.InvariantCulture, out var id)
-            || id == 0
-        )
-        {
-            throw config.Invalid("meta.members", "of the form 1@host:port, with an id above 0", text);
-        }
-
-        return new MetaMember { Id = id, Address = NetworkAddress.Normalize(text[(at + 1)..]) };
-    }
-
     private static IReadOnlyList<StoreLabel> ReadLabels(SettingsSection config)
     {
         var labels = config.List("store.labels").Select(text => ParseLabel(config, text)).ToList();
@@ -437,17 +402,8 @@ public sealed partial record TikvSettings
         config.Number(key) is >= 0 and <= 1 ? config.Number(key) : throw config.Invalid(key, "a number from 0 to 1");
 }
 
-/// <param name="Members">
-/// The members of the meta group when it was created, with their addresses. For a node that is to be added: itself, and
-/// some members that it asks.
-/// </param>
 /// <param name="DataDirectory">Empty on a system without a store.</param>
-public sealed record MetaSettings(
-    IReadOnlyList<MetaMember> Members,
-    MetaCallSettings Calls,
-    string DataDirectory,
-    TimeSpan MemberCheckInterval
-);
+public sealed record MetaSettings(MetaCallSettings Calls, string DataDirectory, TimeSpan MemberCheckInterval);
 
 internal sealed record LinkSettings(int BatchBytes, int MaxWaiting, bool Compresses);
 

@@ -11,8 +11,7 @@ namespace TiKvActors.Hosting;
 internal static partial class LogMessages
 {
     /// <remarks>
-    /// The node's name does not resolve to its machine, or the node has not found its cluster. Wait, or correct the
-    /// name, its DNS record, or the nodes to join.
+    /// The node's name does not resolve to its machine. Wait, or correct the name or its DNS record.
     /// </remarks>
     private const string NameAwaitedText = "TKA166 Waiting to start the actor system: {Reason}";
 

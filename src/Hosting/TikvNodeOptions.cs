@@ -20,7 +20,6 @@ namespace TiKvActors.Hosting;
 /// </summary>
 public sealed record TikvNodeOptions : IBindableOptions
 {
-    private const int MaxInitialStores = 3;
     private const string RolesKey = "akka.cluster.roles";
     private const string InitialStoresKey = "tikv.pd.initial-stores";
     private const string LabelsKey = "tikv.store.labels";
@@ -59,25 +58,19 @@ public sealed record TikvNodeOptions : IBindableOptions
 
     /// <summary>
     /// The <c>host:port</c> of the nodes through which this one finds its cluster, spelled as they spell themselves.
-    /// Give all nodes the same list, with at least three if there are so many. The first nodes to arrive become PD
-    /// nodes, up to <c>tikv.pd.max-replicas</c>, and a node that has lost its directory takes its own place again. If
-    /// all listed nodes are new, they found a cluster. Use this, <see cref="JoinService"/> or <see cref="Members"/>.
+    /// Give all nodes the same list, usually of three. If all listed nodes are new, they bootstrap a cluster, and become
+    /// its PD nodes. Later nodes become PD nodes up to <c>tikv.pd.max-replicas</c>, and a node that has lost its
+    /// directory takes its own place again. Empty: a new node bootstraps a cluster alone, which can't grow until the
+    /// node is restarted with a list.
     /// </summary>
     public IReadOnlyList<string> Join { get; set; } = [];
 
     /// <summary>
     /// Like <see cref="Join"/>, with the nodes that Akka.Discovery finds for this service and the port name
-    /// <c>tikv</c>. Choose its method in <see cref="Settings"/>. The nodes found a cluster only if
+    /// <c>tikv</c>. Choose its method in <see cref="Settings"/>. The nodes bootstrap a cluster only if
     /// <see cref="InitialStores"/> is set.
     /// </summary>
     public string? JoinService { get; set; }
-
-    /// <summary>
-    /// The PD nodes as <c>id@host:port</c>, the same list on all nodes (<c>tikv.meta.members</c>). If it is empty, the
-    /// list in <see cref="Settings"/> applies. If there is none either, a node with the role pd is the only PD node,
-    /// with id 1.
-    /// </summary>
-    public IReadOnlyList<string> Members { get; set; } = [];
 
     /// <summary>
     /// The site of the node and of its client, such as a data centre: letters, digits and -_./. It becomes the label
@@ -92,8 +85,8 @@ public sealed record TikvNodeOptions : IBindableOptions
 
     /// <summary>
     /// The number of stores with which a new cluster starts. Each of them gets a replica of the first region. Null: the
-    /// number of PD nodes, but at most three. With <see cref="Join"/>, so many new nodes found a cluster even if the
-    /// other listed ones don't answer, provided that the one with the lowest address is among them.
+    /// number of PD nodes, but at most three. With <see cref="JoinService"/>, at least so many
+    /// discovered nodes bootstrap a cluster if all of them are new.
     /// </summary>
     public int? InitialStores { get; set; }
 
@@ -146,12 +139,6 @@ public sealed record TikvNodeOptions : IBindableOptions
 
     /// <summary>The configuration of a node whose options are all left as they are.</summary>
     internal static Config Defaults => _known.Value;
-
-    /// <summary>Whether the node gets its <see cref="Members"/> from a <see cref="ClusterSearch"/>.</summary>
-    internal bool SearchesCluster => Join.Count > 0 || JoinService is not null;
-
-    /// <summary>The number of initial stores that an option or a setting gives; null if none does.</summary>
-    internal int? GivenInitialStores => InitialStores ?? Given().GetValue(InitialStoresKey)?.GetInt();
 
     internal List<Func<ActorSystem, ITikvClient, Task>> ActorStarters { get; } = [];
 
@@ -246,13 +233,6 @@ public sealed record TikvNodeOptions : IBindableOptions
             .WithFallback(TikvSettings.Reference());
     }
 
-    /// <summary>Returns the number of stores with which a cluster of so many PD nodes starts.</summary>
-    internal int InitialStoresOf(int pdNodes)
-    {
-        var replicas = Given().GetInt("tikv.pd.max-replicas", MaxInitialStores);
-        return GivenInitialStores ?? Math.Clamp(Math.Min(pdNodes, replicas), 1, MaxInitialStores);
-    }
-
     /// <summary>Returns the node's site; null if it has none.</summary>
     internal string? SiteIn(Config config) =>
         Site
@@ -260,25 +240,6 @@ public sealed record TikvNodeOptions : IBindableOptions
             .GetStringList(LabelsKey, [])
             .FirstOrDefault(label => label.StartsWith(SitePrefix, StringComparison.Ordinal))
             ?[SitePrefix.Length..];
-
-    /// <returns>Null if the options that name other nodes fit together.</returns>
-    internal string? FindJoinProblem()
-    {
-        if (!SearchesCluster)
-            return null;
-        if (
-            Members.Count > 0
-            || Given().GetStringList("tikv.meta.members", []).Count > 0
-            || (Join.Count > 0 && JoinService is not null)
-        )
-            return $"{nameof(Join)}, {nameof(JoinService)} and {nameof(Members)} exclude each other: set only one";
-        if (JoinService is not null && !Given().HasPath("akka.discovery.method"))
-            return $"{nameof(JoinService)} needs akka.discovery.method in {nameof(Settings)}";
-        return
-            Join.FirstOrDefault(address => address.Contains('@') || NetworkAddress.Split(address) is null) is { } wrong
-            ? $"{nameof(Join)} has \"{wrong}\", which is not host:port"
-            : null;
-    }
 
     /// <summary>Returns the settings of the user and of the roles.</summary>
     private Config Given()
@@ -309,11 +270,8 @@ public sealed record TikvNodeOptions : IBindableOptions
                 + "it must be 1 to 65535, or 0 on a node with the role client";
         if (PublicPort is < 1 or > IPEndPoint.MaxPort)
             return $"{nameof(PublicPort)} = {PublicPort} is not allowed: it must be 1 to 65535";
-        if (FindJoinProblem() is { } problem)
-            return problem;
-        if (!SearchesCluster && config.GetStringList("tikv.meta.members").Count == 0)
-            return $"{nameof(Members)} is empty: a node without the role pd needs the PD nodes of its cluster, "
-                + "as id@host:port";
+        if (JoinConfig.Read(config) is { IsStandalone: true, MayRunPd: false })
+            return $"{nameof(Join)} is empty: a node without the role pd needs the nodes of its cluster, as host:port";
         if (StopWait < TimeSpan.Zero)
             return $"{nameof(StopWait)} = {StopWait} is not allowed: it must not be negative";
         if (!string.IsNullOrEmpty(Client.Endpoints))
@@ -337,9 +295,10 @@ public sealed record TikvNodeOptions : IBindableOptions
             Set("akka.remote.dot-netty.tcp.public-port", Number(publicPort));
         // TikvHost terminates the actor system itself, and the process ends after that.
         Set("akka.coordinated-shutdown { exit-clr", "off, run-by-clr-shutdown-hook = off }");
-        var members = MembersOf(given);
-        if (members.Count > 0)
-            Set("tikv.meta.members", List(members));
+        if (Join.Count > 0)
+            Set(JoinConfig.ListPath, List(Join));
+        if (JoinService is not null)
+            Set(JoinConfig.ServicePath, Quote(JoinService));
         if (DataDirectory is not null)
             Set("tikv.data-directory", Quote(DataDirectory));
         if (SiteIn(given) is { } site)
@@ -355,10 +314,8 @@ public sealed record TikvNodeOptions : IBindableOptions
 
         if (ApiMode is not null)
             Set("tikv.pd.api-version", Quote(ApiMode));
-        if (InitialStores is not null || !given.HasPath(InitialStoresKey))
-            Set(InitialStoresKey, Number(InitialStoresOf(members.Count)));
-        if (SearchesCluster && !given.HasPath("tikv.store.replace-lost"))
-            Set("tikv.store.replace-lost", "on");
+        if (InitialStores is { } initialStores)
+            Set(InitialStoresKey, Number(initialStores));
         if (ServesClients is { } servesClients)
             Set("tikv.grpc.enabled", servesClients ? "on" : "off");
         foreach (var key in new[] { "tikv.grpc.port", "tikv.grpc.pd-port", "tikv.grpc.status-port" })
@@ -386,17 +343,6 @@ public sealed record TikvNodeOptions : IBindableOptions
         Port == 0 && !given.HasPath(key)
             ? 0
             : given.WithFallback(GrpcNodeSettings.Reference).GetInt(key) + ClientPortOffset;
-
-    private string Address => NetworkAddress.Join(Host, PublicPort ?? Port);
-
-    private IReadOnlyList<string> MembersOf(Config given)
-    {
-        if (Members.Count > 0)
-            return Members;
-        if (given.HasPath("tikv.meta.members") && given.GetStringList("tikv.meta.members") is { Count: > 0 } configured)
-            return [.. configured];
-        return Roles.Contains(TikvRoles.Pd) ? [$"1@{Address}"] : [];
-    }
 
     private static string Number(int number) => number.ToString(CultureInfo.InvariantCulture);
 

@@ -206,11 +206,7 @@ public sealed class TikvService
                 new NodeLogger.Target(_loggers),
                 NodeLogger.GuardFor(_log),
             ];
-            var node = await ClusterSearch
-                .CompleteAsync(_options, setups, _log.NameAwaited, _stopping.Token)
-                .ConfigureAwait(false);
-            var config = node.SearchesCluster ? node.ToConfig() : _config;
-            return await TikvHost.StartAsync(config, setups, StartActorsAsync).ConfigureAwait(false);
+            return await TikvHost.StartAsync(_config, setups, StartActorsAsync).ConfigureAwait(false);
         }
         catch (PortInUseException e)
         {

@@ -118,7 +118,7 @@ public sealed class TikvTestCluster : IAsyncDisposable
     private static IEnumerable<TikvNodeOptions> OptionsOfNodes(int count, string directory)
     {
         var ports = FindFreePorts(count * PortsPerNode).Chunk(PortsPerNode).ToList();
-        string[] members = [.. ports.Take(MaxPdNodes).Select((own, i) => $"{i + 1}@{IPAddress.Loopback}:{own[0]}")];
+        string[] join = count == 1 ? [] : [.. ports.Take(MaxPdNodes).Select(own => $"{IPAddress.Loopback}:{own[0]}")];
         return ports.Select(
             (own, i) =>
                 new TikvNodeOptions
@@ -126,7 +126,7 @@ public sealed class TikvTestCluster : IAsyncDisposable
                     Roles = i < MaxPdNodes ? [TikvRoles.Pd, TikvRoles.Store] : [TikvRoles.Store],
                     DataDirectory = Path.Combine(directory, $"node-{i + 1}"),
                     Port = own[0],
-                    Members = members,
+                    Join = join,
                     Config = ConfigurationFactory.ParseString(
                         FormattableString.Invariant(
                             $$"""

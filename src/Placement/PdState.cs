@@ -160,6 +160,8 @@ public sealed class PdState
 
         _removal = new StoreRemoval(_cluster, _members, _stores, Regions, _replicas, rules, views, _controller);
         _registry = new StoreRegistry(_cluster, _ids, _stores, _removal, replacement);
+        var inspector = new RegionInspector(_stores, Regions, _operators, rules, _health);
+        var restoration = new RestorationCheck(_stores, Regions, _replicas, rules, views, inspector);
         On<PutStoreRequest, PutStoreResponse>(Needs.ClusterId, _registry.Put);
         On<StoreHeartbeatRequest, StoreHeartbeatResponse>(Needs.ClusterId, _registry.Heartbeat);
         On<GetStoreRequest, GetStoreResponse>(Needs.ClusterId, _registry.Get);
@@ -168,7 +170,7 @@ public sealed class PdState
         On<CancelStoreRemovalRequest, CancelStoreRemovalResponse>(Needs.ClusterId, _removal.Cancel);
         On<GetStoreStatusRequest, GetStoreStatusResponse>(
             Needs.ClusterId,
-            new StoreInspector(views, _removal, _replication, replacement).GetStatus
+            new StoreInspector(views, _removal, _replication, replacement, restoration).GetStatus
         );
 
         _versions = new ClusterVersionTable(_cluster, _stores, metaMembers ?? (() => []), clusterMembers ?? (() => []));
@@ -177,7 +179,6 @@ public sealed class PdState
 
         _tracker = new RegionTracker(_incarnations, Regions, views, _ids, _controller, merges);
         var queries = new RegionQueries(Regions);
-        var inspector = new RegionInspector(_stores, Regions, _operators, rules, _health);
         var explainer = new RegionExplainer(views, inspector, rules, _controller, merges, _schedulers);
         On<RegionHeartbeatRequest, RegionHeartbeatResponse>(Needs.Bootstrap, _tracker.Heartbeat);
         On<RegionHeartbeatsRequest, RegionHeartbeatsResponse>(Needs.ClusterId, _tracker.ShortHeartbeats);

@@ -18,9 +18,6 @@ public sealed record StoreSettings(
 {
     public IReadOnlyList<StoreLabel> Labels { get; init; } = [];
 
-    /// <summary>Whether a new store takes the place of a silent one that has its address.</summary>
-    public bool ReplacesLost { get; init; }
-
     public TimeSpan SafeTsInterval { get; init; } = TimeSpan.FromSeconds(1);
 
     public TimeSpan ApplyGatherTime { get; init; } = TimeSpan.FromMilliseconds(50);

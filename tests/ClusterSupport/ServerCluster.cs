@@ -54,7 +54,11 @@ internal sealed class ServerCluster : IAsyncDisposable
     /// <summary>PD's addresses, separated by commas.</summary>
     public string Endpoints => string.Join(',', Enumerable.Range(0, Members).Select(PdOf));
 
-    private string Seeds => string.Join(',', Enumerable.Range(0, Members).Select(node => AddressOf(node)));
+    /// <summary>The members of the meta group. A single member needs a second node to ask, if there is one.</summary>
+    private string JoinList =>
+        _nodes.Length == 1
+            ? ""
+            : string.Join(',', Enumerable.Range(0, Math.Max(Members, 2)).Select(node => AddressOf(node)));
 
     public TkvProcess this[int node] =>
         _nodes[node] ?? throw new InvalidOperationException($"node {node} does not run");
@@ -80,33 +84,25 @@ internal sealed class ServerCluster : IAsyncDisposable
     private string AddressOf(int node, int port) =>
         _network is null ? $"127.0.0.1:{port + PortOffset + node}" : $"{_network.AddressOf(node + 1)}:{port}";
 
-    /// <param name="seeds">
-    /// The nodes that the node contacts to join the cluster. Null: the members of the meta group. Empty: none.
+    /// <param name="join">
+    /// The nodes that the node contacts to join the cluster. Null: the first nodes. Empty: none.
     /// </param>
     /// <param name="within">A command that executes the server, such as <c>prlimit</c>.</param>
-    public TkvProcess Launch(int node, string arguments = "", string? seeds = null, string? within = null)
+    public TkvProcess Launch(int node, string arguments = "", string? join = null, string? within = null)
     {
-        var seed = (seeds ?? Seeds) is { Length: > 0 } given ? $"--seed {given}" : "";
+        var list = (join ?? JoinList) is { Length: > 0 } given ? $"--join {given}" : "";
         var place = _network is null
             ? $"--port-offset {PortOffset + node}"
             : $"--host {_network.AddressOf(node + 1)} --allow-plaintext";
         if (_nodes[node] is { } earlier)
             _replaced.Enqueue(earlier);
         return _nodes[node] = new TkvProcess(
-            $"server {place} --data \"{Path.Combine(Root ?? _directory.Path, $"node-{node}")}\" {seed} {Settings} "
+            $"server {place} --data \"{Path.Combine(Root ?? _directory.Path, $"node-{node}")}\" {list} {Settings} "
                 + $"{arguments} "
                 + (HasManagement ? "" : "--set tikv.management.enabled=off"),
             Environment(node),
             within ?? _network?.On(node + 1)
         );
-    }
-
-    /// <summary>Launches a new PD node, and waits until it has asked the meta group to be added.</summary>
-    public async Task<TkvProcess> LaunchMemberAsync(int node, string seeds)
-    {
-        var process = Launch(node, seeds: seeds);
-        await process.PrintsAsync("TKA421");
-        return process;
     }
 
     /// <returns>A task that completes when all these nodes are ready.</returns>

@@ -66,7 +66,7 @@ public sealed class SilenceTests(SilenceTests.Node node) : IClassFixture<Silence
                 {
                     Roles = [TikvRoles.Client],
                     Port = 0,
-                    Members = ["1@127.0.0.1:1"],
+                    Join = ["127.0.0.1:1"],
                 }.ToConfig()
             );
             var actors = new NodeActors(() => _host.System);

@@ -11,7 +11,7 @@ public class SetupTests
         var config = new TikvNodeOptions
         {
             Roles = [TikvRoles.Client],
-            Members = ["1@127.0.0.1:2551"],
+            Join = ["127.0.0.1:2551"],
             Port = 0,
         }.ToConfig();
         var refusal = await Assert.ThrowsAsync<ConfigurationException>(() =>

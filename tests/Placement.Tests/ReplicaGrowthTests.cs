@@ -82,13 +82,11 @@ public sealed class ReplicaGrowthTests
     }
 
     [Theory]
-    [InlineData(3, true, 60, null)]
-    [InlineData(3, true, 0, "waits until it is disconnected")]
-    [InlineData(3, false, 60, "tkv ctl store remove 3 --force")]
-    [InlineData(1, true, 60, "would lose the majority")]
+    [InlineData(3, 60, null)]
+    [InlineData(3, 0, "has been silent for 20 s")]
+    [InlineData(1, 60, "would lose the majority")]
     public void New_store_replaces_the_one_at_its_address_if_that_is_silent_and_nothing_is_lost(
         ulong old,
-        bool asks,
         int seconds,
         string? refusal
     )
@@ -98,10 +96,51 @@ public sealed class ReplicaGrowthTests
         Wait(seconds);
 
         var store = new Store { Id = 9, Address = $"host:{old}" };
-        var error = Ask<PutStoreResponse>(new PutStoreRequest { Store = store, ReplacesLostStore = asks }).Header.Error;
+        var error = Ask<PutStoreResponse>(new PutStoreRequest { Store = store }).Header.Error;
 
         Assert.True(refusal is null ? error is null : error.Message.Contains(refusal), $"{error}");
         Assert.Equal(refusal is null, _pd.Stores.Single(s => s.Id == old).PhysicallyDestroyed);
+    }
+
+    [Fact]
+    public void Starting_node_waits_for_a_growing_region_and_for_the_voters_of_the_store_that_it_replaces()
+    {
+        AddStore(2);
+        Assert.Equal(new Restoration(), RestorationOf(2));
+        AddStore(3);
+        Assert.Equal(new Restoration { Pending = 1 }, RestorationOf(3));
+        ReportVoters(1, 2, 3);
+        Assert.Equal(new Restoration(), RestorationOf(3));
+
+        Wait(seconds: 60);
+        AddStore(1);
+        Ask<PutStoreResponse>(
+            new PutStoreRequest
+            {
+                Store = new Store { Id = 9, Address = "host:3" },
+            }
+        );
+        Assert.Equal(new Restoration { Stuck = 1, Obstacles = { "region 1: it has no majority" } }, RestorationOf(3));
+        AddStore(2);
+        Assert.Equal(new Restoration { Pending = 1 }, RestorationOf(3));
+        Assert.Equal(new Restoration(), RestorationOf(2));
+
+        AddStore(4);
+        ReportVoters(1, 2, 4);
+        Assert.Equal(new Restoration(), RestorationOf(3));
+    }
+
+    private Restoration RestorationOf(int host) =>
+        Ask<GetStoreStatusResponse>(new GetStoreStatusRequest { StartingNode = $"host:{host}" }).Restoration;
+
+    private void ReportVoters(params ulong[] stores)
+    {
+        var region = _pd.Regions.All.Single().Region.Clone();
+        region.RegionEpoch.ConfVer += 4;
+        region.Peers.Clear();
+        region.Peers.AddRange(stores.Select(store => new Peer { Id = store + 1, StoreId = store }));
+        Ask<RegionHeartbeatResponse>(new RegionHeartbeatRequest { Region = region, Leader = region.Peers[0] });
+        _pd.ApplyPendingHeartbeats();
     }
 
     /// <returns>The number of replicas afterwards.</returns>

@@ -1,4 +1,5 @@
 using TiKvActors.Simulation.Etcd;
+using TiKvActors.Simulation.Operators;
 using TiKvActors.Simulation.Stores;
 using TiKvActors.Simulation.Timestamps;
 
@@ -6,7 +7,7 @@ namespace TiKvActors.Simulation;
 
 /// <summary>
 /// A level of simulation: groups of the Raft core, whole stores without and with merges of regions, the timestamp
-/// oracle, or etcd's API. The same seed means a different run on each level.
+/// oracle, etcd's API, or operators. The same seed means a different run on each level.
 /// </summary>
 internal sealed record SimLevel(
     string Name,
@@ -41,6 +42,13 @@ internal sealed record SimLevel(
             TimestampSimulation.Run
         ),
         new("etcd", EtcdSimulation.DefaultSteps, EtcdSimulation.Profiles, EtcdSimulation.Probes, EtcdSimulation.Run),
+        new(
+            "operators",
+            OperatorSimulation.DefaultSteps,
+            OperatorSimulation.Profiles,
+            OperatorSimulation.Probes,
+            OperatorSimulation.Run
+        ),
     ];
 
     public SimResult Run(int seed, string? profile, int steps, TextWriter? trace)

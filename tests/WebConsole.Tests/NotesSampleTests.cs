@@ -26,6 +26,9 @@ public sealed class NotesSampleTests : IAsyncLifetime
         var load = Task.Run(() => WriteAsync(end.Token));
         await ProgressAsync();
 
+        Assert.Equal(0, await first.Process.TerminateAsync());
+        await first.StartAsync(_all);
+
         // The first of two instances doesn't depend on the second.
         await second.StartAsync(_all);
         await second.Process.KillAsync();
@@ -41,7 +44,7 @@ public sealed class NotesSampleTests : IAsyncLifetime
             await ProgressAsync();
         }
 
-        // The founder loses its disk. The second instance can't be spared until the founder is whole again.
+        // The first instance loses its disk. The second can't be spared until the first is whole again.
         await first.Process.KillAsync();
         first.LoseDisk();
         await second.Process.SignalAsync("TERM");
@@ -65,7 +68,7 @@ public sealed class NotesSampleTests : IAsyncLifetime
                 await RunAsync("ctl", "store", "remove", $"{store["id"]}");
         }
 
-        await Task.WhenAll(second.Process.ExitAsync(), third.Process.ExitAsync());
+        Assert.Equal((0, 0), (await second.Process.ExitAsync(), await third.Process.ExitAsync()));
         await ProgressAsync();
         await end.CancelAsync();
         await load;

@@ -9,8 +9,8 @@ image:
 # The number of pods. Each has a store. Remove the stores of the last pods before you lower it.
 replicas: 3
 
-# The member ids of the first pods, which keep PD's state. A pod that has lost its volume needs a new id.
-pdMembers: [1, 2, 3]
+# The number of the first pods, which bootstrap the cluster and keep PD's state. Later, `tkv ctl member` changes the PD nodes.
+pdNodes: 3
 
 tls:
   # A secret with tls.crt, tls.key and ca.crt. The certificate must be valid for servers and clients, and for

@@ -9,6 +9,7 @@ using TiKvActors.Actors.Meta;
 using TiKvActors.Actors.Workarounds;
 using TiKvActors.Protocol;
 using TiKvActors.Regions;
+using TiKvActors.Regions.Membership;
 using TiKvActors.Regions.Peers;
 using Region = TiKvActors.Protocol.Metapb.Region;
 
@@ -17,8 +18,8 @@ namespace TiKvActors.Actors.Membership;
 /// <summary>
 /// The actor <c>/system/tikv-membership</c>. Runs <see cref="ClusterFormation"/>: carries out its actions, and passes
 /// in the time, the state of the Akka cluster, and the answers of the meta group and its voters. While the node is
-/// outside the cluster, this happens only after <see cref="IdentityCheck"/> has confirmed that the node's directory
-/// belongs to it. Also removes members whose process has crashed, as <see cref="CrashedMembers"/> decides.
+/// outside the cluster, this happens only after <see cref="ClusterJoin"/> has decided which cluster the node
+/// belongs to. Also removes members whose process has crashed, as <see cref="CrashedMembers"/> decides.
 /// </summary>
 internal sealed class MembershipActor : UntypedActor, IWithTimers
 {
@@ -67,10 +68,9 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
     private readonly MetaClient _group;
     private readonly TikvMembership _membership;
     private readonly ClusterFormation _formation;
-    private readonly IdentityCheck _identities;
+    private readonly JoinDriver _join;
     private readonly CrashedMembers _crashed = new();
     private readonly ClusterVersionGate _version = ClusterVersionGate.Get(Context.System);
-    private readonly Dictionary<string, ulong> _groups = [];
     private readonly MonotonicClock _clock = new(TimeProvider.System);
     private readonly ILoggingAdapter _log = LiveLog.Of(Context);
     private ClusterEvent.CurrentClusterState? _viewSource;
@@ -78,19 +78,13 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
     private MemberPhase? _end;
     private bool _isLeader;
 
-    public MembershipActor(
-        Cluster cluster,
-        FormationSettings settings,
-        MetaClient group,
-        IReadOnlyList<MetaMember> listed,
-        TikvMembership membership
-    )
+    public MembershipActor(Cluster cluster, FormationSettings settings, MetaClient group, TikvMembership membership)
     {
         _cluster = cluster;
         _settings = settings;
         _group = group;
         _membership = membership;
-        _identities = new IdentityCheck(cluster.SelfAddress.HostAndPort(), VotersOf(listed));
+        _join = new JoinDriver(Context, Convert(cluster.SelfUniqueAddress), settings, membership);
         _formation = new ClusterFormation(settings, Convert(cluster.SelfUniqueAddress), VotersOf(group.Members), () =>
             (ulong)Random.Shared.NextInt64()
         );
@@ -98,14 +92,12 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
 
     public ITimerScheduler Timers { get; set; } = null!;
 
-    /// <param name="listed">The configured members of the meta group.</param>
     public static Props Props(
         Cluster cluster,
         FormationSettings settings,
         MetaClient group,
-        IReadOnlyList<MetaMember> listed,
         TikvMembership membership
-    ) => Akka.Actor.Props.Create(() => new MembershipActor(cluster, settings, group, listed, membership));
+    ) => Akka.Actor.Props.Create(() => new MembershipActor(cluster, settings, group, membership));
 
     /// <summary>
     /// Returns the members' addresses without duplicates. While a member is being replaced, the old and the new one can
@@ -135,9 +127,8 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
         switch (message)
         {
             case Tick:
+                _join.Tick(View(), now);
                 _formation.Voters = VotersOf(_group.Members);
-                if (_view.Phase == MemberPhase.Outside)
-                    AskForIdentities();
                 if (_view.Phase == MemberPhase.Outside || !_crashed.IsEmpty)
                     Context
                         .ActorSelection($"/user/tikv/{NodePaths.MetaName}")
@@ -189,6 +180,8 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
                 {
                     answer.Identity = _group.Identity.Current;
                     answer.ClusterVersion = _version.Current;
+                    if (request.Round == 0 && Sender.Path.Address.HasGlobalScope)
+                        _join.Answer(Sender.Path.Address.HostAndPort(), answer, View());
                     Sender.Tell(answer);
                 }
 
@@ -223,7 +216,8 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
                     RemoveIfClient(member);
                 break;
             default:
-                Unhandled(message);
+                if (!_join.OnResult(message, now))
+                    Unhandled(message);
                 return;
         }
 
@@ -237,61 +231,24 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
 
     // ---- identity
 
-    private void AskForIdentities()
-    {
-        if (_group.Identity.Current is null)
-            return;
-        var request = new MembershipRequest { From = Convert(_cluster.SelfUniqueAddress) };
-        foreach (var address in _identities.Others)
-            Context.ActorSelection(NodePaths.Membership(Context.System, address)).Tell(request, Self);
-    }
-
     /// <summary>
     /// Lets the formation continue. Outside the cluster, does so only if the node may take part in it.
     /// </summary>
     private void Advance(TimeSpan now)
     {
-        if (View().Phase != MemberPhase.Outside || IsIdentityAccepted())
+        if (View().Phase != MemberPhase.Outside || (_join.IsConfirmed && !_version.Refused.IsCompleted))
             _formation.Tick(View(), _isLeader, now);
-    }
-
-    private bool IsIdentityAccepted()
-    {
-        if (_group.Identity.Current is not { } own || _version.Refused.IsCompleted)
-            return false;
-        var members = (_group.Book.Table?.Members.Select(m => m.Address) ?? [])
-            .Concat(_group.Identity.Founders)
-            .ToHashSet();
-        var decision = _identities.Decide(own, members);
-        _membership.Obstacle = decision.Why;
-        if (decision.Verdict == IdentityVerdict.Refused && !_membership.Refused.IsCompleted)
-        {
-            _log.NodeRefused(decision.Why);
-            _membership.Refuse(decision.Why);
-        }
-
-        return decision.Verdict == IdentityVerdict.Confirmed;
     }
 
     private void Receive(MembershipResponse response, TimeSpan now)
     {
-        var address = response.From.Address;
-        var identity = response.Identity;
-        _identities.Receive(address, identity);
-        if (identity is not null)
-        {
-            var known = _group.Identity;
-            var own = new ClusterIdentity { ClusterId = known.Current?.ClusterId ?? 0, GroupId = known.GroupId };
-            // Ignore answers from nodes of another cluster.
-            var isSame = IdentityCheck.AreSame(own, identity);
-            if (isSame == false || !MayJoin(response, isSame == true))
-                return;
-            _groups[address] = identity.GroupId;
-        }
-
+        var known = _group.Identity;
+        var own = new ClusterIdentity { ClusterId = known.Current?.ClusterId ?? 0, GroupId = known.GroupId };
+        var isSame = response.Identity is { } identity ? IdentityCheck.AreSame(own, identity) : null;
+        var isUsable = isSame != false && MayJoin(response, isSame == true);
         if (response.Round == 0)
-            Advance(now);
-        else
+            _join.Receive(response, now);
+        else if (isUsable)
             _formation.Receive(response, View(), _isLeader, now);
     }
 
@@ -376,7 +333,6 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
         else
         {
             _log.JoiningCluster(address);
-            _group.Identity.UseGroup(_groups.GetValueOrDefault(address));
             _cluster.Join(Address.Parse(NodePaths.Root(Context.System, address)));
         }
     }

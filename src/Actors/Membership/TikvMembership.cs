@@ -4,6 +4,7 @@ using Akka.Configuration;
 using TiKvActors.Actors.Meta;
 using TiKvActors.Actors.Nodes;
 using TiKvActors.Actors.Workarounds;
+using TiKvActors.Regions.Membership;
 
 namespace TiKvActors.Actors.Membership;
 
@@ -29,6 +30,8 @@ public sealed class TikvMembership : IExtension
     private readonly Cluster _cluster;
     private readonly MetaClient _group;
     private volatile string _obstacle = "";
+    private volatile IReadOnlyList<string> _joinWarnings = [];
+    private volatile Acceptance _claim;
 
     private TikvMembership(ExtendedActorSystem system)
     {
@@ -42,16 +45,23 @@ public sealed class TikvMembership : IExtension
                     + $"whose members must all be named \"{SystemName}\". "
                     + "Rename it, or keep it and run the node in a second actor system with AddTiKvActors or WithTikv"
             );
-        var meta = TikvSettings.ReadMeta(system.Settings.Config);
-        if (meta.Members.Count == 0)
+        Owner = system.Settings.Setup.Get<NodeOwnerSetup>().GetOrElse(new NodeOwnerSetup());
+        var join = JoinConfig.Read(system.Settings.Config);
+        Join = join with
+        {
+            Self = system.Provider.DefaultAddress.HostAndPort(),
+            MayRunPd = join.MayRunPd || Owner.ChangesPdRole,
+        };
+        if (Join is { IsStandalone: true, MayRunPd: false })
             throw new ArgumentException(
-                "tikv.meta.members is empty: a cluster needs a meta group, which records the newest cluster incarnation"
+                $"{JoinSettings.Option} is empty: a node without the role pd needs the nodes of its cluster"
             );
+        _claim = Join.MayRunPd ? Acceptance.Awaited : Acceptance.Given;
         _cluster = Cluster.Get(system);
         if (!_cluster.Settings.SeedNodes.IsEmpty)
             throw new ArgumentException(
                 "akka.cluster.seed-nodes must be empty: "
-                    + "the nodes find each other by tikv.meta.members, and a seed node could form a second cluster"
+                    + $"the nodes find each other by {JoinSettings.Option}, and a seed node could form a second cluster"
             );
         var settings = TikvSettings.ReadCluster(system.Settings.Config);
         system.RegisterOnTermination(() =>
@@ -61,15 +71,12 @@ public sealed class TikvMembership : IExtension
         });
         QuarantineGuard.Install(system);
         _group = MetaClient.Get(system);
-        system.SystemActorOf(
-            MembershipActor.Props(_cluster, settings, _group, meta.Members, this),
-            NodePaths.MembershipName
-        );
+        system.SystemActorOf(MembershipActor.Props(_cluster, settings, _group, this), NodePaths.MembershipName);
         system.SystemActorOf(VersionReporter.Props(this), VersionReporter.Name);
     }
 
     /// <exception cref="ArgumentException">
-    /// No meta group is configured, or <c>akka.cluster.seed-nodes</c> is not empty.
+    /// A node without the role pd has no join list, or <c>akka.cluster.seed-nodes</c> is not empty.
     /// </exception>
     /// <exception cref="ConfigurationException">
     /// <c>akka.actor.provider</c> is not <c>cluster</c>, or the system's name is not <see cref="SystemName"/>.
@@ -98,10 +105,28 @@ public sealed class TikvMembership : IExtension
         internal set => _obstacle = value;
     }
 
+    /// <inheritdoc cref="ClusterJoin.Warnings"/>
+    public IReadOnlyList<string> JoinWarnings
+    {
+        get => _joinWarnings;
+        internal set => _joinWarnings = value;
+    }
+
+    /// <inheritdoc cref="ClusterJoin.IsSettled"/>
+    internal Acceptance Claim
+    {
+        get => _claim;
+        set => _claim = value;
+    }
+
+    internal JoinSettings Join { get; }
+
+    internal NodeOwnerSetup Owner { get; }
+
     /// <summary>The host:port of each member of the meta group, as far as this node knows them.</summary>
     public IReadOnlyList<string> PdNodes => [.. _group.Members.Select(m => m.Address)];
 
-    /// <summary>Names the PD nodes that this node's cluster lacks or can't reach.</summary>
+    /// <summary>The <see cref="JoinWarnings"/>, and the PD nodes that the cluster lacks or can't reach.</summary>
     public IReadOnlyList<string> Warnings
     {
         get
@@ -112,6 +137,7 @@ public sealed class TikvMembership : IExtension
                 .Select(m => m.Address);
             return
             [
+                .. JoinWarnings,
                 .. PdNodes
                     .Except(present)
                     .Select(address =>

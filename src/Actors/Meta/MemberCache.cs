@@ -2,20 +2,22 @@ using Akka.Event;
 using Google.Protobuf;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Serialization;
-using TiKvActors.Regions.Meta;
+using TiKvActors.Regions.Membership;
 
 namespace TiKvActors.Actors.Meta;
 
 /// <summary>
-/// Caches the member list of the meta group, as far as this node knows it. It starts with the configured list. Newer
-/// tables replace it; they come with answers from members, or from a member's own rows. The cache is kept in the file
-/// <c>members</c> of the data directory, if there is one, so that a node with an old configured list finds the group
-/// after a restart. It is only a hint, so the file is replaced as a whole and not synced. Thread-safe.
+/// Caches the table of the meta group's members, as far as this node knows it. Newer tables come with responses from
+/// other nodes, or from a member's own rows. The cache is kept in the file <c>members</c> of the data directory, if there
+/// is one, so that a node with an old join list finds the group after a restart. It is only a hint, so the file is
+/// replaced as a whole and not synced. Thread-safe.
 /// </summary>
 public sealed class MemberCache
 {
-    /// <param name="Members">Not empty.</param>
+    /// <param name="Members">Empty until the node has found its cluster.</param>
     public sealed record Contents(MetaMemberBook Book, IReadOnlyList<MetaMember> Members);
+
+    private static readonly Contents _empty = new(new MetaMemberBook(), []);
 
     private readonly Lock _gate = new();
     private readonly string? _file;
@@ -24,30 +26,29 @@ public sealed class MemberCache
     private Task _written = Task.CompletedTask;
 
     /// <summary>Reads the file.</summary>
-    /// <param name="listed">Not empty.</param>
     /// <param name="directory">The data directory; empty if there is none.</param>
-    public MemberCache(IReadOnlyList<MetaMember> listed, string directory, ILoggingAdapter log)
+    public MemberCache(string directory, ILoggingAdapter log)
     {
         _file = directory.Length == 0 ? null : FileIn(directory);
         _log = log;
-        _current = new Contents(new MetaMemberBook(), listed);
-        // If the table knows none of the configured members, it is that of a group which was lost and replaced.
-        if (Read(_file, log) is { Table: { } table } book && listed.Any(m => MemberTable.Find(table, m.Id) is not null))
-            _current = ContentsOf(book) ?? _current;
+        _current = ContentsOf(Read(_file, log) ?? _empty.Book, _empty) ?? _empty;
     }
 
     public Contents Current => _current;
 
-    /// <summary>Returns the members that a node has saved in its directory; null if it has saved none.</summary>
-    public static IReadOnlyList<MetaMember>? Peek(string directory) =>
-        Read(FileIn(directory), NoLogger.Instance)?.Table is { } table ? MemberTable.Present(table) : null;
+    /// <summary>Returns the table that a node has saved in its directory; null if it has saved none.</summary>
+    public static MetaMemberBook? Peek(string directory) =>
+        Read(FileIn(directory), NoLogger.Instance) is { Table: not null } book ? book : null;
 
+    /// <param name="replaces">True if the known table may be of another group, so that its revision means nothing.</param>
     /// <returns>Whether this changed the member list.</returns>
-    public bool Update(MetaMemberBook book)
+    public bool Update(MetaMemberBook book, bool replaces = false)
     {
         lock (_gate)
         {
-            if (book.Revision <= _current.Book.Revision || ContentsOf(book) is not { } contents)
+            var known = replaces ? _empty : _current;
+            var isNewer = known.Book.Table is null || book.Revision > known.Book.Revision;
+            if (!isNewer || ContentsOf(book, known) is not { } contents)
                 return false;
             _current = contents;
             // Write one version after the other, so that the newest remains.
@@ -73,16 +74,16 @@ public sealed class MemberCache
     }
 
     /// <returns>Null if the table has no current members.</returns>
-    private Contents? ContentsOf(MetaMemberBook book) =>
+    private static Contents? ContentsOf(MetaMemberBook book, Contents known) =>
         book.Table is { } table && MemberTable.Present(table) is { Count: > 0 } members
             ? new Contents(
                 book,
-                [.. members.Select(m => IsNewEntry(m) ? m : _current.Members.First(known => known.Id == m.Id))]
+                [.. members.Select(m => IsNewEntry(m, known) ? m : known.Members.First(old => old.Id == m.Id))]
             )
             : null;
 
-    private bool IsNewEntry(MetaMember member) =>
-        _current.Book.Table is not { } table || !MemberTable.Present(table).Contains(member);
+    private static bool IsNewEntry(MetaMember member, Contents known) =>
+        known.Book.Table is not { } table || !MemberTable.Present(table).Contains(member);
 
     private static string FileIn(string directory) => Path.Combine(directory, "members");
 

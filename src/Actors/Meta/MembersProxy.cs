@@ -9,9 +9,9 @@ namespace TiKvActors.Actors.Meta;
 /// The actor <c>/user/tikv/members</c>, which runs on every node. It forwards administrative requests to the meta
 /// group, because administrative clients know nodes, but not the group's members.
 /// </summary>
-internal sealed class MembersProxy(MetaSettings settings) : UntypedActor
+internal sealed class MembersProxy : UntypedActor
 {
-    public static Props Props(MetaSettings settings) => Akka.Actor.Props.Create(() => new MembersProxy(settings));
+    public static Props Props() => Akka.Actor.Props.Create(() => new MembersProxy());
 
     protected override void OnReceive(object message)
     {
@@ -21,23 +21,15 @@ internal sealed class MembersProxy(MetaSettings settings) : UntypedActor
             return;
         }
 
-        AskAsync(MetaClient.Get(Context.System), request, settings.Members).PipeTo(Sender, Self);
+        AskAsync(MetaClient.Get(Context.System), request).PipeTo(Sender, Self);
     }
 
-    /// <param name="listed">The configured members, which the answer marks.</param>
     /// <returns>The group's answer, or the verdict Unknown.</returns>
-    public static async Task<MetaMembersResponse> AskAsync(
-        MetaClient group,
-        MetaMembersRequest request,
-        params IReadOnlyList<MetaMember> listed
-    )
+    public static async Task<MetaMembersResponse> AskAsync(MetaClient group, MetaMembersRequest request)
     {
         try
         {
-            var response = await group.AskAboutMembersAsync(request).ConfigureAwait(false);
-            foreach (var member in response.Members)
-                member.Listed = listed.Any(m => m.Id == member.Id && m.Address == member.Address);
-            return response;
+            return await group.AskAboutMembersAsync(request).ConfigureAwait(false);
         }
         catch (Exception e) when (e is MetaGroupException or AskTimeoutException)
         {

@@ -21,16 +21,14 @@ internal sealed class MetaClient : IExtension
     private MetaClient(ExtendedActorSystem system)
     {
         var settings = TikvSettings.ReadMeta(system.Settings.Config);
-        if (settings.Members.Count == 0)
-            throw new ArgumentException("tikv.meta.members is empty: a replicated journal needs a meta group");
         var self = system.Provider.DefaultAddress.HostAndPort();
         // The Caller actor normally ends each call in time. This timeout applies if that actor has stopped.
         _askTimeout = settings.Calls.Deadline + settings.Calls.AttemptTimeout;
         Clock = new MonotonicClock(NodeRecords.Get(system).Time);
         PdJournal = new JournalWatch(() => Clock.Now);
-        _cache = new MemberCache(settings.Members, settings.DataDirectory, LiveLog.Of(system, typeof(MemberCache)));
+        _cache = new MemberCache(settings.DataDirectory, LiveLog.Of(system, typeof(MemberCache)));
         if (settings.DataDirectory.Length == 0)
-            Identity.SetGroup(0, []);
+            Identity.SetMember(null, isRunning: false);
         _caller = system.SystemActorOf(Caller.Props(settings, _cache, Identity, self), "tikv-meta-client");
     }
 
@@ -43,7 +41,7 @@ internal sealed class MetaClient : IExtension
     /// <summary>What this node's member of the group knows about PD's journal.</summary>
     public JournalWatch PdJournal { get; }
 
-    /// <summary>The members of the group, as far as this node knows. Never empty.</summary>
+    /// <summary>The members of the group, as far as this node knows; empty until it has found its cluster.</summary>
     public IReadOnlyList<MetaMember> Members => _cache.Current.Members;
 
     /// <returns>The id of the member at this address; null if this node knows of none.</returns>
@@ -52,10 +50,11 @@ internal sealed class MetaClient : IExtension
     /// <summary>The newest known table of members. Its revision is 0 until the first change.</summary>
     public MetaMemberBook Book => _cache.Current.Book;
 
-    /// <summary>Updates the table of members with the one that this node's member has read from its rows.</summary>
-    public void UpdateMembers(MetaMemberBook book)
+    /// <summary>Updates the table of members, unless the known one is at least as new.</summary>
+    /// <inheritdoc cref="MemberCache.Update" path="/param"/>
+    public void UpdateMembers(MetaMemberBook book, bool replaces = false)
     {
-        if (_cache.Update(book))
+        if (_cache.Update(book, replaces))
             _caller.Tell(Caller.MembersChanged.Instance);
     }
 
@@ -72,7 +71,6 @@ internal sealed class MetaClient : IExtension
     /// <summary>Reports that this node's member accepts requests from now on.</summary>
     public void NotifyMemberOpened() => _caller.Tell(Caller.MemberOpened.Instance);
 
-    /// <exception cref="ArgumentException">The configured list of members is empty.</exception>
     public static MetaClient Get(ActorSystem system) => system.WithExtension<MetaClient, Provider>();
 
     /// <exception cref="FencedException"/>
@@ -220,7 +218,8 @@ internal sealed class MetaClient : IExtension
                     break;
                 case MetaResponse response:
                     // Update the members first: the answer may name a leader that only the newer table contains.
-                    if (response.Book is { } book && _cache.Update(book))
+                    // Until the node names its group, a member of another one may answer.
+                    if (_identity.GroupId != 0 && response.Book is { } book && _cache.Update(book))
                         _calls.SetMembers(_cache.Current.Members);
                     _calls.Receive(response, now);
                     break;

@@ -7,6 +7,7 @@ using TiKvActors.Protocol.Errors;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Regions;
+using TiKvActors.Regions.Membership;
 using TiKvActors.Regions.Meta;
 using TiKvActors.Regions.Peers;
 using TiKvActors.Storage;
@@ -179,7 +180,8 @@ internal sealed partial class MetaGroup
             RequestMemberTable();
         else if (OldAddress(rows.Book?.Table) is { } old)
             Move(old);
-        _node.MemberAcceptance = IsRemoved || HasItsRoleIn(rows) ? Acceptance.Given : Acceptance.Awaited;
+        var hasItsRole = rows.Region is { } region && MemberPlan.HasItsRole(_self, region, rows.Book?.Table);
+        _node.MemberAcceptance = IsRemoved || hasItsRole ? Acceptance.Given : Acceptance.Awaited;
         if (IsRemoved && rows.Region is null && !_hasReportedRemoval)
         {
             _hasReportedRemoval = true;
@@ -194,18 +196,6 @@ internal sealed partial class MetaGroup
             _view = null;
         }
     }
-
-    /// <summary>
-    /// Returns whether this member is a voter, or a learner that stands by. Until it is a voter, only the other members
-    /// count towards a majority.
-    /// </summary>
-    private bool HasItsRoleIn(RowsRead rows) =>
-        rows.Region is { } region
-        && RegionState.FindPeer(region, _self) is { } peer
-        && (
-            peer.Role != Protocol.Metapb.PeerRole.Learner
-            || (rows.Book is { } book && MemberTable.Find(book.Table, _self) is { IsStandby: true })
-        );
 
     /// <returns>The address that the group has for this member; null if that is the current one.</returns>
     private string? OldAddress(MetaMemberTable? table)
@@ -263,7 +253,7 @@ internal sealed partial class MetaGroup
         Timers.CancelAll();
         foreach (var child in Context.GetChildren())
             Context.Stop(child);
-        _node.ReportRemoval(why);
+        _node.ReportRemoval(new NodeRemoval(why));
     }
 
     /// <summary>Ignores all messages until the node's owner stops the node.</summary>
@@ -284,35 +274,6 @@ internal sealed partial class MetaGroup
             _services.Addresses[member.Id] = member.Address;
             LinkTo(member.Id);
         }
-    }
-
-    /// <summary>
-    /// Contacts members at their configured addresses if the table has different ones. If most members have moved at
-    /// once, no leader can be elected to update the table. A member that receives such a message from a configured
-    /// address uses that address from then on.
-    /// </summary>
-    private void TryConfiguredAddresses()
-    {
-        foreach (
-            var member in _listed.Where(m =>
-                m.Id != _self && _services.Addresses.GetValueOrDefault(m.Id, m.Address) != m.Address
-            )
-        )
-        {
-            Context
-                .ActorSelection(NodePaths.UserActor(Context.System, member.Address, NodePaths.MetaName))
-                .Tell(new StoreRaftBatch { Header = HeaderTo(member.Id) }, Self);
-        }
-    }
-
-    protected override void HeardFrom(ulong storeId, bool isAccepted)
-    {
-        if (!isAccepted)
-            return;
-        var from = Sender.Path.Address;
-        var address = from.HostAndPort();
-        if (_listed.Any(m => m.Id == storeId && m.Address == address) && _client.RecordAddress(storeId, address))
-            FollowAddresses();
     }
 
     /// <summary>
@@ -497,8 +458,6 @@ internal sealed partial class MetaGroup
             _announcer = new PdSiteAnnouncer(Context.System, _client);
         _status = status;
         _services.Topology.SetSites(_announcer.SitesOfMembers());
-        if (status.Leader is null)
-            TryConfiguredAddresses();
         if (status.Leader?.Id != _self || _rows?.Region is not { } region)
         {
             _view = null;

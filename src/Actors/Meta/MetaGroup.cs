@@ -6,8 +6,11 @@ using TiKvActors.Protocol.Errors;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Regions;
+using TiKvActors.Regions.Apply;
+using TiKvActors.Regions.Membership;
 using TiKvActors.Regions.Meta;
 using TiKvActors.Regions.Peers;
+using TiKvActors.Regions.Peers.Shell;
 using TiKvActors.Regions.Stores;
 using TiKvActors.Storage;
 using TiKvActors.Storage.Stores;
@@ -54,47 +57,41 @@ internal sealed partial class MetaGroup : PeerSupervisor
     /// <summary>The longest time for which a member of a lost group can run unnoticed, if it returns.</summary>
     private static readonly TimeSpan _supersededInterval = TimeSpan.FromSeconds(2);
 
-    private readonly IReadOnlyList<MetaMember> _listed;
+    /// <summary>The first configuration, if this member is to bootstrap the group; otherwise empty.</summary>
+    private readonly IReadOnlyList<MetaMember> _firstMembers;
+
     private readonly ulong _self;
     private readonly string _address;
     private readonly MetaClient _client = MetaClient.Get(Context.System);
     private MetaAdmission _admission = null!;
 
-    public MetaGroup(TikvSettings settings, NodeState node, ulong self, string address)
+    public MetaGroup(TikvSettings settings, NodeState node, JoinAction.StartMember member, string address)
         : base(settings, node, NodePaths.MetaName)
     {
-        _listed = settings.Meta.Members;
-        _self = self;
+        _firstMembers = member.FirstMembers;
+        _self = member.Id;
         _address = address;
     }
 
-    /// <param name="self">The member's id.</param>
     /// <param name="address">host:port of this node.</param>
-    public static Props Props(TikvSettings settings, NodeState node, ulong self, string address) =>
+    public static Props Props(TikvSettings settings, NodeState node, JoinAction.StartMember member, string address) =>
         Akka
-            .Actor.Props.Create(() => new MetaGroup(settings, node, self, address))
+            .Actor.Props.Create(() => new MetaGroup(settings, node, member, address))
             .WithDispatcher("tikv.dispatchers.store");
 
-    /// <summary>
-    /// Returns the id of the node's member. The configured list may be older than the group's current members, or newer
-    /// than the directory. So a directory that may have voted keeps its id, and any other one gets the id that the list
-    /// has for the node. Must be called before the member starts.
-    /// </summary>
-    /// <param name="address">host:port of the node.</param>
-    /// <returns>Null if the node has no member.</returns>
-    public static ulong? IdOf(StoreEngines engines, IReadOnlyList<MetaMember> listed, string address)
+    /// <summary>Returns the id of the directory's member; null if the group has admitted none. Reads the disk.</summary>
+    public static ulong? AdmittedIn(StoreEngines engines)
     {
-        if (listed.Count == 0)
-            return null;
-        var id = listed.FirstOrDefault(m => m.Address == address)?.Id;
         if (engines.MetaMembership is not { } membership)
-            return id;
-        // A member receives no Raft messages before it is added or has the group's region state. A removed member has
-        // only a tombstone left.
-        var mayHaveVoted = engines.Data.ReadRegionState(MetaRegion.Id) is { } state
-            ? PeerStates.StartOf(engines.Data, membership.MemberId, state) is not null
-            : membership.Added;
-        return mayHaveVoted ? membership.MemberId : id ?? membership.MemberId;
+            return null;
+        var isAdmitted = engines.Data.ReadRegionState(MetaRegion.Id)?.State switch
+        {
+            null => membership.Added,
+            // The tombstone may be that of an earlier member in this directory.
+            PeerState.Tombstone => membership.Added || membership.First.Count > 0,
+            _ => true,
+        };
+        return isAdmitted ? membership.MemberId : null;
     }
 
     /// <summary>The group's peer must not wait behind thousands of regions' peers: PD would lose its lease.</summary>
@@ -107,14 +104,16 @@ internal sealed partial class MetaGroup : PeerSupervisor
         OpenServices(clusterId: 0, _self, APIVersion.V2, new StoreCounters(), ActorRefs.Nobody);
         var engines = _node.Engines;
         var self = _self;
-        var listed = _listed;
+        var address = _address;
         _slowWorker.Tell(
-            new SlowWorker.Run("reading the state of the meta group's member", () => Load(engines, self, listed))
+            new SlowWorker.Run("reading the state of the meta group's member", () => Load(engines, self, address))
         );
     }
 
-    private static Loaded Load(StoreEngines engines, ulong self, IReadOnlyList<MetaMember> listed)
+    private static Loaded Load(StoreEngines engines, ulong self, string address)
     {
+        if (engines.MetaMembership is { } earlier && earlier.MemberId != self)
+            Destroy(engines, earlier.MemberId);
         var state = engines.Data.ReadRegionState(MetaRegion.Id);
         var start = state is null ? null : PeerStates.StartOf(engines.Data, self, state);
         if (engines.MetaMembership is not { } membership || membership.MemberId != self)
@@ -127,9 +126,7 @@ internal sealed partial class MetaGroup : PeerSupervisor
         {
             // The directory is from a version that could not change the configuration, so the current configuration is
             // the first one.
-            membership.First.Add(
-                state.Region.Peers.Select(p => listed.FirstOrDefault(m => m.Id == p.Id) ?? new MetaMember { Id = p.Id })
-            );
+            membership.First.Add(state.Region.Peers.Select(p => new MetaMember { Id = p.Id, Address = address }));
             engines.SetMetaMembership(membership);
         }
 
@@ -142,6 +139,22 @@ internal sealed partial class MetaGroup : PeerSupervisor
         );
     }
 
+    /// <summary>Deletes the replica of a member that was removed while its node was down, and was never told.</summary>
+    private static void Destroy(StoreEngines engines, ulong memberId)
+    {
+        if (engines.Data.ReadRegionState(MetaRegion.Id) is not { } state)
+            return;
+        using var batch = engines.Data.NewBatch();
+        new MetaBatch(engines.Data, batch).DeleteRange([], MetaRegion.End);
+        batch.PutRegionState(new RegionLocalState { State = PeerState.Tombstone, Region = state.Region });
+        batch.DeleteApplyState(MetaRegion.Id);
+        batch.DeleteApplyingSnapshot(MetaRegion.Id);
+        engines.Data.Write(batch);
+        engines.Data.Sync();
+        // Nothing reads this log again. If the write fails, the journal engine reports that itself.
+        _ = engines.Journal.PurgeAsync(PeerShell.PersistenceIdOf(MetaRegion.Id, memberId));
+    }
+
     protected override void OnReceive(object message) => Loading(message);
 
     private void Loading(object message)
@@ -149,7 +162,9 @@ internal sealed partial class MetaGroup : PeerSupervisor
         switch (message)
         {
             case Loaded loaded:
-                _admission = new MetaAdmission(FirstConfiguration(loaded), loaded.Membership);
+                var first = loaded.IsAdmitted ? loaded.Membership.First : _firstMembers;
+                _admission = new MetaAdmission(first, loaded.Membership);
+                _client.UpdateMembers(new MetaMemberBook { Table = MemberTable.Of(first) });
                 _client.Identity.SetCluster(loaded.ClusterId);
                 Identify();
                 if (loaded.IsAdmitted)
@@ -166,21 +181,11 @@ internal sealed partial class MetaGroup : PeerSupervisor
     }
 
     /// <summary>Publishes which meta group this directory belongs to, if it has been admitted.</summary>
-    private void Identify() =>
-        _client.Identity.SetGroup(GroupId, [.. _admission.Membership.First.Select(m => m.Address)]);
+    private void Identify() => _client.Identity.SetMember(_admission.Membership, isRunning: true);
 
     protected override ulong GroupId => MetaAdmission.GroupIdOf(_admission.Membership);
 
     private ulong ClusterId => _client.Identity.Current?.ClusterId ?? 0;
-
-    /// <summary>
-    /// Returns the first configuration. Once the group is founded, it never changes, except for addresses in the
-    /// configured list.
-    /// </summary>
-    private IReadOnlyList<MetaMember> FirstConfiguration(Loaded loaded) =>
-        loaded is { State: not null, Membership.First: { Count: > 0 } first }
-            ? [.. first.Select(f => _listed.FirstOrDefault(m => m.Id == f.Id) ?? f)]
-            : _listed;
 
     /// <summary>Refuses requests, or ignores them, while this member isn't serving. The senders try again.</summary>
     private void Refuse(object message)
@@ -272,7 +277,7 @@ internal sealed partial class MetaGroup : PeerSupervisor
             return;
         Timers.Cancel("hello");
         var engines = _node.Engines;
-        var region = MetaAdmission.FirstConfiguration(_listed);
+        var region = MetaAdmission.FirstConfiguration(_firstMembers);
         var self = region.Peers.First(p => p.Id == _self);
         var membership = _admission.Found();
         _slowWorker.Tell(new SlowWorker.Run("writing the meta group's first configuration", () =>
@@ -368,8 +373,7 @@ internal sealed partial class MetaGroup : PeerSupervisor
         {
             case MetaRequest request when request.GroupId != 0 && GroupId != 0 && request.GroupId != GroupId:
                 var other = RegionErrors.RegionNotFound(MetaRegion.Id);
-                other.Message =
-                    $"member {_self} belongs to another meta group: check the addresses in tikv.meta.members";
+                other.Message = $"member {_self} belongs to another meta group";
                 // Don't send this group's table of members to a client of another group.
                 new MetaReply(request.Id, null, Sender, Self).Send(new MetaResponse { Error = other });
                 break;
@@ -400,14 +404,16 @@ internal sealed partial class MetaGroup : PeerSupervisor
                     $"data directory {_node.Engines.Directory} belongs to member {_self} of a meta group that was "
                         + $"given up for lost. Member {notice.FounderId} at {Sender.Path.Address.HostAndPort()} has "
                         + "founded a new one. To join the cluster, "
-                        + "start this node with an empty directory and the new seeds"
+                        + "start this node with an empty directory, and list that node in --join"
                 );
             case MetaGroupSuperseded notice when _admission.GivesWayTo(notice):
                 _node.ReportRemoval(
-                    $"PD was reset both on this node and on member {notice.FounderId} at {Sender.Path.Address.Host}:"
-                        + $"{Sender.Path.Address.Port}, which goes on. "
-                        + $"Delete the files meta and members in {_node.Engines.Directory}, "
-                        + "and start this node with only the role store, and with that member as its seed"
+                    new NodeRemoval(
+                        $"PD was reset both on this node and on member {notice.FounderId} at {Sender.Path.Address.Host}:"
+                            + $"{Sender.Path.Address.Port}, which goes on. "
+                            + $"Delete the files meta and members in {_node.Engines.Directory}, "
+                            + "and start this node with only the role store, and with that node in --join"
+                    )
                 );
                 break;
             case MetaGroupSuperseded:

@@ -5,6 +5,7 @@ using TiKvActors.Protocol.Errors;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.RaftCmdpb;
 using TiKvActors.Regions;
+using TiKvActors.Regions.Membership;
 using TiKvActors.Regions.Meta;
 using TiKvActors.Storage.Data;
 using Region = TiKvActors.Protocol.Metapb.Region;

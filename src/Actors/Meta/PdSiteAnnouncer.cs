@@ -1,6 +1,7 @@
 using Akka.Actor;
 using Akka.Cluster;
 using TiKvActors.Protocol;
+using TiKvActors.Regions.Membership;
 using TiKvActors.Regions.Meta;
 using TiKvActors.Regions.Peers;
 

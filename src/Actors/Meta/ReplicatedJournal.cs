@@ -16,7 +16,7 @@ namespace TiKvActors.Actors.Meta;
 /// <summary>
 /// The Akka.Persistence plugin <c>akka.persistence.journal.replicated</c>. When a write is acknowledged, it is durable
 /// on a majority of the meta group. If two incarnations of a persistent actor run at the same time, at most one of them
-/// can go on writing. Usable on every node that has <c>tikv.meta.members</c>. Writes fail but are never rejected, even
+/// can go on writing. Usable on every member of the Akka cluster. Writes fail but are never rejected, even
 /// if an event can't be serialized: a failure always stops the actor, while an actor could ignore a rejection.
 /// </summary>
 internal class ReplicatedJournal : AsyncWriteJournal

@@ -4,6 +4,7 @@ using Akka.Cluster.Sharding;
 using Akka.Event;
 using Google.Protobuf;
 using TiKvActors.Actors.Gateway;
+using TiKvActors.Actors.Meta;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Errors;
 using TiKvActors.Regions.Monitoring.History;
@@ -62,12 +63,15 @@ internal sealed class NodeReporter(ActorSystem system, TikvExtension tikv, Round
         {
             Address = tikv.Address,
             StoreId = storeId,
+            MemberId = tikv.Node is null ? 0 : MetaClient.Get(system).Identity.Describe()?.MemberId ?? 0,
             Roles = { Roles() },
             Version = ProgramVersion.Current.Release,
             StartedMillis = _records.StartedMillis,
             Problems =
             {
-                Problems(tikv.Removed.IsCompletedSuccessfully ? await tikv.Removed.ConfigureAwait(false) : null),
+                Problems(
+                    tikv.Removed.IsCompletedSuccessfully ? (await tikv.Removed.ConfigureAwait(false)).Reason : null
+                ),
             },
             Resources = Resources(),
             LogLevel = NameOf(system.EventStream.LogLevel),
@@ -102,6 +106,8 @@ internal sealed class NodeReporter(ActorSystem system, TikvExtension tikv, Round
             yield return refusal;
         if (tikv.Membership.Obstacle is { Length: > 0 } obstacle)
             yield return $"{ErrorTexts.NotClusterMember}: {obstacle}";
+        foreach (var warning in tikv.Membership.JoinWarnings)
+            yield return warning;
         if (tikv.Disk.Full is { } full)
             yield return $"the store refuses new data, because {full}. Free some space, or add a store";
         if (tikv.Engines?.Data.Damage is { } damage)

@@ -40,7 +40,7 @@ internal static class NodeSettingList
         "tikv.store.labels",
         "tikv.resources.",
         // Only a new cluster uses these, so nodes that were added later have other values.
-        "tikv.meta.members",
+        "tikv.cluster.join",
         "tikv.pd.initial-stores",
         "tikv.pd.api-version",
         // A node in an application has no management port, and logs as the application does.

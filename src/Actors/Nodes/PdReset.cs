@@ -1,6 +1,7 @@
 using Google.Protobuf;
 using TiKvActors.ActorProtocol;
 using TiKvActors.Actors.Membership;
+using TiKvActors.Actors.Meta;
 using TiKvActors.Actors.Placement;
 using TiKvActors.Actors.Stores;
 using TiKvActors.Placement.Etcd;
@@ -14,6 +15,7 @@ using TiKvActors.Protocol.Serialization;
 using TiKvActors.Raft;
 using TiKvActors.Regions;
 using TiKvActors.Regions.Apply;
+using TiKvActors.Regions.Membership;
 using TiKvActors.Regions.Meta;
 using TiKvActors.Regions.Peers.Shell;
 using TiKvActors.Regions.Stores;
@@ -49,17 +51,18 @@ public sealed class PdReset
     /// <summary>The group's configuration on this member; null if the directory has no copy of PD's state.</summary>
     private readonly Region? _group;
 
+    /// <summary>The revision of the table of members that a plain store has cached. The new one must be higher.</summary>
+    private readonly ulong _knownRevision;
+
     /// <summary>Reads the directory, and changes nothing.</summary>
     /// <param name="engines">The open directory. The caller closes it.</param>
-    /// <param name="formerMembers">
-    /// The members with which the node was configured. Needed only if it is not a member itself.
-    /// </param>
+    /// <param name="formerNodes">The former PD nodes. Needed only if the directory has no table of them.</param>
     /// <param name="address">The node's host:port. Null for the one that the directory knows.</param>
     /// <exception cref="ArgumentException">
     /// The directory doesn't know the members or the address, and they are not given.
     /// </exception>
     /// <exception cref="StorageException">The directory is damaged, or belongs to no cluster.</exception>
-    public PdReset(StoreEngines engines, IReadOnlyList<MetaMember> formerMembers, string? address)
+    public PdReset(StoreEngines engines, IReadOnlyList<string> formerNodes, string? address)
     {
         if (address is not null && NetworkAddress.Split(address) is null)
             throw new ArgumentException($"\"{address}\" is not the address of a node: it must have the form HOST:PORT");
@@ -88,8 +91,11 @@ public sealed class PdReset
             ?? throw new StorageException(
                 $"data directory {engines.Directory} has neither a store nor a copy of PD's state"
             );
+        var known = MemberCache.Peek(engines.Directory);
+        _knownRevision = known?.Revision ?? 0;
+        var formerMembers = known is null ? ClusterSearch.Number(formerNodes) : MemberTable.Present(known.Table);
         if (formerMembers.Count == 0)
-            throw new ArgumentException("this node has no copy of PD's state, so give its former seeds with --seed");
+            throw new ArgumentException("the directory does not name the former PD nodes, so give them with --join");
         address ??= _stores.FirstOrDefault(s => s.Id == ident.StoreId)?.Address;
         var highest = Math.Max(formerMembers.Max(m => m.Id), membership?.MemberId ?? 0);
         Member = new MetaMember
@@ -243,9 +249,9 @@ public sealed class PdReset
             rows.DeleteRange([], MetaRegion.End);
         var members = Kept(MemberTable.Record);
         var table = MemberTable.WithOnly(Member, HasState ? TableIn(members) : MemberTable.Of(Others));
-        PutRecord(rows, MemberTable.Record, members, table.ToByteString());
+        PutRecord(rows, MemberTable.Record, members?.Revision ?? _knownRevision, table.ToByteString());
         if (Kept(MembershipActor.Record) is { } incarnation)
-            PutRecord(rows, MembershipActor.Record, incarnation, incarnation.Value);
+            PutRecord(rows, MembershipActor.Record, incarnation.Revision, incarnation.Value);
         AppendEvent(rows, PdSettings.PersistenceId, reset);
         AppendEvent(
             rows,
@@ -274,10 +280,10 @@ public sealed class PdReset
             }
         );
 
-    private static void PutRecord(MetaBatch rows, string name, MetaRecord? old, ByteString value) =>
+    private static void PutRecord(MetaBatch rows, string name, ulong revision, ByteString value) =>
         rows.Put(
             MetaRegion.Record(name),
-            new MetaRecord { Revision = (old?.Revision ?? 0) + SkippedRevisions, Value = value }.ToByteArray()
+            new MetaRecord { Revision = revision + SkippedRevisions, Value = value }.ToByteArray()
         );
 
     private MetaMembership NewMembership()

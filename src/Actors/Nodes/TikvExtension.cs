@@ -50,7 +50,9 @@ public sealed class TikvExtension : IExtension
         TaskCreationOptions.RunContinuationsAsynchronously
     );
     private readonly TaskCompletionSource<string> _damaged = new(TaskCreationOptions.RunContinuationsAsynchronously);
-    private readonly TaskCompletionSource<string> _removed = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private readonly TaskCompletionSource<NodeRemoval> _removed = new(
+        TaskCreationOptions.RunContinuationsAsynchronously
+    );
     private readonly Lock _gate = new();
     private readonly ActorSystem _system;
     private readonly ILoggingAdapter _log;
@@ -121,18 +123,9 @@ public sealed class TikvExtension : IExtension
     public ClientAddresses Clients { get; }
 
     /// <summary>
-    /// host:port of the nodes through which a client finds the cluster: this node, and those in the configuration that
-    /// may run PD.
-    /// </summary>
-    public IReadOnlyList<string> Endpoints =>
-        KeepsData ? [.. MemberAddresses.Prepend(Address).Distinct()] : [.. MemberAddresses];
-
-    /// <summary>
     /// The stores of the cluster, as PD last reported them. Empty if the node has no store, or its engines are closed.
     /// </summary>
     public IReadOnlyList<Protocol.Metapb.Store> KnownStores => Node?.KnownStores ?? [];
-
-    private IEnumerable<string> MemberAddresses => Settings.Meta.Members.Select(m => m.Address);
 
     /// <summary><c>/user/tikv</c>.</summary>
     public IActorRef Root { get; }
@@ -183,7 +176,7 @@ public sealed class TikvExtension : IExtension
     /// process serves this store or this member of the meta group. The node's own store or member no longer serves
     /// then. The rest of the node keeps running until the system ends.
     /// </summary>
-    public Task<string> Removed => _removed.Task;
+    public Task<NodeRemoval> Removed => _removed.Task;
 
     /// <summary>
     /// Completes with the reason when the process must be restarted, because .NET could not load code while no file
@@ -266,7 +259,7 @@ public sealed class TikvExtension : IExtension
     public IReadOnlyList<string> Refusals => [.. Acceptances.Select(a => a.Refusal).Where(why => why.Length > 0)];
 
     private IEnumerable<Acceptance> Acceptances =>
-        Node is { } node ? [node.StoreAcceptance, node.MemberAcceptance] : [];
+        Node is { } node ? [Membership.Claim, node.StoreAcceptance, node.MemberAcceptance] : [];
 
     /// <summary>Null while the store doesn't serve.</summary>
     public HealthFeedback? Health => Node?.Services?.Health;
@@ -312,10 +305,10 @@ public sealed class TikvExtension : IExtension
     /// </summary>
     /// <returns>
     /// Empty if the node should stop now; else those reasons of <see cref="WhyUnsafeToStopAsync"/> that waiting can
-    /// cure. A node that doesn't serve, or that the cluster has not accepted, has none.
+    /// cure. A node that doesn't serve, or whose store PD has not accepted, has none.
     /// </returns>
     public async Task<IReadOnlyList<string>> TryReserveStopAsync() =>
-        IsAccepted && ServingNode is { } node
+        ServingNode is { StoreAcceptance.IsGiven: true } node
             ? await ReplicaSurveys.TryReserveStopAsync(node).ConfigureAwait(false)
             : [];
 
@@ -476,7 +469,7 @@ public sealed class TikvExtension : IExtension
 
     internal void ReportStartFailure(Exception cause) => _started.TrySetException(cause);
 
-    internal void ReportRemoval(string why) => _removed.TrySetResult(why);
+    internal void ReportRemoval(NodeRemoval removal) => _removed.TrySetResult(removal);
 
     internal void ReportDamage(string why) => _damaged.TrySetResult(why);
 

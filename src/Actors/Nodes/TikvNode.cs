@@ -11,6 +11,7 @@ using TiKvActors.Actors.Regions;
 using TiKvActors.Actors.Stores;
 using TiKvActors.Protocol;
 using TiKvActors.Regions;
+using TiKvActors.Regions.Membership;
 using TiKvActors.Regions.Peers;
 using TiKvActors.Storage;
 using TiKvActors.Storage.Stores;
@@ -32,7 +33,7 @@ internal sealed class TikvNode : UntypedActor, IWithTimers
     /// <summary>Starts one more child, which keeps running while the engines are closed.</summary>
     public sealed record AddActor(Props Props, string Name);
 
-    /// <param name="MemberId">Null if the node isn't a member of the meta group.</param>
+    /// <param name="MemberId">Null if the meta group has admitted no member of this directory.</param>
     private sealed record Opened(StoreEngines Engines, StoresFile StoresFile, ulong? MemberId);
 
     private sealed class Closed
@@ -82,6 +83,9 @@ internal sealed class TikvNode : UntypedActor, IWithTimers
     private IActorRef _slowWorker = null!;
     private StoreEngines? _engines;
 
+    /// <summary>The node's member of the meta group; null if it has none.</summary>
+    private JoinAction.StartMember? _member;
+
     /// <summary>
     /// The damage of a table file that was logged. The data engine reports it again whenever it is reopened.
     /// </summary>
@@ -114,7 +118,7 @@ internal sealed class TikvNode : UntypedActor, IWithTimers
         _log.BudgetChosen(_settings);
         Context.ActorOf(ResourceLog.Props(), "resources");
         StartPd();
-        Context.ActorOf(MembersProxy.Props(_settings.Meta), NodePaths.MembersName);
+        Context.ActorOf(MembersProxy.Props(), NodePaths.MembersName);
         if (_extension.KeepsData)
             Open();
         StartHeatKeeper();
@@ -155,23 +159,33 @@ internal sealed class TikvNode : UntypedActor, IWithTimers
 
     protected override bool AroundReceive(Receive receive, object message)
     {
-        if (message is not AddActor added)
-            return base.AroundReceive(receive, message);
-        Receptionist.Offer(Context.System, Context.ActorOf(added.Props, added.Name));
-        return true;
+        switch (message)
+        {
+            case AddActor added:
+                Receptionist.Offer(Context.System, Context.ActorOf(added.Props, added.Name));
+                return true;
+            case JoinAction.StartMember member:
+                _member = member;
+                if (_extension.Node is { MetaGroup: not null })
+                    StopParts($"this node becomes member {member.Id} of the meta group");
+                else if (_extension.Node is { } node)
+                    StartMember(node, member);
+                return true;
+            default:
+                return base.AroundReceive(receive, message);
+        }
     }
 
     private void Open()
     {
         Become(Opening);
         var extension = _extension;
-        var listed = _settings.Meta.Members;
         _slowWorker.Tell(new SlowWorker.Run("opening the engines", () =>
             {
                 var engines = extension.OpenEngines();
                 try
                 {
-                    var member = MetaGroup.IdOf(engines, listed, extension.Address);
+                    var member = MetaGroup.AdmittedIn(engines);
                     return new Opened(engines, StoresFile.Load(engines.Directory), member);
                 }
                 catch
@@ -257,9 +271,7 @@ internal sealed class TikvNode : UntypedActor, IWithTimers
             ResponseMemory = _extension.ResponseMemory,
             ReportRemoval = _extension.ReportRemoval,
             Identity = group.Identity,
-            FindMemberAt = group.MemberAt,
             StoreAcceptance = _settings.StoreEnabled ? Acceptance.Awaited : Acceptance.Given,
-            MemberAcceptance = opened.MemberId is null ? Acceptance.Given : Acceptance.Awaited,
         };
         ClusterVersionGate.Get(Context.System).Raise(opened.Engines.ClusterVersion);
         Start(VersionRecorder.Props(opened.Engines), "version");
@@ -275,12 +287,14 @@ internal sealed class TikvNode : UntypedActor, IWithTimers
         );
         Start(BacklogWatch.Props(node), "backlog");
         Start(SpaceKeeper.Props(node, _settings.Disk, _extension.FreeSpace), "space");
-        if (opened.MemberId is { } member)
-            node.MetaGroup = Start(MetaGroup.Props(_settings, node, member, _extension.Address), "meta");
+        if (opened.MemberId is { } admitted)
+            _member ??= new JoinAction.StartMember(admitted, FirstMembers: []);
+        if (_member is not null)
+            StartMember(node, _member);
         else
         {
             node.Identity.SetCluster(opened.Engines.Ident?.ClusterId ?? 0);
-            node.Identity.SetGroup(0, []);
+            node.Identity.SetMember(opened.Engines.MetaMembership, isRunning: false);
         }
 
         if (_settings.StoreEnabled)
@@ -290,6 +304,12 @@ internal sealed class TikvNode : UntypedActor, IWithTimers
         _extension.Node = node;
         _extension.WhyClosed = null;
         _extension.Engines = opened.Engines;
+    }
+
+    private void StartMember(NodeState node, JoinAction.StartMember member)
+    {
+        node.MemberAcceptance = Acceptance.Awaited;
+        node.MetaGroup = Start(MetaGroup.Props(_settings, node, member, _extension.Address), NodePaths.MetaName);
     }
 
     private RegionShards<IActorRef> StartGateways(NodeState node)

@@ -139,7 +139,7 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
         _clock = _group.Clock;
         var cluster = Cluster.Get(Context.System);
         _state = new PdState(
-            settings.Config,
+            settings.ConfigFor(_group.Members.Count),
             random.IncarnationId(),
             () => _group.Members,
             () => ClusterAdministration.State(cluster).Members
@@ -217,7 +217,7 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
 
         var why =
             $"the data directory of {_settings.Config.Address} belongs to cluster {existing}, "
-            + "but this meta group has no state of that cluster's PD: check --seed (tikv.meta.members)";
+            + "but this meta group has no state of that cluster's PD: check --join";
         _state.RefuseRequests(why);
         _log.PdCannotStart(why);
     }

@@ -67,13 +67,10 @@ internal sealed class NodeState(
     /// <summary>
     /// Reports, once, that the node must end, because the cluster goes on without it. Called on any thread.
     /// </summary>
-    public required Action<string> ReportRemoval { get; init; }
+    public required Action<NodeRemoval> ReportRemoval { get; init; }
 
     /// <summary>The cluster that the node belongs to.</summary>
     public required NodeIdentity Identity { get; init; }
-
-    /// <summary>Returns the id of the meta group's member at an address; null if this node knows of none.</summary>
-    public required Func<string, ulong?> FindMemberAt { get; init; }
 
     /// <summary>This node's member of the meta group; null if it has none.</summary>
     public IActorRef? MetaGroup { get; set; }

@@ -258,10 +258,11 @@ internal sealed partial class Store
                 OnRecorded(recorded.Kind);
                 return true;
             case PutStoreResponse { Header: var header } when IsRemoval(header):
-                EndRemoved(header.Error.Message);
+                EndRemoved(header.Error.Message, isPlanned: false);
                 return true;
-            case StoreHeartbeatResponse { Header: var header } when IsRemoval(header):
-                EndRemoved(header.Error.Message);
+            case StoreHeartbeatResponse response when IsRemoval(response.Header):
+                var isDrained = response.State == Protocol.Metapb.NodeState.Removed;
+                EndRemoved(response.Header.Error.Message, isPlanned: isDrained && _isRegistered);
                 return true;
             // PD has registered another process or address for the store, or doesn't know the store.
             case StoreHeartbeatResponse { Header.Error: { Type: not ErrorType.NotBootstrapped } } when _isRegistered:
@@ -334,7 +335,6 @@ internal sealed partial class Store
                 Store = Describe(),
                 Incarnation = Incarnation,
                 KeyspaceIdWidth = _services.Keyspaces.Width,
-                ReplacesLostStore = _settings.Store.ReplacesLost,
             },
             Self
         );
@@ -405,6 +405,7 @@ internal sealed partial class Store
 
         _isRegistered = true;
         _node.StoreAcceptance = Acceptance.Given;
+        _node.Identity.NoteStoreRegistered();
         Self.Tell(Ask.Instance);
     }
 
@@ -415,23 +416,19 @@ internal sealed partial class Store
     /// Stops the store for good because it was removed from the cluster. The node's owner is informed, and stops the
     /// node.
     /// </summary>
-    private void EndRemoved(string why)
-    {
-        var directory = _node.Engines.Directory;
-        var member =
-            _node.FindMemberAt(_address) is { } self && self == _node.Engines.MetaMembership?.MemberId
-                ? $". The directory also contains member {self} of the meta group: replace it first, with "
-                    + $"tkv ctl member replace {self} NEW-ID HOST:PORT"
-                : "";
+    private void EndRemoved(string why, bool isPlanned) =>
         End(
-            $"{why}. Its data directory {directory} cannot be used again: start the node with an empty directory, "
-                + $"and it joins as a new store{member}"
+            $"{why}. Its data directory {_node.Engines.Directory} cannot be used again: "
+                + "start the node with an empty directory, and it joins as a new store",
+            isPlanned
         );
-    }
 
-    private void End(string message)
+    private void End(string message, bool isPlanned = false)
     {
-        _log.StoreRemoved(_services.StoreId, message);
+        if (isPlanned)
+            _log.StoreRemovalComplete(_services.StoreId, _node.Engines.Directory);
+        else
+            _log.StoreRemoved(_services.StoreId, message);
         _node.StoreAcceptance = Acceptance.Refused(message);
         Become(Removed);
         Timers.CancelAll();
@@ -439,7 +436,7 @@ internal sealed partial class Store
         _node.Feeds = null;
         foreach (var child in Context.GetChildren())
             Context.Stop(child);
-        _node.ReportRemoval(message);
+        _node.ReportRemoval(new NodeRemoval(message, isPlanned));
     }
 
     private static void Removed(object message)

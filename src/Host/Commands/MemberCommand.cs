@@ -57,7 +57,7 @@ internal static class MemberCommand
             "add",
             "Add a member\n\n"
                 + "Start its node before or after this command. "
-                + "The node's tikv.meta.members must name it under the same id.\n\n"
+                + "The node needs the role pd, which it has by default.\n\n"
                 + "Example: tkv ctl member add 4 10.0.0.4:2551"
         )
         {
@@ -121,9 +121,9 @@ internal static class MemberCommand
         var address = Address();
         var command = new Command(
             "replace",
-            "Replace a member, for example one whose directory was lost\n\n"
+            "Replace a member, for example a dead one by a node at another address\n\n"
                 + "The old member is removed once the new one has caught up.\n\n"
-                + "Example: tkv ctl member replace 3 4 10.0.0.3:2551"
+                + "Example: tkv ctl member replace 3 4 10.0.0.4:2551"
         )
         {
             old,
@@ -218,7 +218,7 @@ internal static class MemberCommand
         members.FirstOrDefault(m => m.Id == subject) switch
         {
             { Known: false } m => Text(
-                $"member {m.Id} waits for its node: no node at {m.Address} has connected as member {m.Id} yet"
+                $"member {m.Id} waits for its node: no node with the role pd has connected from {m.Address} yet"
             ),
             { Role: Role.Waiting } m => Text($"member {m.Id} is about to become a learner"),
             { Role: Role.Learner, Removed: false, Answers: false } m => Text(
@@ -244,7 +244,7 @@ internal static class MemberCommand
         else
         {
             output.Table(
-                ["member", "address", "role", "answers", "entries behind", "in tikv.meta.members", "replaces"],
+                ["member", "address", "role", "answers", "entries behind", "replaces"],
                 shown.Select(m =>
                     new[]
                     {
@@ -253,7 +253,6 @@ internal static class MemberCommand
                         RoleOf(m),
                         m.Answers ? "yes" : "no",
                         Text($"{m.Behind}"),
-                        m.Listed ? "yes" : "no",
                         m.Replaces == 0 ? "" : Text($"{m.Replaces}"),
                     }
                 )
@@ -275,7 +274,6 @@ internal static class MemberCommand
             json.WriteNumber("behind", member.Behind);
             json.WriteBoolean("leaving", member.Removed);
             json.WriteBoolean("known", member.Known);
-            json.WriteBoolean("listed", member.Listed);
             if (member.Replaces != 0)
                 json.WriteNumber("replaces", member.Replaces);
             json.WriteEndObject();

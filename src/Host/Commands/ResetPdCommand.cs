@@ -1,7 +1,7 @@
 using System.CommandLine;
 using System.Net.Sockets;
+using TiKvActors.Actors;
 using TiKvActors.Actors.Nodes;
-using TiKvActors.Host.Server;
 using TiKvActors.Host.Terminal;
 using TiKvActors.Protocol;
 using TiKvActors.Storage.Stores;
@@ -39,9 +39,9 @@ internal static class ResetPdCommand
             HelpName = "DIR",
             Required = true,
         };
-        var seed = new Option<string?>("--seed")
+        var join = new Option<string?>("--join", "--seed")
         {
-            Description = "The seeds with which the node was started; needed only if it is not a PD node",
+            Description = "The former PD nodes; needed only if the directory does not name them",
             HelpName = "HOST:PORT[,...]",
         };
         var address = new Option<string?>("--address")
@@ -62,7 +62,7 @@ internal static class ResetPdCommand
             if (result.Given<int>() is < 1 or > MaxSkippedSeconds)
                 result.AddError($"--skip-seconds must be from 1 to {MaxSkippedSeconds}");
         });
-        var command = new Command("reset-pd", Description) { data, seed, address, skip, yes };
+        var command = new Command("reset-pd", Description) { data, join, address, skip, yes };
         command.SetAction(
             async (parsed, cancellation) =>
             {
@@ -74,7 +74,7 @@ internal static class ResetPdCommand
                         $"--data {directory}: this is not the data directory of a node"
                     );
                 using var engines = StoreEngines.Open(directory);
-                var reset = Plan(engines, parsed.GetValue(seed), parsed.GetValue(address));
+                var reset = Plan(engines, parsed.GetValue(join), parsed.GetValue(address));
                 await RefuseIfMajorityRunsAsync(reset, cancellation);
                 output.Message(Describe(reset));
                 await confirm(parsed, output, "The other PD members can never return.", cancellation);
@@ -87,12 +87,12 @@ internal static class ResetPdCommand
         return command;
     }
 
-    private static PdReset Plan(StoreEngines engines, string? seeds, string? address)
+    private static PdReset Plan(StoreEngines engines, string? nodes, string? address)
     {
-        var listed = seeds?.Split(',', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries) ?? [];
+        var listed = nodes?.Split(',', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries) ?? [];
         try
         {
-            return new PdReset(engines, SeedList.Members(listed, host: "", founders: []), address);
+            return new PdReset(engines, JoinConfig.Parse(listed, host: ""), address);
         }
         catch (ArgumentException e)
         {
@@ -146,30 +146,30 @@ internal static class ResetPdCommand
 
     private static void Report(PdReset reset, Output output)
     {
-        var seed = Text([reset.Member]);
+        var member = Text([reset.Member]);
         if (output.Json)
         {
             output.JsonLine(json =>
             {
                 json.WriteStartObject();
-                json.WriteString("seed", seed);
+                json.WriteString("member", member);
                 json.WriteBoolean("has_state", reset.HasState);
                 json.WriteEndObject();
             });
         }
         else
         {
-            output.Line($"member {seed} is now the only member of PD");
+            output.Line($"member {member} is now the only member of PD");
         }
 
         output.Message(
             reset.HasState
                 ? "1. Start this node as before, and all other nodes that are left"
                 : "1. Start this node with --role pd,store, "
-                    + $"and give it and all other nodes that are left --seed {seed}"
+                    + $"and restart all other nodes that are left with {reset.Member.Address} in --join"
         );
         output.Message("2. If stores are lost, too: 'tkv ctl store list', then 'tkv ctl unsafe recover ID...'");
-        output.Message("3. Add PD nodes again: 'tkv ctl member add'");
+        output.Message("3. Start new nodes with empty directories; they become PD nodes");
     }
 
     private static string Text(IEnumerable<MetaMember> members) =>

@@ -13,13 +13,13 @@ internal static class ServerCommand
         Run one node of a cluster, until Ctrl-C or SIGTERM
 
         Environment variables can replace options: TKV_CONFIG, TKV_ROLE, TKV_DATA, TKV_API, TKV_HOST, TKV_ADVERTISE_HOST, TKV_PORT,
-        TKV_SEED, TKV_SITE, TKV_PROBES, TKV_STOP_WAIT.
+        TKV_JOIN (or TKV_SEED), TKV_SITE, TKV_PROBES, TKV_STOP_WAIT.
         Options override these variables, variables override --set and the --config files, and these override the defaults in hocon/.
 
         Example: three nodes on this machine, each in a terminal of its own
-          tkv server --data data/1 --seed 127.0.0.1:2551,127.0.0.1:2552,127.0.0.1:2553
-          tkv server --data data/2 --seed 127.0.0.1:2551,127.0.0.1:2552,127.0.0.1:2553 --port-offset 1
-          tkv server --data data/3 --seed 127.0.0.1:2551,127.0.0.1:2552,127.0.0.1:2553 --port-offset 2
+          tkv server --data data/1 --join 127.0.0.1:2551,127.0.0.1:2552,127.0.0.1:2553
+          tkv server --data data/2 --join 127.0.0.1:2551,127.0.0.1:2552,127.0.0.1:2553 --port-offset 1
+          tkv server --data data/3 --join 127.0.0.1:2551,127.0.0.1:2552,127.0.0.1:2553 --port-offset 2
         """;
 
     private static readonly Option<string?> _stopWait = new("--stop-wait")
@@ -42,8 +42,8 @@ internal static class ServerCommand
         var role = new Option<string?>("--role")
         {
             Description =
-                "Roles of the node: pd, store or both; auto is both if --seed names this node, else store (default: "
-                + "pd,store)",
+                "Roles of the node: pd, store or both; with both, it is a PD node only if the cluster needs one "
+                + "(default: pd,store)",
             HelpName = "pd,store",
         };
         var site = new Option<string?>("--site")
@@ -98,18 +98,11 @@ internal static class ServerCommand
             if (result.Given<int>() is < 0 or > 60_000)
                 result.AddError("--port-offset must be from 0 to 60000");
         });
-        var seed = new Option<string[]>("--seed")
+        var join = new Option<string[]>("--join", "--seed")
         {
             Description =
-                "PD nodes that form the cluster at its first start; give every node the same list, in any order "
-                + "(default: this node alone)",
-            HelpName = "HOST:PORT[,...]",
-        };
-        var join = new Option<string[]>("--join")
-        {
-            Description =
-                "Instead of --seed: nodes through which this one finds its cluster, or founds it if all are new; "
-                + "the first three to arrive become PD nodes",
+                "Nodes through which this one finds its cluster; give every node the same list. If all of them are "
+                + "new, they bootstrap the cluster as its PD nodes (default: none, a cluster of one node)",
             HelpName = "HOST:PORT[,...]",
         };
         var set = Setting();
@@ -149,7 +142,6 @@ internal static class ServerCommand
             advertiseHost,
             port,
             portOffset,
-            seed,
             join,
             noGrpc,
             allowPlaintext,
@@ -180,12 +172,9 @@ internal static class ServerCommand
                     AllowsPlaintext = parsed.GetValue(allowPlaintext),
                     Probes = AddressOf(parsed.GetValue(probes) ?? SystemText.Variable("TKV_PROBES")),
                     StopWait = StopWaitOf(parsed),
-                    Seeds = parsed.GetValue(seed) is { Length: > 0 } seeds
-                        ? [.. seeds.SelectMany(Split)]
-                        : Split(SystemText.Variable("TKV_SEED")),
                     Join = parsed.GetValue(join) is { Length: > 0 } nodes
                         ? [.. nodes.SelectMany(Split)]
-                        : Split(SystemText.Variable("TKV_JOIN")),
+                        : Split(SystemText.Variable("TKV_JOIN") ?? SystemText.Variable("TKV_SEED")),
                 };
                 var output = new Output(
                     parsed.InvocationConfiguration.Output,

@@ -48,7 +48,13 @@ internal sealed class PlaygroundNode(int number, string root, PlaygroundOptions 
     /// Returns the number of PD nodes in the cluster whose data is in a directory; 0 if none is recorded yet.
     /// </summary>
     public static int CountPds(string root, int stores) =>
-        Enumerable.Range(1, stores).Count(n => StoreEngines.PeekMetaMembership(DirectoryOf(root, n)) is not null);
+        Enumerable
+            .Range(1, stores)
+            .Max(n =>
+                StoreEngines.PeekMetaMembership(DirectoryOf(root, n)) is { } member
+                    ? Math.Max(n, member.First.Count)
+                    : 0
+            );
 
     public async Task StartAsync()
     {
@@ -167,14 +173,7 @@ internal sealed class PlaygroundNode(int number, string root, PlaygroundOptions 
             Host = PlaygroundAddress.Host,
             Port = Port,
             PublicPort = PlaygroundAddress.PublicPortOf(number, options),
-            Members =
-            [
-                .. Enumerable
-                    .Range(1, options.Pds)
-                    .Select(n =>
-                        string.Create(CultureInfo.InvariantCulture, $"{n}@{PlaygroundAddress.Of(n, options)}")
-                    ),
-            ],
+            Join = options.Stores == 1 ? [] : JoinList(),
             ApiMode = options.ApiMode,
             Site = options.Sites?.SiteOf(number),
             InitialStores = PlaygroundOptions.ReplicasOf(options.Stores),
@@ -182,6 +181,14 @@ internal sealed class PlaygroundNode(int number, string root, PlaygroundOptions 
             ClientPortOffset = options.PortOffset + number - 1,
             Config = settings,
         };
+
+    /// <summary>Lists the PD nodes and the first stores, so that even a single PD node has other nodes to ask.</summary>
+    private List<string> JoinList() =>
+        [
+            .. Enumerable
+                .Range(1, Math.Max(options.Pds, PlaygroundOptions.ReplicasOf(options.Stores)))
+                .Select(n => PlaygroundAddress.Of(n, options)),
+        ];
 
     private Config Defaults() =>
         _overrides.WithFallback(

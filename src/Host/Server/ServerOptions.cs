@@ -4,9 +4,6 @@ using TiKvActors.Actors.Nodes;
 using TiKvActors.Host.Management;
 using TiKvActors.Host.Terminal;
 using TiKvActors.Hosting;
-using TiKvActors.Protocol;
-using TiKvActors.Storage;
-using TiKvActors.Storage.Stores;
 
 namespace TiKvActors.Host.Server;
 
@@ -18,12 +15,10 @@ internal sealed record ServerOptions
 {
     public const int DefaultPort = 2551;
 
-    private const string AutoRoles = "auto";
     private const string Tcp = "akka.remote.dot-netty.tcp";
     private const string PortKey = $"{Tcp}.port";
     private const string PublicPortKey = $"{Tcp}.public-port";
     private const string HostKey = $"{Tcp}.hostname";
-    private const string PublicHostKey = $"{Tcp}.public-hostname";
     private const string DirectoryKey = "tikv.data-directory";
 
     // The process runs nothing but this node.
@@ -41,9 +36,7 @@ internal sealed record ServerOptions
     /// <summary>The format of the log, text or json; null for the one in the configuration.</summary>
     public string? LogFormat { get; init; }
 
-    /// <summary>
-    /// The roles, separated by commas. With <c>auto</c>, the seeds decide, so all nodes can have the same options.
-    /// </summary>
+    /// <summary>The roles, separated by commas.</summary>
     public string? Roles { get; init; }
 
     public string? DataDirectory { get; init; }
@@ -69,9 +62,6 @@ internal sealed record ServerOptions
     /// <summary>Whether ports that other machines reach may have no TLS. True wins over the configuration.</summary>
     public bool AllowsPlaintext { get; init; }
 
-    /// <summary>The PD nodes, in any order; see <see cref="SeedList"/>.</summary>
-    public IReadOnlyList<string> Seeds { get; init; } = [];
-
     /// <summary>See <see cref="TikvNodeOptions.Join"/>.</summary>
     public IReadOnlyList<string> Join { get; init; } = [];
 
@@ -82,7 +72,6 @@ internal sealed record ServerOptions
     public TimeSpan StopWait { get; init; }
 
     /// <exception cref="CommandException">A file, a setting or an address is invalid.</exception>
-    /// <exception cref="CorruptionException">The data directory is damaged.</exception>
     public TikvNodeOptions ToNode()
     {
         IReadOnlyList<SettingSource> sources =
@@ -95,13 +84,7 @@ internal sealed record ServerOptions
         var given = Port ?? (config.HasPath(PortKey) ? tcp.WholeNumber("port") : DefaultPort);
         var host = Host ?? (config.HasPath(HostKey) ? config.GetString(HostKey) : new TikvNodeOptions().Host);
         int? publicPort = config.HasPath(PublicPortKey) ? tcp.WholeNumber("public-port") + PortOffset : null;
-        var roles =
-            Roles == AutoRoles
-                ? RolesBySeeds(
-                    config.GetString(PublicHostKey, "") is { Length: > 0 } name ? name : host,
-                    publicPort ?? (given + PortOffset)
-                )
-                : RolesIn(config);
+        var roles = RolesIn(config);
         var directory = roles.Contains(TikvRoles.Client)
             ? null
             : Path.GetFullPath(
@@ -114,7 +97,6 @@ internal sealed record ServerOptions
             Host = host,
             Port = given + PortOffset,
             PublicPort = publicPort,
-            Members = Seeds.Count == 0 ? [] : SeedList.Number(Seeds, host, FoundersIn(directory)),
             Join = Join,
             Site = Site,
             ApiMode = ApiMode,
@@ -140,15 +122,6 @@ internal sealed record ServerOptions
             yield return $"tikv.monitoring.log-format={LogFormat}";
     }
 
-    private IReadOnlyCollection<string> RolesBySeeds(string host, int port)
-    {
-        if (Seeds.Count == 0)
-            throw new CommandException(ExitCode.BadUsage, $"--role {AutoRoles} needs --seed");
-        return SeedList.Members(Seeds, host, founders: []).Any(seed => seed.Address == NetworkAddress.Join(host, port))
-            ? [TikvRoles.Pd, TikvRoles.Store]
-            : [TikvRoles.Store];
-    }
-
     private IReadOnlyCollection<string> RolesIn(Config config)
     {
         if (Roles is not null)
@@ -157,7 +130,4 @@ internal sealed record ServerOptions
             ? [.. config.GetStringList("akka.cluster.roles")]
             : new TikvNodeOptions().Roles;
     }
-
-    private static IReadOnlyCollection<MetaMember> FoundersIn(string? directory) =>
-        directory is null || StoreEngines.PeekMetaMembership(directory) is not { } membership ? [] : membership.First;
 }

@@ -1,6 +1,8 @@
 using System.Diagnostics;
 using System.Globalization;
+using Akka.Cluster;
 using Akka.Configuration;
+using TiKvActors.Actors;
 using TiKvActors.Actors.Nodes;
 using TiKvActors.Host.Management;
 using TiKvActors.Host.Terminal;
@@ -34,9 +36,6 @@ internal sealed class ServerRun(ServerOptions options, Output output)
         if (!await WaitForNamesAsync(node, cancellation))
             return;
         await CheckNameAsync(node, cancellation);
-        node = await FindClusterAsync(node, cancellation);
-        if (node is null)
-            return;
         var management = options.Management(node);
         using var traces = TraceExport.Start(node.Config ?? Config.Empty);
         await using var host = await StartAsync(node, management);
@@ -101,24 +100,6 @@ internal sealed class ServerRun(ServerOptions options, Output output)
         }
     }
 
-    /// <returns>Null if the node was stopped meanwhile.</returns>
-    private async Task<TikvNodeOptions?> FindClusterAsync(TikvNodeOptions node, CancellationToken cancellation)
-    {
-        if (node.FindJoinProblem() is not null)
-            throw new CommandException(
-                ExitCode.BadUsage,
-                "--join takes host:port, and excludes --seed and tikv.meta.members"
-            );
-        try
-        {
-            return await ClusterSearch.CompleteAsync(node, node.Setups, Report, cancellation);
-        }
-        catch (OperationCanceledException) when (cancellation.IsCancellationRequested)
-        {
-            return null;
-        }
-    }
-
     private void Report(string missing)
     {
         output.Message($"waiting: {missing}");
@@ -135,7 +116,8 @@ internal sealed class ServerRun(ServerOptions options, Output output)
     {
         var data = node.DataDirectory is null ? "" : $"; data in {node.DataDirectory}";
         var console = management.Enabled ? $"console {management.Url}; " : "";
-        var protocol = $"actor protocol {Tikv.Get(host.System).Address}; roles {string.Join(", ", node.Roles)}";
+        var roles = node.Roles.Where(Cluster.Get(host.System).SelfRoles.Contains);
+        var protocol = $"actor protocol {Tikv.Get(host.System).Address}; roles {string.Join(", ", roles)}";
         return string.Create(
             CultureInfo.InvariantCulture,
             $"ready in {after.TotalSeconds:0.0} s: {console}{protocol}{data}"
@@ -143,24 +125,24 @@ internal sealed class ServerRun(ServerOptions options, Output output)
     }
 
     /// <summary>
-    /// Checks that the seeds name this node as it names itself. Other nodes reach it only by that name; with another
+    /// Checks that the list names this node as it names itself. Other nodes reach it only by that name; with another
     /// one it would wait for itself forever.
     /// </summary>
     private static async Task CheckNameAsync(TikvNodeOptions node, CancellationToken cancellation)
     {
         var self = NetworkAddress.Join(node.Host, node.PublicPort ?? node.Port);
-        var seeds = node.Members.Select(m => m[(m.IndexOf('@', StringComparison.Ordinal) + 1)..]).ToList();
+        var listed = JoinConfig.Parse(node.Join, node.Host);
         if (
             !node.Roles.Contains(TikvRoles.Pd)
-            || seeds.Contains(self)
+            || listed.Contains(self)
             || node.Config?.GetString(PublicHostKey, "") is { Length: > 0 }
         )
             return;
-        if (await HostNames.FindAsync(self, seeds, cancellation) is { } other)
+        if (await HostNames.FindAsync(self, listed, cancellation) is { } other)
         {
             throw new CommandException(
                 ExitCode.BadUsage,
-                $"--seed {other} is this node, which calls itself {self}: "
+                $"--join {other} is this node, which calls itself {self}: "
                     + $"start it with --host {other[..other.LastIndexOf(':')]}, or name it {self} on every node"
             );
         }

@@ -46,11 +46,6 @@ internal sealed class MemberSetup(NodePlan plan, SerializationSetup? serializers
     /// <exception cref="ConfigurationException">An option is missing, malformed or out of range.</exception>
     public static MemberSetup Configure(AkkaConfigurationBuilder builder, TikvNodeOptions options)
     {
-        if (options.SearchesCluster)
-            throw new ConfigurationException(
-                $"{nameof(TikvNodeOptions)}.{nameof(options.Join)} and {nameof(options.JoinService)} need a node with "
-                    + $"an actor system of its own: set {nameof(options.Members)}, or leave out shareActorSystem"
-            );
         if (builder.Configuration.HasValue && builder.Configuration.Value.GetValue("tikv") is { } earlier)
             options.UseConfig(Only("tikv", earlier));
 #pragma warning disable VSTHRD002 // The builder can't await. Only the lookup of a host name waits.

@@ -2,6 +2,7 @@ using System.Diagnostics;
 using System.Net;
 using System.Net.Sockets;
 using Akka.Configuration;
+using TiKvActors.Actors;
 using TiKvActors.Protocol;
 
 namespace TiKvActors.Hosting.Nodes;
@@ -71,7 +72,7 @@ internal static class NodeNames
 
     /// <summary>
     /// Chooses whether the actor protocol resolves names to IPv4 or to IPv6 addresses, unless the configuration does.
-    /// Akka can't use both. The first name that has only one kind decides: the node's own, or that of a PD node.
+    /// Akka can't use both. The first name that has only one kind decides: the node's own, or that of a listed node.
     /// Otherwise the node's own address does.
     /// </summary>
     internal static async Task<Config> WithAddressFamilyAsync(Config config)
@@ -79,14 +80,10 @@ internal static class NodeNames
         if (config.HasPath(UseIPv6))
             return config;
         string[] own = [config.GetString($"{Tcp}.hostname", ""), config.GetString($"{Tcp}.public-hostname", "")];
-        var members = config
-            .GetStringList("tikv.meta.members", [])
-            .Select(member =>
-                NetworkAddress.Split(member[(member.IndexOf('@', StringComparison.Ordinal) + 1)..])?.Host ?? ""
-            );
+        var listed = JoinConfig.Read(config).Addresses.Select(address => NetworkAddress.Split(address)!.Value.Host);
         var usesIPv6 = own.Any(NetworkAddress.IsIPv6);
         foreach (
-            var name in own.Concat(members)
+            var name in own.Concat(listed)
                 .Where(host => IsName(host) && Uri.CheckHostName(host) != UriHostNameType.Unknown)
         )
         {

@@ -2,6 +2,7 @@ using Akka.Actor;
 using Akka.Cluster;
 using TiKvActors.Actors.Nodes;
 using TiKvActors.Protocol;
+using TiKvActors.Protocol.Common;
 using TiKvActors.Protocol.Pdpb;
 
 namespace TiKvActors.Hosting.Nodes;
@@ -27,8 +28,9 @@ internal sealed record NodeReadiness(bool StorageOpen, bool MemberUp, bool PdKno
     public string Obstacle { get; init; } = "";
 
     /// <summary>
-    /// What the node's replicas have yet to catch up with since it started; empty if there is nothing. Checked only if
-    /// nothing else is missing. The node serves clients meanwhile, but the cluster can't spare another node yet.
+    /// What the node's replicas have yet to catch up with since it started, or which regions still lack a voter; empty
+    /// if there is nothing. Checked only if nothing else is missing.
+    /// The node serves clients meanwhile, but the cluster can't spare another node yet.
     /// </summary>
     public string CatchingUp { get; init; } = "";
 
@@ -56,8 +58,8 @@ internal sealed record NodeReadiness(bool StorageOpen, bool MemberUp, bool PdKno
                         {
                             true => null,
                             false when Obstacle.Length > 0 => $"not a member of the cluster: {Obstacle}",
-                            false => "not a member of the cluster yet (a new cluster needs all PD nodes, "
-                                + "with the same tikv.meta.members; later, a majority is enough)",
+                            false => "not a member of the cluster yet (a new cluster needs all PD nodes; "
+                                + "later, a majority is enough)",
                         },
                         PdKnown ? null : "PD does not answer",
                         PdKnown && !Accepted && Refusals.Count == 0
@@ -96,18 +98,38 @@ internal sealed record NodeReadiness(bool StorageOpen, bool MemberUp, bool PdKno
         };
         if (!now.IsReady)
             return now;
-        now = now with { CatchingUp = await tikv.CatchingUpAsync().ConfigureAwait(false) };
-        var status = await AskPdAsync<GetStoreStatusResponse>(system, new GetStoreStatusRequest(), pd!.Header.ClusterId)
+        var catchingUp = await tikv.CatchingUpAsync().ConfigureAwait(false);
+        var asksForRestoration = tikv.Settings.StoreEnabled && !host.IsRestored;
+        var request = new GetStoreStatusRequest { StartingNode = asksForRestoration ? tikv.Address : "" };
+        var status = await AskPdAsync<GetStoreStatusResponse>(system, request, pd!.Header.ClusterId)
             .ConfigureAwait(false);
+        if (status is null && asksForRestoration)
+            return now with { PdKnown = false };
+        var restoration = status?.Restoration ?? new Restoration();
+        host.IsRestored |= restoration is { Pending: 0, Stuck: 0 };
         return now with
         {
+            CatchingUp =
+                restoration.Pending > 0
+                    ? $"PD is still adding the missing replicas of {Words.Count(restoration.Pending, "region")}"
+                    : catchingUp,
             Warnings =
             [
+                .. DescribeStuck(restoration),
                 .. status?.Replication?.Warnings ?? [],
                 .. tikv.Membership.Warnings,
                 .. NodeOutages.Warnings(tikv),
             ],
         };
+    }
+
+    private static IEnumerable<string> DescribeStuck(Restoration restoration)
+    {
+        if (restoration.Stuck == 0)
+            yield break;
+        var more = restoration.Stuck > restoration.Obstacles.Count ? "; ..." : "";
+        yield return $"PD cannot add the missing replicas of {Words.Count(restoration.Stuck, "region")}, "
+            + $"so stop no other node ({string.Join("; ", restoration.Obstacles)}{more})";
     }
 
     /// <returns>Null if PD does not respond, or returns an error.</returns>

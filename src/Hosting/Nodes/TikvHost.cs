@@ -15,6 +15,7 @@ using TiKvActors.Hosting.Grpc.Guards;
 using TiKvActors.Hosting.Grpc.Web;
 using TiKvActors.Hosting.Sessions;
 using TiKvActors.Hosting.Watches;
+using TiKvActors.Regions.Membership;
 using TiKvActors.Storage;
 
 namespace TiKvActors.Hosting.Nodes;
@@ -31,19 +32,25 @@ internal sealed class TikvHost : IAsyncDisposable
     private const string HostPath = "akka.remote.dot-netty.tcp.hostname";
     private const string CertificatePath = "akka.remote.dot-netty.tcp.ssl.certificate.path";
 
+    /// <summary>How long a restart for another role waits until the cluster can spare the node.</summary>
+    private static readonly TimeSpan _roleChangeWait = TimeSpan.FromSeconds(30);
+
     private readonly NodePlan _plan;
     private readonly Func<Task>? _restarted;
-    private readonly bool _ownsSystem;
+
+    /// <summary>Null if the actor system belongs to an application, so that it can't be restarted.</summary>
+    private readonly PdRole? _role;
+
     private readonly CancellationTokenSource _stop = new();
     private volatile ActorSystem _system;
     private volatile GrpcNode? _clients;
     private bool _handsOver = true;
 
-    private TikvHost(ActorSystem system, NodePlan plan, bool ownsSystem, Func<Task>? restarted)
+    private TikvHost(ActorSystem system, NodePlan plan, PdRole? role, Func<Task>? restarted)
     {
         _system = system;
         _plan = plan;
-        _ownsSystem = ownsSystem;
+        _role = role;
         _restarted = restarted;
         var directory = plan.Config.GetString("tikv.data-directory", "");
         Access = new NodeAccess(
@@ -60,22 +67,28 @@ internal sealed class TikvHost : IAsyncDisposable
     /// <summary>The certificates of the node's ports; null if they have no TLS.</summary>
     public TlsSettings? Tls => _plan.Grpc.Common.Tls;
 
+    /// <summary>
+    /// Whether the regions that the node had to wait for after its start have their voters. Later changes, such as a
+    /// higher number of replicas, don't make a running node unready.
+    /// </summary>
+    public bool IsRestored { get; set; }
+
     /// <summary>The current actor system. A restart replaces it.</summary>
     public ActorSystem System => _system;
 
     /// <summary>
     /// Completes when the node has stopped for good. It completes without an exception after <see cref="StopAsync"/>,
     /// and if the actor system has shut down by itself, for example because an administrator made the node leave the
-    /// cluster.
+    /// cluster, or has removed its store as planned.
     /// </summary>
     /// <exception cref="StorageException">
-    /// The store's files are damaged, the store was removed from its cluster, the directory belongs to another cluster,
+    /// The store's files are damaged, its cluster has given the store up, the directory belongs to another cluster,
     /// the program is too old or too new for the cluster, or the process must be restarted
     /// (<see cref="TikvExtension.Broken"/>). The node stays stopped.
     /// </exception>
     public Task Ended { get; private set; } = Task.CompletedTask;
 
-    /// <summary>Raised with the reason before the actor system is restarted. Handlers may run on any thread.</summary>
+    /// <summary>Raised before a failure restarts the actor system. Handlers may run on any thread.</summary>
     public event Action<RestartReason>? Restarting;
 
     /// <summary>
@@ -106,7 +119,8 @@ internal sealed class TikvHost : IAsyncDisposable
         OpenAsync(async () =>
         {
             var plan = NodePlan.Of(await NodeNames.WithAddressFamilyAsync(config).ConfigureAwait(false), setups ?? []);
-            return new TikvHost(CreateSystem(plan), plan, ownsSystem: true, restarted);
+            var role = new PdRole(plan.Config);
+            return new TikvHost(CreateSystem(role.ApplyTo(plan)), plan, role, restarted);
         });
 
     /// <summary>
@@ -115,7 +129,7 @@ internal sealed class TikvHost : IAsyncDisposable
     /// <see cref="InvalidOperationException"/>.
     /// </summary>
     public static Task<TikvHost> StartInAsync(ActorSystem system, NodePlan plan) =>
-        OpenAsync(() => Task.FromResult(new TikvHost(system, plan, ownsSystem: false, restarted: null)));
+        OpenAsync(() => Task.FromResult(new TikvHost(system, plan, role: null, restarted: null)));
 
     /// <summary>
     /// Stops the node gracefully: first transfers its leaderships to other nodes, then leaves the cluster.
@@ -150,7 +164,7 @@ internal sealed class TikvHost : IAsyncDisposable
         }
         catch (Exception e)
         {
-            if (host is { _ownsSystem: true })
+            if (host is { _role: not null })
                 await host._system.Terminate().ConfigureAwait(false);
             if (e is ArgumentException or FormatException)
                 throw new ConfigurationException(e.Message, e);
@@ -184,8 +198,7 @@ internal sealed class TikvHost : IAsyncDisposable
         ConnectSessions();
     }
 
-    /// <summary>Creates an actor system with a node's address and certificates, but starts no node in it.</summary>
-    public static ActorSystem CreateSystem(NodePlan plan) =>
+    private static ActorSystem CreateSystem(NodePlan plan) =>
         JsonLogger.CreateSystem(plan.Config, config => Create(plan, config));
 
     private static ActorSystem Create(NodePlan plan, Config config)
@@ -283,23 +296,34 @@ internal sealed class TikvHost : IAsyncDisposable
     {
         while (await EndOfSystemAsync(_system).ConfigureAwait(false) is { } reason)
         {
-            if (!_ownsSystem)
+            if (_role is null)
                 throw new InvalidOperationException(
                     $"this actor system cannot be a member of the cluster any more: {reason.Why}. "
                         + "Start the application again to rejoin"
                 );
-            Restarting?.Invoke(reason);
+            if (PdRole.IsChangedBy(reason))
+                await WaitUntilSparedAsync().ConfigureAwait(false);
+            else
+                Restarting?.Invoke(reason);
+            _role.NoteRestart(reason);
             // The next system could not listen without its name. Until the name resolves, this one serves what it can.
             await WaitForNamesAsync().ConfigureAwait(false);
             await _system.Terminate().ConfigureAwait(false);
             if (_stop.IsCancellationRequested)
                 return;
-            _system = CreateSystem(_plan);
+            _system = CreateSystem(_role.ApplyTo(_plan));
             StartNode();
             StartAccessKeeper();
             if (_restarted is not null)
                 await _restarted().ConfigureAwait(false);
         }
+    }
+
+    private async Task WaitUntilSparedAsync()
+    {
+        using var limit = CancellationTokenSource.CreateLinkedTokenSource(_stop.Token);
+        limit.CancelAfter(_roleChangeWait);
+        await SafeStop.WaitAsync(this, report: _ => { }, limit.Token).ConfigureAwait(false);
     }
 
     private async Task WaitForNamesAsync()
@@ -337,6 +361,8 @@ internal sealed class TikvHost : IAsyncDisposable
         await system.Terminate().ConfigureAwait(false);
         if (first is Task<string> verdict)
             throw new StorageException(await verdict.ConfigureAwait(false));
+        if (first == tikv.Removed && await tikv.Removed.ConfigureAwait(false) is { IsPlanned: false } removal)
+            throw new StorageException(removal.Reason);
         // A supervisor restarts a node only if it has failed.
         return first != stop && CoordinatedShutdown.Get(system).ShutdownReason is { ExitCode: not 0 } reason
             ? throw new IOException($"Akka has terminated the actor system ({reason.GetType().Name}). The log says why")

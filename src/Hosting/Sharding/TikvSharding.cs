@@ -29,16 +29,11 @@ public sealed class TikvSharding : IExtension
         _system = system;
         _settings = TikvSettings.ReadSharding(system.Settings.Config);
         _cluster = Cluster.Get(system);
-        if (TikvSettings.ReadMeta(system.Settings.Config).Members.Count == 0)
-            throw new ArgumentException(
-                "tikv.meta.members is empty: sharding needs a meta group, which stores the places of the shards"
-            );
         system.SystemActorOf(ShardMoveReceiver.Props(Accept), NodePaths.ShardMovesName);
     }
 
     /// <summary>Returns the extension of a node's actor system.</summary>
     /// <exception cref="ConfigurationException">The actor system doesn't use Akka.Cluster.</exception>
-    /// <exception cref="ArgumentException">There is no meta group.</exception>
     public static TikvSharding Get(ActorSystem system) => system.WithExtension<TikvSharding, Provider>();
 
     /// <summary>

@@ -119,7 +119,7 @@ internal sealed class RegionInspector(
     /// <param name="last">
     /// The last region of the previous slice. If another one has merged into it since, it comes again.
     /// </param>
-    private void VisitInSlices(
+    public void VisitInSlices(
         PdCall call,
         ByteString startKey,
         ByteString endKey,

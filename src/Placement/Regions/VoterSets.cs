@@ -1,5 +1,6 @@
 using TiKvActors.Placement.Tables;
 using TiKvActors.Protocol;
+using TiKvActors.Protocol.Metapb;
 
 namespace TiKvActors.Placement.Regions;
 
@@ -12,13 +13,29 @@ internal sealed class VoterSets
     );
 
     private readonly Dictionary<ulong[], VoterSet> _sets = new(_sameStores);
+    private readonly List<VoterSet> _joint = [];
 
-    public IEnumerable<VoterSet> All => _sets.Values;
+    public IEnumerable<VoterSet> All => _sets.Values.Concat(_joint);
 
     public void Add(RegionInfo info)
     {
         var stores = info.Voters.ToArray();
         Array.Sort(stores);
+        var peers = info.Region.Peers;
+        if (peers.Any(p => p.Role is PeerRole.IncomingVoter or PeerRole.DemotingVoter))
+        {
+            var old = peers.Where(p => p.Role is PeerRole.Voter or PeerRole.DemotingVoter).Select(p => p.StoreId);
+            _joint.Add(
+                new VoterSet
+                {
+                    StoreIds = { stores },
+                    OldStoreIds = { old },
+                    Regions = 1,
+                }
+            );
+            return;
+        }
+
         if (!_sets.TryGetValue(stores, out var set))
             _sets[stores] = set = new VoterSet { StoreIds = { stores } };
         set.Regions++;

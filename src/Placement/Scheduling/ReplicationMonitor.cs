@@ -72,8 +72,8 @@ internal sealed class ReplicationMonitor(
         if (up > 1 && members.Count <= 1)
         {
             yield return $"PD's state is stored on a single node, {members.OwnAddress}: "
-                + "if that node is lost, the cluster is lost. Store it on other nodes, too: "
-                + "tkv ctl member add ID HOST:PORT (docs/operating/nodes.md)";
+                + "if that node is lost, the cluster is lost. "
+                + "Add two nodes with the role pd (docs/operating/nodes.md)";
         }
     }
 

@@ -66,10 +66,16 @@ public sealed class ReplicaCount(ClusterInfo cluster, StoreTable stores, uint co
     {
         if (Current == Wanted)
             return;
-        var up = stores.All.Count(s => stores.IsUp(s.Id, now));
-        var reachable = up >= Wanted ? (int)Wanted : up - (1 - up % 2);
+        var reachable = ReachableAt(now);
         if (reachable > Current)
             events.Add(new ReplicasChanged { Replicas = (uint)reachable, IsAutomatic = true });
+    }
+
+    /// <summary>Returns the number to which the stores that are up let the cluster grow.</summary>
+    internal int ReachableAt(TimeSpan now)
+    {
+        var up = stores.All.Count(s => stores.IsUp(s.Id, now));
+        return up >= Wanted ? (int)Wanted : up - (1 - up % 2);
     }
 
     /// <summary>Returns to the configured number.</summary>

@@ -13,7 +13,8 @@ internal sealed class StoreInspector(
     ClusterViews views,
     StoreRemoval removal,
     ReplicationMonitor replication,
-    ReplicaReplacement replacement
+    ReplicaReplacement replacement,
+    RestorationCheck restoration
 )
 {
     public void GetStatus(GetStoreStatusRequest request, PdCall<GetStoreStatusResponse> call)
@@ -22,6 +23,8 @@ internal sealed class StoreInspector(
         call.Response.Replication = replication.StatusAt(now);
         call.Response.Replication.Warnings.AddRange(replacement.Warnings(now));
         var view = views.Exact(now);
+        if (request.StartingNode.Length > 0)
+            call.Response.Restoration = restoration.Run(request.StartingNode, call);
         foreach (var store in view.Stores.All.Where(s => request.StoreId == 0 || s.Id == request.StoreId))
         {
             var load = view.Regions.On(store.Id);

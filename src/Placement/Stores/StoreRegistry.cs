@@ -74,7 +74,7 @@ internal sealed class StoreRegistry(
             FailRemoved(call, known);
         else if (
             IsOnlyProcess(store, known, request.Incarnation, call)
-            && IsAddressFree(store, known, request.ReplacesLostStore, call)
+            && IsAddressFree(store, known, call)
             && _keyspaceIds.Admit(request, call)
         )
             Register(store, known, call);
@@ -90,6 +90,9 @@ internal sealed class StoreRegistry(
         else if (StoreTable.IsGone(store))
         {
             FailRemoved(call, store);
+            // Tells the store that its removal has gone as planned.
+            if (!store.PhysicallyDestroyed)
+                call.Response.State = NodeState.Removed;
         }
         else if (request.Address.Length > 0 && request.Address != store.Address)
         {
@@ -156,18 +159,17 @@ internal sealed class StoreRegistry(
     }
 
     /// <summary>Returns whether no other store has the store's address. Otherwise fails the call.</summary>
-    private bool IsAddressFree(Store store, Store? known, bool replacesLost, PdCall call)
+    private bool IsAddressFree(Store store, Store? known, PdCall call)
     {
         var other = stores.All.FirstOrDefault(s =>
             s.Id != store.Id && s.Address == store.Address && !StoreTable.IsGone(s) && !_moving.Contains(s.Id)
         );
         if (other is null)
             return true;
-        var remedy =
-            known is null && replacesLost
-                ? removal.TryRemoveLost(other, call)
-                : "if the node's data directory was emptied or replaced, remove the old store: "
-                    + $"tkv ctl store remove {other.Id} --force";
+        var remedy = known is null
+            ? removal.TryRemoveLost(other, call)
+            : "start this node at another address, or remove the other store if it is destroyed: "
+                + $"tkv ctl store remove {other.Id} --force";
         if (remedy is null)
             return true;
         if (known is not null && known.Address != store.Address)

@@ -59,7 +59,7 @@ internal sealed class StoreRemoval(
     public string? TryRemoveLost(Store store, PdCall call)
     {
         if (stores.IsAlive(store.Id, call.Now))
-            return "PD waits until it is disconnected, and then replaces it";
+            return $"PD replaces it once it has been silent for {stores.DisconnectTime.TotalSeconds:0} s";
         if (WhyCannotRemove(store, isDestroyed: true, call.Now) is { } why)
             return why;
         Begin(store, isDestroyed: true, call);

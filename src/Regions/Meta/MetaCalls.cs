@@ -61,7 +61,7 @@ public sealed class MetaCalls<TCaller>
     private ulong _lastAttempt;
     private int _target;
 
-    /// <param name="members">Not empty.</param>
+    /// <param name="members">Empty if they are not known yet. Calls wait for them.</param>
     /// <param name="nearest">The index of the member that is asked first.</param>
     public MetaCalls(IReadOnlyList<MetaMember> members, int nearest, MetaCallSettings settings)
     {
@@ -74,7 +74,7 @@ public sealed class MetaCalls<TCaller>
     /// <param name="members">Not empty.</param>
     public void SetMembers(IReadOnlyList<MetaMember> members)
     {
-        var target = _members[_target].Id;
+        var target = _members.ElementAtOrDefault(_target)?.Id ?? 0;
         _members = members;
         _target = Math.Max(0, IndexOf(target));
     }
@@ -230,6 +230,13 @@ public sealed class MetaCalls<TCaller>
 
     private void Try(string key, Call call, TimeSpan now)
     {
+        if (_members.Count == 0)
+        {
+            call.LastError = "this node has not found its cluster yet";
+            call.Next = now + _settings.RetryBackoff;
+            return;
+        }
+
         for (var i = 0; i < _members.Count && IsLost(_members[_target], now); i++)
             _target = (_target + 1) % _members.Count;
         var left = call.Deadline - now;

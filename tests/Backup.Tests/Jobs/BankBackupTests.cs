@@ -127,7 +127,7 @@ public sealed class BankBackupTests(ITestOutputHelper print) : BackupTestBase
     private async Task<List<(string Key, string Value)>> RestoreAsync()
     {
         await using var cluster = new ServerCluster(1, print);
-        await cluster.Launch(0, seeds: "").ReadyAsync();
+        await cluster.Launch(0, join: "").ReadyAsync();
         await using var client = await TikvClient.ConnectAsync(cluster.Endpoints);
         await client.Backups.RestoreAsync(Location, new() { Kinds = KeyKinds.Raw });
         await KillAsync($"restore \"{Location}\" --only txn", cluster, async () =>
@@ -139,7 +139,7 @@ public sealed class BankBackupTests(ITestOutputHelper print) : BackupTestBase
         var restart = Between(async () =>
         {
             await cluster[0].KillAsync();
-            await cluster.Launch(0, seeds: "").ReadyAsync();
+            await cluster.Launch(0, join: "").ReadyAsync();
             await Assert.ThrowsAsync<ServerErrorException>(() => ScanTransactionalAsync(client));
             restarts++;
         });

@@ -16,7 +16,7 @@ namespace TiKvActors.Faults.Disasters;
 public sealed class DisasterTests(ITestOutputHelper print) : IDisposable
 {
     /// <summary>PD accepts that a store is destroyed after 3 s of silence, instead of 20 s.</summary>
-    private const string Impatient =
+    internal const string Impatient =
         "--set tikv.pd.store-disconnect-time=3s --set tikv.store.pd-heartbeat-interval=500ms";
 
     private readonly TemporaryDirectory _root = new();
@@ -41,10 +41,7 @@ public sealed class DisasterTests(ITestOutputHelper print) : IDisposable
         await cluster.Launch(0).ReadyAsync();
         Assert.Equal("acknowledged", await cluster.RunAsync("raw", "get", "key"));
         await SucceedsAsync(cluster, "ctl", "store", "remove", $"{stores[2]}", "--force");
-        await cluster.LaunchMemberAsync(
-            3,
-            $"1@{cluster.AddressOf(0)},2@{cluster.AddressOf(1)},4@{cluster.AddressOf(3)}"
-        );
+        await cluster.StartAsync(3);
         await cluster.RunAsync("ctl", "member", "replace", "3", "4", cluster.AddressOf(3));
         await HasReplicasAsync(cluster, 3, stores[2]);
     }
@@ -128,12 +125,7 @@ public sealed class DisasterTests(ITestOutputHelper print) : IDisposable
         );
         await AssertIntactAsync(cluster.Endpoints, before);
 
-        foreach (var node in new[] { 3, 4 })
-        {
-            await cluster.LaunchMemberAsync(node, $"3@{cluster.AddressOf(2)},{node + 1}@{cluster.AddressOf(node)}");
-            await cluster.RunAsync("ctl", "member", "add", $"{node + 1}", cluster.AddressOf(node));
-        }
-
+        await cluster.StartAsync(3, 4);
         await HasReplicasAsync(cluster, 3, stores[0], stores[1]);
         await cluster[2].KillAsync();
         await AssertIntactAsync($"{cluster.PdOf(3)},{cluster.PdOf(4)}", before);
@@ -212,7 +204,7 @@ public sealed class DisasterTests(ITestOutputHelper print) : IDisposable
         foreach (var file in new[] { "meta", "members" })
             File.Delete(Path.Combine(DirectoryOf(1), file));
         await Task.WhenAll(
-            cluster.Launch(1, "--role store", $"3@{cluster.AddressOf(2)}").ReadyAsync(),
+            cluster.Launch(1, "--role store", cluster.AddressOf(2)).ReadyAsync(),
             cluster[2].ReadyAsync()
         );
         await AssertIntactAsync(cluster.PdOf(2), before);
@@ -230,29 +222,20 @@ public sealed class DisasterTests(ITestOutputHelper print) : IDisposable
         await Task.WhenAll(
             Enumerable.Range(0, 4).Select(n => cluster.Launch(n, n == 0 ? "--role pd" : "--role store").ReadyAsync())
         );
-        // After a change of members, the stores keep a table of the old group in their directories.
+        // After a change of members, the table in the stores' directories has a revision.
         await cluster.RunAsync("ctl", "member", "add", "9", "127.0.0.1:1", "--no-wait");
         var stores = await StoreIdsAsync(cluster, 4);
         var before = await FillAsync(cluster.Endpoints);
         await Task.WhenAll(cluster[0].KillAsync(), cluster[3].KillAsync());
         await Task.WhenAll(cluster[1].KillAsync(), cluster[2].KillAsync());
 
-        string[] reset = ["ctl", "unsafe", "reset-pd", "--data", DirectoryOf(1), "--yes"];
-        var (exitCode, _, error) = await cluster.TryAsync(reset);
-        Assert.True(
-            exitCode == 2 && error.Contains("give its former seeds with --seed", StringComparison.Ordinal),
-            error
-        );
-        var seed = $"101@{cluster.AddressOf(1)}";
+        var survivor = cluster.AddressOf(1);
         Assert.Equal(
-            $"member {seed} is now the only member of PD",
-            await cluster.RunAsync([.. reset, "--seed", cluster.AddressOf(0)])
+            $"member 101@{survivor} is now the only member of PD",
+            await cluster.RunAsync("ctl", "unsafe", "reset-pd", "--data", DirectoryOf(1), "--yes")
         );
 
-        await Task.WhenAll(
-            cluster.Launch(1, seeds: seed).ReadyAsync(),
-            cluster.Launch(2, "--role store", seed).ReadyAsync()
-        );
+        await Task.WhenAll(cluster.StartAsync(1), cluster.Launch(2, "--role store", survivor).ReadyAsync());
         await AssertIntactAsync(cluster.PdOf(1), before);
         await using (var tikv = await TikvClient.ConnectAsync(cluster.PdOf(1)))
         {

@@ -146,15 +146,7 @@ public class ReplicaRepairTests(ITestOutputHelper print)
 
         Assert.Equal(0, await cluster[2].TerminateAsync());
         Directory.Delete(directory, recursive: true);
-        await Eventually.TrueAsync(
-            () => SucceedsAsync("ctl", "store", "remove", $"{store}", "--force"),
-            "PD removes the store"
-        );
-        var member = (await tikv.Admin.Members.ListAsync()).Single(m => m.Address == cluster.AddressOf(2)).Id;
-        var seeds = (await tikv.Admin.Members.ListAsync()).Select(m => $"{(m.Id == member ? 4 : m.Id)}@{m.Address}");
-        var replacement = await cluster.LaunchMemberAsync(2, string.Join(',', seeds));
-        await cluster.RunAsync("ctl", "member", "replace", $"{member}", "4", cluster.AddressOf(2));
-        await replacement.ReadyAsync();
+        await cluster.StartAsync(2);
         await Eventually.TrueAsync(() => SucceedsAsync("ctl", "region", "check"), "the new store has its replicas");
         await cluster.RunAsync("ctl", "region", "verify");
         Assert.Empty((await tikv.Admin.Stores.GetReplicationAsync()).Warnings);

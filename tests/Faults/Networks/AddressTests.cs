@@ -54,9 +54,9 @@ public sealed class AddressTests : IDisposable
     public async Task Nodes_wait_for_their_names_and_use_names_with_only_IPv6_addresses()
     {
         await WriteHostsAsync("::1 store.tkv.test");
-        var seed = $"--seed {Name}:{Port(2551, 0)}";
-        await using var store = WithHosts($"{Server(1)} --role store --host store.tkv.test {seed}");
-        await using var pd = WithHosts($"{Server(0)} --host {Name} --set tikv.management.host={Name} {seed}");
+        var join = $"--join {Name}:{Port(2551, 0)},store.tkv.test:{Port(2551, 1)}";
+        await using var store = WithHosts($"{Server(1)} --role store --host store.tkv.test {join}");
+        await using var pd = WithHosts($"{Server(0)} --host {Name} --set tikv.management.host={Name} {join}");
         await pd.PrintsAsync($"waiting: this node's name {Name} does not resolve yet");
         await WriteHostsAsync($"::1 store.tkv.test\n2001:db8::7 {Name}");
         await pd.PrintsAsync("resolves to 2001:db8::7, which is not an address of this machine");

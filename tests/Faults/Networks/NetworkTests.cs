@@ -259,7 +259,7 @@ public class NetworkTests(ITestOutputHelper print)
             Roles = [TikvRoles.Client],
             Host = network.AddressOf(0),
             Port = 2551,
-            Members = [.. Enumerable.Range(0, 3).Select(n => $"{n + 1}@{cluster.AddressOf(n)}")],
+            Join = [.. Enumerable.Range(0, 3).Select(n => cluster.AddressOf(n))],
             Config = ConfigurationFactory.ParseString("akka.loglevel = ERROR, tikv.allow-plaintext = on"),
         };
         await using var client = await TikvHost.StartAsync(options.ToConfig());

@@ -198,7 +198,7 @@ public sealed class UpgradeTests(ITestOutputHelper print) : IAsyncLifetime
             {
                 node.Roles = [TikvRoles.Client];
                 node.Port = 0;
-                node.Members = [$"1@{_cluster.AddressOf(0)}"];
+                node.Join = [_cluster.AddressOf(0)];
             })
         );
         await host.StartAsync();

@@ -1292,7 +1292,7 @@ public class CommandLineTests(SharedPlayground cluster)
         );
         Assert.Equal(2, exitCode);
         Assert.Contains(
-            "--seed 127.1:2551 is this node, which calls itself 127.0.0.1:2551: start it with --host 127.1",
+            "--join 127.1:2551 is this node, which calls itself 127.0.0.1:2551: start it with --host 127.1",
             error,
             StringComparison.Ordinal
         );

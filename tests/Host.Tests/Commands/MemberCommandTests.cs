@@ -25,14 +25,13 @@ public sealed class MemberCommandTests
                 DataDirectory = directory.File("node"),
                 Port = 2551 + _portOffset,
                 ClientPortOffset = _portOffset,
-                Members = [$"1@{Address}"],
             }.ToConfig()
         );
         await host.Clients!.Serving;
 
         var (exitCode, output, _) = await RunAsync("list");
         Assert.Equal(0, exitCode);
-        Assert.Matches($@"1 +{Address} +voter, leader +yes +0 +yes", output);
+        Assert.Matches($@"1 +{Address} +voter, leader +yes +0", output);
 
         Assert.Equal(0, (await RunAsync("add", "4", "127.0.0.1:1", "--no-wait")).ExitCode);
         Assert.Contains("not in the group yet", (await RunAsync("list")).Output, StringComparison.Ordinal);
@@ -41,11 +40,14 @@ public sealed class MemberCommandTests
         Assert.Equal([1, 4], lines.Select(l => l.GetProperty("id").GetInt32()));
         Assert.Equal(["voter", "waiting"], lines.Select(l => l.GetProperty("role").GetString()));
         Assert.Equal([true, false], lines.Select(l => l.GetProperty("leader").GetBoolean()));
-        Assert.Equal([true, false], lines.Select(l => l.GetProperty("listed").GetBoolean()));
 
         var slow = await RunAsync("add", "4", "127.0.0.1:1", "--timeout", "3");
         Assert.Equal(1, slow.ExitCode);
-        Assert.Contains("no node at 127.0.0.1:1 has connected as member 4 yet", slow.Error, StringComparison.Ordinal);
+        Assert.Contains(
+            "no node with the role pd has connected from 127.0.0.1:1 yet",
+            slow.Error,
+            StringComparison.Ordinal
+        );
         Assert.Contains("the group continues it in the background", slow.Error, StringComparison.Ordinal);
 
         var removed = await RunAsync("remove", "4");

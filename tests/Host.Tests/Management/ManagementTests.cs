@@ -63,7 +63,7 @@ public class ManagementTests
                 {
                     Roles = [TikvRoles.Client],
                     Port = 0,
-                    Members = [$"1@127.0.0.1:{port}"],
+                    Join = [$"127.0.0.1:{port}"],
                 }
             )
         )
@@ -137,7 +137,7 @@ public class ManagementTests
             await alone.StopAsync();
         }
 
-        using var stray = Application(options with { Members = [$"1@127.0.0.1:{port}"] });
+        using var stray = Application(options with { Join = [$"127.0.0.1:{port}"] });
         await stray.StartAsync();
         var service = stray.Services.GetRequiredService<TikvService>();
         var ready = service.ReadyAsync();
@@ -159,7 +159,7 @@ public class ManagementTests
         await cluster.StartAsync();
         var refusal = await Assert.ThrowsAsync<StorageException>(() => ready.WaitAsync(TimeSpan.FromSeconds(60)));
         Assert.Contains(
-            $"127.0.0.1:{port}, which is listed in --seed (tikv.meta.members), belongs to",
+            $"127.0.0.1:{port}, which is listed in --join (Join), belongs to",
             refusal.Message,
             StringComparison.Ordinal
         );

@@ -99,15 +99,15 @@ public class ServerTests(ITestOutputHelper print)
 
     [Fact]
     [Trait("Tier", "Full")]
-    public async Task Servers_form_a_cluster_with_seeds_in_any_order_and_under_any_name_of_the_machine()
+    public async Task Servers_form_a_cluster_with_lists_in_any_order_and_under_any_name_of_the_machine()
     {
         await using var cluster = new ServerCluster(3, print);
-        string Seeds(params int[] nodes) => string.Join(',', nodes.Select(cluster.AddressOf));
+        string List(params int[] nodes) => string.Join(',', nodes.Select(cluster.AddressOf));
         await Task.WhenAll(
-            cluster.Launch(0, seeds: Seeds(0, 1, 2)).ReadyAsync(),
-            cluster.Launch(1, seeds: Seeds(2, 0, 1)).ReadyAsync(),
+            cluster.Launch(0, join: List(0, 1, 2)).ReadyAsync(),
+            cluster.Launch(1, join: List(2, 0, 1)).ReadyAsync(),
             cluster
-                .Launch(2, seeds: Seeds(1, 2, 0).Replace("127.0.0.1", "localhost", StringComparison.Ordinal))
+                .Launch(2, join: List(1, 2, 0).Replace("127.0.0.1", "localhost", StringComparison.Ordinal))
                 .ReadyAsync()
         );
         await cluster.AreMembersAsync(0, 1, 2);
@@ -118,7 +118,7 @@ public class ServerTests(ITestOutputHelper print)
             cluster.AddressOf(2).Replace("127.0.0.1", "localhost", StringComparison.Ordinal)
         );
         Assert.Equal(0, await cluster[2].ExitAsync());
-        await cluster.Launch(2, seeds: Seeds(2, 1, 0)).ReadyAsync();
+        await cluster.Launch(2, join: List(2, 1, 0)).ReadyAsync();
         await cluster.AreMembersAsync(0, 1, 2);
     }
 
@@ -198,11 +198,11 @@ public class ServerTests(ITestOutputHelper print)
 
     /// <summary>
     /// While the first node runs, the second one fails because the port is in use. After the first one was killed, the
-    /// second one reports which store has its address, and how to remove that store.
+    /// second one reports which store has its address, and that it will replace that store.
     /// </summary>
     [Fact]
     [Trait("Tier", "Full")]
-    public async Task Second_node_with_the_same_address_is_refused()
+    public async Task Second_node_with_the_same_address_waits_until_the_first_is_gone()
     {
         using var root = new TemporaryDirectory();
         await using var cluster = new ServerCluster(3, print) { Members = 1, Root = root.Path };
@@ -242,7 +242,7 @@ public class ServerTests(ITestOutputHelper print)
                     .Any(line =>
                         line.Contains("TKA105", StringComparison.Ordinal)
                         && line.Contains(address, StringComparison.Ordinal)
-                        && line.Contains($"tkv ctl store remove {first} --force", StringComparison.Ordinal)
+                        && line.Contains("PD replaces it once", StringComparison.Ordinal)
                     ),
             () => $"the second is told who has its address, and the remedy:\n{second.Output}"
         );
@@ -254,12 +254,13 @@ public class ServerTests(ITestOutputHelper print)
     public async Task Cluster_begun_with_one_server_warns_and_adds_the_missing_replicas_when_stores_join()
     {
         await using var cluster = new ServerCluster(3, print) { Members = 1 };
-        await cluster.StartAsync(0);
+        await cluster.Launch(0, join: "").ReadyAsync();
         await cluster.RunAsync("ctl", "region", "split", "h", "q");
         await cluster.RunAsync("raw", "put", "key", "value");
         var (_, _, silence) = await cluster.TryAsync("ctl", "store", "list");
         Assert.Equal("", silence);
-        await cluster.Launch(1, "--role store").ReadyAsync();
+        Assert.Equal(0, await cluster[0].TerminateAsync());
+        await Task.WhenAll(cluster.StartAsync(0), cluster.Launch(1, "--role store").ReadyAsync());
         const string Warning = "warning: each region has only 1 replica, though there are 2 stores";
         Assert.Contains(Warning, cluster[1].Output, StringComparison.Ordinal);
         Assert.Contains(
@@ -297,7 +298,7 @@ public class ServerTests(ITestOutputHelper print)
     /// </summary>
     [Fact]
     [Trait("Tier", "Full")]
-    public async Task Server_that_lost_its_directory_is_not_ready_and_reports_the_remedy()
+    public async Task Server_that_lost_its_directory_is_not_ready_and_says_what_it_waits_for()
     {
         using var root = new TemporaryDirectory();
         await using var cluster = new ServerCluster(3, print) { Root = root.Path };
@@ -312,9 +313,7 @@ public class ServerTests(ITestOutputHelper print)
                     .Any(line =>
                         line.StartsWith("waiting:", StringComparison.Ordinal)
                         && line.Contains("PD refuses store", StringComparison.Ordinal)
-                        && line.Contains("ctl store remove", StringComparison.Ordinal)
-                        && line.Contains("member 3 of the meta group is refused", StringComparison.Ordinal)
-                        && line.Contains("ctl member replace 3", StringComparison.Ordinal)
+                        && line.Contains("PD replaces it once", StringComparison.Ordinal)
                     ),
             () => $"it waits to be let in:\n{empty.Output}"
         );
@@ -337,8 +336,8 @@ public class ServerTests(ITestOutputHelper print)
         using var root = new TemporaryDirectory();
         await using var cluster = new ServerCluster(4, print) { Root = root.Path };
         await cluster.StartAsync(0, 1, 2);
-        // The first start lacks --seed, so the node founds its own cluster.
-        await cluster.Launch(3, seeds: "").ReadyAsync();
+        // The first start lacks --join, so the node bootstraps its own cluster.
+        await cluster.Launch(3, join: "").ReadyAsync();
         var own = await ClusterIdAsync(3);
         var other = await ClusterIdAsync(0);
         Assert.Equal(0, await cluster[3].TerminateAsync());
@@ -403,7 +402,7 @@ public class ServerTests(ITestOutputHelper print)
 
     [Theory]
     [InlineData("the roles \"client,pd\" are not allowed", "--role", "client,pd")]
-    [InlineData("--seed nowhere: it must be host:port", "--seed", "nowhere")]
+    [InlineData("has \"nowhere\", which is not host:port", "--seed", "nowhere")]
     [InlineData("--set nonsense: it must be of the form key=value", "--set", "nonsense")]
     [InlineData("api-version", "--set", "tikv.pd.api-version=v9")]
     [InlineData(

@@ -1,7 +1,6 @@
 using System.CommandLine;
 using System.Net;
 using TiKvActors.Host.Commands;
-using TiKvActors.Host.Server;
 using Xunit.Abstractions;
 
 namespace TiKvActors.Host.Tests.Server;
@@ -10,26 +9,6 @@ namespace TiKvActors.Host.Tests.Server;
 public sealed class SupervisedServerTests(ITestOutputHelper print)
 {
     [Theory]
-    [InlineData("b", 0, "pd,store")]
-    [InlineData("B", 0, "pd,store")]
-    [InlineData("b", 1, "store")]
-    [InlineData("c", 0, "store")]
-    public void Role_auto_makes_only_the_seeds_PD_nodes(string host, int portOffset, string roles)
-    {
-        using var data = new TemporaryDirectory();
-        var options = new ServerOptions
-        {
-            Roles = "auto",
-            Seeds = ["1@a:2551", "4@b:2551"],
-            Host = host,
-            PortOffset = portOffset,
-            DataDirectory = data.Path,
-        };
-        Assert.Equal(roles, string.Join(',', options.ToNode().Roles));
-    }
-
-    [Theory]
-    [InlineData("--role=auto", "needs --seed")]
     [InlineData("--probes=8559", "must be host:port")]
     [InlineData("--stop-wait=10", "must be a time")]
     [InlineData("--stop-wait=99d", "at most 1d")]

@@ -100,7 +100,7 @@ public sealed class CertificateRenewalTests : IAsyncLifetime
         {
             node.Roles = [TikvRoles.Client];
             node.Port = 0;
-            node.Members = [$"1@{Address}"];
+            node.Join = [Address];
         });
         await second.Client.Raw.PutAsync("key", "value");
         using var thief = await ConnectOutsiderAsync(_root.Certificate("stolen", ["127.0.0.1"]));

@@ -200,7 +200,7 @@ public sealed class EmbeddedNodeTests : IDisposable
             {
                 node.Roles = [TikvRoles.Client];
                 node.Port = 0;
-                node.Members = ["1@127.0.0.1:1"];
+                node.Join = ["127.0.0.1:1"];
                 node.Client.ConnectTimeout = TimeSpan.FromSeconds(1);
             })
         );

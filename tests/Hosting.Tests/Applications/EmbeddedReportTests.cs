@@ -62,7 +62,7 @@ public sealed class EmbeddedReportTests : IDisposable
             {
                 node.Roles = [TikvRoles.Client];
                 node.Port = 0;
-                node.Members = ["1@127.0.0.1:1"];
+                node.Join = ["127.0.0.1:1"];
             })
         );
         await host.StartAsync();

@@ -98,7 +98,7 @@ public sealed class EmbeddedTlsTests : IDisposable
         {
             node.Roles = [TikvRoles.Client];
             node.Port = 0;
-            node.Members = [$"1@127.0.0.1:{port}"];
+            node.Join = [$"127.0.0.1:{port}"];
         });
         await first.StartAsync();
         await second.StartAsync();
@@ -143,7 +143,7 @@ public sealed class EmbeddedTlsTests : IDisposable
                 services.AddTiKvActors(node =>
                 {
                     application.Place(node);
-                    node.Members = [$"1@127.0.0.1:{2551 + _application.PortOffset}"];
+                    node.Join = [$"127.0.0.1:{2551 + _application.PortOffset}", $"127.0.0.1:{2551 + other.PortOffset}"];
                     node.Roles = application == other ? [TikvRoles.Store] : node.Roles;
                     node.Settings = settings;
                     node.Setups.Add(TikvHyperion.Allow(typeof(AddItem), typeof(Added)));

@@ -1,6 +1,8 @@
+using Akka.Actor;
+using Akka.Hosting;
 using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Hosting;
 using TiKvActors.Client;
-using TiKvActors.Hosting.Nodes;
 
 namespace TiKvActors.Hosting.Tests.Applications;
 
@@ -9,30 +11,44 @@ namespace TiKvActors.Hosting.Tests.Applications;
 /// </summary>
 public sealed class JoinTests
 {
-    [Theory]
-    [InlineData("a:New b:New c:New", 3, null)]
-    [InlineData("a:New b:Silent c:Silent", 1, null)]
-    [InlineData("a:New b:New c:Silent", 3, "c did not answer, and a new cluster needs 3 new nodes, not 2")]
-    [InlineData("a:New b:New c:Other", 1, "no cluster answers through c")]
-    [InlineData("A:New a:New", 2, "A has the lowest address")]
-    [InlineData("A:Silent a:New b:New", 2, "A has the lowest address")]
-    [InlineData("b:New c:New", 2, "this node (a) is not among")]
-    [InlineData("a:Silent b:New", 1, "because it has data")]
-    [InlineData("a:New", null, "only if InitialStores is set")]
-    [InlineData("", 1, "no node was discovered")]
-    public void Node_founds_a_cluster_only_with_evidence_that_there_is_none(string seen, int? needed, string? why)
+    [Fact]
+    [Trait("Tier", "Full")]
+    public async Task Applications_that_share_their_actor_systems_start_one_after_the_other_and_form_one_cluster()
     {
-        var contacts = seen.Split(' ', StringSplitOptions.RemoveEmptyEntries)
-            .ToDictionary(contact => contact[..1], contact => Enum.Parse<Contact>(contact[2..]));
+        using TestApplication first = new(),
+            second = new();
+        using var one = Build(first);
+        using var other = Build(second);
 
-        var reason = JoinPlan.WhyNotFound("a", contacts, needed);
+        await one.StartAsync();
+        await other.StartAsync();
 
-        Assert.True(why is null ? reason is null : reason?.Contains(why) == true, reason);
+        var nodes = new[] { one, other }
+            .Select(host => host.Services.GetRequiredService<ActorSystem>().GetTikv())
+            .ToList();
+        await Task.WhenAll(nodes.Select(node => node.ReadyAsync())).WaitAsync(TestApplication.Timeout);
+        await nodes[0].Client.Raw.PutAsync("key", "value");
+        Assert.Equal("value", await nodes[1].Client.Raw.GetStringAsync("key"));
+        await Task.WhenAll(one.StopAsync(), other.StopAsync());
+
+        IHost Build(TestApplication application) =>
+            application.Build(services => services.AddAkka("tikv", akka => akka.WithTikv(
+                        node =>
+                        {
+                            application.Place(node);
+                            node.Join =
+                            [
+                                .. new[] { first, second }.Select(a => $"127.0.0.1:{Ports.Node + a.PortOffset}"),
+                            ];
+                            node.StopWait = TimeSpan.Zero;
+                        },
+                        shareActorSystem: true
+                    )));
     }
 
     [Fact]
     [Trait("Tier", "Full")]
-    public async Task Four_discovered_nodes_found_one_cluster_with_three_PD_nodes()
+    public async Task Four_discovered_nodes_bootstrap_one_cluster_with_three_PD_nodes()
     {
         TestApplication[] applications = [new(), new(), new(), new()];
         var endpoints = string.Join(',', applications.Select(a => $"\"127.0.0.1:{Ports.Node + a.PortOffset}\""));

@@ -72,18 +72,15 @@ public sealed class AccessClusterTests
         await cluster.Playground.TerminateAsync();
         var directory = cluster.FileOf("store-2");
         var offset = cluster.Playground.PortOffset + 1;
-        await using var reset = new TkvProcess(
-            $"ctl unsafe reset-pd --yes --data {directory} --seed {cluster.Playground.ActorAddress}"
-        );
+        await using var reset = new TkvProcess($"ctl unsafe reset-pd --yes --data {directory}");
         Assert.True(await reset.ExitAsync() == 0, reset.Output);
-        var seed = reset.Output.Split(' ', '\n').First(word => word.Contains('@'));
         var tls = string.Join(
             ' ',
             new PlaygroundTls(cluster.FileOf()).Settings.Select(s => $"--set {s.Replace("\"", "\\\"")}")
         );
 
         await using var server = new TkvProcess(
-            $"server --data {directory} --port-offset {offset} --role pd,store --seed {seed} {tls}"
+            $"server --data {directory} --port-offset {offset} --role pd,store {tls}"
         );
         await server.ReadyAsync();
 

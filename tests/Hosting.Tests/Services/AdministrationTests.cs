@@ -116,7 +116,7 @@ public sealed class AdministrationTests(AdministrationTests.Cluster cluster)
                 Roles = [TikvRoles.Client],
                 Port = 0,
                 // The node must not join the shared cluster, whose members another test counts.
-                Members = ["1@127.0.0.1:1"],
+                Join = ["127.0.0.1:1"],
                 Config = ConfigurationFactory.ParseString($"tikv.grpc.pd-port = {port}"),
             }
         );
@@ -164,7 +164,7 @@ public sealed class AdministrationTests(AdministrationTests.Cluster cluster)
                 {
                     Roles = [TikvRoles.Client],
                     Port = 0,
-                    Members = [$"1@127.0.0.1:{Port}"],
+                    Join = [$"127.0.0.1:{Port}"],
                 }
             );
             foreach (var application in new[] { Node, Member })

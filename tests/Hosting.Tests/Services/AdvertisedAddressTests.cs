@@ -42,7 +42,7 @@ public sealed class AdvertisedAddressTests : IAsyncLifetime
             await StartAsync(
                 n,
                 n == 0 ? [TikvRoles.Pd, TikvRoles.Store] : [TikvRoles.Store],
-                members: 1,
+                listed: 0,
                 $$"""
                 tikv.grpc {
                   port = {{_offset + 20160 + n}}, pd-port = {{_offset + 2379 + n}}, status-port = {{_offset
@@ -89,17 +89,17 @@ public sealed class AdvertisedAddressTests : IAsyncLifetime
     public async Task Every_node_reports_the_addresses_of_all_nodes_on_any_ports()
     {
         await Task.WhenAll(
-            StartAsync(0, [TikvRoles.Pd], members: 3, PortSettings(pd: 2381, store: 0, status: 0)),
+            StartAsync(0, [TikvRoles.Pd], listed: 3, PortSettings(pd: 2381, store: 0, status: 0)),
             StartAsync(
                 1,
                 [TikvRoles.Pd, TikvRoles.Store],
-                members: 3,
+                listed: 3,
                 PortSettings(pd: 20161, store: 2379, status: 20182)
             ),
             StartAsync(
                 2,
                 [TikvRoles.Pd, TikvRoles.Store],
-                members: 3,
+                listed: 3,
                 PortSettings(pd: 2380, store: 20180, status: 20160)
             )
         );
@@ -112,7 +112,7 @@ public sealed class AdvertisedAddressTests : IAsyncLifetime
         await StartAsync(
             2,
             [TikvRoles.Pd, TikvRoles.Store],
-            members: 3,
+            listed: 3,
             PortSettings(pd: 20162, store: 20181, status: 20180)
         );
         await TellAsync([2381, 20161, 20162], [2379, 20181]);
@@ -121,7 +121,7 @@ public sealed class AdvertisedAddressTests : IAsyncLifetime
         await StartAsync(
             1,
             [TikvRoles.Pd, TikvRoles.Store],
-            members: 3,
+            listed: 3,
             PortSettings(pd: 20160, store: 2380, status: 20182)
         );
         await TellAsync([2381, 20160, 20162], [2380, 20181]);
@@ -133,9 +133,11 @@ public sealed class AdvertisedAddressTests : IAsyncLifetime
     public async Task Clients_are_served_while_PD_runs_on_a_node_without_gRPC_ports()
     {
         const string NoPorts = "tikv.grpc.enabled = off";
-        await StartAsync(0, [TikvRoles.Pd], members: 1, NoPorts);
-        await StartAsync(1, [TikvRoles.Store], members: 1, PortSettings(pd: 2380, store: 20161, status: 20181));
-        await StartAsync(2, [TikvRoles.Store], members: 1, NoPorts);
+        await Task.WhenAll(
+            StartAsync(0, [TikvRoles.Pd], listed: 2, NoPorts),
+            StartAsync(1, [TikvRoles.Store], listed: 2, PortSettings(pd: 2380, store: 20161, status: 20181))
+        );
+        await StartAsync(2, [TikvRoles.Store], listed: 2, NoPorts);
         await using var client = await TikvClient.ConnectAsync(At(2380));
         await client.Raw.PutAsync(_key, "value"u8.ToArray());
         Assert.Equal("value"u8.ToArray(), await client.Raw.GetAsync(_key));
@@ -162,7 +164,7 @@ public sealed class AdvertisedAddressTests : IAsyncLifetime
     private string PortSettings(int pd, int store, int status) =>
         $"tikv.grpc {{ pd-port = {_offset + pd}, port = {_offset + store}, status-port = {_offset + status} }}";
 
-    private async Task StartAsync(int node, string[] roles, int members, string settings)
+    private async Task StartAsync(int node, string[] roles, int listed, string settings)
     {
         _nodes[node] = await TikvHost.StartAsync(
             new TikvNodeOptions
@@ -170,8 +172,8 @@ public sealed class AdvertisedAddressTests : IAsyncLifetime
                 Roles = roles,
                 DataDirectory = _data.File($"{node}"),
                 Port = _offset + 2551 + node,
-                Members = [.. Enumerable.Range(0, members).Select(n => $"{n + 1}@{At(2551 + n)}")],
-                InitialStores = Math.Max(1, members - 1),
+                Join = [.. Enumerable.Range(0, listed).Select(n => At(2551 + n))],
+                InitialStores = Math.Max(1, listed - 1),
                 Config = ConfigurationFactory.ParseString(settings),
             }.ToConfig()
         );

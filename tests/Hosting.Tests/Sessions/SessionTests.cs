@@ -72,7 +72,7 @@ public sealed class SessionTests(ITestOutputHelper print) : IAsyncLifetime
             {
                 Roles = [TikvRoles.Client],
                 Port = 0,
-                Members = [.. Enumerable.Range(0, 3).Select(n => $"{n + 1}@{_cluster.AddressOf(n)}")],
+                Join = [.. Enumerable.Range(0, 3).Select(n => _cluster.AddressOf(n))],
             }.ToConfig()
         );
         await Eventually.TrueAsync(

@@ -18,7 +18,7 @@ public sealed class DeploymentFileTests
             "image.tag=v9",
             "image.pullSecrets={registry}",
             "replicas=7",
-            "pdMembers={1,2,3,4,5}",
+            "pdNodes=5",
             "tls.allowPlaintext=true",
             "storage.className=fast",
             "env[0].name=AWS_REGION",
@@ -42,7 +42,7 @@ public sealed class DeploymentFileTests
             ("example.com/tkv:v9", "eu"),
             (container.Text("image"), container.Named("env", "AWS_REGION").Text("value"))
         );
-        Assert.EndsWith(",5@tkv-4.tkv.shop.svc.example.org:2551", objects["ConfigMap"].Text("data/seeds"));
+        Assert.EndsWith(",tkv-4.tkv.shop.svc.example.org:2551", container.Text("args/1"));
         Assert.Contains(
             "tikv.allow-plaintext = on",
             objects["StatefulSet"].Text("spec/template/metadata/annotations/chart.conf")
@@ -55,9 +55,9 @@ public sealed class DeploymentFileTests
         (string Values, string Error)[] cases =
         [
             ("replicas=3", "set tls.secretName"),
-            ("tls.secretName=s,replicas=2", "each member needs a pod"),
-            ("tls.secretName=s,pdMembers={1,2,2}", "pdMembers"),
-            ("tls.secretName=s,pdMembers={1}", "three pdMembers"),
+            ("tls.secretName=s,replicas=2", "each PD node needs a pod"),
+            ("tls.secretName=s,pdNodes=0", "pdNodes"),
+            ("tls.secretName=s,pdNodes=1", "pdNodes must be at least 3"),
             ("tls.secretName=s,replica=5", "replica"),
             ("tls.secretName=s,resources.limit.memory=2Gi", "limit"),
             ("tls.secretName=s,env={AWS_REGION}", "env"),

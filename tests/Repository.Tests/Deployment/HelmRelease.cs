@@ -89,7 +89,7 @@ internal sealed partial class HelmRelease(ITestOutputHelper print) : IAsyncDispo
     public Task CreateAsync(int pod, int? freeHost = null) => StartAsync(pod, Template, Engine.TakeHost(freeHost));
 
     /// <summary>
-    /// Stops a pod's container and starts it again. The pod keeps its template, but sees the current ConfigMap.
+    /// Stops a pod's container and starts it again. The pod keeps its template.
     /// </summary>
     public async Task RestartContainerAsync(int pod)
     {
@@ -179,22 +179,14 @@ internal sealed partial class HelmRelease(ITestOutputHelper print) : IAsyncDispo
         );
 
     private string ValueFrom(JsonNode source, int pod, int host) =>
-        source["configMapKeyRef"] is { } key
-            ? ConfigMap(key.Text("name")).Text(key.Text("key"))
-            : source.Text("fieldRef/fieldPath") switch
-            {
-                "metadata.name" => NameOf(pod),
-                "status.podIP" => Engine.AddressOf(host),
-                "spec.nodeName" => $"machine-{pod}.example.com",
-                "metadata.labels['topology.kubernetes.io/zone']" => Zones.ElementAtOrDefault(pod) ?? "",
-                var other => throw new NotSupportedException(other),
-            };
-
-    private JsonNode ConfigMap(string name)
-    {
-        Assert.Equal(name, _objects["ConfigMap"].Text("metadata/name"));
-        return _objects["ConfigMap"].At("data");
-    }
+        source.Text("fieldRef/fieldPath") switch
+        {
+            "metadata.name" => NameOf(pod),
+            "status.podIP" => Engine.AddressOf(host),
+            "spec.nodeName" => $"machine-{pod}.example.com",
+            "metadata.labels['topology.kubernetes.io/zone']" => Zones.ElementAtOrDefault(pod) ?? "",
+            var other => throw new NotSupportedException(other),
+        };
 
     private async Task<string> VolumeAsync(string name, int pod, JsonNode template)
     {

@@ -35,7 +35,7 @@ public sealed class KubernetesTests(ITestOutputHelper print)
             async () => (await StoresAsync(release, 3, 4)).All(store => store.Text("state") == "tombstone"),
             "the stores are empty"
         );
-        Assert.Equal((1, 1), (await release[3].Process.ExitAsync(), await release[4].Process.ExitAsync()));
+        Assert.Equal((0, 0), (await release[3].Process.ExitAsync(), await release[4].Process.ExitAsync()));
         await release.UpgradeAsync("replicas=3");
 
         Assert.Equal(first, (release[0], release[1], release[2]));
@@ -129,38 +129,25 @@ public sealed class KubernetesTests(ITestOutputHelper print)
     }
 
     [ContainerFact("helm")]
-    public async Task Pod_that_lost_its_volume_returns_with_new_ids()
+    public async Task Pod_that_lost_its_volume_replaces_its_store_and_member_by_itself()
     {
         await using var release = new HelmRelease(print) { Zones = ["a", "b", "c"] };
         await release.UpgradeAsync();
         await using var application = new ApplicationPod(release);
         await application.ProgressAsync();
-        var lost = (await StoresAsync(release, 1)).Single().Text("id");
         var others = (release[0], release[2]);
 
         await release.DeleteAsync(1);
         release.DeleteClaim(1);
         await release.CreateAsync(1);
-        await ContainerEngine.PrintsAsync(release[1], "TKA404");
+        await ContainerEngine.PrintsAsync(release[1], "TKA105");
         Assert.False(await release.ProbeAsync(1, "readinessProbe"));
         Assert.True(await release.ProbeAsync(1, "livenessProbe"));
 
-        await Eventually.TrueAsync(
-            async () => (await StoresAsync(release, 1)).Single().Text("state") == "disconnected",
-            "PD misses the store"
-        );
-        await release.ExecAsync(0, $"tkv ctl store remove {lost} --force");
-        await release.UpgradeAsync("pdMembers={1,4,3}");
-        Assert.Equal(others, (release[0], release[2]));
-        var refused = release[1];
-        await release.DeleteAsync(1);
-        Assert.DoesNotContain("not safe to stop", refused.Process.Output);
-        await release.CreateAsync(1);
-        await release.ExecAsync(0, $"tkv ctl member replace 2 4 {release.HostOf(1)}:2551");
         await release.ReadyAsync(1);
         await AllCanBeSparedAsync(release);
 
-        // The first members start with the new seeds, too.
+        Assert.Equal(others, (release[0], release[2]));
         await release.UpgradeAsync("podAnnotations.restarted=yes");
         await application.EndAsync();
     }

@@ -8,9 +8,9 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{ .Release.Name }}.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
 {{- end }}
 
-{{- define "tikvactors.seeds" -}}
-{{- range $pod, $id := .Values.pdMembers }}
-{{- if $pod }},{{ end }}{{ int64 $id }}@{{ $.Release.Name }}-{{ $pod }}.{{ include "tikvactors.domain" $ }}:2551
+{{- define "tikvactors.join" -}}
+{{- range $pod := until (int .Values.pdNodes) }}
+{{- if $pod }},{{ end }}{{ $.Release.Name }}-{{ $pod }}.{{ include "tikvactors.domain" $ }}:2551
 {{- end }}
 {{- end }}
 

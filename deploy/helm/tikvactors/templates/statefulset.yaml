@@ -1,8 +1,8 @@
-{{- if and .Values.replicas (lt (int .Values.replicas) (len .Values.pdMembers)) }}
-{{- fail "replicas is less than the number of pdMembers: each member needs a pod" }}
+{{- if and .Values.replicas (lt (int .Values.replicas) (int .Values.pdNodes)) }}
+{{- fail "replicas is less than pdNodes: each PD node needs a pod" }}
 {{- end }}
-{{- if and (ge (int .Values.replicas) 3) (lt (len .Values.pdMembers) 3) }}
-{{- fail "three or more pods need at least three pdMembers: with fewer, the data would have fewer than three copies" }}
+{{- if lt (int .Values.pdNodes) (int (min .Values.replicas 3)) }}
+{{- fail "pdNodes must be at least 3, or equal to replicas: with fewer, the cluster would depend on one pod's volume" }}
 {{- end }}
 apiVersion: apps/v1
 kind: StatefulSet
@@ -78,7 +78,7 @@ spec:
           image: "{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
           args:
             - server
-            - --role=auto
+            - --join={{ include "tikvactors.join" . }}
             - --host=$(POD_NAME).{{ include "tikvactors.domain" . }}
             - --probes=$(POD_IP):8559
             - --stop-wait={{ int .Values.stopWaitSeconds }}s
@@ -105,11 +105,6 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.labels['topology.kubernetes.io/zone']
-            - name: TKV_SEED
-              valueFrom:
-                configMapKeyRef:
-                  name: {{ .Release.Name }}
-                  key: seeds
             # These are for commands that run in the pod.
             - name: TKV_ENDPOINT
               value: $(POD_NAME).{{ include "tikvactors.domain" . }}:2379

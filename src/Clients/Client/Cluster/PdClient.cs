@@ -23,6 +23,9 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
 
     private static readonly TimeSpan _discoveryInterval = TimeSpan.FromSeconds(5);
 
+    /// <summary>How long the other endpoints may take to name their cluster, once one has answered.</summary>
+    private static readonly TimeSpan _crossCheckTimeout = TimeSpan.FromMilliseconds(500);
+
     private volatile string _current = endpoints[0].ToString();
     private volatile string[] _addresses = [.. endpoints.Select(endpoint => endpoint.ToString()).Distinct()];
 
@@ -77,7 +80,8 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
 
     /// <summary>Asks for the cluster's id and API mode.</summary>
     /// <exception cref="ConnectionFailedException">
-    /// No endpoint answered before the call's deadline, or all endpoints refuse connections.
+    /// No endpoint answered before the call's deadline, all endpoints refuse connections, or they belong to different
+    /// clusters.
     /// </exception>
     public async Task<GetClusterIdentityResponse> ConnectAsync(Call call)
     {
@@ -100,8 +104,16 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
                     .ConfigureAwait(false);
                 if (answer.Status == StatusCode.Unimplemented)
                     answer = await IdentifyTikvAsync(call, address).ConfigureAwait(false);
+                if (
+                    ClusterId != 0
+                    && answer.Response is { Header.Error: null } other
+                    && other.Header.ClusterId != ClusterId
+                )
+                    answer = new(null, $"{endpoint} now belongs to another cluster", IsRefused: true);
                 if (answer.Response is { Header.Error: null } identity)
                 {
+                    if (ClusterId == 0)
+                        await CrossCheckAsync(call, address, identity.Header.ClusterId).ConfigureAwait(false);
                     ClusterId = identity.Header.ClusterId;
                     IsTikv = answer.Status is not null;
                     // For TiKV's PD, the current endpoint is already set to the leader.
@@ -135,6 +147,26 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
         }
     }
 
+    /// <summary>Checks that no other endpoint answers for another cluster. Otherwise their order would choose the data.</summary>
+    private async Task CrossCheckAsync(Call call, string answered, ulong clusterId)
+    {
+        var others = _addresses.Where(address => address != answered).ToList();
+        var answers = await Task.WhenAll(
+                others.Select(address =>
+                    TryAsync<GetMembersResponse>(call, address, new GetMembersRequest(), _crossCheckTimeout)
+                )
+            )
+            .ConfigureAwait(false);
+        foreach (var (address, answer) in others.Zip(answers))
+        {
+            if (answer.Response?.Header is { ClusterId: not 0 } header && header.ClusterId != clusterId)
+                throw new ConnectionFailedException(
+                    $"the endpoints belong to different clusters: {answered} to cluster {clusterId}, and {address} to "
+                        + $"cluster {header.ClusterId}. List the nodes of only one, or stop the stray node"
+                );
+        }
+    }
+
     /// <param name="build">Creates the request, without its header.</param>
     /// <exception cref="ServerErrorException">PD refused.</exception>
     public async Task<TResponse> AskAsync<TResponse>(Call call, Func<IPdRequest> build)
@@ -163,6 +195,7 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
     )
         where TResponse : class, IPdResponse
     {
+        var refused = 0;
         for (var silent = 0; ; )
         {
             call.ThrowIfEnded();
@@ -172,8 +205,11 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
             switch (answer.Response)
             {
                 case null when answer.Status is StatusCode.FailedPrecondition:
-                    // The address may belong to another cluster by now, so the next call asks elsewhere.
+                    // The address may belong to another cluster by now, so the call fails only if all of them refuse it.
                     await ChooseNextEndpointAsync(call, address, isThere: false).ConfigureAwait(false);
+                    refused++;
+                    if (refused < _addresses.Length)
+                        break;
                     throw call.Refused($"PD answered {answer.Status}: {answer.Problem}");
                 case null when answer.Status is StatusCode.Unimplemented or StatusCode.InvalidArgument:
                     throw call.Refused($"PD answered {answer.Status}: {answer.Problem}");

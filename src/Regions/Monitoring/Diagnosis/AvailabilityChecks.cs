@@ -11,7 +11,7 @@ internal static class AvailabilityChecks
     {
         if (outage.HasNodes)
             yield return Describe(outage, isPdAway: report.PdError.Length > 0);
-        if (outage.HasLostPdNode)
+        if (outage is { HasNodes: true, HasLostPdNode: true })
             yield break;
         if (report.PdError.Length > 0)
         {

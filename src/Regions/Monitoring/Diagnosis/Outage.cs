@@ -1,5 +1,6 @@
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Errors;
+using Role = TiKvActors.Protocol.MetaMembersResponse.Types.Role;
 
 namespace TiKvActors.Regions.Monitoring.Diagnosis;
 
@@ -19,13 +20,26 @@ internal sealed class Outage
             .. report.Nodes.Where(n => n.Error.Length == 0 && silentStores.Exists(s => s.Store.Address == n.Address)),
         ];
         var addresses = Absent.Concat(Silent).Select(n => n.Address).ToHashSet();
-        var lostStores = layout
-            .Stores.Where(s => s.PhysicallyDestroyed || addresses.Contains(s.Address))
+        // A node that answers may have another directory by now, so its address alone proves nothing.
+        LostStores = layout
+            .Stores.Where(s =>
+                s.PhysicallyDestroyed
+                || addresses.Contains(s.Address)
+                || report.Nodes.Any(n => n.Address == s.Address && n.StoreId != s.Id)
+            )
             .Select(s => s.Id)
             .ToHashSet();
+        MissingMembers =
+        [
+            .. (report.Meta?.Members ?? []).Where(m =>
+                m.Role is Role.Voter or Role.Incoming or Role.Outgoing
+                && report.Nodes.Any(n => n.Address == m.Address && n.HasMemberId && n.MemberId != m.Id)
+            ),
+        ];
+        LostPdNodes = addresses.Concat(MissingMembers.Select(m => m.Address)).ToHashSet();
         foreach (var set in layout.VoterSets ?? [])
         {
-            var lost = set.StoreIds.Count(lostStores.Contains);
+            var lost = set.StoreIds.Count(LostStores.Contains);
             var spare = Spare(set.StoreIds.Count, lost);
             RegionsWithLostVoter += lost > 0 ? set.Regions : 0;
             RegionsWithoutMajority += spare < 0 ? set.Regions : 0;
@@ -33,7 +47,7 @@ internal sealed class Outage
         }
 
         // If the meta group answers, it has its majority, whichever nodes the reporting one can reach.
-        var lostPds = layout.PdNodes.Count(addresses.Contains);
+        var lostPds = layout.PdNodes.Count(LostPdNodes.Contains);
         var sparePds = Spare(layout.PdNodes.Count, lostPds);
         HasLostPdNode = lostPds > 0;
         PdLacksMajority = HasLostPdNode && sparePds < 0 && report.Meta is null;
@@ -45,6 +59,15 @@ internal sealed class Outage
 
     /// <summary>The nodes that answer, but whose stores send no heartbeats to PD.</summary>
     public IReadOnlyList<NodeReport> Silent { get; }
+
+    /// <summary>The stores that don't serve.</summary>
+    public IReadOnlySet<ulong> LostStores { get; }
+
+    /// <summary>The addresses at which no voter of the meta group serves.</summary>
+    public IReadOnlySet<string> LostPdNodes { get; }
+
+    /// <summary>The voters of the meta group at whose address a node answers that doesn't run them.</summary>
+    public IReadOnlyList<MetaMembersResponse.Types.Member> MissingMembers { get; }
 
     public bool HasNodes => Absent.Count + Silent.Count > 0;
 

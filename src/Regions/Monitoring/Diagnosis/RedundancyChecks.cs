@@ -47,6 +47,17 @@ internal static class RedundancyChecks
             );
         }
 
+        foreach (var member in outage.MissingMembers.Where(m => outage.Silent.All(n => n.Address != m.Address)))
+        {
+            yield return Found(
+                Severity.Warning,
+                Checks.Redundancy,
+                $"the node at {member.Address} does not run member {member.Id} of the meta group, so PD lacks a voter",
+                "if its directory was lost, a node with the role pd replaces the member by itself. "
+                    + "Stop no other node until then"
+            );
+        }
+
         if (!outage.HasNodes && TooSmall(report, layout) is { } small)
             yield return small;
 

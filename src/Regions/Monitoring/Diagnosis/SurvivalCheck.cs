@@ -1,4 +1,5 @@
 using TiKvActors.Protocol;
+using Role = TiKvActors.Protocol.MetaMembersResponse.Types.Role;
 
 namespace TiKvActors.Regions.Monitoring.Diagnosis;
 
@@ -10,7 +11,15 @@ internal static class SurvivalCheck
         if (layout.VoterSets is null || report.PdError.Length > 0)
             yield break;
         var away = outage.Absent.Concat(outage.Silent).Select(n => n.Address).ToHashSet();
-        var stores = layout.Stores.Where(s => !s.PhysicallyDestroyed).ToDictionary(s => s.Id, s => s.Address);
+        var stores = layout
+            .Stores.Where(s => !outage.LostStores.Contains(s.Id))
+            .ToDictionary(s => s.Id, s => s.Address);
+        var servingPdNodes = report.Nodes.Select(n => n.Address).Except(outage.LostPdNodes).ToHashSet();
+        // In a joint configuration, a group needs the majority of its old voters, too.
+        var members = report.Meta?.Members ?? [];
+        var oldPdNodes = members.Any(m => m.Role is Role.Incoming or Role.Outgoing)
+            ? members.Where(m => m.Role is Role.Voter or Role.Outgoing).Select(m => m.Address).ToList()
+            : layout.PdNodes;
         yield return Judge("any one node", [], anyNodes: 1);
         yield return Judge("any two nodes", [], anyNodes: 2);
 
@@ -26,18 +35,24 @@ internal static class SurvivalCheck
         {
             var regions = (ulong)
                 layout
-                    .VoterSets.Where(set => Fails([.. set.StoreIds.Select(stores.GetValueOrDefault)]))
+                    .VoterSets.Where(set =>
+                        StoresFail(set.StoreIds) || (set.OldStoreIds.Count > 0 && StoresFail(set.OldStoreIds))
+                    )
                     .Sum(set => (long)set.Regions);
             string?[] victims =
             [
-                Fails([.. layout.PdNodes]) ? "PD" : null,
+                PdFails(layout.PdNodes) || PdFails(oldPdNodes) ? "PD" : null,
                 regions > 0 ? Wording.Count(regions, "region") : null,
             ];
             return new Survival { Failure = failure, Stops = Wording.List(victims.OfType<string>()) };
 
+            bool StoresFail(IEnumerable<ulong> ids) => Fails([.. ids.Select(stores.GetValueOrDefault)]);
+
+            bool PdFails(IEnumerable<string> nodes) =>
+                Fails([.. nodes.Select(node => servingPdNodes.Contains(node) ? node : null)]);
+
             bool Fails(List<string?> voters) =>
-                voters.Count(node => node is not null && !away.Contains(node) && !lost.Contains(node)) - anyNodes
-                <= voters.Count / 2;
+                voters.Count(node => node is not null && !lost.Contains(node)) - anyNodes <= voters.Count / 2;
         }
     }
 }

@@ -61,6 +61,24 @@ public class ClusterDiagnosisTests
     }
 
     [Fact]
+    public void Node_with_another_directory_does_not_count_for_the_store_and_member_that_had_its_address()
+    {
+        _report.Meta.Members.Add(
+            new MetaMembersResponse.Types.Member
+            {
+                Id = 1,
+                Address = "n1",
+                Role = MetaMembersResponse.Types.Role.Voter,
+            }
+        );
+        _report.Nodes[0].StoreId = 9;
+        _report.Nodes[0].MemberId = 0;
+
+        Assert.Contains(Diagnose(), finding => finding.Problem.Contains("does not run member 1"));
+        Assert.Equal("PD and 20 regions", _report.Survival[0].Stops);
+    }
+
+    [Fact]
     public void Backup_schedule_has_one_finding_for_its_worst_problem()
     {
         var status = new BackupScheduleStatus

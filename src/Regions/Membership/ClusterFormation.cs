@@ -1,6 +1,6 @@
 using TiKvActors.Protocol;
 
-namespace TiKvActors.Actors.Membership;
+namespace TiKvActors.Regions.Membership;
 
 /// <summary>
 /// Decides whether this node forms the cluster or joins it (docs/internals/adr/0002-cluster-formation.md), for the life
@@ -15,7 +15,7 @@ namespace TiKvActors.Actors.Membership;
 /// to join, because the node it asked may have restarted in another one by then. The caller passes in the time and
 /// random numbers. Actions to carry out are collected in <see cref="Actions"/>.
 /// </summary>
-internal sealed class ClusterFormation
+public sealed class ClusterFormation
 {
     public static readonly RestartReason Downed = new(
         RestartCause.Downed,

@@ -1,9 +1,9 @@
 using TiKvActors.Protocol;
 
-namespace TiKvActors.Actors.Membership;
+namespace TiKvActors.Regions.Membership;
 
 /// <summary>An action that <see cref="ClusterFormation"/> requests.</summary>
-internal abstract record FormationAction
+public abstract record FormationAction
 {
     /// <summary>
     /// Read the record of the newest incarnation with a linearizable read. The result must always be reported, even if

@@ -1,12 +1,12 @@
 using Google.Protobuf;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Metapb;
-using TiKvActors.Regions.Meta;
+using TiKvActors.Regions.Membership;
 using TiKvActors.Storage;
 using Region = TiKvActors.Protocol.Metapb.Region;
 using Verdict = TiKvActors.Protocol.MetaMembersResponse.Types.Verdict;
 
-namespace TiKvActors.Regions.Tests.Meta;
+namespace TiKvActors.Regions.Tests.Membership;
 
 /// <summary>Tests how requests of operators and nodes change the table of members.</summary>
 public sealed class MemberTableTests

@@ -5,7 +5,7 @@ using TiKvActors.Protocol;
 using TiKvActors.Protocol.Metapb;
 using TiKvActors.Storage;
 
-namespace TiKvActors.Regions.Meta;
+namespace TiKvActors.Regions.Membership;
 
 /// <summary>
 /// Decides whether this node may take part in the meta group. A founder may do so once all other members of the first
@@ -20,7 +20,7 @@ public sealed class MetaAdmission
     private readonly HashSet<ulong> _met = [];
 
     /// <param name="members">
-    /// The first configuration: the one stored in this directory, or else the configured list.
+    /// The first configuration: the one stored in this directory, or the one to bootstrap. Empty for an added member.
     /// </param>
     /// <param name="membership">The membership as stored in this directory.</param>
     public MetaAdmission(IReadOnlyList<MetaMember> members, MetaMembership membership)
@@ -211,10 +211,7 @@ public sealed class MetaAdmission
         if (hello.Header is not { ProtocolVersion: StoreProtocol.Version } header)
             return $"its protocol version is {hello.Header?.ProtocolVersion ?? 0}, "
                 + $"but member {_self} uses version {StoreProtocol.Version}";
-        return header.ToStoreId == _self
-            ? null
-            : $"this is member {_self}, not member {header.ToStoreId}: "
-                + $"check the address of member {header.ToStoreId} in tikv.meta.members";
+        return header.ToStoreId == _self ? null : $"this is member {_self}, not member {header.ToStoreId}";
     }
 
     private string? WhyRefused(MetaHello hello)
@@ -225,7 +222,7 @@ public sealed class MetaAdmission
         if (Text(hello.Members) != Text(_members))
         {
             return $"member {header.FromStoreId} has the member list {Text(hello.Members)}, "
-                + $"but member {_self} has {Text(_members)}: tikv.meta.members must be the same on all members";
+                + $"but member {_self} has {Text(_members)}: restart both with the same {JoinSettings.Option}";
         }
 
         if (Others.All(m => m.Id != header.FromStoreId))

@@ -2,10 +2,10 @@ using Google.Protobuf;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Metapb;
 using TiKvActors.Protocol.RaftCmdpb;
-using TiKvActors.Regions.Meta;
+using TiKvActors.Regions.Membership;
 using Region = TiKvActors.Protocol.Metapb.Region;
 
-namespace TiKvActors.Regions.Tests.Meta;
+namespace TiKvActors.Regions.Tests.Membership;
 
 /// <summary>Tests how the configuration of the meta group follows its table of members.</summary>
 public sealed class MemberPlanTests

@@ -1,8 +1,8 @@
 using Google.Protobuf;
 using TiKvActors.Protocol;
-using TiKvActors.Regions.Meta;
+using TiKvActors.Regions.Membership;
 
-namespace TiKvActors.Regions.Tests.Meta;
+namespace TiKvActors.Regions.Tests.Membership;
 
 public sealed class MetaAdmissionTests
 {

@@ -1,4 +1,4 @@
-namespace TiKvActors.Actors.Membership;
+namespace TiKvActors.Regions.Membership;
 
 /// <summary>Why a node has to restart its actor system.</summary>
 public enum RestartCause
@@ -19,6 +19,12 @@ public enum RestartCause
     /// This system has quarantined a PD node that keeps running, and its own cluster lacks a majority of the PD nodes.
     /// </summary>
     Isolated,
+
+    /// <summary>The node becomes a member of the meta group, so its next system needs the role pd.</summary>
+    BecomesPdNode,
+
+    /// <summary>The node is not a member of the meta group, so its next system should not have the role pd.</summary>
+    BecomesStore,
 }
 
 /// <summary>

@@ -3,7 +3,7 @@ using TiKvActors.Protocol;
 using Entry = TiKvActors.Protocol.MetaMemberTable.Types.Member;
 using Verdict = TiKvActors.Protocol.MetaMembersResponse.Types.Verdict;
 
-namespace TiKvActors.Regions.Meta;
+namespace TiKvActors.Regions.Membership;
 
 /// <param name="Why">The reason, unless the change was accepted.</param>
 /// <param name="Table">The changed table; the same instance if nothing changes.</param>
@@ -60,6 +60,10 @@ public static class MemberTable
     /// </summary>
     public static bool IsKnown(Entry member) => member.First || !member.Token.IsEmpty;
 
+    /// <summary>Returns the number of members that the group has once all recorded changes are complete.</summary>
+    public static int FinalSize(MetaMemberTable table) =>
+        table.Members.Count(m => !m.Removed && Find(table, m.Replaces) is not { Removed: false });
+
     /// <param name="view">Tells which members are voters, and which of them are alive.</param>
     public static MemberDecision Change(MetaMembersRequest request, MetaMemberTable table, MemberView view) =>
         request.KindCase switch
@@ -97,7 +101,7 @@ public static class MemberTable
         var id = table.Members.Max(m => m.Id) + 1;
         if (present.LastOrDefault(m => m.Address == join.Address) is { } earlier)
             return earlier.Id == join.LostId ? ReplaceLost(earlier, id, table, view) : Unchanged(table);
-        if (present.Count(m => m.Replaces == 0) >= join.MaxMembers)
+        if (FinalSize(table) >= join.MaxMembers)
             return Unchanged(table);
         return WhyNotNew(id, join.Address, 0, table) is { } why
             ? Refused(why, table)
@@ -245,8 +249,7 @@ public static class MemberTable
         {
             return new MemberAdmission(
                 null,
-                $"the meta group {Show(table)} has no member {id} yet. Add it: tkv ctl member add {id} {address}. "
-                    + $"If it takes the place of a dead member, instead: tkv ctl member replace OLD-ID {id} {address}",
+                $"the meta group {Show(table)} has no member {id} yet. Add it: tkv ctl member add {id} {address}",
                 table
             );
         }
@@ -287,8 +290,8 @@ public static class MemberTable
 
     /// <summary>Returns what an administrator has to do if a member's directory was lost.</summary>
     public static string Remedy(ulong id) =>
-        "its votes are lost, too, and it must not return under this id. Replace it by a new member: "
-        + $"tkv ctl member replace {id} NEW-ID HOST:PORT";
+        $"its votes are lost, too, so it must not return as member {id}. Restart the node, and it asks for a new id. "
+        + "If the cluster has never served, restart all its nodes with empty directories";
 
     /// <summary>Returns the table in which the new member has taken the old one's place.</summary>
     public static MetaMemberTable Replaced(MetaMemberTable table, ulong oldId, ulong newId)

@@ -1,4 +1,4 @@
-namespace TiKvActors.Actors;
+namespace TiKvActors.Regions.Membership;
 
 /// <param name="RetryInterval">The time between two rounds of a node that isn't Up.</param>
 /// <param name="CheckInterval">The time between two rounds of a member.</param>
@@ -13,7 +13,7 @@ namespace TiKvActors.Actors;
 /// How long a system without a majority of the voters waits for a running voter that it has quarantined to restart.
 /// Then it restarts itself.
 /// </param>
-internal sealed record FormationSettings(
+public sealed record FormationSettings(
     TimeSpan RetryInterval,
     TimeSpan CheckInterval,
     TimeSpan AnswerTimeout,

@@ -1,9 +1,9 @@
 using TiKvActors.Protocol;
 
-namespace TiKvActors.Actors.Membership;
+namespace TiKvActors.Regions.Membership;
 
 /// <summary>The state of an actor system's membership. An actor system joins a cluster only once in its life.</summary>
-internal enum MemberPhase
+public enum MemberPhase
 {
     Outside,
 
@@ -24,7 +24,7 @@ internal enum MemberPhase
 /// <summary>The state of the Akka cluster as this system sees it.</summary>
 /// <param name="Members">The members of the cluster, including this system, except those that are down.</param>
 /// <param name="Clients">The members that only use the cluster.</param>
-internal sealed record ClusterView(
+public sealed record ClusterView(
     MemberPhase Phase,
     IReadOnlySet<SystemAddress> Members,
     IReadOnlySet<SystemAddress> Clients

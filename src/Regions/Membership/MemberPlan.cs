@@ -6,7 +6,7 @@ using Answered = TiKvActors.Protocol.MetaMembersResponse.Types;
 using Entry = TiKvActors.Protocol.MetaMemberTable.Types.Member;
 using Region = TiKvActors.Protocol.Metapb.Region;
 
-namespace TiKvActors.Regions.Meta;
+namespace TiKvActors.Regions.Membership;
 
 /// <summary>The state of the meta group as its leader sees it.</summary>
 /// <param name="Region">The applied configuration.</param>
@@ -75,6 +75,22 @@ public static class MemberPlan
         return First(members.Where(m => !m.Removed), m => Bring(m, table, view))
             ?? First(members.Where(m => m.Removed), m => TakeAway(m, view));
     }
+
+    /// <summary>
+    /// Returns whether a member has nothing to wait for: it is a voter, or the second member, which stands by until there
+    /// is a third. In a joint configuration the group still depends on the old voters.
+    /// </summary>
+    /// <param name="table">Null if the members have never changed.</param>
+    public static bool HasItsRole(ulong id, Region region, MetaMemberTable? table) =>
+        RegionState.FindPeer(region, id)?.Role switch
+        {
+            PeerRole.Voter or PeerRole.DemotingVoter => true,
+            PeerRole.Learner => table?.Members.Where(m => !m.Removed).ElementAtOrDefault(1)
+                is { IsStandby: true } second
+                && second.Id == id
+                && region.Peers.Count(p => p.Role != PeerRole.Learner) == 1,
+            _ => false,
+        };
 
     private static MemberStep? First(IEnumerable<Entry> members, Func<Entry, MemberStep?> step) =>
         members.Select(step).FirstOrDefault(s => s is not null);

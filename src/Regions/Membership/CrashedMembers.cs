@@ -1,9 +1,9 @@
 using TiKvActors.Protocol;
 
-namespace TiKvActors.Actors.Membership;
+namespace TiKvActors.Regions.Membership;
 
 /// <summary>An action that <see cref="CrashedMembers"/> requests.</summary>
-internal abstract record CrashAction(SystemAddress Member)
+public abstract record CrashAction(SystemAddress Member)
 {
     /// <summary>Find out whether the member's process still listens. The result must always be reported.</summary>
     public sealed record Probe(SystemAddress Member) : CrashAction(Member);
@@ -24,7 +24,7 @@ internal abstract record CrashAction(SystemAddress Member)
 /// </code>
 /// The caller carries out the <see cref="Actions"/>.
 /// </summary>
-internal sealed class CrashedMembers
+public sealed class CrashedMembers
 {
     private enum Step
     {

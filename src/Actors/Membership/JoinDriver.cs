@@ -1,0 +1,176 @@
+using System.Net;
+using Akka.Actor;
+using Akka.Cluster;
+using Akka.Discovery;
+using Akka.Event;
+using TiKvActors.Actors.Meta;
+using TiKvActors.Protocol;
+using TiKvActors.Regions.Membership;
+
+namespace TiKvActors.Actors.Membership;
+
+/// <summary>
+/// The part of <see cref="MembershipActor"/> that runs <see cref="ClusterJoin"/>: passes in what the node knows, carries
+/// out the actions, and publishes the results. Only for that actor's thread.
+/// </summary>
+internal sealed class JoinDriver(
+    IActorContext context,
+    SystemAddress self,
+    FormationSettings timing,
+    TikvMembership membership
+)
+{
+    /// <summary>The name under which Akka.Discovery finds the port of the actor protocol.</summary>
+    private const string PortName = "tikv";
+
+    /// <summary>An obstacle is logged once it has lasted this long. Shorter ones are part of every start.</summary>
+    private static readonly TimeSpan _logDelay = TimeSpan.FromSeconds(10);
+
+    private sealed record Discovered(IEnumerable<string> Addresses, string? Error);
+
+    private sealed record GroupAnswered(MetaMembersResponse Response);
+
+    private readonly ClusterJoin _join = new(membership.Join, timing, membership.Owner.IsRestart);
+    private readonly MetaClient _group = MetaClient.Get(context.System);
+    private readonly ILoggingAdapter _log = LiveLog.Of(context);
+    private readonly bool _hasPdRole = Cluster.Get(context.System).SelfRoles.Contains(PdSingleton.Role);
+    private bool _changesRole;
+    private TimeSpan _logsObstacleAt;
+
+    /// <inheritdoc cref="ClusterJoin.IsConfirmed"/>
+    public bool IsConfirmed => _join.IsConfirmed;
+
+    public void Tick(ClusterView view, TimeSpan now)
+    {
+        if (_changesRole || Describe(view) is not { } node)
+            return;
+        _join.Tick(node, now);
+        foreach (var action in _join.Actions)
+            Perform(action);
+        _join.Actions.Clear();
+
+        foreach (var warning in _join.Warnings.Except(membership.JoinWarnings))
+            _log.JoinListWrong(warning);
+        membership.JoinWarnings = _join.Warnings;
+        PublishObstacle(now);
+        membership.Claim = new Acceptance(_join.IsSettled && !_changesRole, _join.GroupError);
+    }
+
+    /// <summary>Completes the response to a probe, unless the node has not read its directory yet.</summary>
+    public void Answer(string caller, MembershipResponse response, ClusterView view)
+    {
+        var node = Describe(view);
+        response.Identity = node?.Identity;
+        response.Join = node is null ? null : _join.Answer(caller, node);
+    }
+
+    /// <summary>Takes the response to a probe.</summary>
+    public void Receive(MembershipResponse response, TimeSpan now)
+    {
+        if (response.Identity is { } identity)
+            _join.Receive(new Contact(response.From.Address, identity, response.Join ?? new JoinState()), now);
+    }
+
+    /// <returns>False if the message is not the result of an action.</returns>
+    public bool OnResult(object message, TimeSpan now)
+    {
+        switch (message)
+        {
+            case Discovered discovered:
+                _join.Discovered(discovered.Addresses, discovered.Error, now);
+                return true;
+            case GroupAnswered answered:
+                _join.GroupAnswered(answered.Response);
+                return true;
+            default:
+                return false;
+        }
+    }
+
+    private void PublishObstacle(TimeSpan now)
+    {
+        if (_join.Obstacle != membership.Obstacle)
+            _logsObstacleAt = now + _logDelay;
+        membership.Obstacle = _join.Obstacle;
+        if (_join.Obstacle.Length == 0 || now < _logsObstacleAt)
+            return;
+        _logsObstacleAt = TimeSpan.MaxValue;
+        _log.JoinWaits(_join.Obstacle);
+    }
+
+    private LocalNode? Describe(ClusterView view) =>
+        _group.Identity.Describe() is { } node ? node with { Book = _group.Book, View = view } : null;
+
+    private void Perform(JoinAction action)
+    {
+        switch (action)
+        {
+            case JoinAction.Discover discover:
+                DiscoverAsync(context.System, discover.Service)
+                    .PipeTo(
+                        context.Self,
+                        success: found => new Discovered(found, Error: null),
+                        failure: e => new Discovered([], e.GetBaseException().Message)
+                    );
+                break;
+            case JoinAction.Probe probe:
+                context
+                    .ActorSelection(NodePaths.Membership(context.System, probe.Address))
+                    .Tell(new MembershipRequest { From = self }, context.Self);
+                break;
+            case JoinAction.UseGroup use:
+                _group.Identity.UseGroup(use.GroupId);
+                _group.UpdateMembers(use.Book, use.ReplacesBook);
+                break;
+            case JoinAction.RecordAddress moved:
+                _group.RecordAddress(moved.MemberId, moved.Address);
+                break;
+            case JoinAction.AskGroup ask:
+                MembersProxy
+                    .AskAsync(_group, ask.Request)
+                    .PipeTo(context.Self, success: response => new GroupAnswered(response));
+                break;
+            case JoinAction.StartMember when !_hasPdRole:
+                ChangeRole(RestartCause.BecomesPdNode, "this node becomes a PD node");
+                break;
+            case JoinAction.StartMember start:
+                context.ActorSelection("/user/tikv").Tell(start, context.Self);
+                break;
+            case JoinAction.BecomeStore when _hasPdRole && membership.Owner.ChangesPdRole:
+                ChangeRole(RestartCause.BecomesStore, "the cluster has its PD nodes, so this node only stores data");
+                break;
+            case JoinAction.Refuse refuse:
+                _log.NodeRefused(refuse.Reason);
+                membership.Refuse(refuse.Reason);
+                break;
+        }
+    }
+
+    private void ChangeRole(RestartCause cause, string reason)
+    {
+        _changesRole = true;
+        _log.RoleChanges(reason);
+        membership.Restart(new RestartReason(cause, reason));
+    }
+
+    private async Task<List<string>> DiscoverAsync(ActorSystem system, string service)
+    {
+        var (host, port) = NetworkAddress.Split(self.Address)!.Value;
+        var found = await Discovery
+            .Get(system)
+            .Default.Lookup(new Lookup(service, PortName, "tcp"), timing.AnswerTimeout)
+            .WaitAsync(2 * timing.AnswerTimeout)
+            .ConfigureAwait(false);
+        // Other nodes are probably named like this one: by an IP address, or else by a host name.
+        var usesIp = IPAddress.TryParse(host, out _);
+        return
+        [
+            .. found.Addresses.Select(target =>
+                NetworkAddress.Join(
+                    usesIp ? target.Address?.ToString() ?? target.Host : target.Host,
+                    target.Port ?? port
+                )
+            ),
+        ];
+    }
+}

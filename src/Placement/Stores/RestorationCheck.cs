@@ -1,0 +1,87 @@
+using Google.Protobuf;
+using TiKvActors.Placement.Checkers;
+using TiKvActors.Placement.Regions;
+using TiKvActors.Placement.Requests;
+using TiKvActors.Placement.Rules;
+using TiKvActors.Placement.Scheduling;
+using TiKvActors.Placement.Settings;
+using TiKvActors.Placement.Tables;
+using TiKvActors.Protocol;
+using TiKvActors.Protocol.Metapb;
+
+namespace TiKvActors.Placement.Stores;
+
+/// <summary>
+/// Finds the regions that a starting node waits for, because an operator takes its readiness as permission to replace
+/// the next node. These are the regions with a voter on a destroyed store at the node's address, and those that are
+/// still growing to three voters. The result follows from PD's tables, so a restart of the node or of PD changes nothing.
+/// </summary>
+internal sealed class RestorationCheck(
+    StoreTable stores,
+    RegionTable regions,
+    ReplicaCount replicas,
+    PlacementRuleService rules,
+    ClusterViews views,
+    RegionInspector inspector
+)
+{
+    private const int MaxNamed = 5;
+
+    /// <summary>Returns the result, which is complete when the call is.</summary>
+    public Restoration Run(string address, PdCall call)
+    {
+        // PD raises the number of replicas in its next round of scheduling.
+        if (replicas.AwaitsStores && replicas.ReachableAt(call.Now) > replicas.Current)
+            return new Restoration { Pending = (uint)regions.Count };
+
+        var result = new Restoration();
+        var lost = stores
+            .All.Where(s => s.Address == address && s.PhysicallyDestroyed && regions.PeersOn(s.Id) > 0)
+            .Select(s => s.Id)
+            .ToHashSet();
+        inspector.VisitInSlices(call, ByteString.Empty, ByteString.Empty, Visit, complete: _ => { }, call.Now);
+        return result;
+
+        bool Visit(RegionInfo info, TimeSpan now)
+        {
+            var hasLostVoter = info.Region.Peers.Any(p => p.Role != PeerRole.Learner && lost.Contains(p.StoreId));
+            if (hasLostVoter || IsGrowing(info))
+                Count(info, FindObstacle(info, now), result);
+            return true;
+        }
+    }
+
+    private bool IsGrowing(RegionInfo info)
+    {
+        // In a joint configuration the region still depends on its old voters.
+        var voters = info.Region.Peers.Count(p => p.Role is PeerRole.Voter or PeerRole.DemotingVoter);
+        return voters < ReplicaCount.Safe && voters < rules.CountOf(rules.Of(info.Region).Voters);
+    }
+
+    private static void Count(RegionInfo info, string? obstacle, Restoration result)
+    {
+        if (obstacle is null)
+        {
+            result.Pending++;
+            return;
+        }
+
+        result.Stuck++;
+        if (result.Obstacles.Count < MaxNamed)
+            result.Obstacles.Add($"region {info.Region.Id}: {obstacle}");
+    }
+
+    /// <returns>Why waiting would not restore the region; null if it would.</returns>
+    private string? FindObstacle(RegionInfo info, TimeSpan now)
+    {
+        if (!info.Region.IsMajority(p => IsAvailable(p.StoreId, now)))
+            return "it has no majority";
+        var view = views.Cached(now);
+        if (view.Config.ReplicaScheduleLimit == 0)
+            return "replica-schedule-limit is 0";
+        return new ReplicaChecker(view).Check(info) is { WaitReason.Length: > 0 } goal ? goal.WaitReason : null;
+    }
+
+    private bool IsAvailable(ulong storeId, TimeSpan now) =>
+        stores.IsAlive(storeId, now) && stores.Find(storeId) is { PhysicallyDestroyed: false };
+}

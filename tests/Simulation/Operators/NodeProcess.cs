@@ -1,0 +1,270 @@
+using Google.Protobuf;
+using TiKvActors.Protocol;
+using TiKvActors.Protocol.Metapb;
+using TiKvActors.Protocol.Pdpb;
+using TiKvActors.Regions.Membership;
+
+namespace TiKvActors.Simulation.Operators;
+
+/// <summary>
+/// A running node. It does what the actors do around the real <see cref="ClusterJoin"/> and
+/// <see cref="MetaAdmission"/>, and registers its store with the real PD. It is in the Akka cluster while it reaches
+/// the meta group; FormationSimulation has the details of that.
+/// </summary>
+internal sealed class NodeProcess
+{
+    public static readonly TimeSpan TickInterval = TimeSpan.FromMilliseconds(500);
+
+    private static readonly FormationSettings _timing = Actors.TikvSettings.ReadCluster(
+        Actors.TikvSettings.Reference()
+    );
+
+    private readonly Fleet _fleet;
+    private readonly Machine _machine;
+    private readonly JoinSettings _settings;
+    private readonly ulong _incarnation;
+    private ClusterJoin _join;
+    private MetaAdmission? _admission;
+    private ulong _groupId;
+    private bool _isRegistered;
+    private bool _isRestored;
+    private string _refusal = "";
+
+    public NodeProcess(Fleet fleet, Machine machine)
+    {
+        _fleet = fleet;
+        _machine = machine;
+        _settings = machine.Settings;
+        _incarnation = (ulong)World.Random.NextInt64(1, long.MaxValue);
+        _join = new ClusterJoin(_settings, _timing, hasServed: false);
+        if (Volume is { IsAdmitted: true, Membership: { } membership })
+        {
+            _admission = new MetaAdmission(membership.First, membership);
+            _groupId = membership.GroupId;
+        }
+
+        Later(Tick);
+    }
+
+    public string Address => _settings.Self;
+
+    public Volume Volume
+    {
+        get => _machine.Volume;
+        set => _machine.Volume = value;
+    }
+
+    public ulong MemberId => _admission?.Membership.MemberId ?? 0;
+
+    /// <summary>The cluster in which the node is Up; null if it is outside.</summary>
+    public SimCluster? Cluster { get; private set; }
+
+    public string Obstacle => _join.Obstacle;
+
+    public IReadOnlyList<string> Warnings => _join.Warnings;
+
+    private World World => _fleet.World;
+
+    public bool Reaches(NodeProcess other) => _machine.Side == other._machine.Side;
+
+    /// <summary>Answers <c>/ready</c>.</summary>
+    public bool IsReady()
+    {
+        if (Cluster is not { Data: { } data } cluster || !cluster.Answers(this) || !_isRegistered || !_join.IsSettled)
+            return false;
+        if (
+            MemberClaim.HasMember(Describe())
+            && !MemberPlan.HasItsRole(MemberId, cluster.Meta.Region, Volume.Book.Table)
+        )
+            return false;
+        if (Promises.Survey(data, this).CatchingUp().Any())
+            return false;
+        if (_isRestored)
+            return true;
+        var request = new GetStoreStatusRequest { StartingNode = Address };
+        var restoration = cluster.AskPd<GetStoreStatusResponse>(request).Restoration;
+        _isRestored = restoration is { Pending: 0, Stuck: 0 };
+        return restoration.Pending == 0;
+    }
+
+    public override string ToString() =>
+        $"store {Volume.StoreId}, member {MemberId}, {(Cluster is null ? "outside" : "up")} {Obstacle}{_join.GroupError}{_refusal}";
+
+    private void Later(Action action) => World.After(World.Between(TickInterval / 2, TickInterval), () =>
+        {
+            if (_machine.Process == this)
+                action();
+        });
+
+    private LocalNode Describe()
+    {
+        var identity = new ClusterIdentity
+        {
+            ClusterId = Volume.ClusterId,
+            GroupId = _admission?.Membership.GroupId ?? 0,
+        };
+        var members = _fleet
+            .Processes.Where(p => p.Cluster == Cluster)
+            .Select(p => new SystemAddress { Address = p.Address });
+        return new LocalNode(identity, Volume.Book)
+        {
+            Membership = Volume.Membership,
+            MemberId = MemberId,
+            GroupId = _groupId,
+            IsStoreRegistered = _isRegistered,
+            View = Cluster is null
+                ? ClusterView.None
+                : ClusterView.None with
+                {
+                    Phase = MemberPhase.Up,
+                    Members = members.ToHashSet(),
+                },
+        };
+    }
+
+    private void Tick()
+    {
+        Later(Tick);
+        _join.Tick(Describe(), World.Now);
+        _join.Actions.ForEach(Perform);
+        _join.Actions.Clear();
+        if (_admission is not null && !Volume.IsAdmitted)
+            SendHellos(_admission);
+
+        var cluster = _fleet.Clusters.Find(c => c.Id == _groupId && c.Answers(this));
+        if (cluster is null && Cluster is not null)
+        {
+            _join = new ClusterJoin(_settings, _timing, hasServed: true);
+            _isRegistered = false;
+        }
+
+        Cluster = _join.IsConfirmed ? cluster : null;
+        if (Cluster is not null)
+            Serve(Cluster);
+    }
+
+    private void Perform(JoinAction action)
+    {
+        if (World.IsTracing)
+            World.Trace($"{Address}: {action}");
+        var join = _join;
+        switch (action)
+        {
+            case JoinAction.Discover:
+                var found = _fleet.Processes.Where(Reaches).Select(p => p.Address).ToList();
+                Later(() => join.Discovered(found, error: null, World.Now));
+                break;
+            case JoinAction.Probe probe when _fleet.Reach(this, probe.Address) is { } other:
+                var node = other.Describe();
+                var contact = new Contact(other.Address, node.Identity, other._join.Answer(Address, node));
+                Later(() => join.Receive(contact, World.Now));
+                break;
+            case JoinAction.UseGroup use:
+                _groupId = use.GroupId;
+                if (use.ReplacesBook || use.Book.Revision > Volume.Book.Revision)
+                    Volume = Volume with { Book = use.Book };
+                break;
+            case JoinAction.AskGroup ask:
+                Later(() => join.GroupAnswered(Cluster?.Answers(this) == true ? Cluster.AskGroup(ask.Request) : new()));
+                break;
+            case JoinAction.StartMember start:
+                var token = ByteString.CopyFrom(BitConverter.GetBytes(World.Random.NextInt64()));
+                if (Volume.Membership?.MemberId != start.Id)
+                    Volume = Volume with
+                    {
+                        Membership = new MetaMembership { MemberId = start.Id, Token = token },
+                    };
+                _admission = new MetaAdmission(start.FirstMembers, Volume.Membership);
+                break;
+            case JoinAction.Refuse refuse:
+                _machine.Kill(refuse.Reason);
+                break;
+        }
+    }
+
+    private void SendHellos(MetaAdmission admission)
+    {
+        foreach (var (to, hello) in admission.Hellos(Address, Describe().Members).ToList())
+        {
+            // Some responses are lost, so that a node can die between the two halves of an admission.
+            if (_fleet.Reach(this, to.Address)?.AnswerHello(hello) is { } response && World.Chance(0.7))
+                _refusal = admission.Receive(response) ?? "";
+        }
+
+        Volume = Volume with { Membership = admission.IsComplete ? admission.Found() : admission.Membership };
+        if (!admission.IsComplete)
+            return;
+        _groupId = admission.Membership.GroupId;
+        if (!_fleet.Clusters.Exists(c => c.Id == _groupId))
+            _fleet.Clusters.Add(new SimCluster(_fleet, _groupId, admission.Membership.First));
+        _fleet.Clusters.Single(c => c.Id == _groupId).Meta.Install(new Peer { Id = MemberId }, this);
+    }
+
+    private MetaHelloResponse? AnswerHello(MetaHello hello)
+    {
+        if (_admission is null)
+            return null;
+        if (!Volume.IsAdmitted || _admission.WhyStray(hello) is not null || _admission.IsOfFounder(hello))
+        {
+            var response = _admission.Receive(hello, Volume.Book.Table);
+            Volume = Volume with { Membership = _admission.Membership };
+            return response;
+        }
+
+        if (Cluster?.Answers(this) != true)
+            return null;
+        var decided = MemberTable.Admit(hello.Header.FromStoreId, hello.Token, hello.Address, Cluster.Book.Table);
+        Cluster.Record(decided.Table);
+        return _admission.Answer(hello, decided);
+    }
+
+    private void Serve(SimCluster cluster)
+    {
+        if (!_machine.IsStray)
+        {
+            _fleet.Production ??= cluster;
+            World.Check(cluster == _fleet.Production, () => $"{Address} serves a second cluster");
+        }
+
+        Volume = Volume with { ClusterId = cluster.Id, Book = cluster.Book };
+        if (Volume.StoreId == 0)
+            Volume = Volume with { StoreId = cluster.AskPd<AllocIDResponse>(new AllocIDRequest { Count = 1 }).Id };
+        else if (!_isRegistered)
+            Register(cluster);
+        else
+            Work(cluster);
+    }
+
+    private void Register(SimCluster cluster)
+    {
+        var store = new Store { Id = Volume.StoreId, Address = Address };
+        var response = cluster.AskPd<PutStoreResponse>(
+            new PutStoreRequest { Store = store, Incarnation = _incarnation }
+        );
+        _refusal = response.Header.Error?.Message ?? "";
+        _isRegistered = response.Header.Error is null;
+        if (response.ServedAt.Length > 0 || response.Header.Error?.Type == ErrorType.StoreTombstone)
+            _machine.Kill(_refusal);
+        else if (_isRegistered && !cluster.Includes(this))
+            _machine.Kill("the directory lacks writes that it has acknowledged");
+        else if (_isRegistered)
+            cluster.Record(MemberTable.Moved(cluster.Book.Table, MemberId, Address));
+    }
+
+    private void Work(SimCluster cluster)
+    {
+        var heartbeat = new StoreHeartbeatRequest
+        {
+            Stats = new StoreStats { StoreId = Volume.StoreId },
+            Address = Address,
+        };
+        _isRegistered = cluster.AskPd<StoreHeartbeatResponse>(heartbeat).Header.Error is null;
+        Volume = Volume with { Writes = Volume.Writes + 1 };
+        cluster.SeenWrites[Volume.StoreId] = Volume.Writes;
+        if (
+            cluster.Data is { Region.RegionEpoch.ConfVer: 1 } first
+            && first.Region.Peers.FirstOrDefault(p => p.StoreId == Volume.StoreId) is { } peer
+        )
+            first.Install(peer, this);
+    }
+}

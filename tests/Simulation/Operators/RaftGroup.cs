@@ -1,0 +1,79 @@
+using TiKvActors.Protocol.Metapb;
+using TiKvActors.Protocol.RaftCmdpb;
+using TiKvActors.Regions;
+using TiKvActors.Storage;
+
+namespace TiKvActors.Simulation.Operators;
+
+/// <summary>
+/// A region or the meta group, reduced to what membership depends on: it works while a majority of its voters run, have
+/// their data, and reach each other. The other levels check that Raft keeps this promise.
+/// </summary>
+internal sealed class RaftGroup(Fleet fleet, SimCluster cluster, Region region)
+{
+    public Region Region { get; private set; } = region;
+
+    public Peer? Leader { get; private set; }
+
+    public ulong Term { get; private set; }
+
+    public NodeProcess? LeaderNode => Leader is null ? null : NodeOf(Leader);
+
+    /// <summary>Returns the id of the node's store, or of its member if this is the meta group.</summary>
+    public ulong IdOf(NodeProcess node) => Region.Id == MetaRegion.Id ? node.MemberId : node.Volume.StoreId;
+
+    public NodeProcess? NodeOf(Peer peer) =>
+        fleet.Processes.FirstOrDefault(node => IdOf(node) == peer.StoreId && cluster.Includes(node));
+
+    public bool IsOn(Volume volume, Peer peer) => volume.Replicas.Contains((cluster.Id, Region.Id, peer.Id));
+
+    public bool Serves(Peer peer, NodeProcess from) =>
+        NodeOf(peer) is { } node && node.Reaches(from) && IsOn(node.Volume, peer);
+
+    public bool WorksWithout(NodeProcess lost) => Region.Peers.Any(peer => CanLead(peer, lost));
+
+    public void Install(Peer peer, NodeProcess node) =>
+        node.Volume = node.Volume with { Replicas = node.Volume.Replicas.Add((cluster.Id, Region.Id, peer.Id)) };
+
+    /// <summary>Elects a leader, which slowly sends snapshots, and leaves a joint configuration.</summary>
+    public void Tick()
+    {
+        if (Leader is null || !CanLead(Leader))
+            Elect(Region.Peers.FirstOrDefault(peer => CanLead(peer)));
+        if (LeaderNode is not { } leader)
+            return;
+        foreach (var peer in Region.Peers)
+        {
+            if (NodeOf(peer) is { } node && node.Reaches(leader) && fleet.World.Chance(0.1))
+                Install(peer, node);
+        }
+
+        if (
+            Region.Peers.Any(p => p.Role is PeerRole.IncomingVoter or PeerRole.DemotingVoter) && fleet.World.Chance(0.3)
+        )
+            Change(new ChangePeerV2Request());
+    }
+
+    public void Elect(Peer? peer)
+    {
+        Leader = peer;
+        Term++;
+    }
+
+    public void Change(ChangePeerV2Request request)
+    {
+        Region = RegionState.ChangePeers(Region, request).Region;
+        Leader = RegionState.FindPeer(Region, Leader!.Id);
+        fleet.World.Trace($"{this}");
+    }
+
+    public override string ToString() =>
+        $"{MetaRegion.Describe(Region.Id)} [{string.Join(", ", Region.Peers.Select(p => $"{p.Role} on {p.StoreId}"))}]";
+
+    private bool CanLead(Peer peer, NodeProcess? lost = null) =>
+        peer.Role != PeerRole.Learner
+        && NodeOf(peer) is { } node
+        && node != lost
+        && IsOn(node.Volume, peer)
+        && Region.IsMajority(other => Serves(other, node) && NodeOf(other) != lost);
+}

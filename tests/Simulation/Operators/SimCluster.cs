@@ -1,0 +1,185 @@
+using Google.Protobuf;
+using TiKvActors.Placement;
+using TiKvActors.Protocol;
+using TiKvActors.Protocol.Pdpb;
+using TiKvActors.Protocol.RaftCmdpb;
+using TiKvActors.Regions;
+using TiKvActors.Regions.Membership;
+
+namespace TiKvActors.Simulation.Operators;
+
+/// <summary>
+/// The replicated state of one cluster: the meta group with the real <see cref="MemberPlan"/>, the real
+/// <see cref="PdState"/> on that group's leader, and one region.
+/// </summary>
+internal sealed class SimCluster
+{
+    private const ulong LastIndex = 10 * MemberPlan.MaxLag;
+
+    private readonly Fleet _fleet;
+    private readonly PdConfig _config;
+    private PdState? _pd;
+    private NodeProcess? _pdNode;
+
+    public SimCluster(Fleet fleet, ulong id, IReadOnlyList<MetaMember> first)
+    {
+        _fleet = fleet;
+        _config = new PdConfig(Math.Min(first.Count, 3), ApiVersion: null) { MaxReplicas = 3 };
+        Id = id;
+        Book = new MetaMemberBook { Table = MemberTable.Of(first) };
+        Meta = new RaftGroup(fleet, this, MetaAdmission.FirstConfiguration(first));
+        Tick();
+    }
+
+    /// <summary>The id of both the cluster and its meta group.</summary>
+    public ulong Id { get; }
+
+    public MetaMemberBook Book { get; private set; }
+
+    public RaftGroup Meta { get; }
+
+    /// <summary>The region; null until the initial stores have registered.</summary>
+    public RaftGroup? Data { get; private set; }
+
+    public IReadOnlyList<RaftGroup> Groups => Data is null ? [Meta] : [Meta, Data];
+
+    /// <summary>The highest <see cref="Volume.Writes"/> of each store.</summary>
+    public Dictionary<ulong, long> SeenWrites { get; } = [];
+
+    private World World => _fleet.World;
+
+    /// <summary>Returns whether the node has a directory of this cluster that is not an older copy.</summary>
+    public bool Includes(NodeProcess node) =>
+        (node.Volume.ClusterId == Id || node.Volume.Membership?.GroupId == Id)
+        && node.Volume.Writes >= SeenWrites.GetValueOrDefault(node.Volume.StoreId);
+
+    /// <summary>Returns whether the meta group and PD respond to the node.</summary>
+    public bool Answers(NodeProcess node) =>
+        Meta.LeaderNode is { } leader
+        && leader == _pdNode
+        && leader.Reaches(node)
+        && Meta.Region.IsMajority(peer => Meta.Serves(peer, leader));
+
+    public void Record(MetaMemberTable table)
+    {
+        if (!ReferenceEquals(table, Book.Table))
+            Book = new MetaMemberBook { Revision = Book.Revision + 1, Table = table };
+    }
+
+    public MetaMembersResponse AskGroup(MetaMembersRequest request)
+    {
+        var view = View();
+        var decision = MemberTable.Change(request, Book.Table, view);
+        Record(decision.Table);
+        return new MetaMembersResponse
+        {
+            Verdict = decision.Verdict,
+            Why = decision.Why,
+            Members = { MemberPlan.Describe(Book.Table, view) },
+        };
+    }
+
+    public T AskPd<T>(IPdRequest request)
+    {
+        request.Header = new RequestHeader { ClusterId = Id };
+        var decision = _pd!.Process(request, World.Now, (long)World.Now.TotalMilliseconds)!.Value;
+        Apply(decision.Events);
+        return (T)decision.Answer;
+    }
+
+    private void Tick()
+    {
+        World.After(NodeProcess.TickInterval, Tick);
+        foreach (var group in Groups)
+            group.Tick();
+        if (Meta.LeaderNode is not { } leader)
+        {
+            _pdNode = null;
+            return;
+        }
+
+        if (leader != _pdNode)
+            StartPd(leader);
+        Apply(_pd!.Schedule(World.Now, (long)World.Now.TotalMilliseconds, World.Random));
+        _pd.TakePushes();
+        if (Data?.LeaderNode is { } reporter && reporter.Reaches(leader))
+            Report(Data, reporter);
+        if (_pd.FindMemberToRetire() is { } retired)
+            AskGroup(new MetaMembersRequest { Remove = new() { Id = retired } });
+        ChangeMembers();
+    }
+
+    private void StartPd(NodeProcess node)
+    {
+        var snapshot = _pd?.ToSnapshot();
+        _pdNode = node;
+        _pd = new PdState(_config, ByteString.CopyFromUtf8($"{World.Steps}"), () => MemberTable.Present(Book.Table));
+        if (snapshot is not null)
+            _pd.Restore(snapshot);
+        Apply(_pd.Start(snapshot is null ? Founding.New(_config, Id) : []));
+    }
+
+    private void Apply(IEnumerable<IMessage> events)
+    {
+        foreach (var @event in events)
+        {
+            _pd!.Apply(@event);
+            if (@event is ClusterBootstrapped bootstrapped)
+                Data = new RaftGroup(_fleet, this, bootstrapped.FirstRegion);
+        }
+    }
+
+    private void Report(RaftGroup group, NodeProcess leader)
+    {
+        var step = AskPd<RegionHeartbeatResponse>(
+            new RegionHeartbeatRequest
+            {
+                Region = group.Region,
+                Leader = group.Leader,
+                Term = group.Term,
+                PendingPeers = { group.Region.Peers.Where(peer => !group.Serves(peer, leader)) },
+            }
+        );
+        _pd!.ApplyPendingHeartbeats();
+        if (step.TransferLeader is { } transfer)
+            group.Elect(transfer.Peer);
+        if (step.ChangePeerV2 is { } change)
+        {
+            var changes = change.Changes.Select(c => new ChangePeerRequest
+            {
+                ChangeType = c.ChangeType,
+                Peer = c.Peer,
+            });
+            group.Change(new ChangePeerV2Request { Changes = { changes } });
+        }
+    }
+
+    private void ChangeMembers()
+    {
+        switch (MemberPlan.Next(Book.Table, View()))
+        {
+            case MemberStep.Change change:
+                Meta.Change(change.Changes);
+                break;
+            case MemberStep.Transfer transfer:
+                Meta.Elect(RegionState.FindPeer(Meta.Region, transfer.To));
+                break;
+            case MemberStep.Record record:
+                World.Coverage.Count(OperatorSimulation.MemberReplaced);
+                Record(record.Table);
+                break;
+        }
+    }
+
+    private MemberView View()
+    {
+        var living = Meta.Region.Peers.Where(peer => Meta.Serves(peer, _pdNode!)).Select(peer => peer.Id).ToHashSet();
+        return new MemberView(
+            Meta.Region,
+            Meta.Leader!.Id,
+            LastIndex,
+            living.ToDictionary(id => id, _ => LastIndex),
+            living
+        );
+    }
+}
