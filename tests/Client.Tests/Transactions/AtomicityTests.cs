@@ -240,6 +240,33 @@ public class AtomicityTests
         Assert.Equal(("new", 0), (_cluster.TxnValue("x"), _cluster.LockCount));
     }
 
+    /// <summary>A retry in two phases would succeed, but with a new timestamp that no record has.</summary>
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void One_phase_commit_reports_its_true_timestamp_after_a_lost_response_and_a_split(bool isPessimistic) =>
+        _time.Run(async () =>
+        {
+            var link = new FlakyLink(_cluster);
+            var client = link.Client.Transactions;
+            var transaction = await client.BeginAsync(new TransactionOptions { Pessimistic = isPessimistic });
+            await transaction.PutAsync("a", "new");
+            await transaction.PutAsync("c", "new");
+            link.LosesAnswer = request =>
+            {
+                Assert.True(request is PrewriteRequest { TryOnePc: true });
+                link.LosesAnswer = _ => false;
+                _cluster.SplitTxn("b");
+                _cluster.PdClockOffset = TimeSpan.FromSeconds(15);
+                return true;
+            };
+            await transaction.CommitAsync();
+
+            var reported = transaction.CommitTimestamp!.Value;
+            Assert.Equal(0, await client.SnapshotAt(reported - 1).ScanAsync(KeyRange.All).CountAsync());
+            Assert.Equal(2, await client.SnapshotAt(reported).ScanAsync(KeyRange.All).CountAsync());
+        });
+
     [Fact]
     public async Task Reader_passes_the_locks_of_its_own_client_without_asking_about_them()
     {
