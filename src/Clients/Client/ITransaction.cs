@@ -21,7 +21,8 @@ public interface ITransaction : IKeyReader, IAsyncDisposable, IDisposable
 {
     /// <summary>
     /// The timestamp of the snapshot. It also identifies the transaction, for example in errors of other transactions.
-    /// In <see cref="ITransactionClient.RunAsync{T}"/>, it is 0 until the transaction's first read.
+    /// In <see cref="ITransactionClient.RunAsync{T}"/>, it is 0 until the transaction's first read. A pessimistic
+    /// lock before the first read can move the snapshot to a later time; this timestamp stays the same.
     /// </summary>
     ulong StartTimestamp { get; }
 
@@ -74,6 +75,11 @@ public interface ITransaction : IKeyReader, IAsyncDisposable, IDisposable
     /// than its snapshot; its later reads return these values, too. But if it has already read or scanned a key that
     /// has changed since, there is a conflict. An optimistic transaction reads its snapshot, and its commit fails if
     /// one of the keys has changed since.
+    /// <para>
+    /// If a pessimistic lock meets a newer commit before the transaction's first read, later reads use a snapshot from
+    /// after the lock. So a lock can guard other keys. If the transaction has already read something, its next scan or
+    /// read of an unlocked key throws a <see cref="WriteConflictException"/>, and rolls it back.
+    /// </para>
     /// </summary>
     /// <param name="wait">
     /// How long to wait for the locks of other transactions. 0: not at all. Null: up to

@@ -20,7 +20,8 @@ internal sealed class Transaction : ITransaction
     private const long MaxReadSetBytes = 32 << 20;
 
     private readonly TxnCluster _cluster;
-    private readonly Snapshot _snapshot;
+    private readonly Snapshot _start;
+    private readonly TransactionSnapshot _snapshot;
     private readonly bool _isReadOnly;
     private readonly bool _isSerializable;
 
@@ -52,7 +53,8 @@ internal sealed class Transaction : ITransaction
     internal Transaction(TxnCluster cluster, ulong startTimestamp, TransactionOptions? options)
     {
         _cluster = cluster;
-        _snapshot = new Snapshot(cluster, startTimestamp);
+        _start = new Snapshot(cluster, startTimestamp);
+        _snapshot = new TransactionSnapshot(cluster, _start);
         _isReadOnly = options?.StartTimestamp is not null;
         _isSerializable = cluster.IsSerializable(options);
         _writes = new WriteBuffer(cluster.Options);
@@ -64,7 +66,7 @@ internal sealed class Transaction : ITransaction
             cluster.SafePoints.Hold(startTimestamp);
     }
 
-    public ulong StartTimestamp => _snapshot.Timestamp;
+    public ulong StartTimestamp => _start.Timestamp;
 
     public ulong? CommitTimestamp { get; private set; }
 
@@ -77,6 +79,9 @@ internal sealed class Transaction : ITransaction
     /// <summary>True if the transaction is committed, or if that is unknown. It must not be run again then.</summary>
     internal bool MayBeCommitted => IsCommitting || _failure is UndeterminedException || CommitTimestamp is not null;
 
+    /// <summary>The timestamp of the snapshot, which a lock may have moved past the start timestamp.</summary>
+    internal ulong ReadTimestamp => _snapshot.Current.Timestamp;
+
     private bool IsCommitting => _commit is { Task.IsCompleted: false };
 
     public async Task<byte[]?> GetAsync(TikvBytes key, CancellationToken cancellationToken = default)
@@ -87,9 +92,10 @@ internal sealed class Transaction : ITransaction
         {
             if (TryReadOwn(requestKey, out var own))
                 return own;
+            await BeginReadAsync(cancellationToken).ConfigureAwait(false);
         }
 
-        var value = await _snapshot.GetAsync(key, cancellationToken).ConfigureAwait(false);
+        var value = await _snapshot.Current.GetAsync(key, cancellationToken).ConfigureAwait(false);
         ThrowIfEnded();
         return value;
     }
@@ -110,12 +116,15 @@ internal sealed class Transaction : ITransaction
                 if (!TryReadOwn(_cluster.RequestKey(keys[i]), out values[i]))
                     others.Add(i);
             }
+
+            if (others.Count > 0)
+                await BeginReadAsync(cancellationToken).ConfigureAwait(false);
         }
 
         if (others.Count > 0)
         {
             var read = await _snapshot
-                .BatchGetAsync([.. others.Select(i => keys[i])], cancellationToken)
+                .Current.BatchGetAsync([.. others.Select(i => keys[i])], cancellationToken)
                 .ConfigureAwait(false);
             for (var i = 0; i < others.Count; i++)
                 values[others[i]] = read[i];
@@ -165,7 +174,8 @@ internal sealed class Transaction : ITransaction
         using (EnterIfOpen())
             _counterShard ??= (int)(_cluster.NextRandom() * StoredNumbers.Shards);
         var key = StoredNumbers.KeyOfShard(counter, _counterShard.Value);
-        var value = await LockAsync(key, wait: null, cancellationToken).ConfigureAwait(false);
+        var values = await LockAsync([key], wait: null, isCounterShard: true, cancellationToken).ConfigureAwait(false);
+        var value = values[0];
         var requestKey = _cluster.RequestKey(key);
         using (EnterIfOpen())
         {
@@ -183,35 +193,11 @@ internal sealed class Transaction : ITransaction
         CancellationToken cancellationToken = default
     ) => (await LockAsync([key], wait, cancellationToken).ConfigureAwait(false))[0];
 
-    public async Task<IReadOnlyList<byte[]?>> LockAsync(
+    public Task<IReadOnlyList<byte[]?>> LockAsync(
         IReadOnlyList<TikvBytes> keys,
         TimeSpan? wait = null,
         CancellationToken cancellationToken = default
-    )
-    {
-        ArgumentNullException.ThrowIfNull(keys);
-        ArgumentOutOfRangeException.ThrowIfLessThan(wait ?? TimeSpan.Zero, TimeSpan.Zero, nameof(wait));
-        using var running = StartCall();
-        ThrowIfReadOnly();
-        var requestKeys = keys.Select(_cluster.RequestKey).ToList();
-        if (_locks is null)
-        {
-            var values = await BatchGetAsync(keys, cancellationToken).ConfigureAwait(false);
-            using (EnterIfOpen())
-            {
-                foreach (var requestKey in _writes.FindUnlocked(requestKeys))
-                    _writes.Lock(requestKey, taken: null);
-            }
-
-            return values;
-        }
-
-        using var turn = await TakeTurnAsync(cancellationToken, wait ?? TimeSpan.Zero).ConfigureAwait(false);
-        await LockAtStoresAsync(requestKeys, mustBeUnchanged: _reads!.Contains, wait, cancellationToken)
-            .ConfigureAwait(false);
-        using (EnterIfOpen())
-            return requestKeys.ConvertAll(requestKey => _writes.Find(requestKey)!.KnownValue?.ToByteArray());
-    }
+    ) => LockAsync(keys, wait, isCounterShard: false, cancellationToken);
 
     public async Task<IReadOnlyList<Pair>> LockAvailableAsync(
         KeyRange range,
@@ -227,8 +213,10 @@ internal sealed class Transaction : ITransaction
                 "only a pessimistic transaction can skip locked keys: set TransactionOptions.Pessimistic"
             );
         using var turn = await TakeTurnAsync(cancellationToken).ConfigureAwait(false);
+        // This does not count as a read of the snapshot: it returns only keys that it has locked.
+        await _snapshot.RefreshIfUnreadAsync(cancellationToken).ConfigureAwait(false);
         var locked = new List<Pair>();
-        var candidates = AvailableKeys.FindAsync(_cluster, _snapshot, range, cancellationToken);
+        var candidates = AvailableKeys.FindAsync(_cluster, _snapshot.Current, range, cancellationToken);
         await foreach (var requestKey in candidates.ConfigureAwait(false))
         {
             if (await TryLockAsync(requestKey, cancellationToken).ConfigureAwait(false) is { } value)
@@ -270,7 +258,7 @@ internal sealed class Transaction : ITransaction
                     return;
                 var isNew = StartTimestamp == 0;
                 var call = _cluster.Start(new Operation("starting a commit"), CallKind.Read, cancellationToken);
-                var startTs = await _snapshot.EnsureTimestampAsync(call).ConfigureAwait(false);
+                var startTs = await _start.EnsureTimestampAsync(call).ConfigureAwait(false);
                 var committer = new Committer(
                     _cluster,
                     startTs,
@@ -381,6 +369,20 @@ internal sealed class Transaction : ITransaction
         }
     }
 
+    /// <summary>Prepares the snapshot for a read, or ends the transaction. It must be the caller's turn.</summary>
+    private async ValueTask BeginReadAsync(CancellationToken cancellationToken)
+    {
+        try
+        {
+            await _snapshot.BeginReadAsync(cancellationToken).ConfigureAwait(false);
+        }
+        catch (WriteConflictException e)
+        {
+            Abort(e);
+            throw;
+        }
+    }
+
     /// <summary>Runs a scan. It counts as a running call only while the application waits for a pair.</summary>
     private async IAsyncEnumerable<Pair> EnumerateAsync(
         TikvBytes start,
@@ -417,10 +419,13 @@ internal sealed class Transaction : ITransaction
         List<OwnValue> own;
         ScanProgress? progress;
         using (await TakeTurnAsync(cancellationToken).ConfigureAwait(false))
-        using (EnterIfOpen())
         {
-            own = _writes.Range(range.Start, range.End);
-            progress = _reads?.BeginScan(range, options.Reverse);
+            await BeginReadAsync(cancellationToken).ConfigureAwait(false);
+            using (EnterIfOpen())
+            {
+                own = _writes.Range(range.Start, range.End);
+                progress = _reads?.BeginScan(range, options.Reverse);
+            }
         }
 
         if (options.Reverse)
@@ -428,7 +433,8 @@ internal sealed class Transaction : ITransaction
         // Read more pairs than the limit, because each of the transaction's own keys can replace a pair of the
         // snapshot.
         var expected = (int)Math.Min((options.Limit ?? int.MaxValue) + (long)own.Count, int.MaxValue);
-        var snapshot = _snapshot.PagesAsync(start, end, options with { Limit = null }, expected, cancellationToken);
+        var unlimited = options with { Limit = null };
+        var snapshot = _snapshot.Current.PagesAsync(start, end, unlimited, expected, cancellationToken);
         try
         {
             await foreach (
@@ -470,6 +476,43 @@ internal sealed class Transaction : ITransaction
                 .ConfigureAwait(false);
         using (EnterIfOpen())
             write(_writes, requestKey, bytes);
+    }
+
+    private async Task<IReadOnlyList<byte[]?>> LockAsync(
+        IReadOnlyList<TikvBytes> keys,
+        TimeSpan? wait,
+        bool isCounterShard,
+        CancellationToken cancellationToken
+    )
+    {
+        ArgumentNullException.ThrowIfNull(keys);
+        ArgumentOutOfRangeException.ThrowIfLessThan(wait ?? TimeSpan.Zero, TimeSpan.Zero, nameof(wait));
+        using var running = StartCall();
+        ThrowIfReadOnly();
+        var requestKeys = keys.Select(_cluster.RequestKey).ToList();
+        if (_locks is null)
+        {
+            var values = await BatchGetAsync(keys, cancellationToken).ConfigureAwait(false);
+            using (EnterIfOpen())
+            {
+                foreach (var requestKey in _writes.FindUnlocked(requestKeys))
+                    _writes.Lock(requestKey, taken: null);
+            }
+
+            return values;
+        }
+
+        using var turn = await TakeTurnAsync(cancellationToken, wait ?? TimeSpan.Zero).ConfigureAwait(false);
+        await LockAtStoresAsync(requestKeys, mustBeUnchanged: _reads!.Contains, wait, cancellationToken)
+            .ConfigureAwait(false);
+        using (EnterIfOpen())
+        {
+            var locked = requestKeys.ConvertAll(requestKey => _writes.Find(requestKey)!);
+            // The random shard of a counter guards no other keys, so it must not make later reads conflict.
+            if (!isCounterShard || !_snapshot.HasReads)
+                locked.ForEach(own => _snapshot.NoteLock(own.RequestKey, own.Taken!));
+            return locked.ConvertAll(own => own.KnownValue?.ToByteArray());
+        }
     }
 
     /// <summary>Takes the pessimistic locks that the transaction lacks. It must be the caller's turn.</summary>
@@ -536,7 +579,7 @@ internal sealed class Transaction : ITransaction
             taken = await _cluster
                 .Telemetry.ObserveAsync(
                     "txn.lock",
-                    () => _locks!.TakeAsync(wanted, primary, wait, cancellationToken),
+                    () => _locks!.TakeAsync(wanted, primary, ReadTimestamp, wait, cancellationToken),
                     wanted.Count
                 )
                 .ConfigureAwait(false);
@@ -630,7 +673,7 @@ internal sealed class Transaction : ITransaction
             return;
         _writes.Clear();
         _reads?.Clear();
-        _snapshot.Dispose();
+        _snapshot.Current.Dispose();
         _cluster.SafePoints.Release(StartTimestamp);
     }
 

@@ -77,7 +77,7 @@ internal sealed class RandomTransaction(ProgramRun run, string name, ITransactio
         for (var i = 0; i < _calls.Count; i++)
             await _calls[i];
         CommitTs = _isUndetermined ? await FindOutcomeAsync(client) : transaction.CommitTimestamp;
-        var model = new TransactionModel(name, mode, transaction.StartTimestamp, CommitTs, run.History);
+        var model = new TransactionModel(name, mode, ((Transaction)transaction).ReadTimestamp, CommitTs, run.History);
         foreach (var call in _calls)
             (await call)?.Invoke(model);
         if (CommitTs is not { } commitTs)

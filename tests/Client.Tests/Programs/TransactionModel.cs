@@ -11,7 +11,7 @@ namespace TiKvActors.Client.Tests.Programs;
 internal sealed class TransactionModel(
     string name,
     TransactionOptions mode,
-    ulong startTs,
+    ulong readTs,
     ulong? commitTs,
     History history
 )
@@ -95,7 +95,7 @@ internal sealed class TransactionModel(
         {
             var own = Writes.ContainsKey(key) ? 1 : 0;
             Assert.True(
-                history.Writes(key, startTs, committed).Count() == own,
+                history.Writes(key, readTs, committed).Count() == own,
                 $"{name} is committed, although {key} had changed"
             );
         }
@@ -106,9 +106,9 @@ internal sealed class TransactionModel(
     {
         foreach (var key in _readFromSnapshot.Except(Writes.Keys))
         {
-            var read = history.ValueAt(key, startTs);
+            var read = history.ValueAt(key, readTs);
             Assert.True(
-                history.Writes(key, startTs, committed).All(value => value == read),
+                history.Writes(key, readTs, committed).All(value => value == read),
                 $"{name} is committed, although it has read {key}, which had changed"
             );
         }
@@ -122,7 +122,7 @@ internal sealed class TransactionModel(
             _readFromSnapshot.Add(key);
         _checks.Add(() =>
         {
-            var expected = isOwn ? own : history.ValueAt(key, startTs);
+            var expected = isOwn ? own : history.ValueAt(key, readTs);
             Assert.True(isRight(expected), $"{name} {what} for {key}, whose value for it is {expected ?? "nothing"}");
         });
     }

@@ -20,6 +20,7 @@ internal readonly record struct WantedLock(ByteString Key, bool MustBeUnchanged)
 internal sealed record TakenLock(ByteString? Value, ulong ForUpdateTs);
 
 /// <summary>Takes the pessimistic locks of one call. If it fails, it may have taken some of them.</summary>
+/// <param name="readTs">The timestamp of the transaction's snapshot.</param>
 /// <param name="wait">
 /// How long to wait for the locks of other transactions. 0: not at all. Null: as long as the call may last.
 /// </param>
@@ -27,6 +28,7 @@ internal sealed class LockStatement(
     TxnCluster cluster,
     Call call,
     ulong startTs,
+    ulong readTs,
     ByteString primary,
     IReadOnlyList<WantedLock> wanted,
     TimeSpan? wait
@@ -67,11 +69,11 @@ internal sealed class LockStatement(
     {
         var items = ShareItem.Of(wanted.Select(one => one.Key));
         // Usually, no other transaction has written any of the keys since the snapshot.
-        if (await TryAsync(items, startTs).ConfigureAwait(false))
+        if (await TryAsync(items, readTs).ConfigureAwait(false))
             return _taken;
         var unchanged = items.Where(item => wanted[item.Index].MustBeUnchanged).ToList();
         var latest = items.Where(item => !wanted[item.Index].MustBeUnchanged).ToList();
-        if (latest.Count == 0 || !await TryAsync(unchanged, startTs).ConfigureAwait(false))
+        if (latest.Count == 0 || !await TryAsync(unchanged, readTs).ConfigureAwait(false))
             throw _conflict!;
         while (true)
         {

@@ -33,6 +33,7 @@ internal sealed class PessimisticLocks(TxnCluster cluster, ulong startTs)
 
     /// <summary>Takes all of the locks, or none.</summary>
     /// <param name="wanted">The keys to lock, without those that the transaction has locked already.</param>
+    /// <param name="readTs">The timestamp of the transaction's snapshot.</param>
     /// <param name="wait">
     /// How long to wait for the locks of other transactions. 0: not at all. Null: as long as the call may last.
     /// </param>
@@ -43,6 +44,7 @@ internal sealed class PessimisticLocks(TxnCluster cluster, ulong startTs)
     public async Task<TakenLock[]> TakeAsync(
         IReadOnlyList<WantedLock> wanted,
         ByteString primary,
+        ulong readTs,
         TimeSpan? wait,
         CancellationToken cancellation
     )
@@ -69,7 +71,7 @@ internal sealed class PessimisticLocks(TxnCluster cluster, ulong startTs)
         {
             try
             {
-                return await new LockStatement(cluster, call, startTs, primary, wanted, wait)
+                return await new LockStatement(cluster, call, startTs, readTs, primary, wanted, wait)
                     .RunAsync()
                     .ConfigureAwait(false);
             }
