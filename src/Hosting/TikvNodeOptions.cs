@@ -35,7 +35,8 @@ public sealed record TikvNodeOptions : IBindableOptions
     public IReadOnlyCollection<string> Roles { get; set; } = [TikvRoles.Pd, TikvRoles.Store];
 
     /// <summary>
-    /// The directory of the node's data. Required except for clients. It is created if it doesn't exist.
+    /// The directory of the node's data. Required except for clients. It is created if it doesn't exist. A relative
+    /// path starts at the host's content root, as do those in <see cref="Settings"/> and <see cref="Client"/>.
     /// </summary>
     public string? DataDirectory { get; set; }
 
@@ -136,6 +137,9 @@ public sealed record TikvNodeOptions : IBindableOptions
 
     /// <summary>Settings that are parsed already. <see cref="Settings"/> overrides them.</summary>
     internal Config? Config { get; set; }
+
+    /// <summary>Settings with absolute paths, which replace the relative ones that were given.</summary>
+    internal IReadOnlyDictionary<string, string> ResolvedPaths { get; init; } = new Dictionary<string, string>();
 
     /// <summary>The configuration of a node whose options are all left as they are.</summary>
     internal static Config Defaults => _known.Value;
@@ -336,6 +340,8 @@ public sealed record TikvNodeOptions : IBindableOptions
                 Set(key, Number(port + ClientPortOffset));
         }
 
+        foreach (var (key, path) in ResolvedPaths)
+            Set(key, Quote(path));
         return text.ToString();
     }
 

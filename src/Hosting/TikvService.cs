@@ -58,13 +58,19 @@ public sealed class TikvService
         _startHost = startHost;
         _log = loggers.CreateLogger(NodeLogger.Category);
         var logging = NodeLogger.ConfigFor(_log);
-        _options = options with { Config = options.Config?.WithFallback(logging) ?? logging };
+        var root = ContentRoot.Of(application);
+        _options = options with
+        {
+            Config = options.Config?.WithFallback(logging) ?? logging,
+            ResolvedPaths = NodePaths.Resolve(options.ToCheckedConfig(), root),
+        };
         _config = _options.ToCheckedConfig();
         Client = NodeTransport.CreateClient(
             options.Client with
             {
                 LoggerFactory = options.Client.LoggerFactory ?? loggers,
                 Site = options.Client.Site ?? options.SiteIn(_config),
+                Tls = root.Resolve(options.Client.Tls),
             },
             GrpcNodeSettings.From(_config),
             FindPorts

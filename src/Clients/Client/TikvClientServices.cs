@@ -128,6 +128,9 @@ public static class TikvClientServices
         services
             .AddOptions<TikvClientOptions>(name)
             .Configure(read + configure)
+            .PostConfigure<IServiceProvider>(
+                (options, provider) => options.Tls = ContentRoot.Of(provider).Resolve(options.Tls)
+            )
             .PostConfigure(options => new GrpcConnector(options.Validated()).Dispose())
             .ValidateOnStart();
         return services;
