@@ -1,4 +1,6 @@
+using System.Runtime.Serialization;
 using System.Text;
+using System.Text.Json.Serialization;
 using Google.Protobuf;
 
 namespace TiKvActors.ActorProtocol;
@@ -7,6 +9,8 @@ namespace TiKvActors.ActorProtocol;
 /// A key or value of a request. Strings (as UTF-8), UTF-8 literals, arrays and other bytes convert to it. The
 /// conversion copies bytes that can change, because messages must be immutable. The default value is empty.
 /// </summary>
+[DataContract]
+[JsonConverter(typeof(RequestBytesJsonConverter))]
 public readonly struct RequestBytes
 {
     // The usual encoding replaces what it can't encode, so different strings would become the same key.
@@ -22,6 +26,14 @@ public readonly struct RequestBytes
     internal ByteString Bytes => _bytes ?? ByteString.Empty;
 
     internal ReadOnlySpan<byte> Span => Bytes.Span;
+
+    /// <summary>The form for serializers that follow data contracts, such as Akka's default one.</summary>
+    [DataMember(IsRequired = true)]
+    internal string Base64
+    {
+        get => Bytes.ToBase64();
+        init => _bytes = ByteString.FromBase64(value);
+    }
 
     /// <summary>Encodes a string as UTF-8.</summary>
     /// <exception cref="ArgumentException">The string is null, or contains half of a surrogate pair.</exception>

@@ -45,8 +45,7 @@ public sealed class BackupInfo
     public ulong Timestamp { get; init; }
 
     /// <summary>The time of day of <see cref="Timestamp"/>.</summary>
-    public DateTimeOffset Time =>
-        DateTimeOffset.FromUnixTimeMilliseconds(TimestampLayout.Physical((long)Timestamp) - LeadMillis);
+    public DateTimeOffset Time { get; init; } = DateTimeOffset.UnixEpoch;
 
     /// <summary>The number of keys.</summary>
     public long Keys { get; init; }
@@ -78,8 +77,6 @@ public sealed class BackupInfo
     internal IReadOnlyList<ulong> PendingImports { get; init; } = [];
 
     internal TimelineMark? Mark { get; init; }
-
-    internal long LeadMillis { get; init; }
 
     internal Timeline? Timeline { get; init; }
 

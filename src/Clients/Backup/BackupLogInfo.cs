@@ -24,9 +24,11 @@ public sealed record BackupLogInfo(
 /// <param name="To">The last timestamp.</param>
 public readonly record struct RestoreWindow(ulong From, ulong To)
 {
-    private long FromLead { get; init; }
+    /// <summary>The milliseconds by which <see cref="From"/> was ahead of the wall-clock time.</summary>
+    public long FromLead { get; init; }
 
-    private long ToLead { get; init; }
+    /// <summary>The milliseconds by which <see cref="To"/> was ahead of the wall-clock time.</summary>
+    public long ToLead { get; init; }
 
     /// <summary>Returns the times of day of the first and the last whole millisecond of the window, in UTC.</summary>
     public override string ToString()

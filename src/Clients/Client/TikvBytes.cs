@@ -1,4 +1,8 @@
+using System.ComponentModel;
+using System.Runtime.Serialization;
 using System.Text;
+using System.Text.Json.Serialization;
+using TiKvActors.Client.Serialization;
 
 namespace TiKvActors.Client;
 
@@ -6,6 +10,9 @@ namespace TiKvActors.Client;
 /// A key or a value as an argument. Strings, UTF-8 literals, arrays and memory convert to it implicitly. Arrays and
 /// memory are not copied, so don't change them until the call has ended. The default is empty.
 /// </summary>
+[DataContract]
+[JsonConverter(typeof(TikvBytesJsonConverter))]
+[TypeConverter(typeof(DictionaryKeyConverter))]
 public readonly struct TikvBytes : IEquatable<TikvBytes>
 {
     /// <summary>Refuses unpaired surrogates. If it replaced them, different strings would be the same key.</summary>
@@ -18,7 +25,7 @@ public readonly struct TikvBytes : IEquatable<TikvBytes>
     public TikvBytes(ReadOnlyMemory<byte> bytes) => Memory = bytes;
 
     /// <summary>The bytes, as memory.</summary>
-    public ReadOnlyMemory<byte> Memory { get; }
+    public ReadOnlyMemory<byte> Memory { get; private init; }
 
     /// <summary>The bytes, as a span.</summary>
     public ReadOnlySpan<byte> Span => Memory.Span;
@@ -28,6 +35,14 @@ public readonly struct TikvBytes : IEquatable<TikvBytes>
 
     /// <summary>True if there are no bytes.</summary>
     public bool IsEmpty => Memory.IsEmpty;
+
+    /// <summary>The form for serializers that follow data contracts, such as Akka's default one.</summary>
+    [DataMember(IsRequired = true)]
+    internal string Base64
+    {
+        get => Convert.ToBase64String(Span);
+        init => Memory = Convert.FromBase64String(value);
+    }
 
     /// <summary>Encodes a string as UTF-8.</summary>
     /// <exception cref="ArgumentException">The string is null, or has an unpaired surrogate.</exception>

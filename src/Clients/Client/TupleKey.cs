@@ -1,3 +1,7 @@
+using System.ComponentModel;
+using System.Runtime.Serialization;
+using System.Text.Json.Serialization;
+using TiKvActors.Client.Serialization;
 using TiKvActors.Protocol.Keys;
 
 namespace TiKvActors.Client;
@@ -12,6 +16,9 @@ namespace TiKvActors.Client;
 /// strings by their UTF-8 bytes.
 /// </para>
 /// </summary>
+[DataContract]
+[JsonConverter(typeof(TupleKeyJsonConverter))]
+[TypeConverter(typeof(DictionaryKeyConverter))]
 public readonly record struct TupleKey
 {
     private readonly TikvBytes _bytes;
@@ -24,6 +31,14 @@ public readonly record struct TupleKey
 
     /// <summary>The number of parts.</summary>
     public int Count => TupleEncoding.Decode(_bytes.Span).Count;
+
+    /// <summary>The form for serializers that follow data contracts, such as Akka's default one.</summary>
+    [DataMember(IsRequired = true)]
+    internal string Base64
+    {
+        get => Convert.ToBase64String(_bytes.Span);
+        init => _bytes = FromBytes(Convert.FromBase64String(value));
+    }
 
     /// <summary>Returns the bytes of a tuple.</summary>
     public static implicit operator TikvBytes(TupleKey key) => key._bytes;

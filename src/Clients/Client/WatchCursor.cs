@@ -1,10 +1,18 @@
+using System.ComponentModel;
 using System.Globalization;
+using System.Runtime.Serialization;
+using System.Text.Json.Serialization;
+using TiKvActors.Client.Serialization;
 
 namespace TiKvActors.Client;
 
 /// <summary>
-/// A place in the history of a cluster's transactional keys, from which a watch resumes. Store it as its text.
+/// A place in the history of a cluster's transactional keys, from which a watch resumes. Store it as its text, or
+/// in a serialized object.
 /// </summary>
+[DataContract]
+[JsonConverter(typeof(WatchCursorJsonConverter))]
+[TypeConverter(typeof(DictionaryKeyConverter))]
 public readonly record struct WatchCursor
 {
     internal WatchCursor(ulong clusterId, ulong timestamp, ulong startTimestamp)
@@ -30,6 +38,14 @@ public readonly record struct WatchCursor
 
     /// <summary>The highest commit timestamp of the changes that were delivered; 0 if there is none.</summary>
     internal ulong LastCommit { get; init; }
+
+    /// <summary>The form for serializers that follow data contracts, such as Akka's default one.</summary>
+    [DataMember(IsRequired = true)]
+    internal string Text
+    {
+        get => ToString();
+        init => this = Parse(value);
+    }
 
     /// <summary>
     /// Returns the place after all commits up to a timestamp: that of a snapshot, or from a <see cref="ClusterClock"/>.

@@ -4,6 +4,7 @@ using System.Collections.Immutable;
 using System.Reflection;
 using System.Runtime.CompilerServices;
 using Akka.Actor;
+using TiKvActors.Client;
 
 namespace TiKvActors.Hosting.Serialization;
 
@@ -104,7 +105,9 @@ internal sealed class AllowedTypes
     /// <summary>The types that the application has listed. Only they can be messages.</summary>
     public IReadOnlySet<Type> Messages { get; }
 
-    /// <summary>The exact types of all values that messages may contain, except for actor references.</summary>
+    /// <summary>
+    /// The exact types of all values that messages may contain, except for actor references and <see cref="TikvBytes"/>.
+    /// </summary>
     public IReadOnlySet<Type> Concrete => _concrete;
 
     /// <summary>Returns whether a type belongs to the application, and not to .NET, Akka or protobuf.</summary>
@@ -131,7 +134,7 @@ internal sealed class AllowedTypes
     /// <param name="path">Names the field in errors.</param>
     private void Add(Type type, string path, int depth)
     {
-        if (type == typeof(IActorRef) || !_seen.Add(type))
+        if (type == typeof(IActorRef) || type == typeof(TikvBytes) || !_seen.Add(type))
             return;
         if (depth > MaxFieldDepth)
             throw new ArgumentException($"{path.Split('.')[0]} has fields of ever new generic types");

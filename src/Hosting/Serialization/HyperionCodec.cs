@@ -6,6 +6,7 @@ using Akka.Actor;
 using Hyperion;
 using Hyperion.SerializerFactories;
 using Hyperion.ValueSerializers;
+using TiKvActors.Client;
 
 namespace TiKvActors.Hosting.Serialization;
 
@@ -28,7 +29,7 @@ internal sealed class HyperionCodec
     public HyperionCodec(AllowedTypes allowed)
     {
         _allowed = allowed;
-        var types = allowed.Concrete.Append(typeof(ActorRefPath)).ToList();
+        List<Type> types = [.. allowed.Concrete, typeof(ActorRefPath), typeof(TikvBytes), typeof(CopiedBytes)];
         // Without object references, what is read is a tree. A cycle would overflow the stack in a record's GetHashCode
         // or ToString.
         _hyperion = new Serializer(
@@ -113,6 +114,11 @@ internal sealed class HyperionCodec
     }
 
     /// <summary>
+    /// The array that is sent in place of a <see cref="TikvBytes"/>, whose memory has a field of type object.
+    /// </summary>
+    private sealed record CopiedBytes(byte[] Bytes);
+
+    /// <summary>
     /// The bytes of one message. Hyperion passes the stream to every serializer, so it also carries the call's state.
     /// </summary>
     private sealed class Payload : MemoryStream
@@ -153,7 +159,9 @@ internal sealed class HyperionCodec
     private sealed class Writers(AllowedTypes allowed) : ValueSerializerFactory
     {
         public override bool CanSerialize(Serializer serializer, Type type) =>
-            type != typeof(ActorRefPath) && (!allowed.Concrete.Contains(type) || AllowedTypes.IsOwn(type));
+            type != typeof(ActorRefPath)
+            && type != typeof(CopiedBytes)
+            && (!allowed.Concrete.Contains(type) || AllowedTypes.IsOwn(type));
 
         public override bool CanDeserialize(Serializer serializer, Type type) => false;
 
@@ -178,6 +186,8 @@ internal sealed class HyperionCodec
         {
             if (type.IsAssignableTo(typeof(IActorRef)))
                 return actor => ActorRefPath.Of((IActorRef)actor);
+            if (type == typeof(TikvBytes))
+                return bytes => new CopiedBytes(((TikvBytes)bytes).ToArray());
             if (allowed.ListFor(type) is not { } listType)
                 return _ => throw NotListed(type);
             return sequence =>
@@ -269,7 +279,12 @@ internal sealed class HyperionCodec
             {
                 var value = inner.ReadValue(stream, session);
                 payload.Depth--;
-                return value is ActorRefPath actor ? actor.Resolve(payload.System) : value;
+                return value switch
+                {
+                    ActorRefPath actor => actor.Resolve(payload.System),
+                    CopiedBytes copy => new TikvBytes(copy.Bytes),
+                    _ => value,
+                };
             }
             catch (SerializationException e)
             {

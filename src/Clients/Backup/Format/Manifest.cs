@@ -128,7 +128,9 @@ internal sealed record Manifest(Summary Summary, Content? Content, bool IsEncryp
             OmittedImports = Summary.OmittedImports,
             Mark = Summary.Mark,
             Timeline = Summary.Timeline,
-            LeadMillis = Summary.LeadMillis,
+            Time = DateTimeOffset.FromUnixTimeMilliseconds(
+                TimestampLayout.Physical((long)Summary.Timestamp) - Summary.LeadMillis
+            ),
             Keys = Summary.Keys,
             Bytes = Summary.Bytes,
             StoredBytes = Summary.StoredBytes,
