@@ -62,7 +62,7 @@ public sealed class TikvService
         _options = options with
         {
             Config = options.Config?.WithFallback(logging) ?? logging,
-            ResolvedPaths = NodePaths.Resolve(options.ToCheckedConfig(), root),
+            ResolvedPaths = PathSettings.Resolve(options.ToCheckedConfig(), root),
         };
         _config = _options.ToCheckedConfig();
         Client = NodeTransport.CreateClient(

@@ -48,7 +48,7 @@ internal sealed class MemberSetup(NodePlan plan, SerializationSetup? serializers
     {
         if (builder.Configuration.HasValue && builder.Configuration.Value.GetValue("tikv") is { } earlier)
             options.UseConfig(Only("tikv", earlier));
-        NodePaths.CheckAbsolute(options.ToCheckedConfig());
+        PathSettings.CheckAbsolute(options.ToCheckedConfig());
 #pragma warning disable VSTHRD002 // The builder can't await. Only the lookup of a host name waits.
         var plan = NodePlan.Of(
             NodeNames.WithAddressFamilyAsync(options.ToCheckedConfig()).GetAwaiter().GetResult(),

@@ -3,6 +3,7 @@ using Akka.Hosting;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using TiKvActors.Client;
+using TiKvActors.Storage.Stores;
 
 namespace TiKvActors.Hosting.Tests.Applications;
 
@@ -38,6 +39,21 @@ public sealed class ContentRootTests : IDisposable
         await host.StartAsync();
         await host.StopAsync();
         Assert.NotEmpty(Directory.GetFileSystemEntries(_root.File("data")));
+    }
+
+    [Fact]
+    public async Task Node_opens_no_empty_database_if_its_data_is_beside_the_program()
+    {
+        var name = $"data-{Guid.NewGuid()}";
+        var real = Path.Combine(AppContext.BaseDirectory, name);
+        StoreEngines.Open(real).Dispose();
+        using var host = Build(services => services.AddTiKvActors(Node(node => node.DataDirectory = name)));
+
+        var refusal = await Record.ExceptionAsync(() => host.StartAsync());
+        Directory.Delete(real, recursive: true);
+
+        Assert.Contains($"there is one in {real}", refusal?.Message);
+        Assert.False(Directory.Exists(_root.File(name)));
     }
 
     [Fact]
