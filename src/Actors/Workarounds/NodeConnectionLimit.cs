@@ -14,9 +14,9 @@ namespace TiKvActors.Actors.Workarounds;
 /// An adapter for Akka.Remote's TCP transport that closes incoming connections when file descriptors are short
 /// (<see cref="FileDescriptors"/>). Akka has no such limit, and tells adapters of a connection only later, on another
 /// thread. So this one reaches the listening channel by reflection, and checks each connection before the next is
-/// accepted. As the only adapter that gets the transport itself, it also installs <see cref="OutgoingHandshakes"/> and
-/// <see cref="ActorHandshake"/>.
-/// It can go with those two, when Akka.Remote can refuse a connection as it accepts it.
+/// accepted. As the only adapter that gets the transport itself, it also installs <see cref="OutgoingHandshakes"/>,
+/// <see cref="ActorHandshake"/> and <see cref="LateConnections"/>.
+/// It can go with those three, when Akka.Remote can refuse a connection as it accepts it.
 /// </summary>
 internal sealed class NodeConnectionLimit : ITransportAdapterProvider
 {
@@ -40,6 +40,7 @@ internal sealed class NodeConnectionLimit : ITransportAdapterProvider
         private readonly Transport _tcp;
         private readonly FieldInfo _serverChannel;
         private readonly Acceptor _acceptor;
+        private readonly LateConnections _late = new();
 
         /// <summary>
         /// The node that is being connected to. A channel knows only its IP address, but a certificate has its name.
@@ -63,7 +64,9 @@ internal sealed class NodeConnectionLimit : ITransportAdapterProvider
         {
             // The channel accepts connections only after remoting has got this result.
             var listening = await _tcp.Listen().ConfigureAwait(false);
-            ((IChannel)_serverChannel.GetValue(_tcp)!).Pipeline.AddFirst(_acceptor);
+            var listener = (IChannel)_serverChannel.GetValue(_tcp)!;
+            _late.Follow(listener);
+            listener.Pipeline.AddFirst(_acceptor);
             return listening;
         }
 
@@ -75,7 +78,11 @@ internal sealed class NodeConnectionLimit : ITransportAdapterProvider
             return await _tcp.Associate(remoteAddress).ConfigureAwait(false);
         }
 
-        public override Task<bool> Shutdown() => _tcp.Shutdown();
+        public override async Task<bool> Shutdown()
+        {
+            await _late.CloseAsync().ConfigureAwait(false);
+            return await _tcp.Shutdown().ConfigureAwait(false);
+        }
 
         public override Task<bool> ManagementCommand(object message) => _tcp.ManagementCommand(message);
 
