@@ -7,9 +7,6 @@ namespace TiKvActors.Actors.Tests.Cluster;
 
 public sealed class IdleRegionTests
 {
-    /// <summary>
-    /// The nodes don't form an Akka cluster here, so the stores themselves have to notice that a node has stopped.
-    /// </summary>
     [Fact]
     public async Task Idle_region_elects_a_new_leader_when_its_leaders_node_stops()
     {

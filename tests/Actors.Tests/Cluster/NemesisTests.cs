@@ -57,6 +57,9 @@ public sealed class NemesisTests
                     if (node.Number != 1)
                         await ProgressAsync(150);
                     node.Start();
+                    // The other nodes restart when the only PD node returns, and would forget their fail points.
+                    if (node.Number == 1)
+                        await cluster.AllAreMembersAsync();
                     break;
                 case 1:
                     var failing = cluster.Node(random.Next(1, 4));

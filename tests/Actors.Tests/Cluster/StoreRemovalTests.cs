@@ -193,7 +193,13 @@ public sealed class StoreRemovalTests
         await using var cluster = await TestCluster.StartAsync(
             4,
             "tikv.pd.initial-stores = 3",
-            c => c.Node(4).Config += "\ntikv.store.pd-retry-interval = 2s",
+            c =>
+            {
+                c.Node(4).Config += "\ntikv.store.pd-retry-interval = 2s";
+                // PD has to run on the node whose store and member it removes.
+                foreach (var other in c.Nodes.Skip(1))
+                    other.MayRunPd = false;
+            },
             allAreMembers: true
         );
         await using var tikv = await ConnectAsync(cluster);

@@ -1,11 +1,13 @@
 using System.Net;
 using System.Net.Sockets;
 using Akka.Actor;
+using Akka.Cluster;
 using Akka.Configuration;
 using Google.Protobuf;
 using TiKvActors.Actors.Serialization;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Regions.Peers;
+using AkkaCluster = Akka.Cluster.Cluster;
 
 namespace TiKvActors.Actors.Tests.Cluster;
 
@@ -147,10 +149,29 @@ internal sealed class TestCluster : IAsyncDisposable
         );
 
     /// <summary>
-    /// Waits until all running nodes have the same regions, at the same applied index, with the same bytes.
+    /// Waits until the running nodes are Up in one Akka cluster. When a lost majority of the PD nodes returns, the
+    /// other nodes first have to restart their actor systems.
+    /// </summary>
+    public Task AllAreMembersAsync() =>
+        Eventually.TrueAsync(
+            () =>
+            {
+                var nodes = Running.Select(node => AkkaCluster.Get(node.System)).ToList();
+                return nodes.All(node => !node.IsTerminated && nodes.All(other => SeesUp(node, other)));
+            },
+            "the running nodes are members of one cluster"
+        );
+
+    private static bool SeesUp(AkkaCluster node, AkkaCluster other) =>
+        node.State.Members.Any(m => m.UniqueAddress == other.SelfUniqueAddress && m.Status == MemberStatus.Up);
+
+    /// <summary>
+    /// Waits until all running nodes are members, and have the same regions, at the same applied index, with the same
+    /// bytes.
     /// </summary>
     public async Task AllReplicasAreEqualAsync()
     {
+        await AllAreMembersAsync();
         var last = "";
         try
         {

@@ -129,6 +129,7 @@ public sealed class IncarnationTests : IAsyncLifetime
         );
         await counter.StoppedAsync();
         _group.Nodes[1].Start();
+        await _group.AllAreMembersAsync();
         var state = await Counter.Start(_group.Nodes[0].System).StateAsync();
         Assert.True(state is [1] or [1, 2], $"[{string.Join(", ", state)}]");
     }

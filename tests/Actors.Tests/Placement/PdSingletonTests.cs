@@ -1,7 +1,6 @@
 using System.Diagnostics;
 using System.Text;
 using Akka.Actor;
-using Akka.Cluster;
 using TiKvActors.Actors.Tests.Cluster;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Pdpb;
@@ -32,14 +31,7 @@ public sealed class PdSingletonTests(ITestOutputHelper output) : IAsyncLifetime
     public async Task InitializeAsync()
     {
         _group.Start();
-        await Eventually.TrueAsync(
-            () =>
-                _group.Nodes.All(n =>
-                    AkkaCluster.Get(n.System).State.Members.Count(m => m.Status == MemberStatus.Up)
-                    == _group.Nodes.Count
-                ),
-            "all nodes are members of one cluster"
-        );
+        await _group.AllAreMembersAsync();
     }
 
     public Task DisposeAsync() => _group.DisposeAsync().AsTask();

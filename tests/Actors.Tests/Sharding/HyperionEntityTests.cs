@@ -1,10 +1,8 @@
 using Akka.Actor;
-using Akka.Cluster;
 using Akka.Cluster.Sharding;
 using TiKvActors.Actors.Tests.Cluster;
 using TiKvActors.Hosting;
 using TiKvActors.Hosting.Sharding;
-using AkkaCluster = Akka.Cluster.Cluster;
 
 namespace TiKvActors.Actors.Tests.Sharding;
 
@@ -36,13 +34,7 @@ public sealed class HyperionEntityTests
                     node.Setups = [setup];
             }
         );
-        await Eventually.TrueAsync(
-            () =>
-                cluster.Nodes.All(node =>
-                    AkkaCluster.Get(node.System).State.Members.Count(m => m.Status == MemberStatus.Up) == 2
-                ),
-            "both nodes are members"
-        );
+        await cluster.AllAreMembersAsync();
         var shards = new PlacementShards(prefixBytes: 8);
         var regions = await Task.WhenAll(
             cluster.Nodes.Select(node =>
