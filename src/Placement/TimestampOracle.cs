@@ -18,7 +18,7 @@ public sealed record TimestampOracleConfig(TimeSpan Window, TimeSpan Lease, doub
 /// Issues timestamps that increase strictly, in real time, across all incarnations of PD
 /// (docs/internals/adr/0004-timestamps.md). Timestamps are issued only from a window that is already durable, so no two
 /// incarnations issue the same ones. The event that extends the window also renews a lease, which expires before a
-/// successor starts to issue. The caller passes in the monotonic time and the wall clock (milliseconds since 1970 UTC,
+/// successor starts to issue. The caller passes in its clocks and the agreed wall clock (milliseconds since 1970 UTC,
 /// which may jump). After every input it calls <see cref="Prepare"/>, then <see cref="TakeAnswers"/> with the time read
 /// again, then <see cref="ExtendWindow"/>.
 /// </summary>
@@ -44,9 +44,10 @@ public sealed class TimestampOracle<TCaller>(TimestampOracleConfig config)
     private long _windowEnd;
 
     /// <summary>The window end that is being persisted, and when its event was sent.</summary>
-    private (long End, TimeSpan Sent)? _extension;
+    private (long End, LeaseTime Sent)? _extension;
 
-    private TimeSpan _leaseEnd = TimeSpan.MinValue;
+    /// <summary>When the event of the durable window was sent; null before the first one.</summary>
+    private LeaseTime? _leaseStart;
 
     /// <summary>
     /// How far the time returned by <see cref="TimeAt"/> is ahead of the monotonic clock, in milliseconds. Never
@@ -127,14 +128,16 @@ public sealed class TimestampOracle<TCaller>(TimestampOracleConfig config)
         var (end, sent) = _extension ?? throw new InvalidOperationException("no window was being extended");
         _extension = null;
         _windowEnd = end;
-        _leaseEnd = sent + config.Lease;
+        _leaseStart = sent;
     }
 
     /// <param name="now">Read after the requests had arrived.</param>
-    public void Prepare(TimeSpan now, long wall)
+    public void Prepare(LeaseTime now, long wall)
     {
         while (
-            MayIssue(now) && _waiting.TryPeek(out var request) && Find(request.Count, TimeAt(now, wall)) is { } first
+            MayIssue(now)
+            && _waiting.TryPeek(out var request)
+            && Find(request.Count, TimeAt(now.Monotonic, wall)) is { } first
         )
         {
             _waiting.Dequeue();
@@ -147,7 +150,7 @@ public sealed class TimestampOracle<TCaller>(TimestampOracleConfig config)
     /// Read after <see cref="Prepare"/>. If the lease has expired by then, the prepared timestamps are discarded and
     /// the requests are queued again.
     /// </param>
-    public IReadOnlyList<Answer> TakeAnswers(TimeSpan now)
+    public IReadOnlyList<Answer> TakeAnswers(LeaseTime now)
     {
         if (_prepared.Count == 0)
             return [];
@@ -167,10 +170,10 @@ public sealed class TimestampOracle<TCaller>(TimestampOracleConfig config)
     /// </summary>
     /// <param name="now">Read before the event is sent.</param>
     /// <returns>The end of the window to persist; null if there is nothing to do.</returns>
-    public long? ExtendWindow(TimeSpan now, long wall)
+    public long? ExtendWindow(LeaseTime now, long wall)
     {
-        var time = TimeAt(now, wall);
-        var wanted = now >= ServesFrom && (_waiting.Count > 0 || (_inUse && IsDue(now, time)));
+        var time = TimeAt(now.Monotonic, wall);
+        var wanted = now.Monotonic >= ServesFrom && (_waiting.Count > 0 || (_inUse && IsDue(now, time)));
         _inUse = false;
         if (_extension is not null || !wanted)
             return null;
@@ -183,12 +186,14 @@ public sealed class TimestampOracle<TCaller>(TimestampOracleConfig config)
     /// Returns whether half of the lease, the window or the reserve is used up. Renewing them this early keeps requests
     /// from waiting for the journal.
     /// </summary>
-    private bool IsDue(TimeSpan now, long time) =>
-        now >= _leaseEnd - (config.Lease / 2)
+    private bool IsDue(LeaseTime now, long time) =>
+        LeaseAge(now) >= config.Lease / 2
         || _windowEnd < time + (_window / 2)
         || _windowEnd < TimestampLayout.Physical(_next) + (Reserve / 2);
 
-    private bool MayIssue(TimeSpan now) => now >= ServesFrom && now < _leaseEnd;
+    private bool MayIssue(LeaseTime now) => now.Monotonic >= ServesFrom && LeaseAge(now) < config.Lease;
+
+    private TimeSpan LeaseAge(LeaseTime now) => _leaseStart is { } start ? now.Since(start) : TimeSpan.MaxValue;
 
     /// <summary>
     /// Returns the first of <paramref name="count"/> consecutive timestamps, or null if the window has no room for

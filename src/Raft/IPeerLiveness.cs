@@ -13,6 +13,9 @@ public interface IPeerLiveness
     /// <summary>True if the store has released this leader's followers, until <see cref="StepDown"/>.</summary>
     bool IsDeposed { get; }
 
+    /// <summary>The machine's wall clock, in ticks. It only ever shortens a lease.</summary>
+    long WallTicks { get; }
+
     /// <summary>Makes a promise to the leader of a term. It replaces any earlier promise.</summary>
     /// <returns>
     /// The epoch in which this store supports the leader's. If it doesn't: 0, and there is no promise.
@@ -37,8 +40,11 @@ public interface IPeerLiveness
 
 /// <summary>The support that another store gives to this one.</summary>
 /// <param name="Epoch">0 if that store is silent, or gives no support.</param>
-/// <param name="Until">The epoch is not withdrawn before this time, by this store's clock.</param>
-public sealed record StoreSupport(ulong Epoch, TimeSpan Until)
+/// <param name="Until">The epoch is not withdrawn before this time, by this store's monotonic clock.</param>
+/// <param name="WallUntil">
+/// The same time by <see cref="IPeerLiveness.WallTicks"/>, which also counts while the machine is suspended.
+/// </param>
+public sealed record StoreSupport(ulong Epoch, TimeSpan Until, long WallUntil)
 {
-    public static readonly StoreSupport None = new(0, TimeSpan.MinValue);
+    public static readonly StoreSupport None = new(0, TimeSpan.MinValue, long.MinValue);
 }

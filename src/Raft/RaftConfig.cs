@@ -104,6 +104,12 @@ public sealed record RaftConfig
     /// <summary>How long a store supports another one after a heartbeat.</summary>
     public TimeSpan ElectionTimeout => TickInterval * ElectionTimeoutTicks;
 
+    /// <summary>
+    /// The time until which the support of the store's previous process may last, if its election timeout was longer.
+    /// A peer that has run before neither votes nor campaigns until then.
+    /// </summary>
+    public TimeSpan FormerSupportUntil { get; init; } = TimeSpan.MinValue;
+
     /// <exception cref="ArgumentException">A setting is out of range; the message names it and its value.</exception>
     public void Validate()
     {

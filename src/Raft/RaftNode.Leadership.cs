@@ -606,6 +606,8 @@ public sealed partial class RaftNode
     private TimeSpan PromisedUntil(Progress peer)
     {
         var support = _liveness.SupportFrom(peer.Id);
+        if (_liveness.WallTicks >= support.WallUntil)
+            return TimeSpan.MinValue;
         return support.Epoch != 0 && support.Epoch == peer.PromisedEpoch ? support.Until : TimeSpan.MinValue;
     }
 

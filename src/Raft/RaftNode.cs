@@ -93,6 +93,8 @@ public sealed partial class RaftNode
                 + $"the hard state may be older than the log"
         );
         _silentUntil = initial.NeverRan ? TimeSpan.MinValue : now + config.ElectionTimeout;
+        if (!initial.NeverRan && config.FormerSupportUntil > _silentUntil)
+            _silentUntil = config.FormerSupportUntil;
         _reported = SoftState;
         ResetElectionTimer();
         // A new group has no leader to wait for, and its peers start at about the same time. So its first voter

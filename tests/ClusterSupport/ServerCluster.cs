@@ -37,7 +37,7 @@ internal sealed class ServerCluster : IAsyncDisposable
     public int Members { get; init; }
 
     /// <summary>Additional arguments for every node.</summary>
-    public string Settings { get; init; } = "";
+    public string Settings { get; set; } = "";
 
     /// <summary>Whether the nodes serve their management pages.</summary>
     public bool HasManagement { get; init; }

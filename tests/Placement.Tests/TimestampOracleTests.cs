@@ -12,6 +12,9 @@ public sealed class TimestampOracleTests
     );
     private TimeSpan _now = TimeSpan.FromSeconds(100);
     private long _wall = Epoch;
+    private TimeSpan _suspended;
+
+    private LeaseTime Now => new(_now, DateTimeOffset.UnixEpoch + _now + _suspended);
 
     private static string Show(long timestamp) =>
         $"{TimestampLayout.Physical(timestamp) - Epoch}.{TimestampLayout.Logical(timestamp)}";
@@ -25,8 +28,8 @@ public sealed class TimestampOracleTests
     /// <returns>Each caller with the highest of its timestamps.</returns>
     private string Answers()
     {
-        _oracle.Prepare(_now, _wall);
-        return string.Join(" ", _oracle.TakeAnswers(_now).Select(a => $"{a.Caller}={Show(a.Last)}"));
+        _oracle.Prepare(Now, _wall);
+        return string.Join(" ", _oracle.TakeAnswers(Now).Select(a => $"{a.Caller}={Show(a.Last)}"));
     }
 
     private string Ask(string caller, uint count = 1)
@@ -35,7 +38,7 @@ public sealed class TimestampOracleTests
         return Answers();
     }
 
-    private long? Extend() => _oracle.ExtendWindow(_now, _wall) - Epoch;
+    private long? Extend() => _oracle.ExtendWindow(Now, _wall) - Epoch;
 
     /// <summary>Starts to serve with a window of 3 s and a full lease.</summary>
     private void Serve()
@@ -45,6 +48,26 @@ public sealed class TimestampOracleTests
         Assert.Equal(3000, Extend());
         _oracle.WindowExtended();
         Assert.Equal("first=0.0", Answers());
+        Assert.Null(Extend());
+    }
+
+    [Fact]
+    public void Suspended_incarnation_renews_its_lease_before_it_issues_timestamps()
+    {
+        Serve();
+        _suspended = TimeSpan.FromSeconds(8);
+        Assert.Equal("", Ask("a"));
+        Assert.NotNull(Extend());
+        _oracle.WindowExtended();
+        Assert.Equal("a=0.1", Answers());
+    }
+
+    [Fact]
+    public void Wall_clock_does_not_shorten_the_wait_for_the_previous_lease()
+    {
+        _oracle.Start(Epoch, _lease, _now);
+        _suspended = TimeSpan.FromHours(1);
+        Assert.Equal("", Ask("a"));
         Assert.Null(Extend());
     }
 
@@ -82,9 +105,9 @@ public sealed class TimestampOracleTests
         Serve();
         Pass(1.999);
         Assert.True(_oracle.TryEnqueue("a", 1));
-        _oracle.Prepare(_now, _wall);
+        _oracle.Prepare(Now, _wall);
         Pass(0.001);
-        Assert.Empty(_oracle.TakeAnswers(_now));
+        Assert.Empty(_oracle.TakeAnswers(Now));
         Assert.NotNull(Extend());
         _oracle.WindowExtended();
         Assert.Equal("a=2000.0", Answers());

@@ -177,7 +177,8 @@ internal sealed class TestGroup
         var heardAt = link.CutAt ?? Now;
         if (Now >= heardAt + Config.ElectionTimeout)
             return StoreSupport.None;
-        return new StoreSupport(link.Epoch, heardAt + Config.ElectionTimeout * (1 - Config.ClockDriftBound));
+        var until = heardAt + Config.ElectionTimeout * (1 - Config.ClockDriftBound);
+        return new StoreSupport(link.Epoch, until, until.Ticks);
     }
 
     private Link LinkOf(ulong a, ulong b)

@@ -9,6 +9,8 @@ internal sealed class TestLiveness(TestGroup group, ulong id) : IPeerLiveness
     private (ulong Term, ulong Id)[] _followers = [];
     private (ulong Leader, ulong Term, ulong Epoch) _promise;
 
+    public long WallTicks => group.Now.Ticks;
+
     public ulong PromisedLeader
     {
         get

@@ -21,6 +21,7 @@ internal static class RaftProbes
         "fault: pause in the middle of a step",
         "fault: restart of all peers",
         "fault: restart of one peer",
+        "fault: suspension",
         "journal reads for followers",
         "journal reads for the applier",
         "leaders removed by a conf change",

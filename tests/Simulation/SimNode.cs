@@ -26,6 +26,7 @@ internal sealed partial class SimNode
     private readonly Cluster _cluster;
     private readonly World _world;
     private readonly List<Action> _held = [];
+    private readonly Uptime _uptime;
     private NodeState _state = NodeState.Down;
     private StoreLiveness _liveness = null!;
     private int _incarnation;
@@ -40,6 +41,7 @@ internal sealed partial class SimNode
     {
         _cluster = cluster;
         _world = cluster.World;
+        _uptime = new Uptime(_world);
         Id = id;
         Disk = disk;
         disk.Written = entries => cluster.Checker.ObserveEntries(this, entries);
@@ -69,7 +71,12 @@ internal sealed partial class SimNode
     /// <summary>If set, the power fails during the next synced write, and the peer restarts after this time.</summary>
     public TimeSpan? CrashInNextWrite { get; set; }
 
-    private TimeSpan LocalNow => _clockOrigin + _world.Now * _clockRate;
+    private TimeSpan LocalNow => _clockOrigin + _uptime.Now * _clockRate;
+
+    /// <summary>
+    /// One good clock must be enough. So half of the machines get suspended, and the others' wall clocks stand still.
+    /// </summary>
+    private bool HasGoodWallClock => Id % 2 == 0;
 
     // ---- start, crash and pause
 
@@ -79,12 +86,15 @@ internal sealed partial class SimNode
             return;
         _incarnation++;
         _state = NodeState.Running;
+        _uptime.Resume();
         _clockOrigin = TimeSpan.FromSeconds(_world.Random.Next(1_000_000));
         _outputsHeldUntil = TimeSpan.Zero;
         _pumpScheduled = _tickIsDue = false;
         _held.Clear();
         ResetShell();
-        _liveness = new StoreLiveness(_cluster.Settings, (ulong)_world.Random.NextInt64(1, long.MaxValue));
+        _liveness = new StoreLiveness(_cluster.Settings, (ulong)_world.Random.NextInt64(1, long.MaxValue), () =>
+            HasGoodWallClock ? _world.Now.Ticks : 0
+        );
         Raft = new RaftNode(
             _cluster.Settings with
             {
@@ -127,7 +137,7 @@ internal sealed partial class SimNode
         Raft = null;
     }
 
-    /// <summary>Stops the process until <see cref="Resume"/>. Its clock goes on, and inputs wait.</summary>
+    /// <summary>Stops the process, or suspends its machine, until <see cref="Resume"/>. Inputs wait.</summary>
     /// <param name="midStep">
     /// Whether the pause comes in the middle of a step: the peer handles one more input, but the output of that step
     /// leaves only after the pause.
@@ -143,6 +153,8 @@ internal sealed partial class SimNode
         _state = midStep ? NodeState.Stalling : NodeState.Paused;
         if (midStep)
             _outputsHeldUntil = _world.Now + length;
+        else if (HasGoodWallClock)
+            _uptime.Suspend(length);
         var incarnation = _incarnation;
         _world.After(length, () =>
         {
@@ -158,6 +170,7 @@ internal sealed partial class SimNode
         if (_world.IsTracing)
             _world.Trace($"{Id} resumes");
         _state = NodeState.Running;
+        _uptime.Resume();
         var held = _held.ToList();
         _held.Clear();
         foreach (var action in held)

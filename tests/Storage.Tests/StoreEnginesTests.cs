@@ -17,6 +17,23 @@ public sealed class StoreEnginesTests : IDisposable
     public void Dispose() => _store.Dispose();
 
     [Fact]
+    public void Longer_support_is_remembered_over_restarts_until_it_has_expired()
+    {
+        var time = new VirtualTime();
+        var longer = TimeSpan.FromSeconds(10);
+        var shorter = TimeSpan.FromSeconds(1);
+        _store.Options = new StoreEnginesOptions { Time = time, Support = longer };
+        _store.Reopen();
+        _store.Options = _store.Options with { Support = shorter };
+        _store.Reopen().SaveEvidence();
+        Assert.Equal(longer, _store.Reopen().FormerSupportLeft);
+
+        time.Pass(longer);
+        _store.Engines.SaveEvidence();
+        Assert.Equal(shorter, _store.Reopen().FormerSupportLeft);
+    }
+
+    [Fact]
     public void New_directory_has_no_identity_until_it_is_set()
     {
         Assert.Null(_store.Reopen().Ident);

@@ -11,6 +11,9 @@ internal sealed class VirtualTime : TimeProvider
     private readonly List<VirtualTimer> _timers = [];
     private long _now = 1;
 
+    /// <summary>How far the wall clock is ahead of the monotonic one, as after a suspension of the machine.</summary>
+    public TimeSpan WallOffset { get; set; }
+
     /// <summary>Called whenever code reads the clock or starts a timer.</summary>
     public Action? OnUse { get; set; }
 
@@ -32,7 +35,7 @@ internal sealed class VirtualTime : TimeProvider
         return _now;
     }
 
-    public override DateTimeOffset GetUtcNow() => DateTimeOffset.UnixEpoch + TimeSpan.FromTicks(_now);
+    public override DateTimeOffset GetUtcNow() => DateTimeOffset.UnixEpoch + TimeSpan.FromTicks(_now) + WallOffset;
 
     public override ITimer CreateTimer(TimerCallback callback, object? state, TimeSpan dueTime, TimeSpan period)
     {

@@ -387,6 +387,7 @@ public sealed class TikvExtension : IExtension
                     Settings = Settings.Storage,
                     BlockCache = BlockCache ??= new SharedBlockCache(Settings.Storage.BlockCacheBytes),
                     FailPoints = FailPoints,
+                    Support = Settings.Peer.Raft.ElectionTimeout,
                     // Only nodes that may run PD are configured with the API mode; other nodes learn it from PD.
                     Expected = new ExpectedIdentity(ApiVersion: Settings.PdEnabled ? Settings.ApiVersion : null),
                 }

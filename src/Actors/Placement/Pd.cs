@@ -579,6 +579,8 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
         TakeTimestamps(new TsoRequest { Header = request.Header, Count = 1 }, new TimestampCaller(Sender, request));
     }
 
+    private LeaseTime LeaseNow => new(_clock.Now, DateTimeOffset.UtcNow);
+
     // Read the clock again for every step: the process may have been suspended in between.
     private void IssueTimestamps()
     {
@@ -586,14 +588,14 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
         _timestamps.SkipPast((long)_state.TxnSafePoint);
         WarnIfClockIsBehind();
         NoteClock();
-        _timestamps.Prepare(_clock.Now, _clock.UnixMilliseconds);
-        foreach (var answer in _timestamps.TakeAnswers(_clock.Now))
+        _timestamps.Prepare(LeaseNow, _clock.UnixMilliseconds);
+        foreach (var answer in _timestamps.TakeAnswers(LeaseNow))
         {
             answer.Caller.Tell(_state.Timestamps(answer.Count, answer.Last));
             _metrics.CountTimestamps(answer.Count);
         }
 
-        if (_timestamps.ExtendWindow(_clock.Now, _clock.UnixMilliseconds) is not { } end)
+        if (_timestamps.ExtendWindow(LeaseNow, _clock.UnixMilliseconds) is not { } end)
             return;
         PersistAsync(_state.ExtendTimestamps(end, _settings.Timestamps.Lease), @event =>
         {

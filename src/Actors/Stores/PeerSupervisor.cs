@@ -171,7 +171,12 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
             ));
         counters.DamagedReplicas = 0;
         var reader = Reader.Props(clock, queues);
-        var raft = _settings.Peer.Raft with { CachedLogShare = _cachedLog };
+        var formerSupport = engines.FormerSupportLeft;
+        var raft = _settings.Peer.Raft with
+        {
+            CachedLogShare = _cachedLog,
+            FormerSupportUntil = clock.Now + formerSupport,
+        };
         var pressure = new StorePressure(_settings.Budget.BacklogBytes);
         var disk = _node.Disk;
         var logSpace = new LogSpace(() => disk.Capacity > 0 ? disk.Available : long.MaxValue);
@@ -191,7 +196,7 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
             ApiVersion = mode,
             Settings = _settings,
             PeerConfig = peerConfig,
-            Liveness = new StoreLiveness(peerConfig.Raft, _incarnation, LogSupport),
+            Liveness = new StoreLiveness(peerConfig.Raft, _incarnation, () => DateTime.UtcNow.Ticks, LogSupport),
             HangWatch = new HangWatch<Peer>(8 + Environment.ProcessorCount, peerConfig.Raft.ElectionTimeoutTicks),
             Engines = engines,
             Snapshots = _node.Snapshots,

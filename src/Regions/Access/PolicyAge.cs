@@ -1,14 +1,19 @@
+using TiKvActors.Protocol;
+
 namespace TiKvActors.Regions.Access;
 
-/// <summary>Tracks how long ago PD confirmed a node's policy. All times are monotonic. Thread-safe.</summary>
+/// <summary>Tracks how long ago PD confirmed a node's policy. Thread-safe.</summary>
 public sealed class PolicyAge(TimeSpan limit)
 {
-    private long _confirmedAtTicks = -limit.Ticks;
+    private volatile Confirmation? _last;
 
-    public void Confirm(TimeSpan at) => Volatile.Write(ref _confirmedAtTicks, at.Ticks);
+    /// <param name="age">How long before <paramref name="now"/> PD confirmed the policy.</param>
+    public void Confirm(LeaseTime now, TimeSpan age = default) => _last = new Confirmation(now, age);
 
-    public TimeSpan At(TimeSpan now) => now - TimeSpan.FromTicks(Volatile.Read(ref _confirmedAtTicks));
+    public TimeSpan At(LeaseTime now) => _last is { } last ? last.Age + now.Since(last.NotedAt) : limit;
 
     /// <summary>Returns whether the policy is too old to go by. One that was never confirmed is.</summary>
-    public bool IsStale(TimeSpan now) => At(now) >= limit;
+    public bool IsStale(LeaseTime now) => At(now) >= limit;
+
+    private sealed record Confirmation(LeaseTime NotedAt, TimeSpan Age);
 }

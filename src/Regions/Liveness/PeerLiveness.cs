@@ -21,6 +21,8 @@ public sealed class PeerLiveness(StoreLiveness store, ulong regionId, ulong peer
 
     public bool IsDeposed => _isDeposed;
 
+    public long WallTicks => store.WallTicks;
+
     public ulong Promise(ulong leaderId, ulong term)
     {
         if (_promise is not { Holds: true } || _promise.Follower.Term != term)

@@ -10,10 +10,16 @@ namespace TiKvActors.Regions.Liveness;
 /// <param name="incarnation">
 /// A random number from 1 to <see cref="long.MaxValue"/>, new for each start of the store.
 /// </param>
+/// <param name="wallTicks">Reads the machine's own wall clock: see <see cref="LeaseTime"/>.</param>
 /// <param name="onSupportChanged">
 /// Called under a lock when the support for a store is withdrawn (false), and when it returns (true).
 /// </param>
-public sealed class StoreLiveness(RaftConfig config, ulong incarnation, Action<ulong, bool>? onSupportChanged = null)
+public sealed class StoreLiveness(
+    RaftConfig config,
+    ulong incarnation,
+    Func<long> wallTicks,
+    Action<ulong, bool>? onSupportChanged = null
+)
 {
     /// <summary>
     /// A store sends no heartbeats while a write to its journal takes longer than this many election timeouts.
@@ -52,7 +58,7 @@ public sealed class StoreLiveness(RaftConfig config, ulong incarnation, Action<u
             var store = StoreOf(storeId);
             store.TicksSinceSent = 0;
             store.AwaitsAnswer = false;
-            var heartbeat = store.Pair.MakeHeartbeat(now);
+            var heartbeat = store.Pair.MakeHeartbeat(now, WallTicks);
             store.Audit.AddTo(heartbeat);
             return heartbeat;
         }
@@ -167,6 +173,8 @@ public sealed class StoreLiveness(RaftConfig config, ulong incarnation, Action<u
     }
 
     // ---- for peers
+
+    internal long WallTicks => wallTicks();
 
     internal Promise? FindPromise(ulong regionId, ulong peerId)
     {

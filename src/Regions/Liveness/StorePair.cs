@@ -17,9 +17,10 @@ internal sealed class StorePair(RaftConfig config, ulong incarnation)
     /// <summary>The other store may rely on <see cref="GivenEpoch"/> until this time.</summary>
     private TimeSpan _givenUntil;
 
-    // The newest heartbeat of the other store: its sender, its send time by that store's clock, and its arrival here.
+    // The newest heartbeat of the other store: its sender, its send time by that store's clocks, and its arrival here.
     private ulong _otherIncarnation;
     private long _otherSentAt;
+    private long _otherWallSentAt;
     private TimeSpan _heardAt;
 
     /// <summary>The send time of the newest heartbeat that has reached the other store.</summary>
@@ -34,14 +35,16 @@ internal sealed class StorePair(RaftConfig config, ulong incarnation)
     /// <summary>True if no heartbeat has gone there and back for an election timeout.</summary>
     public bool IsSilent { get; private set; } = true;
 
-    public StoreHeartbeat MakeHeartbeat(TimeSpan now)
+    public StoreHeartbeat MakeHeartbeat(TimeSpan now, long wallTicks)
     {
         var heartbeat = new StoreHeartbeat
         {
             Incarnation = incarnation,
             SentAt = now.Ticks,
+            WallSentAt = wallTicks,
             EchoedIncarnation = _otherIncarnation,
             EchoedSentAt = _otherSentAt,
+            EchoedWallSentAt = _otherWallSentAt,
         };
         if (IsSilent)
             return heartbeat;
@@ -62,6 +65,7 @@ internal sealed class StorePair(RaftConfig config, ulong incarnation)
 
         _otherIncarnation = heartbeat.Incarnation;
         _otherSentAt = heartbeat.SentAt;
+        _otherWallSentAt = heartbeat.WallSentAt;
         _heardAt = now;
         if (heartbeat.EchoedIncarnation == incarnation)
             ReceiveEcho(heartbeat);
@@ -85,7 +89,11 @@ internal sealed class StorePair(RaftConfig config, ulong incarnation)
         if (IsSilent)
             return;
         var duration = TimeSpan.FromTicks(heartbeat.Duration) * (1 - config.ClockDriftBound);
-        _received = new StoreSupport(heartbeat.Epoch, TimeSpan.FromTicks(heartbeat.EchoedSentAt) + duration);
+        _received = new StoreSupport(
+            heartbeat.Epoch,
+            TimeSpan.FromTicks(heartbeat.EchoedSentAt) + duration,
+            heartbeat.EchoedWallSentAt + duration.Ticks
+        );
     }
 
     /// <summary>Counts a tick of silence, and withdraws the support for a silent store once it has expired.</summary>

@@ -22,6 +22,11 @@ public sealed record StoreEnginesOptions
     /// <summary>The program that opens the directory. It must support the directory's cluster version.</summary>
     public ProgramVersion Program { get; init; } = ProgramVersion.Current;
 
+    /// <summary>
+    /// How long other stores may rely on a heartbeat of this process (docs/internals/leases.md). Zero if it sends none.
+    /// </summary>
+    public TimeSpan Support { get; init; }
+
     public FailPoints FailPoints { get; init; } = new();
 
     public TimeProvider Time { get; init; } = TimeProvider.System;

@@ -30,6 +30,10 @@ public sealed class StoreEngines : IDisposable
     private readonly Lock _identityGate = new();
     private readonly Lock _evidenceGate = new();
     private readonly WitnessFile _witness;
+    private readonly TimeProvider _time;
+    private readonly long _openedAt;
+    private readonly TimeSpan _support;
+    private readonly TimeSpan _formerSupport;
     private volatile StoreIdentity _identity;
     private bool _disposed;
 
@@ -37,6 +41,10 @@ public sealed class StoreEngines : IDisposable
     {
         _directory = directory;
         _identity = identity;
+        _time = options.Time;
+        _openedAt = _time.GetTimestamp();
+        _support = options.Support;
+        _formerSupport = TimeSpan.FromMilliseconds(identity.SupportMillis);
         Settings = options.Settings;
         FailPoints = options.FailPoints;
         var cache = options.BlockCache ?? new SharedBlockCache(options.Settings.BlockCacheBytes);
@@ -78,6 +86,11 @@ public sealed class StoreEngines : IDisposable
         }
             .OfType<string>()
             .ToArray();
+
+    /// <summary>
+    /// How much longer other stores may rely on the heartbeats of earlier processes. Negative afterwards.
+    /// </summary>
+    public TimeSpan FormerSupportLeft => _formerSupport - _time.GetElapsedTime(_openedAt);
 
     public StorageSettings Settings { get; }
 
@@ -156,6 +169,7 @@ public sealed class StoreEngines : IDisposable
                 engines.FindKeyspaceIdWidth();
             // From now on programs that know only earlier formats refuse the directory.
             engines.RaiseClusterVersion(Math.Max(ClusterVersionOf(identity), options.Program.Assumed));
+            engines.RecordSupport();
             return engines;
         }
         catch
@@ -295,6 +309,21 @@ public sealed class StoreEngines : IDisposable
             _witness.Save();
             ManifestMark.Raise(_directory.Data);
             ManifestMark.Raise(_directory.Raft);
+            RecordSupport();
+        }
+    }
+
+    /// <summary>Records this process's support for the next one, unless a longer one may still be in use.</summary>
+    private void RecordSupport()
+    {
+        var millis = (long)Math.Ceiling(_support.TotalMilliseconds);
+        lock (_identityGate)
+        {
+            if (millis == _identity.SupportMillis || FormerSupportLeft > _support)
+                return;
+            var identity = new StoreIdentity(_identity) { SupportMillis = millis };
+            _directory.WriteIdentity(identity);
+            _identity = identity;
         }
     }
 

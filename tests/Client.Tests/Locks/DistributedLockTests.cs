@@ -52,6 +52,18 @@ public sealed class DistributedLockTests
         });
 
     [Fact]
+    public void Suspended_holder_loses_its_lock_by_the_wall_clock() =>
+        _time.Run(async () =>
+        {
+            var suspended = await _ada.CreateLock("a").AcquireAsync();
+            _time.WallOffset = _lease;
+            Assert.False(suspended.IsHeld);
+            Assert.True(suspended.HandleLostToken.IsCancellationRequested);
+            _time.WallOffset = TimeSpan.Zero;
+            Assert.False(suspended.IsHeld);
+        });
+
+    [Fact]
     public void Paused_holder_cannot_commit_even_before_its_timers_have_fired() =>
         _time.Run(async () =>
         {

@@ -74,6 +74,17 @@ public class ReplicaReadTests
     }
 
     [Fact]
+    public async Task Stale_snapshot_is_not_older_by_the_time_for_which_the_client_was_suspended()
+    {
+        await using var tikv = await _cluster.ConnectAsync();
+        _time.Pass(TimeSpan.FromMinutes(1));
+        var before = (await tikv.Transactions.SnapshotAsync()).Timestamp;
+        _time.WallOffset = TimeSpan.FromMinutes(1);
+        _cluster.PdClockOffset += TimeSpan.FromMinutes(1);
+        Assert.True((await tikv.Transactions.StaleSnapshotAsync(TimeSpan.FromSeconds(5))).Timestamp > before);
+    }
+
+    [Fact]
     public async Task Stale_read_falls_back_to_the_leader_when_the_replica_is_behind()
     {
         await using var tikv = await _cluster.ConnectAsync();

@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using System.Diagnostics;
 using System.Globalization;
 using System.Text;
 using Akka.Actor;
@@ -10,6 +11,7 @@ using TiKvActors.Host.Terminal;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Stress;
+using Xunit.Abstractions;
 
 namespace TiKvActors.Faults.Clocks;
 
@@ -20,7 +22,7 @@ namespace TiKvActors.Faults.Clocks;
 /// request.
 /// </summary>
 [Trait("Tier", "Full")]
-public class LeaseTests
+public class LeaseTests(ITestOutputHelper print)
 {
     private static readonly byte[] _key = "counter"u8.ToArray();
 
@@ -41,6 +43,33 @@ public class LeaseTests
             await story.ProgressAsync(20);
             var then = story.KnockAsync(leader);
             await story.ProgressAsync(20);
+            await leader.ResumeAsync();
+            await Task.WhenAll(first, then);
+            await story.ProgressAsync(20);
+        }
+    }
+
+    [GccFact]
+    public async Task Suspended_leader_returns_no_stale_data_when_it_resumes()
+    {
+        using var folder = new TemporaryDirectory();
+        await using var story = await Story.StartAsync(pds: 1);
+        var clock = new ClockShift(folder.File("clock"));
+        var leader = story.Cluster.Nodes[1];
+        await leader.KillAsync();
+        leader.Environment = clock.Start();
+        await leader.StartAsync();
+        for (var round = 0; round < 4; round++)
+        {
+            await story.TransferAsync(leader);
+            await story.KnockAsync(leader);
+            await leader.PauseAsync();
+            var suspension = Stopwatch.StartNew();
+            var first = story.KnockAsync(leader, 1);
+            await story.ProgressAsync(20);
+            var then = story.KnockAsync(leader);
+            await story.ProgressAsync(20);
+            clock.AddSuspension(suspension.Elapsed);
             await leader.ResumeAsync();
             await Task.WhenAll(first, then);
             await story.ProgressAsync(20);
@@ -75,6 +104,24 @@ public class LeaseTests
             await story.TransferAsync(story.Cluster.Nodes.First(n => n != leader));
             await story.ProgressAsync(20);
         }
+    }
+
+    [Fact]
+    public async Task Node_that_restarts_with_a_shorter_election_timeout_stays_silent_for_the_longer_one()
+    {
+        await using var cluster = new ServerCluster(1, print)
+        {
+            Settings = "--set tikv.raft.election-timeout-ticks=200",
+        };
+        await cluster.StartAsync(0);
+        await cluster.RunAsync("raw", "put", "k", "before");
+        await cluster[0].KillAsync();
+
+        var silence = Stopwatch.StartNew();
+        cluster.Settings = "";
+        await cluster.StartAsync(0);
+        await cluster.RunAsync("raw", "put", "k", "after");
+        Assert.InRange(silence.Elapsed, TimeSpan.FromSeconds(20), TimeSpan.MaxValue);
     }
 
     private sealed class Story : IAsyncDisposable

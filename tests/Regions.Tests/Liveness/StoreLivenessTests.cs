@@ -30,7 +30,8 @@ public sealed class StoreLivenessTests
 
     private StoreSupport Support => _leader.SupportFrom(2);
 
-    private bool HasLease => Support.Epoch == _epoch && _stores.Now < Support.Until;
+    private bool HasLease =>
+        Support.Epoch == _epoch && _stores.Now < Support.Until && _leader.WallTicks < Support.WallUntil;
 
     private bool IsPromised => _follower.PromisedLeader == 1;
 
@@ -60,7 +61,8 @@ public sealed class StoreLivenessTests
         var receivedAt = TimeSpan.FromHours(5);
         _stores[2].Receive(1, _stores[1].HeartbeatTo(2, sentAt)!, receivedAt);
         _stores[1].Receive(2, _stores[2].HeartbeatTo(1, receivedAt)!, sentAt + TimeSpan.FromMilliseconds(500));
-        Assert.Equal(new StoreSupport(_epoch, sentAt + TimeSpan.FromMilliseconds(900)), Support);
+        var until = sentAt + TimeSpan.FromMilliseconds(900);
+        Assert.Equal(new StoreSupport(_epoch, until, until.Ticks), Support);
 
         var end = receivedAt + _config.ElectionTimeout;
         for (var i = 0; i < 100; i++)
@@ -99,6 +101,17 @@ public sealed class StoreLivenessTests
             _stores[1].Receive(2, sent.Heartbeat, _stores.Now);
             Assert.False(HasLease);
         }
+    }
+
+    [Fact]
+    public void Jump_of_the_wall_clocks_ends_no_promise_and_only_a_new_heartbeat_renews_the_lease()
+    {
+        _stores.WallOffsets[1] = TimeSpan.FromSeconds(8);
+        _stores.WallOffsets[2] = TimeSpan.FromHours(1);
+        _stores.Send(2, 1);
+        Assert.False(HasLease);
+        _stores.Tick(4);
+        Assert.True(HasLease && IsPromised);
     }
 
     [Fact]

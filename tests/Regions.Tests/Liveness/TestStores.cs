@@ -21,13 +21,18 @@ internal sealed class TestStores(RaftConfig config)
     /// <summary>How long the current write of each store has taken.</summary>
     public Dictionary<ulong, TimeSpan> Stalls { get; } = [];
 
+    /// <summary>How far the wall clock of each store is ahead of its monotonic clock.</summary>
+    public Dictionary<ulong, TimeSpan> WallOffsets { get; } = [];
+
     public List<(ulong From, ulong To, StoreHeartbeat Heartbeat)> Sent { get; } = [];
 
     public StoreLiveness this[ulong id] => _stores.GetValueOrDefault(id) ?? Restart(id);
 
     public StoreLiveness Restart(ulong id)
     {
-        _stores[id] = new StoreLiveness(config, (ulong)_random.NextInt64(1, long.MaxValue));
+        _stores[id] = new StoreLiveness(config, (ulong)_random.NextInt64(1, long.MaxValue), () =>
+            (Now + WallOffsets.GetValueOrDefault(id)).Ticks
+        );
         return _stores[id];
     }
 

@@ -119,7 +119,7 @@ public sealed class PeerLifeTests
             Raft = raft,
             ProposedWrites = new(100),
         };
-        var peer = new PeerMachine(config, initial, new StoreLiveness(raft, 1), new Random(1), TimeSpan.Zero);
+        var peer = new PeerMachine(config, initial, new StoreLiveness(raft, 1, () => 0), new Random(1), TimeSpan.Zero);
         // A restarted peer may not campaign at once.
         var now = raft.ElectionTimeout;
         peer.Raft.Campaign(now);

@@ -427,7 +427,7 @@ public sealed class PeerShellTests : IDisposable
                 SplitIdsTimeout: TimeSpan.MaxValue,
                 _clock,
                 Ticks,
-                new StoreLiveness(config.Raft, 1),
+                new StoreLiveness(config.Raft, 1, () => 0),
                 engine,
                 Ranges,
                 Counters,

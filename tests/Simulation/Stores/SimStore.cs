@@ -194,6 +194,7 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
         Liveness = new StoreLiveness(
             Cluster.PeerConfigs[Id].Raft,
             (ulong)World.Random.NextInt64(1, long.MaxValue),
+            () => World.Now.Ticks,
             OnSupportChanged
         );
         HangWatch = new HangWatch<Peer>(threads: 1, Cluster.Raft.ElectionTimeoutTicks);

@@ -132,17 +132,17 @@ internal sealed class OracleIncarnation(TimestampCluster cluster, OracleNode nod
         Step(() =>
         {
             _mailbox.Dequeue()();
-            _oracle.Prepare(node.Monotonic, node.Wall);
+            _oracle.Prepare(node.LeaseNow, node.Wall);
             Step(() =>
             {
-                var answers = _oracle.TakeAnswers(node.Monotonic);
+                var answers = _oracle.TakeAnswers(node.LeaseNow);
                 foreach (var answer in answers)
                     cluster.Issued(this, answer);
                 Step(() =>
                 {
                     foreach (var answer in answers)
                         cluster.Deliver(answer);
-                    if (Serves && _oracle.ExtendWindow(node.Monotonic, node.Wall) is { } end)
+                    if (Serves && _oracle.ExtendWindow(node.LeaseNow, node.Wall) is { } end)
                         Write(_state.ExtendTimestamps(end, cluster.Lease), WindowExtended);
                     else if (_isReleasing && !_isWriting)
                         Write(_state.Release(), Crash);
@@ -170,6 +170,8 @@ internal sealed class OracleIncarnation(TimestampCluster cluster, OracleNode nod
         }
 
         _world.Coverage.Count("fault: pause in the middle of a step");
+        if (node.HasGoodWallClock)
+            node.Uptime.Suspend(pause);
         _world.After(pause, () =>
         {
             if (!IsDead)

@@ -1,4 +1,5 @@
 using TiKvActors.Placement;
+using TiKvActors.Protocol;
 
 namespace TiKvActors.Simulation.Timestamps;
 
@@ -25,7 +26,17 @@ internal sealed class OracleNode(World world, int id, double rate, TimeSpan orig
     public JournalWatch Journal => _journal ??= new JournalWatch(() => Monotonic);
 
     /// <summary>The monotonic clock. Its rate differs between machines, and so does its origin.</summary>
-    public TimeSpan Monotonic => origin + (world.Now * rate);
+    public TimeSpan Monotonic => origin + (Uptime.Now * rate);
+
+    public Uptime Uptime { get; } = new(world);
+
+    /// <summary>
+    /// One good clock must be enough. So half of the machines get suspended, and the others' own wall clocks jump.
+    /// </summary>
+    public bool HasGoodWallClock => id % 2 == 0;
+
+    public LeaseTime LeaseNow =>
+        new(Monotonic, DateTimeOffset.UnixEpoch.AddMilliseconds(HasGoodWallClock ? 0 : WallError) + world.Now);
 
     public long Wall
     {

@@ -33,6 +33,7 @@ internal sealed class TimestampSimulation
         "fault: pause",
         "fault: pause in the middle of a step",
         "fault: release",
+        "fault: suspension",
         "issued while the clock was far behind",
         "the counter of a millisecond was used up",
         "timestamps were raised",

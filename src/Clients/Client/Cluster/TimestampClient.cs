@@ -28,7 +28,8 @@ internal sealed class TimestampClient(PdClient pd, ICallerQueue callers, ClientE
             ? 0
             : (ulong)
                 TimestampLayout.Compose(
-                    latest.Physical + (long)environment.Time.GetElapsedTime(latest.At).TotalMilliseconds,
+                    latest.Physical
+                        + (long)(LeaseTime.Read(environment.Time).Monotonic - latest.At.Monotonic).TotalMilliseconds,
                     0
                 );
 
@@ -65,7 +66,8 @@ internal sealed class TimestampClient(PdClient pd, ICallerQueue callers, ClientE
     {
         var latest = _latest;
         var past = (ulong)TimestampLayout.Compose((long)age.TotalMilliseconds, 0);
-        var since = latest is null ? TimeSpan.MaxValue : environment.Time.GetElapsedTime(latest.At);
+        var now = LeaseTime.Read(environment.Time);
+        var since = latest is null ? TimeSpan.MaxValue : now.Since(latest.At);
         if (latest is null || since >= age)
             return await GetAsync(1, call).ConfigureAwait(false) - past;
         if ((since > age / 2 || since > _maxReadingAge) && !Volatile.Read(ref _isAsking))
@@ -144,7 +146,7 @@ internal sealed class TimestampClient(PdClient pd, ICallerQueue callers, ClientE
             throw call.Refused(
                 $"PD returned {response.Count} timestamps instead of {count}: does it run another version?"
             );
-        _latest = new ClockReading(highest.Physical, highest.Logical, environment.Time.GetTimestamp());
+        _latest = new ClockReading(highest.Physical, highest.Logical, LeaseTime.Read(environment.Time));
         var next = TimestampLayout.Compose(highest.Physical, highest.Logical) - count + 1;
         foreach (var waiter in batch)
         {
@@ -169,7 +171,7 @@ internal sealed class TimestampClient(PdClient pd, ICallerQueue callers, ClientE
     private TimeSpan Remaining(Waiter waiter) =>
         environment.Options.CallTimeout - environment.Time.GetElapsedTime(waiter.WaitingSince);
 
-    private sealed record ClockReading(long Physical, long Logical, long At);
+    private sealed record ClockReading(long Physical, long Logical, LeaseTime At);
 
     private sealed class Waiter : QueuedResult<ulong>
     {

@@ -7,9 +7,9 @@ namespace TiKvActors.Client.Locks;
 
 /// <summary>A lease that the cluster has confirmed.</summary>
 /// <param name="RequestedAt">
-/// The holder's monotonic clock before it asked for the lease, and so before the lease began.
+/// The holder's clocks before it asked for the lease, and so before the lease began.
 /// </param>
-internal sealed record Grant(Holder Holder, long RequestedAt);
+internal sealed record Grant(Holder Holder, LeaseTime RequestedAt);
 
 /// <summary>
 /// Changes the <see cref="LockRecord"/> of one lock. Each change is a transaction, and may be repeated. Thread-safe.
@@ -26,8 +26,9 @@ internal sealed partial class LockKey(string name, ITikvClient client, TikvLockO
     public TikvLockOptions Options => options;
 
     /// <summary>Returns how much longer a holder may rely on a lease.</summary>
-    public TimeSpan TimeLeft(Grant grant) =>
-        options.LeaseDuration - options.Renewal - options.TimeProvider.GetElapsedTime(grant.RequestedAt);
+    public TimeSpan TimeLeft(Grant grant) => options.LeaseDuration - options.Renewal - AgeOf(grant);
+
+    public TimeSpan AgeOf(Grant grant) => LeaseTime.Read(options.TimeProvider).Since(grant.RequestedAt);
 
     public TimeoutException TimedOut(TimeSpan? timeout) => new($"the lock \"{name}\" was still taken after {timeout}");
 
@@ -163,7 +164,7 @@ internal sealed partial class LockKey(string name, ITikvClient client, TikvLockO
         client.Transactions.RunAsync(
             async transaction =>
             {
-                var requestedAt = options.TimeProvider.GetTimestamp();
+                var requestedAt = LeaseTime.Read(options.TimeProvider);
                 var before = Parse(await transaction.GetAsync(_key, cancellationToken).ConfigureAwait(false));
                 var after = step(before, (long)transaction.StartTimestamp, TimeOf(transaction.StartTimestamp));
                 if (ReferenceEquals(after, before))

@@ -54,7 +54,12 @@ public class TikvLockHandle : IDistributedSynchronizationHandle
         get
         {
             lock (_gate)
-                return !_hasEnded && Key.TimeLeft(_grant) > TimeSpan.Zero;
+            {
+                // The timers miss a suspension, and the wall clock that shows it may be set back later.
+                if (Key.TimeLeft(_grant) <= TimeSpan.Zero)
+                    Lose();
+                return !_hasEnded;
+            }
         }
     }
 
@@ -165,8 +170,7 @@ public class TikvLockHandle : IDistributedSynchronizationHandle
 
             if (grant.Holder.Token >= Holder.Token && grant.Holder.Expires >= Holder.Expires)
                 _grant = grant;
-            var age = Key.Options.TimeProvider.GetElapsedTime(_grant.RequestedAt);
-            Schedule(_renewal, Key.Options.Renewal - age);
+            Schedule(_renewal, Key.Options.Renewal - Key.AgeOf(_grant));
             Schedule(_expiry, Key.TimeLeft(_grant));
         }
     }

@@ -20,7 +20,7 @@ public sealed record TikvLockOptions
     /// </summary>
     public TimeSpan? RenewalInterval { get; set; }
 
-    /// <summary>The timers and the monotonic clock, for tests. Locks never read this machine's time of day.</summary>
+    /// <summary>The timers and the clocks, for tests. The wall clock need not agree with the cluster's.</summary>
     public TimeProvider TimeProvider { get; set; } = TimeProvider.System;
 
     internal TimeSpan Renewal => RenewalInterval ?? LeaseDuration / 6;

@@ -67,7 +67,7 @@ internal sealed class NodeAccess : IAsyncDisposable
             // A time in the future means that the clock was set back, so the age is unknown.
             var age = _time.GetUtcNow() - _policyFile.ConfirmedAt;
             if (age >= TimeSpan.Zero)
-                _age.Confirm(Now - age);
+                _age.Confirm(LeaseTime.Read(_time), age);
         }
     }
 
@@ -93,7 +93,7 @@ internal sealed class NodeAccess : IAsyncDisposable
 
     private TimeSpan Now => _time.GetElapsedTime(_origin);
 
-    private bool IsStale => Rules.Policy.IsEnabled && _age.IsStale(Now);
+    private bool IsStale => Rules.Policy.IsEnabled && _age.IsStale(LeaseTime.Read(_time));
 
     private ILoggingAdapter Log => Logging.GetLogger(_system(), "access");
 
@@ -135,7 +135,7 @@ internal sealed class NodeAccess : IAsyncDisposable
     /// <summary>Notes that the policy in force is PD's current one.</summary>
     internal void Confirm()
     {
-        _age.Confirm(Now);
+        _age.Confirm(LeaseTime.Read(_time));
         _confirmed.TrySetResult();
     }
 
@@ -161,7 +161,7 @@ internal sealed class NodeAccess : IAsyncDisposable
             || (!policy.IsEnabled && ReferenceEquals(policy, _saved))
         )
             return policy.Version;
-        var confirmedAt = _time.GetUtcNow().UtcDateTime - _age.At(Now);
+        var confirmedAt = _time.GetUtcNow().UtcDateTime - _age.At(LeaseTime.Read(_time));
         await _files
             .AddAsync(file.Path, () =>
             {

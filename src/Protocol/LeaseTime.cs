@@ -1,0 +1,22 @@
+namespace TiKvActors.Protocol;
+
+/// <summary>
+/// A reading of both clocks of a machine, for the holder of a lease. The monotonic clock stands still while the machine
+/// is suspended, and the wall clock can be set back, so the holder goes by the one that has advanced more. Whoever
+/// waits for the end of another's lease must use only the monotonic clock.
+/// </summary>
+/// <param name="Wall">The machine's own wall clock. The time on which the nodes agree would hide a suspension.</param>
+[EditorBrowsable(EditorBrowsableState.Never)]
+public readonly record struct LeaseTime(TimeSpan Monotonic, DateTimeOffset Wall)
+{
+    /// <summary>Reads both clocks.</summary>
+    public static LeaseTime Read(TimeProvider time) => new(time.GetElapsedTime(0), time.GetUtcNow());
+
+    /// <summary>Returns the time since an earlier reading, by the clock that has advanced more.</summary>
+    public TimeSpan Since(LeaseTime earlier)
+    {
+        var monotonic = Monotonic - earlier.Monotonic;
+        var wall = Wall - earlier.Wall;
+        return wall > monotonic ? wall : monotonic;
+    }
+}
