@@ -471,6 +471,14 @@ internal static class LogMessages
             reason
         );
 
+    /// <remarks>See docs/operating/backup.md#copies-of-a-cluster.</remarks>
+    public static void HistoriesDiverged(this ILoggingAdapter log, string location, string name) =>
+        log.Warning(
+            "TKA469 Nothing expires in {Location}, because {Backup} is of another history of this cluster",
+            location,
+            name
+        );
+
     public static void ClusterVersionChanged(this ILoggingAdapter log, uint version, string hold) =>
         log.Info("TKA490 The cluster version is {Version}, and is {Hold}", version, hold);
 

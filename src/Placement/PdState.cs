@@ -80,6 +80,7 @@ public sealed class PdState
     private readonly UnsafeRecovery _recovery;
     private readonly StateReset _reset;
     private readonly BackupScheduler _backups;
+    private readonly LocationMonitor _locations;
     private readonly FeedTable _feeds;
 
     /// <param name="self">The id of this incarnation. Must be new.</param>
@@ -225,7 +226,8 @@ public sealed class PdState
         On<RecoverRegionsRequest, RecoverRegionsResponse>(Needs.Bootstrap, _recovery.Recover);
         On<StorePeersRequest, StorePeersResponse>(Needs.Bootstrap, _recovery.ReportPeers);
 
-        _backups = new BackupScheduler(_cluster, _keyspaces, Timeline);
+        _locations = new LocationMonitor(_cluster, Timeline);
+        _backups = new BackupScheduler(_cluster, _keyspaces, Timeline, _locations);
         On<AddBackupScheduleRequest, BackupScheduleResponse>(Needs.Bootstrap, _backups.Add);
         On<ChangeBackupScheduleRequest, BackupScheduleResponse>(Needs.Bootstrap, _backups.Update);
         On<ListBackupSchedulesRequest, ListBackupSchedulesResponse>(Needs.Bootstrap, _backups.List);
@@ -328,6 +330,7 @@ public sealed class PdState
             BeginGc => _gc.BeginRun(_stores.Uptime(now), wall),
             GcEnded ended => _gc.EndRun(ended),
             BackupProgressed progressed => _backups.NoteProgress(progressed),
+            LocationChecked report => _locations.Note(report, wall),
             // No event may follow the release. The next incarnation resumes the backup, or finds it complete.
             BackupEnded or FeedProgressed or FeedEnded when !IsServing => PdDecision.Reply(_cluster.OkHeader()),
             BackupEnded ended => _backups.EndAttempt(ended, wall),
@@ -491,6 +494,10 @@ public sealed class PdState
     /// <summary>Returns the work on backups, feeds and imports that PD's node has to start or stop now.</summary>
     public IReadOnlyList<BackupOrder> TakeBackupOrders(long wall) =>
         IsServing ? [.. _backups.TakeOrders(wall), .. _feeds.TakeOrders(wall), .. _imports.TakeOrders(wall)] : [];
+
+    /// <summary>Returns the locations of backups that PD's node has to check now.</summary>
+    public IReadOnlyList<CheckLocation> TakeLocationChecks(long wall) =>
+        IsServing ? _locations.TakeOrders(_backups.All, _feeds.All, wall) : [];
 
     /// <inheritdoc cref="ReplicaHealth.DifferentRegions"/>
     public int InconsistentRegions => _health.DifferentRegions;

@@ -16,6 +16,9 @@ public sealed partial class Timeline
     /// <summary>The reason that errors give for a position from another history.</summary>
     public const string SetBack = "the cluster was set back to an earlier state";
 
+    /// <summary>The number of eras that a timeline keeps.</summary>
+    public const int MaxEras = 256;
+
     private const string Recovered = "an unsafe recovery has given up committed writes";
 
     /// <summary>The mark that was made last.</summary>
@@ -32,6 +35,9 @@ public sealed partial class Timeline
         mark is null
             ? !Skips(timestamp)
             : Eras.Any(era => era.Id == mark.Era && (mark.Number <= era.Marks || era.Id == Eras[^1].Id));
+
+    /// <summary>Returns whether a timestamp is older than the eras that are kept, and can't be judged.</summary>
+    public bool HasForgotten(ulong timestamp) => Eras.Count >= MaxEras && timestamp < Eras[0].PreviousEnd;
 
     /// <summary>
     /// Returns whether a timestamp is between two eras, so that only another history can have issued it.

@@ -48,11 +48,14 @@ internal sealed class LoneNode : IAsyncDisposable
         await (whileRunning ? Cluster[0].SignalAsync("CONT") : Cluster.StartAsync(0));
     }
 
+    /// <summary>Starts the node with the copy. Its directory becomes the copy, so a second call goes back.</summary>
     public async Task PutCopyBackAsync()
     {
         await Cluster[0].KillAsync();
-        Directory.Delete(Data, recursive: true);
+        var former = _folder.File("former");
+        Directory.Move(Data, former);
         Directory.Move(Copy, Data);
+        Directory.Move(former, Copy);
         await Cluster.StartAsync(0);
     }
 

@@ -5,6 +5,7 @@ namespace TiKvActors.Actors.Backups;
 
 /// <summary>
 /// One attempt at a scheduled backup: it deletes abandoned backups, makes the new one, and then deletes expired ones.
+/// It deletes nothing while the location has another history, because this cluster may be the copy.
 /// </summary>
 internal sealed class BackupAttempt(IBackupClient client, StartBackup order, CancellationToken cancellationToken)
 {
@@ -14,6 +15,14 @@ internal sealed class BackupAttempt(IBackupClient client, StartBackup order, Can
     public async Task<BackupRun> RunAsync(Action<BackupRunProgress> report)
     {
         var stored = await client.ListAsync(order.Spec.Location, cancellationToken).ConfigureAwait(false);
+        // A copy of the cluster has the same schedule, and so chooses the same names.
+        if (stored.Any(b => b.Name == order.Name))
+        {
+            var diverged = await FindDivergedAsync().ConfigureAwait(false);
+            if (diverged.Contains(order.Name))
+                return new BackupRun { Error = $"a backup of another history has the name {order.Name} already" };
+        }
+
         // Abandoned backups go first, because they may be what fills the disk.
         await DeleteAsync(order.Series.Abandoned(Names(b => !b.IsComplete && !b.IsDamaged), order.Name))
             .ConfigureAwait(false);
@@ -38,13 +47,20 @@ internal sealed class BackupAttempt(IBackupClient client, StartBackup order, Can
         string[] Names(Func<StoredBackup, bool> which) => [.. stored.Where(which).Select(b => b.Name)];
     }
 
+    private Task<IReadOnlyList<string>> FindDivergedAsync() =>
+        client.FindDivergedAsync(order.Spec.Location, cancellationToken);
+
     /// <summary>Deletes what it can. A failure goes into the outcome, but must not prevent new backups.</summary>
     private async Task DeleteAsync(IEnumerable<string> names)
     {
+        IReadOnlyList<string>? diverged = null;
         foreach (var name in names)
         {
             try
             {
+                diverged ??= await FindDivergedAsync().ConfigureAwait(false);
+                if (diverged.Count > 0)
+                    return;
                 await client.DeleteAsync(order.Spec.Location, name, cancellationToken).ConfigureAwait(false);
             }
             catch (Exception e) when (!cancellationToken.IsCancellationRequested)

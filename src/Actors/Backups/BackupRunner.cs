@@ -19,6 +19,8 @@ internal sealed class BackupRunner : UntypedActor
     private readonly Dictionary<string, CancellationTokenSource> _backups = [];
     private readonly Dictionary<string, CancellationTokenSource> _feeds = [];
     private readonly Dictionary<ulong, CancellationTokenSource> _imports = [];
+    private readonly CancellationTokenSource _checks = new();
+    private readonly HashSet<string> _divergedLocations = [];
 
     private IBackupClient Client =>
         _client
@@ -38,6 +40,12 @@ internal sealed class BackupRunner : UntypedActor
                 break;
             case BackupEnded ended:
                 End(ended);
+                break;
+            case CheckLocation order:
+                Check(order);
+                break;
+            case LocationChecked report:
+                End(report);
                 break;
             case StartFeed order:
                 Start(order.Feed);
@@ -72,7 +80,7 @@ internal sealed class BackupRunner : UntypedActor
     // Cancel would run the work's continuations on this actor's thread.
     protected override void PostStop()
     {
-        foreach (var work in _backups.Values.Concat(_feeds.Values).Concat(_imports.Values))
+        foreach (var work in _backups.Values.Concat(_feeds.Values).Concat(_imports.Values).Append(_checks))
             _ = work.CancelAsync();
     }
 
@@ -131,6 +139,30 @@ internal sealed class BackupRunner : UntypedActor
         if (outcome is { IsComplete: true, Error.Length: > 0 })
             _log.OldBackupsRemain(name, outcome.Error);
         Context.Parent.Tell(ended);
+    }
+
+    private void Check(CheckLocation order) =>
+        Task.Run(() => Client.CheckAsync(order, _checks.Token))
+            .PipeTo(Self, failure: e => new LocationChecked(
+                order.Location,
+                [],
+                new() { Location = order.Location, Error = e.Message }
+            ));
+
+    private void End(LocationChecked report)
+    {
+        if (report.Status is { Diverged: [var first, ..] })
+        {
+            var isNew = _divergedLocations.Add(report.Location);
+            if (isNew)
+                _log.HistoriesDiverged(report.Location, first);
+        }
+        else if (report.Status is { Error: "" })
+        {
+            _divergedLocations.Remove(report.Location);
+        }
+
+        Context.Parent.Tell(report);
     }
 
     private void Finish(Import import)

@@ -1,4 +1,5 @@
 using Akka.Actor;
+using TiKvActors.Placement.Backups;
 using TiKvActors.Protocol;
 
 namespace TiKvActors.Actors.Backups;
@@ -20,6 +21,11 @@ public sealed record StoredBackup(
 public interface IBackupClient
 {
     Task<IReadOnlyList<StoredBackup>> ListAsync(string location, CancellationToken cancellationToken);
+
+    /// <summary>Returns the backups and logs that have this cluster's id, but are of another history.</summary>
+    Task<IReadOnlyList<string>> FindDivergedAsync(string location, CancellationToken cancellationToken);
+
+    Task<LocationChecked> CheckAsync(CheckLocation order, CancellationToken cancellationToken);
 
     /// <summary>Makes a backup, or resumes the unfinished one of this name.</summary>
     Task<StoredBackup> CreateAsync(

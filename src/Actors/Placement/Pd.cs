@@ -429,7 +429,7 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
 
     private void SendBackupOrders()
     {
-        foreach (var order in _state.TakeBackupOrders(Time))
+        foreach (var order in _state.TakeBackupOrders(Time).Concat(_state.TakeLocationChecks(Time)))
             (_backupRunner ??= Context.ActorOf(BackupRunner.Props(), "backups")).Tell(order);
     }
 

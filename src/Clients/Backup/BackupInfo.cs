@@ -80,14 +80,7 @@ public sealed class BackupInfo
 
     internal Timeline? Timeline { get; init; }
 
-    /// <summary>
-    /// Returns false if the cluster was set back between two backups, so that neither continues the other.
-    /// </summary>
-    internal bool SharesHistoryWith(BackupInfo other) => MayFollow(other) || other.MayFollow(this);
-
-    /// <remarks>A timeline can't judge what is older than its first era.</remarks>
-    private bool MayFollow(BackupInfo other) =>
-        Timeline is null || Timeline.Has(other.Mark, other.Timestamp) || other.Timestamp < Timeline.Eras[0].PreviousEnd;
+    internal HistoryPoint Point => new(Name, ClusterId, Timestamp, Mark, Timeline);
 }
 
 /// <summary>The raw or the transactional keys of one range.</summary>

@@ -3,6 +3,7 @@ using TiKvActors.Backup.Jobs;
 using TiKvActors.Backup.Locations;
 using TiKvActors.Backup.Logs;
 using TiKvActors.Client;
+using TiKvActors.Protocol;
 
 namespace TiKvActors.Backup;
 
@@ -186,6 +187,11 @@ public sealed class BackupLocation : IDisposable
     {
         if (BackupFiles.IsName(name))
             return new(_storage, name, key) { Location = _address };
+        if (name.Contains(LogFiles.BranchSuffix, StringComparison.Ordinal))
+            throw new InvalidRequestException(
+                $"{name} is one of several histories in a log: it can only be restored to a time. "
+                    + "To delete or verify the whole log, give the name before the colon"
+            );
         if (LogFiles.IsName(name))
             throw new InvalidRequestException($"{name} is a log, not a full backup: it needs a time to restore to");
         throw new InvalidRequestException(
@@ -195,6 +201,32 @@ public sealed class BackupLocation : IDisposable
     }
 
     internal LogFiles LogOf(string name, BackupKey? key) => new(_storage, name, key);
+
+    internal async Task<List<string>> ListFoldersAsync(CancellationToken cancellation) =>
+        [.. (await _storage.ListFoldersAsync(cancellation)).Order(StringComparer.Ordinal)];
+
+    /// <summary>
+    /// Returns the names of the backups and logs that have a cluster's id, but are not from its history. Nothing may
+    /// expire while there are any.
+    /// </summary>
+    /// <param name="backups">The result of <see cref="ListAsync"/>.</param>
+    internal async Task<List<string>> FindDivergedAsync(
+        IEnumerable<BackupInfo> backups,
+        ulong clusterId,
+        Timeline timeline,
+        CancellationToken cancellation
+    )
+    {
+        var points = new List<HistoryPoint>();
+        foreach (var name in (await ListFoldersAsync(cancellation)).Where(LogFiles.IsName))
+        {
+            var (segments, problems) = await LogOf(name, key: null).ReadSegmentsAsync(cancellation);
+            points.AddRange(new LogHistory(name, segments, problems, []).Branches().SelectMany(log => log.Points));
+        }
+
+        points.AddRange(backups.Select(backup => backup.Point));
+        return [.. points.Where(point => point.IsOutside(clusterId, timeline)).Select(point => point.Name).Distinct()];
+    }
 
     internal async Task<List<LogHistory>> ReadLogsAsync(CancellationToken cancellation)
     {
@@ -255,15 +287,8 @@ public sealed class BackupLocation : IDisposable
             throw new InvalidRequestException(
                 $"{this} has backups that may be of different keyspaces or ranges: give the name of one"
             );
-        // The abandoned history may have the higher timestamps.
-        if (complete.FindLast(backup => !backup.SharesHistoryWith(complete[^1])) is { } rival)
-        {
-            throw new InvalidRequestException(
-                $"the cluster was set back, so {rival.Name} and {complete[^1].Name} are of different histories: "
-                    + "give the name of one"
-            );
-        }
-
+        var logPoints = (await ReadLogsAsync(cancellation)).SelectMany(log => log.Points);
+        Histories.RequireOne(this, complete.ConvertAll(b => b.Point), all.Select(b => b.Point).Concat(logPoints));
         return complete is [.., var newest]
             ? FilesOf(newest.Name, key)
             : throw new BackupNotFoundException(

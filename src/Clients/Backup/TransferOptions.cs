@@ -104,7 +104,10 @@ public sealed record BackupOptions : TransferOptions
 /// </summary>
 public sealed record RestoreOptions : TransferOptions
 {
-    /// <summary>The name of the backup. By default, the newest complete one.</summary>
+    /// <summary>
+    /// The name of the backup or, for a point in time, of a log. By default, the newest complete backup. Required if
+    /// the location has several clusters, or diverged histories of one.
+    /// </summary>
     public string? Name { get; init; }
 
     /// <summary>Chooses who reads the data files. A comparison always reads them in the calling process.</summary>

@@ -21,7 +21,8 @@ internal sealed class BackupFlags
         new("NAME")
         {
             Description =
-                "Name of the backup (default: the newest complete one, if all are of the same cluster and keys)",
+                "Name of the backup or log (default: the newest complete backup, "
+                + "if all are of the same cluster, history and keys)",
             Arity = ArgumentArity.ZeroOrOne,
         };
 

@@ -3,6 +3,7 @@ using TiKvActors.Backup;
 using TiKvActors.Backup.Cluster;
 using TiKvActors.Backup.Logs;
 using TiKvActors.Client;
+using TiKvActors.Placement.Backups;
 using TiKvActors.Protocol;
 
 namespace TiKvActors.Hosting.Nodes;
@@ -18,6 +19,40 @@ internal sealed class NodeBackupClient(Func<TikvClient> createClient) : IBackupC
         using var opened = BackupLocation.Open(location);
         var all = await opened.ListAsync(cancellationToken).ConfigureAwait(false);
         return [.. all.Select(Describe)];
+    }
+
+    public async Task<IReadOnlyList<string>> FindDivergedAsync(string location, CancellationToken cancellationToken)
+    {
+        using var opened = BackupLocation.Open(location);
+        var all = await opened.ListAsync(cancellationToken).ConfigureAwait(false);
+        var client = createClient();
+        await using (client.ConfigureAwait(false))
+        {
+            var clock = await client.GetClockAsync(cancellationToken).ConfigureAwait(false);
+            return await opened
+                .FindDivergedAsync(all, client.Admin.ClusterId, clock.Timeline, cancellationToken)
+                .ConfigureAwait(false);
+        }
+    }
+
+    public async Task<LocationChecked> CheckAsync(CheckLocation order, CancellationToken cancellationToken)
+    {
+        using var opened = BackupLocation.Open(order.Location);
+        var folders = await opened.ListFoldersAsync(cancellationToken).ConfigureAwait(false);
+        if (order.KnownFolders is { } known && folders.SequenceEqual(known))
+            return new LocationChecked(order.Location, folders, Status: null);
+        var all = await opened.ListAsync(cancellationToken).ConfigureAwait(false);
+        var diverged = await opened
+            .FindDivergedAsync(all, order.ClusterId, order.Timeline, cancellationToken)
+            .ConfigureAwait(false);
+        var good = all.Where(b => b.State == BackupState.Complete).Select(b => b.Name).Except(diverged);
+        var status = new BackupLocationStatus
+        {
+            Location = order.Location,
+            Diverged = { diverged },
+            Missing = { order.Expected.Except(good) },
+        };
+        return new LocationChecked(order.Location, folders, status);
     }
 
     public async Task<StoredBackup> CreateAsync(

@@ -24,6 +24,20 @@ public sealed record BackupProgressed(string Name, BackupRunProgress Progress);
 /// </param>
 public sealed record BackupEnded(string Name, BackupRun Outcome);
 
+/// <summary>Asks what a location has. The node reports <see cref="LocationChecked"/> in any case.</summary>
+/// <param name="Expected">The backups that schedules have completed there.</param>
+/// <param name="KnownFolders">If the location has just these folders, the node reads no manifests.</param>
+public sealed record CheckLocation(
+    string Location,
+    ulong ClusterId,
+    Timeline Timeline,
+    IReadOnlyList<string> Expected,
+    IReadOnlyList<string>? KnownFolders
+) : BackupOrder;
+
+/// <param name="Status">Null if the folders are the known ones.</param>
+public sealed record LocationChecked(string Location, IReadOnlyList<string> Folders, BackupLocationStatus? Status);
+
 /// <summary>Asks to run a feed from its checkpoint. The node reports <see cref="FeedEnded"/> in any case.</summary>
 public sealed record StartFeed(FeedRecord Feed) : BackupOrder;
 

@@ -15,7 +15,12 @@ namespace TiKvActors.Placement.Backups;
 /// durable before its first attempt, so the next incarnation of PD resumes it. Records are replaced, not changed, so
 /// responses may share them.
 /// </summary>
-internal sealed class BackupScheduler(ClusterInfo cluster, KeyspaceTable keyspaces, TimelineTable timeline)
+internal sealed class BackupScheduler(
+    ClusterInfo cluster,
+    KeyspaceTable keyspaces,
+    TimelineTable timeline,
+    LocationMonitor locations
+)
 {
     private const int MaxSchedules = 64;
     private const int MaxRunning = 2;
@@ -47,6 +52,7 @@ internal sealed class BackupScheduler(ClusterInfo cluster, KeyspaceTable keyspac
     {
         call.Response.Schedules.AddRange(All.Select(schedule => StatusOf(schedule, call.Wall)));
         call.Response.Stopping.AddRange(Stopping.Select(name => _running[name].Schedule));
+        call.Response.Locations.AddRange(locations.All);
         call.Response.NowMillis = call.Wall - timeline.Lead;
     }
 
@@ -271,8 +277,9 @@ internal sealed class BackupScheduler(ClusterInfo cluster, KeyspaceTable keyspac
     private static BackupScheduleChanged EventOf(BackupScheduleRecord schedule) =>
         new() { Name = schedule.Spec.Name, Record = schedule };
 
-    private BackupScheduleStatus StatusOf(BackupScheduleRecord schedule, long wall)
+    private BackupScheduleStatus StatusOf(BackupScheduleRecord recorded, long wall)
     {
+        var schedule = new BackupScheduleRecord(recorded) { LastGood = locations.FindLastGood(recorded) };
         var progress = schedule.Current is { } run ? _running.GetValueOrDefault(run.Name)?.Progress : null;
         var state = schedule switch
         {
@@ -290,6 +297,7 @@ internal sealed class BackupScheduler(ClusterInfo cluster, KeyspaceTable keyspac
             Record = WithTimesOfDay(schedule),
             State = state,
             Progress = progress,
+            MissingBackup = Equals(schedule.LastGood, recorded.LastGood) ? "" : recorded.LastGood.Name,
             IsOverdue = IsOverdue(schedule, wall),
             NextAt = nextAt == 0 ? 0 : nextAt - timeline.Lead,
         };

@@ -11,7 +11,7 @@ public sealed class TimelineTable(Incarnations incarnations)
     /// <summary>
     /// The number of eras, and of spans, that are kept. Older positions and times of day are refused.
     /// </summary>
-    private const int MaxItems = 256;
+    private const int MaxItems = Timeline.MaxEras;
 
     /// <summary>How far the lead of timestamps may change within a span.</summary>
     private const long PrecisionMillis = 10;

@@ -54,6 +54,22 @@ public sealed class BackupAttemptTests
         Assert.Equal([_good, partial], _location.Backups);
     }
 
+    [Fact]
+    public async Task Nothing_is_deleted_while_the_location_has_another_history()
+    {
+        _location.Diverged.Add("log-1@log");
+        Assert.True((await RunAsync()).IsComplete);
+        Assert.Equal(3, _location.Backups.Count);
+    }
+
+    [Fact]
+    public async Task Backup_that_a_copy_has_made_under_the_same_name_is_not_adopted()
+    {
+        _location.Backups.Add(new StoredBackup(_order.Name, IsComplete: true));
+        _location.Diverged.Add(_order.Name);
+        Assert.False((await RunAsync()).IsComplete);
+    }
+
     private Task<BackupRun> RunAsync() =>
         new BackupAttempt(_location, _order, CancellationToken.None).RunAsync(_ => { });
 
@@ -61,12 +77,20 @@ public sealed class BackupAttemptTests
     {
         public List<StoredBackup> Backups { get; } = [];
 
+        public List<string> Diverged { get; } = [];
+
         public bool IsFull { get; set; }
 
         public bool RefusesDeletions { get; set; }
 
         public Task<IReadOnlyList<StoredBackup>> ListAsync(string location, CancellationToken cancellationToken) =>
             Task.FromResult<IReadOnlyList<StoredBackup>>([.. Backups]);
+
+        public Task<IReadOnlyList<string>> FindDivergedAsync(string location, CancellationToken cancellationToken) =>
+            Task.FromResult<IReadOnlyList<string>>(Diverged);
+
+        public Task<LocationChecked> CheckAsync(CheckLocation order, CancellationToken cancellationToken) =>
+            throw new NotSupportedException();
 
         public Task<StoredBackup> CreateAsync(
             BackupScheduleSpec spec,

@@ -95,8 +95,8 @@ public sealed class LocationTests : IDisposable
 
         await WriteBackupAsync(_location, "present", summary: InEras(1, 5) with { Timestamp = 20 });
 
-        Assert.Contains(
-            "present and abandoned",
+        Assert.Matches(
+            "present .*, or abandoned ",
             (await Assert.ThrowsAsync<InvalidRequestException>(() => _location.GetAsync())).Message
         );
     }

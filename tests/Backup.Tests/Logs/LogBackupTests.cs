@@ -1,5 +1,8 @@
+using TiKvActors.Backup.Cluster;
+using TiKvActors.Backup.Logs;
 using TiKvActors.Client;
 using TiKvActors.Client.Admin;
+using TiKvActors.Protocol;
 
 namespace TiKvActors.Backup.Tests.Logs;
 
@@ -55,6 +58,35 @@ public sealed class LogBackupTests(SharedPlayground cluster) : BackupTestBase
 
         async Task NoteAsync() =>
             moments.Add((await client.Admin.GetTimestampAsync(), await ScanTransactionalAsync(client)));
+    }
+
+    [Fact]
+    public async Task Feed_expires_nothing_while_the_location_has_another_history()
+    {
+        var (name, client) = await cluster.CreateKeyspaceAsync();
+        var log = Location.LogOf("feed-1@log", key: null);
+        var own = Samples.Summary with { ClusterId = client.Admin.ClusterId };
+        await Samples.WriteBackupAsync(Location, "feed-1.expired", summary: own);
+        await Samples.WriteBackupAsync(Location, "feed-1.kept", summary: own with { Timestamp = 20 });
+        await Samples.WriteBackupAsync(Location, "copy", summary: own with { Mark = new TimelineMark(2, 1) });
+        var now = await client.Admin.GetTimestampAsync();
+        await Samples.WriteBackupAsync(Location, "feed-1.new", summary: own with { Timestamp = now });
+        var content = await Samples.WriteRowsAsync(log.Rows);
+        await new LogWriter(log, from: 10, segmentLength: 1).CheckpointAsync(now, own, content, default);
+        var keeper = new LogKeeper(
+            new BulkClient(client),
+            Location,
+            log,
+            new() { Keyspace = name },
+            TimeSpan.FromDays(1)
+        );
+
+        await keeper.TendAsync(_ => { }, default);
+        Assert.Equal(4, (await Location.ListAsync()).Count);
+
+        await Location.DeleteAsync("copy");
+        await keeper.TendAsync(_ => { }, default);
+        Assert.Equal(["feed-1.kept", "feed-1.new"], (await Location.ListAsync()).Select(backup => backup.Name));
     }
 
     [ProgramFact("mkfifo")]

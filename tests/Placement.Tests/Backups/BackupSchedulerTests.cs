@@ -226,6 +226,42 @@ public sealed class BackupSchedulerTests
         Assert.Equal([first], nextDay.Series.Expired([first], [], nextDay.Name));
     }
 
+    [Fact]
+    public void Missing_backup_is_not_the_last_good_one_until_it_is_back()
+    {
+        var older = Started(After(minutes: 30));
+        Complete(older);
+        var newer = Started(After(minutes: 60));
+        Complete(newer);
+
+        Assert.Equal([newer, older], CheckLocation(new() { Missing = { newer } }).Expected);
+        CheckLocation(new() { Error = "access denied" });
+        Assert.Equal((older, newer), (Status.Record.LastGood.Name, Status.MissingBackup));
+        CheckLocation(new() { Missing = { newer, older } });
+        Assert.Null(Status.Record.LastGood);
+        CheckLocation(new());
+        Assert.Equal((newer, ""), (Status.Record.LastGood?.Name, Status.MissingBackup));
+    }
+
+    [Fact]
+    public void Manifests_are_read_twice_after_a_change_and_then_every_ten_minutes()
+    {
+        Assert.Null(CheckLocation(new()).KnownFolders);
+        Assert.Null(CheckLocation(new()).KnownFolders);
+        Assert.Equal(["folder"], CheckLocation(null).KnownFolders);
+        After(minutes: 10);
+        Assert.Null(CheckLocation(new()).KnownFolders);
+    }
+
+    private CheckLocation CheckLocation(BackupLocationStatus? found)
+    {
+        After(seconds: 10);
+        var order = Assert.Single(_pd.State.TakeLocationChecks(_pd.Wall));
+        Assert.Empty(_pd.State.TakeLocationChecks(_pd.Wall));
+        _pd.Process<ResponseHeader>(new LocationChecked(order.Location, ["folder"], found));
+        return order;
+    }
+
     private static string Started(IReadOnlyList<BackupOrder> orders) =>
         Assert.IsType<StartBackup>(Assert.Single(orders)).Name;
 

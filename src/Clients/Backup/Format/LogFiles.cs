@@ -22,6 +22,9 @@ internal sealed record LogSegment(string File, Manifest Manifest)
 
     /// <summary>Returns whether the segment's changes are from the history of a timeline.</summary>
     public bool IsIn(Timeline timeline) => timeline.Has(Manifest.Summary.Mark, To);
+
+    public HistoryPoint PointIn(string log) =>
+        new(log, Manifest.Summary.ClusterId, To, Manifest.Summary.Mark, Manifest.Summary.Timeline);
 }
 
 /// <summary>Reads and writes the files of one log (docs/internals/backup.md). Thread-safe.</summary>
@@ -29,6 +32,9 @@ internal sealed partial class LogFiles(IBackupStorage storage, string name, Back
 {
     /// <summary>No backup can have such a name.</summary>
     public const string Suffix = "@log";
+
+    /// <summary>Comes before the id of an era in the name of one history of a log that has several.</summary>
+    public const string BranchSuffix = Suffix + ":";
 
     private const int Parallelism = 16;
 

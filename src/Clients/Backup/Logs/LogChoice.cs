@@ -5,17 +5,29 @@ using TiKvActors.Client;
 namespace TiKvActors.Backup.Logs;
 
 /// <summary>
-/// Finds the logs that a restore may use. The time never decides between clusters or keyspaces. Does no I/O.
+/// Finds the logs that a restore may use. The time never decides between clusters, keyspaces or histories. Does
+/// no I/O.
 /// </summary>
 internal static class LogChoice
 {
-    /// <exception cref="InvalidRequestException">The options leave several clusters or keyspaces.</exception>
+    /// <exception cref="InvalidRequestException">The options leave several of those.</exception>
     /// <exception cref="BackupUnreadableException">A log that may be meant cannot be read.</exception>
     public static List<LogHistory> Narrow(BackupLocation location, List<LogHistory> logs, RestoreOptions options)
     {
-        var namesLog = options.Name is not null && LogFiles.IsName(options.Name);
+        List<LogHistory> branches = [.. logs.SelectMany(log => log.Branches())];
+        var matching = FindMatching(location, branches, options);
+        var others = options.Name is null
+            ? branches.SelectMany(log => log.Points.Concat(log.Backups.Select(backup => backup.Point)))
+            : [];
+        Histories.RequireOne(location, [.. matching.SelectMany(log => log.Points)], others);
+        return matching;
+    }
+
+    private static List<LogHistory> FindMatching(BackupLocation location, List<LogHistory> logs, RestoreOptions options)
+    {
+        var namesLog = options.Name?.Contains(LogFiles.Suffix, StringComparison.Ordinal) == true;
         if (namesLog)
-            logs = logs.FindAll(log => log.Name == options.Name);
+            logs = logs.FindAll(log => log.Name == options.Name || log.BranchName == options.Name);
         if (logs.Find(log => log.Segments.Count == 0) is { } unreadable)
             throw new BackupUnreadableException($"{unreadable.Problems[0]}. To use another log, give its name");
         if (options.Keyspace is { } keyspace)
@@ -31,6 +43,7 @@ internal static class LogChoice
                 }
             );
             logs.RemoveAll(log => log.Backups.Count == 0);
+            logs.RemoveAll(log => Histories.FindEnds(log.Points.Append(log.Backups[0].Point)).Count > 1);
         }
 
         var backups = logs.SelectMany(log => log.Backups).Where(backup => backup.State != BackupState.Damaged);

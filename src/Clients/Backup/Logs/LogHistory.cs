@@ -16,6 +16,11 @@ internal sealed record LogHistory(
     IReadOnlyList<BackupInfo> Backups
 )
 {
+    /// <summary>The name by which a restore chooses this one of the <see cref="Branches"/>.</summary>
+    public string BranchName { get; private init; } = Name;
+
+    public IEnumerable<HistoryPoint> Points => Segments.Select(segment => segment.PointIn(BranchName));
+
     /// <summary>The cluster's timeline at the end of the log. Empty if an earlier build has written the log.</summary>
     public Timeline Timeline => Segments.MaxBy(segment => segment.To)?.Manifest.Summary.Timeline ?? new Timeline();
 
@@ -85,10 +90,23 @@ internal sealed record LogHistory(
                 ),
         ];
 
-    /// <summary>Returns whether two logs that both reach a timestamp have the same history there.</summary>
-    public bool AgreesWith(LogHistory other, ulong timestamp) =>
-        Segments.FirstOrDefault(segment => segment.To >= timestamp)?.IsIn(other.Timeline) == true
-        || other.Segments.FirstOrDefault(segment => segment.To >= timestamp)?.IsIn(Timeline) == true;
+    /// <summary>
+    /// Returns the log once for each of its histories. A cluster and its copy that start at the same time both continue
+    /// the log.
+    /// </summary>
+    public List<LogHistory> Branches()
+    {
+        var ends = Histories.FindEnds(Points);
+        if (ends.Count <= 1)
+            return [this];
+        return ends.ConvertAll(end =>
+            this with
+            {
+                BranchName = $"{Name}:{end.Mark!.Era:x16}",
+                Segments = [.. Segments.Where(segment => end.Follows(segment.PointIn(Name)))],
+            }
+        );
+    }
 
     /// <summary>Describes the gaps that the feed has not left itself.</summary>
     public IEnumerable<string> FindLosses()

@@ -65,8 +65,11 @@ internal sealed class LogJob(
                 {
                     NoteCheckpoint(checkpoint, imports, isFirst: keeping is null, gapReason);
                     keeping ??= KeepAsync(stop.Token);
-                    if (keeping.IsCompleted)
-                        await keeping;
+                    if (!keeping.IsCompleted)
+                        continue;
+                    await keeping;
+                    // PD starts the feed again, which then begins another log.
+                    throw new BackupException($"a copy of the cluster has also written to log {_log}");
                 }
             }
             catch (HistoryLostException e)
@@ -90,17 +93,23 @@ internal sealed class LogJob(
     {
         for (string? reason = null; ; )
         {
-            var last = (await _log.ReadSegmentsAsync(cancellation)).Segments.MaxBy(segment =>
-                (segment.To, segment.From)
-            );
-            if (last is null || last.IsIn((await cluster.ClockAsync(cancellation)).Timeline))
+            if (!await HasOtherHistoryAsync(cancellation))
                 return reason;
             reason =
-                $"{Timeline.SetBack}. The former history stays in log {_log.Name} and its full backups, "
-                + "until you delete them";
+                $"{Timeline.SetBack}, or a copy of it has written to the location. "
+                + $"The other history stays in log {_log.Name} and its full backups, until you delete them";
             _logNumber++;
             _log = location.LogOf(LogFiles.NameOf(feed, _logNumber), key);
         }
+    }
+
+    private async Task<bool> HasOtherHistoryAsync(CancellationToken cancellation)
+    {
+        var (segments, _) = await _log.ReadSegmentsAsync(cancellation);
+        if (segments.MaxBy(segment => (segment.To, segment.From)) is not { } last)
+            return false;
+        var timeline = (await cluster.ClockAsync(cancellation)).Timeline;
+        return !last.IsIn(timeline) || segments.Exists(s => !s.IsIn(timeline) && !timeline.HasForgotten(s.To));
     }
 
     private async Task<WatchedKeys> FindKeysAsync(CancellationToken cancellation)
@@ -244,7 +253,7 @@ internal sealed class LogJob(
             progress.RestorableFrom = from;
         });
 
-    /// <summary>Runs the keeper again and again. The log goes on while that fails.</summary>
+    /// <summary>Runs the keeper until the log has another history. The log goes on while the keeper fails.</summary>
     private async Task KeepAsync(CancellationToken cancellation)
     {
         var keeper = new LogKeeper(cluster, location, _log, _options, _keepFor);
@@ -253,6 +262,8 @@ internal sealed class LogJob(
             var error = "";
             try
             {
+                if (await HasOtherHistoryAsync(cancellation))
+                    return;
                 await keeper.TendAsync(NoteRestorable, cancellation);
             }
             catch (TikvException e)

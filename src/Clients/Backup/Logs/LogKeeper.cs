@@ -7,7 +7,7 @@ namespace TiKvActors.Backup.Logs;
 
 /// <summary>
 /// Makes the full backups that a feed's log needs, and deletes what is older than the feed keeps. It relies only on its
-/// own backups, because others may be deleted at any time.
+/// own backups, because others may be deleted at any time. It deletes nothing while the location has another history.
 /// </summary>
 internal sealed class LogKeeper(
     BulkClient cluster,
@@ -23,7 +23,10 @@ internal sealed class LogKeeper(
     public async Task TendAsync(Action<ulong> report, CancellationToken cancellation)
     {
         var (segments, problems) = await log.ReadSegmentsAsync(cancellation);
-        var own = (await location.ListAsync(cancellation)).Where(log.Owns).ToList();
+        var all = await location.ListAsync(cancellation);
+        var clusterId = cluster.Admin.ClusterId;
+        var timeline = (await cluster.ClockAsync(cancellation)).Timeline;
+        var own = all.Where(backup => log.Owns(backup) && !backup.Point.IsOutside(clusterId, timeline)).ToList();
         var history = new LogHistory(log.Name, await log.WithoutLossesAsync(segments, cancellation), problems, own);
         if (history.Stretches() is not [.., var current])
             throw new BackupException($"log {log} was deleted while it was written");
@@ -33,6 +36,9 @@ internal sealed class LogKeeper(
         var oldest = Timeline.FirstTimestampOf(end - history.Timeline.WithJumps((long)keepFor.TotalMilliseconds, end));
         try
         {
+            var diverged = await location.FindDivergedAsync(all, clusterId, timeline, cancellation);
+            if (diverged.Count > 0)
+                return;
             foreach (var abandoned in own.Where(b => b.State == BackupState.Unfinished && b.Timestamp < current.From))
                 await location.DeleteAsync(abandoned.Name, cancellation);
             // An unfinished restore may need what has expired.

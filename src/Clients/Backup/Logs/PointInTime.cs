@@ -26,12 +26,14 @@ internal static class PointInTime
         var name = chosen.Name;
         var backup = chosen.FindBase(timestamp)!;
         options.OnNotice?.Invoke(
-            $"replaying log {name} on backup {backup.Name}, up to {TimeOf(timestamp, chosen)} (timestamp {timestamp})"
+            $"replaying log {chosen.BranchName} on backup {backup.Name}, "
+                + $"up to {TimeOf(timestamp, chosen)} (timestamp {timestamp})"
         );
         var full = location.FilesOf(backup.Name, options.Key);
         var log = location.LogOf(name, options.Key);
         var (_, saved) = await full.ReadCompleteAsync(cancellation);
-        var all = (await log.ReadSegmentsAsync(cancellation)).Segments;
+        var ofBranch = chosen.Segments.Select(segment => segment.File).ToHashSet();
+        var all = (await log.ReadSegmentsAsync(cancellation)).Segments.FindAll(s => ofBranch.Contains(s.File));
         var start = new LogHistory(name, all, [], []).ReplayStartOf(backup);
         var segments = all.FindAll(s => s.To >= start && s.From <= timestamp);
         if (new LogHistory(name, all, [], [backup]).FindBase(timestamp) is null)
@@ -116,10 +118,6 @@ internal static class PointInTime
             );
         }
 
-        if (found.SkipLast(1).FirstOrDefault(log => !log.AgreesWith(chosen, timestamp)) is { } rival)
-            throw new InvalidRequestException(
-                $"{Timeline.SetBack}, and two logs have that time: name {rival.Name} or {chosen.Name}"
-            );
         return (chosen, timestamp);
 
         ulong TimestampIn(LogHistory log) =>

@@ -71,7 +71,7 @@ public sealed class BackupScheduleInfo
     /// <summary>The backup that has begun and not ended, with its progress.</summary>
     public ScheduledBackup? Current { get; }
 
-    /// <summary>The newest complete backup; null if the schedule has made none.</summary>
+    /// <summary>The newest complete backup that the location still has; null if there is none.</summary>
     public ScheduledBackup? LastGood { get; }
 
     /// <summary>

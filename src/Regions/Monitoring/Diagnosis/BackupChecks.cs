@@ -9,10 +9,12 @@ namespace TiKvActors.Regions.Monitoring.Diagnosis;
 internal static class BackupChecks
 {
     private const int MaxIdleMinutes = 5;
+    private const int MaxNames = 10;
 
     public static IEnumerable<Finding?> Run(ClusterReport report) =>
         [
             .. report.BackupSchedules?.Schedules.Select(Check) ?? [],
+            .. report.BackupSchedules?.Locations.Select(Check) ?? [],
             .. report.Feeds?.Feeds.Select(Check) ?? [],
             .. report.Imports?.Imports.Select(import => Check(import, report.Imports.NowMillis)) ?? [],
         ];
@@ -26,9 +28,15 @@ internal static class BackupChecks
                 CultureInfo.InvariantCulture,
                 $"its last good backup is from {DateTimeOffset.FromUnixTimeMilliseconds(time):yyyy-MM-dd HH:mm} UTC"
             )
-            : "it has never made a backup";
+            : "it has no good backup";
         return schedule switch
         {
+            { Failures: 0 } or { IsPaused: true } when status.MissingBackup.Length > 0 => Found(
+                Severity.Warning,
+                Checks.Backups,
+                $"backup schedule {name} has lost its backup {status.MissingBackup}, and {lastGood}",
+                $"check that all PD nodes share its location, and make a new one with tkv backup schedule run {name}"
+            ),
             { IsPaused: true } => Found(
                 Severity.Note,
                 Checks.Backups,
@@ -58,6 +66,32 @@ internal static class BackupChecks
                     "allow the PD nodes to delete in its location. They try again with the next backup"
                 )
                 .Quoting(schedule.LastGood.Error),
+            _ => null,
+        };
+    }
+
+    private static Finding? Check(BackupLocationStatus location)
+    {
+        var names = string.Join(", ", location.Diverged.Take(MaxNames));
+        if (location.Diverged.Count > MaxNames)
+            names += $" and {location.Diverged.Count - MaxNames} more";
+        return location switch
+        {
+            { Diverged.Count: > 0 } => Found(
+                    Severity.Warning,
+                    Checks.Backups,
+                    "a location has backups or logs of another history of this cluster, so nothing expires there",
+                    "if this cluster is a copy, remove its schedules and feeds. Otherwise stop any copy, and then "
+                        + "move those folders away, or delete them with tkv backup delete"
+                )
+                .Quoting($"in {location.Location}, these are not of this cluster's history: {names}"),
+            { Error.Length: > 0 } => Found(
+                    Severity.Warning,
+                    Checks.Backups,
+                    "PD cannot check the backups in a location",
+                    "make the location readable for all PD nodes"
+                )
+                .Quoting(location.Error),
             _ => null,
         };
     }

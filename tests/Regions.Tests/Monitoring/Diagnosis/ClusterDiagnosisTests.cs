@@ -89,7 +89,7 @@ public class ClusterDiagnosisTests
         Assert.Empty(Diagnose());
         status.IsOverdue = true;
         Assert.Equal(
-            "Backup schedule daily is overdue: it has never made a backup.",
+            "Backup schedule daily is overdue: it has no good backup.",
             Single(Severity.Warning, "backups").Problem
         );
         status.Record.Failures = 2;

@@ -1,0 +1,82 @@
+using TiKvActors.Client;
+using TiKvActors.Protocol;
+
+namespace TiKvActors.Backup;
+
+/// <summary>The place in a cluster's history at which a backup or a part of a log was written.</summary>
+/// <param name="Name">The name of the backup or the log.</param>
+/// <param name="Mark">Null if an earlier build has written it.</param>
+/// <param name="Timeline">Null in that case, too, and for a backup that has just begun.</param>
+internal sealed record HistoryPoint(
+    string Name,
+    ulong ClusterId,
+    ulong Timestamp,
+    TimelineMark? Mark,
+    Timeline? Timeline
+)
+{
+    /// <param name="current">The timeline of the running cluster.</param>
+    public bool IsOutside(ulong clusterId, Timeline current) =>
+        ClusterId == clusterId && !current.Has(Mark, Timestamp) && !current.HasForgotten(Timestamp);
+
+    /// <summary>Returns whether the history up to this point has the other point.</summary>
+    public bool Follows(HistoryPoint other)
+    {
+        if (Timeline is null)
+            return false;
+        if (other.Mark is not { } mark)
+            return !Timeline.Skips(other.Timestamp);
+        var era = Timeline.Eras.FirstOrDefault(era => era.Id == mark.Era);
+        return era is null ? Timeline.HasForgotten(other.Timestamp) : mark.Number <= era.Marks;
+    }
+}
+
+/// <summary>
+/// Tells apart the histories of a cluster and its copies in one location (docs/internals/timeline.md). Does no I/O.
+/// </summary>
+internal static class Histories
+{
+    /// <summary>Returns the last point of each history. There are several if histories have diverged.</summary>
+    public static List<HistoryPoint> FindEnds(IEnumerable<HistoryPoint> points)
+    {
+        var ends = new List<HistoryPoint>();
+        foreach (var point in points.Where(point => point.Timeline is not null))
+        {
+            if (ends.Exists(end => end.Follows(point)))
+                continue;
+            ends.RemoveAll(point.Follows);
+            ends.Add(point);
+        }
+
+        return ends;
+    }
+
+    /// <summary>Refuses to choose between histories. The one that was written last may be that of a copy.</summary>
+    /// <param name="candidates">The backups or logs that the caller would choose from.</param>
+    /// <param name="others">What else the location has.</param>
+    /// <exception cref="InvalidRequestException">The histories of the candidates' cluster have diverged.</exception>
+    public static void RequireOne(
+        BackupLocation location,
+        IReadOnlyList<HistoryPoint> candidates,
+        IEnumerable<HistoryPoint> others
+    )
+    {
+        var clusters = candidates.Select(point => point.ClusterId).ToHashSet();
+        var ends = FindEnds(candidates.Concat(others.Where(point => clusters.Contains(point.ClusterId))));
+        if (ends.Count <= 1)
+            return;
+        throw new InvalidRequestException(
+            $"{location} has diverged histories, because a copy of the cluster has written there, or the cluster was "
+                + "reverted to an older state. Give a name to choose one: "
+                + string.Join(", or ", ends.Select(Describe))
+        );
+
+        string Describe(HistoryPoint end)
+        {
+            var unshared = candidates.Where(point => end.Follows(point) && ends.Count(e => e.Follows(point)) == 1);
+            var newest = unshared.MaxBy(point => point.Timestamp) ?? end;
+            var time = Timeline.TextOf(end.Timeline!.TimeOf(end.Timestamp));
+            return $"{newest.Name} (its history was last written at {time})";
+        }
+    }
+}
