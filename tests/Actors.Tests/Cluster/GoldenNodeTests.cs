@@ -6,6 +6,9 @@ using TiKvActors.Client;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Pdpb;
 using TiKvActors.Protocol.RaftServerpb;
+using TiKvActors.Regions.Membership;
+using TiKvActors.Regions.Stores;
+using TiKvActors.Storage.Stores;
 
 namespace TiKvActors.Actors.Tests.Cluster;
 
@@ -24,12 +27,13 @@ public sealed class GoldenNodeTests
         await using var cluster = await TestCluster.StartAsync(1, $"tikv.pd.api-version = {mode}", c =>
         {
             TemporaryDirectory.Copy(Path.Combine(AppContext.BaseDirectory, "golden", name), c.Node(1).DataDirectory);
-            c.Node(1).MayRunPd = false;
+            GiveItAMetaGroup(c.Node(1));
+            c.Node(1).HoldsBackPd = true;
         });
         var node = cluster.Node(1);
         await GivePdItsEventsAsync(node);
         await node.StopAsync();
-        node.MayRunPd = true;
+        node.HoldsBackPd = false;
         node.Start();
         await cluster.LeaderOfAsync("a");
         Assert.Equal(1ul, node.StoreId);
@@ -67,6 +71,15 @@ public sealed class GoldenNodeTests
 
         await IsAsLeftAsync(node);
         Assert.Empty(node.Log.Of("TKA203", "TKA205", "TKA208"));
+    }
+
+    private static void GiveItAMetaGroup(TestNode node)
+    {
+        var members = ClusterSearch.Number([$"127.0.0.1:{node.Port}"]);
+        var group = MetaAdmission.FirstConfiguration(members);
+        using var engines = StoreEngines.Open(node.DataDirectory);
+        engines.SetMetaMembership(new MetaAdmission(members, new MetaMembership { MemberId = 1 }).Found());
+        PeerStates.WriteFirst(engines.Data, group, group.Peers[0]);
     }
 
     /// <summary>

@@ -59,12 +59,11 @@ public sealed class SchedulingTests
     [InlineData(false)]
     public async Task Snapshot_is_no_faster_than_its_sender_and_its_receiver_allow(bool limitsSender)
     {
-        await using var cluster = await TestCluster.StartAsync(
-            2,
-            "tikv.storage.snapshot-chunk-size = 50000",
-            c => c.Node(limitsSender ? 1 : 2).Config += "\ntikv.snapshot.max-rate = 100000",
-            later: 1
-        );
+        const string Limit = "\ntikv.snapshot.max-rate = 100000";
+        await using var cluster = await TestCluster.StartAsync(1, "tikv.storage.snapshot-chunk-size = 50000");
+        cluster.Node(1).Config += limitsSender ? Limit : "";
+        var receiver = await cluster.AddSecondAsync(mayRunPd: false);
+        receiver.Config += limitsSender ? "" : Limit;
         for (var i = 0; i < 40; i++)
             await cluster.Client.PutAsync($"{i}", Random.Shared.GetHexString(10_000));
         cluster.Node(2).Start();

@@ -26,7 +26,7 @@ public sealed class StoreRemovalTests
         var spare = cluster.Nodes.Single(n => n.Checksums().Count == 0).StoreId;
 
         await admin.Stores.RemoveAsync(storeId);
-        var told = await node.Tikv.Removed.WaitAsync(TimeSpan.FromSeconds(60));
+        var told = (await node.Tikv.Removed.WaitAsync(TimeSpan.FromSeconds(60))).Reason;
         Assert.Contains($"store {storeId} at 127.0.0.1:{node.Port} has been removed", told);
         Assert.Contains(node.DataDirectory, told);
         Assert.Contains("empty directory", told);
@@ -37,7 +37,7 @@ public sealed class StoreRemovalTests
         // The removed store is refused at every start.
         await node.StopAsync();
         node.Start();
-        Assert.Contains("has been removed", await node.Tikv.Removed.WaitAsync(TimeSpan.FromSeconds(60)));
+        Assert.Contains("has been removed", (await node.Tikv.Removed.WaitAsync(TimeSpan.FromSeconds(60))).Reason);
         Assert.Null(node.Tikv.Node!.Services);
         await node.StopAsync();
 
@@ -102,7 +102,7 @@ public sealed class StoreRemovalTests
 
         // When the dead node starts again, it learns that its store has been removed.
         dead.Start();
-        Assert.Contains($"store {deadId}", await dead.Tikv.Removed.WaitAsync(TimeSpan.FromSeconds(60)));
+        Assert.Contains($"store {deadId}", (await dead.Tikv.Removed.WaitAsync(TimeSpan.FromSeconds(60))).Reason);
     }
 
     [Fact]
@@ -118,18 +118,6 @@ public sealed class StoreRemovalTests
         await node.StopAsync();
         Directory.Delete(node.DataDirectory, true);
         node.Start();
-        await Eventually.TrueAsync(
-            () =>
-                node
-                    .Log.Of("TKA105")
-                    .Any(line => line.Contains($"tkv ctl store remove {deadId} --force", StringComparison.Ordinal)),
-            "the empty store's refusal names the remedy"
-        );
-        await Eventually.TrueAsync(
-            async () => (await admin.Stores.GetStatusAsync(deadId))!.Condition == StoreCondition.Disconnected,
-            "the dead store is missed"
-        );
-        await admin.Stores.RemoveAsync(deadId, physicallyDestroyed: true);
         await Eventually.TrueAsync(
             async () => (await admin.Stores.GetStatusAsync(deadId))!.Condition == StoreCondition.Tombstone,
             "the region has left the dead store"
@@ -193,15 +181,16 @@ public sealed class StoreRemovalTests
         await using var cluster = await TestCluster.StartAsync(
             4,
             "tikv.pd.initial-stores = 3",
-            c =>
-            {
-                c.Node(4).Config += "\ntikv.store.pd-retry-interval = 2s";
-                // PD has to run on the node whose store and member it removes.
-                foreach (var other in c.Nodes.Skip(1))
-                    other.MayRunPd = false;
-            },
+            c => c.Node(4).Config += "\ntikv.store.pd-retry-interval = 2s",
             allAreMembers: true
         );
+        // PD has to run on the node whose store and member it removes.
+        await Task.WhenAll(cluster.Nodes.Select(n => n.IsAdmittedAsync()));
+        await cluster.StopAsync();
+        foreach (var other in cluster.Nodes.Skip(1))
+            other.MayRunPd = false;
+        cluster.Start();
+        await Eventually.TrueAsync(() => cluster.Nodes.All(n => n.StoreId != 0), "all stores serve");
         await using var tikv = await ConnectAsync(cluster);
         var admin = tikv.Admin;
         await using var load = new WriteLoad(cluster.Client);
@@ -229,11 +218,7 @@ public sealed class StoreRemovalTests
             },
             "the member is removed"
         );
-        Assert.DoesNotContain(
-            "also contains member",
-            await node.Tikv.Removed.WaitAsync(TimeSpan.FromSeconds(60)),
-            StringComparison.Ordinal
-        );
+        Assert.True((await node.Tikv.Removed.WaitAsync(TimeSpan.FromSeconds(60))).IsPlanned);
         load.Resume();
         await load.ProgressAsync(50);
 

@@ -10,15 +10,35 @@ namespace TiKvActors.Actors.Tests.Cluster;
 public sealed class StrangerTests
 {
     [Fact]
+    public async Task Store_that_starts_without_a_list_and_knows_no_PD_node_bootstraps_no_second_cluster()
+    {
+        await using var cluster = await TestCluster.StartAsync(2);
+        var store = cluster.Node(2);
+        await store.StopAsync();
+        File.Delete(Path.Combine(store.DataDirectory, "members"));
+        store.Config = "";
+        store.MayRunPd = true;
+
+        store.Start();
+
+        Assert.Contains(
+            "has no copy of PD's state",
+            await store.Tikv.Membership.Refused.WaitAsync(TimeSpan.FromSeconds(60))
+        );
+        Assert.False(File.Exists(Path.Combine(store.DataDirectory, "meta")));
+    }
+
+    [Fact]
     public async Task Store_of_another_cluster_is_refused()
     {
         await using var cluster = await TestCluster.StartAsync(1);
-        await using var other = await TestCluster.StartAsync(2);
+        await using var other = await TestCluster.StartAsync(1);
         var here = cluster.Node(1).Tikv.Node!.Services!.ClusterId;
         var there = other.Node(1).Tikv.Node!.Services!.ClusterId;
-        var stray = other.Node(2);
+        var stray = other.Node(1);
         await stray.StopAsync();
-        stray.Config = cluster.Config;
+        stray.Config = TestCluster.JoinList([cluster.Node(1).Port]);
+        stray.MayRunPd = false;
         stray.Start();
         var why = await stray.Tikv.Membership.Refused.WaitAsync(TimeSpan.FromSeconds(60));
         Assert.Contains($"the data directory belongs to cluster {there}", why, StringComparison.Ordinal);

@@ -27,7 +27,7 @@ internal sealed class TestCluster : IAsyncDisposable
 
     private readonly TemporaryDirectory _directory = new();
     private readonly List<TestNode> _nodes = [];
-    private readonly List<(int Id, int Port)> _members;
+    private readonly List<int> _listed;
     private readonly string _settings;
     private readonly bool _restartsSystems;
     private ActorSystem? _clientSystem;
@@ -40,13 +40,15 @@ internal sealed class TestCluster : IAsyncDisposable
         var ports = FreePorts(nodes);
         _settings = config;
         _restartsSystems = restartsSystems;
-        _members = [.. ports.Take(members ?? nodes).Select((port, i) => (i + 1, port))];
+        members ??= nodes;
+        // A single member needs a second node to ask.
+        _listed = nodes == 1 ? [] : [.. ports.Take(Math.Max(members.Value, 2))];
         foreach (var port in ports)
-            Add(_nodes.Count + 1, isMember: false, port);
+            Add(_nodes.Count + 1, mayRunPd: _nodes.Count < members, port);
     }
 
-    /// <summary>The configuration of a node that knows the first members.</summary>
-    public string Config => $"{MemberList(_members)}\n{_settings}";
+    /// <summary>The configuration of all nodes.</summary>
+    public string Config => $"{JoinList(_listed)}\n{_settings}";
 
     public IReadOnlyList<TestNode> Nodes => _nodes;
 
@@ -89,16 +91,13 @@ internal sealed class TestCluster : IAsyncDisposable
     }
 
     /// <summary>Adds a node without starting it.</summary>
-    /// <param name="isMember">Whether the node adds itself to its member list, with its number as its id.</param>
     /// <param name="port">The port of a node that will not start again; null for a new port.</param>
-    public TestNode Add(int number, bool isMember = true, int? port = null)
+    public TestNode Add(int number, bool mayRunPd = true, int? port = null)
     {
         var at = port ?? FreePorts(1)[0];
-        var members = isMember ? _members.Where(member => member.Port != at).Append((Id: number, Port: at)) : _members;
-        var config = $"{MemberList(members)}\n{_settings}";
-        var node = new TestNode(number, at, _directory.File($"node-{number}"), config)
+        var node = new TestNode(number, at, _directory.File($"node-{number}"), Config)
         {
-            MayRunPd = members.Any(member => member.Port == at),
+            MayRunPd = mayRunPd,
             RestartsItself = _restartsSystems,
         };
         _nodes.Add(node);
@@ -109,6 +108,17 @@ internal sealed class TestCluster : IAsyncDisposable
     {
         foreach (var node in Nodes.Where(n => !n.IsRunning))
             node.Start();
+    }
+
+    /// <summary>Adds a node to a cluster of one, which has to restart with a join list for that.</summary>
+    public async Task<TestNode> AddSecondAsync(bool mayRunPd)
+    {
+        var first = Node(1);
+        _listed.AddRange([first.Port, FreePorts(1)[0]]);
+        await first.StopAsync();
+        first.Config += $"\n{JoinList(_listed)}";
+        first.Start();
+        return Add(2, mayRunPd, _listed[1]);
     }
 
     public Task StopAsync() => Task.WhenAll(Nodes.Select(n => n.StopAsync()));
@@ -244,10 +254,9 @@ internal sealed class TestCluster : IAsyncDisposable
         _directory.Dispose();
     }
 
-    /// <summary>
-    /// Returns the setting that forms a meta group of the nodes at these ports. The members are numbered from 1.
-    /// </summary>
-    public static string MembersAt(IEnumerable<int> ports) => MemberList(ports.Select((port, i) => (i + 1, port)));
+    /// <summary>Returns the join list of the nodes at these ports. New members are numbered in this order.</summary>
+    public static string JoinList(IEnumerable<int> ports) =>
+        $"tikv.cluster.join = [{string.Join(", ", ports.Select(port => $"\"127.0.0.1:{port}\""))}]";
 
     /// <summary>
     /// Returns ports that no other call gets. They are above the ports of other test projects, and below the range from
@@ -276,9 +285,6 @@ internal sealed class TestCluster : IAsyncDisposable
 
         return free;
     }
-
-    private static string MemberList(IEnumerable<(int Id, int Port)> members) =>
-        $"tikv.meta.members = [{string.Join(", ", members.Select(m => $"\"{m.Id}@127.0.0.1:{m.Port}\""))}]";
 
     private static ActorSystem StartClientSystem() =>
         ActorSystem.Create(

@@ -38,6 +38,9 @@ internal sealed class TestNode(int number, int port, string directory, string ex
     /// <summary>Whether the node has the role <c>pd</c>; a change takes effect at the next start.</summary>
     public bool MayRunPd { get; set; } = true;
 
+    /// <summary>Whether the singleton leaves PD to a site that doesn't exist, from the next start on.</summary>
+    public bool HoldsBackPd { get; set; }
+
     /// <summary>False if the test itself reacts to <see cref="TikvMembership.RestartNeeded"/>.</summary>
     public bool RestartsItself { get; set; } = true;
 
@@ -60,6 +63,13 @@ internal sealed class TestNode(int number, int port, string directory, string ex
         if (RestartsItself)
             _restarts = Task.Run(() => RestartWhenNeededAsync(system));
     }
+
+    /// <summary>Waits until the node's directory has a member of the meta group, whatever its roles are later.</summary>
+    public Task IsAdmittedAsync() =>
+        Eventually.TrueAsync(
+            () => Tikv.Engines?.Data.ReadRegionState(MetaRegion.Id) is not null,
+            $"node {number} is admitted to the meta group"
+        );
 
     private async Task RestartWhenNeededAsync(ActorSystem system)
     {
@@ -129,6 +139,8 @@ internal sealed class TestNode(int number, int port, string directory, string ex
             ])
         );
         Log.Follow(system);
+        if (HoldsBackPd)
+            PdSite.Get(system).Current = "nowhere";
         Actors.Nodes.Tikv.Get(system);
         ActorClient.Started(Port, system);
         _system = system;

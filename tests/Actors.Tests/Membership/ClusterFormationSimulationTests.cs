@@ -1,4 +1,4 @@
-using TiKvActors.Actors.Membership;
+using TiKvActors.Regions.Membership;
 using Xunit.Abstractions;
 
 namespace TiKvActors.Actors.Tests.Membership;

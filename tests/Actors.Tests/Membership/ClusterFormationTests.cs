@@ -8,6 +8,7 @@ using TiKvActors.Actors.Regions;
 using TiKvActors.Actors.Tests.Cluster;
 using TiKvActors.Protocol;
 using TiKvActors.Regions;
+using TiKvActors.Regions.Membership;
 using TiKvActors.Regions.Peers;
 using TiKvActors.Storage;
 using AkkaCluster = Akka.Cluster.Cluster;
@@ -119,7 +120,6 @@ public sealed class ClusterFormationTests : IAsyncLifetime
         await AreOneClusterAsync(_group.Nodes);
         await ChangeAsync(one, MemberChanges.Replace(1, 4, four.Tikv.Address), m => m is { Id: 1, Role: Role.Removed });
         await _group.StopAsync();
-        four.Config = _group.Config;
         // Start a majority of the current members (3 and 4), and the removed member 1.
         foreach (var node in new[] { one, three, four })
             node.Start();
@@ -232,12 +232,14 @@ public sealed class ClusterFormationTests : IAsyncLifetime
     [Trait("Tier", "Full")]
     public async Task Leader_that_was_paused_while_founding_joins_the_cluster_of_its_successor()
     {
+        _group.Start();
+        await AreOneClusterAsync(_group.Nodes);
+        await _group.StopAsync();
         var actors = new Dictionary<TestNode, IInternalActorRef>();
         foreach (var node in _group.Nodes)
         {
             node.Start();
-            // The meta group needs the third node, and a founder needs an answer from another node, so no node founds a
-            // cluster yet.
+            // A founder needs an answer from another node, so no node founds a cluster yet.
             actors[node] = await MembershipAsync(node);
             actors[node].Suspend();
         }
@@ -270,13 +272,13 @@ public sealed class ClusterFormationTests : IAsyncLifetime
         await AreOneClusterAsync(others);
         paused.Resume();
         await AreOneClusterAsync(_group.Nodes);
-        Assert.Equal(1ul, (await NewestAsync(leader)).Revision);
+        Assert.Equal(2ul, (await NewestAsync(leader)).Revision);
         NobodyHasToRestart();
     }
 
     [Theory]
     [InlineData("akka.cluster.seed-nodes = [\"akka.tcp://tikv@127.0.0.1:1\"]", "seed-nodes")]
-    [InlineData("tikv.meta.members = []", "meta.members")]
+    [InlineData("tikv.cluster.join = []", "--join")]
     [InlineData("akka.actor.provider = remote", "provider")]
     public async Task Configuration_that_cannot_form_a_cluster_is_refused(string config, string names)
     {

@@ -1,6 +1,6 @@
 using Akka.Configuration;
-using TiKvActors.Actors.Membership;
 using TiKvActors.Protocol;
+using TiKvActors.Regions.Membership;
 
 namespace TiKvActors.Actors.Tests.Membership;
 

@@ -2,7 +2,7 @@ using Akka.Event;
 using Google.Protobuf;
 using TiKvActors.Actors.Meta;
 using TiKvActors.Protocol;
-using TiKvActors.Regions.Meta;
+using TiKvActors.Regions.Membership;
 
 namespace TiKvActors.Actors.Tests.Meta;
 
@@ -11,7 +11,7 @@ public sealed class MemberCacheTests
     [Fact]
     public void Address_at_which_a_member_was_found_holds_until_the_table_names_a_new_one()
     {
-        var cache = new MemberCache(Members("a", "b"), directory: "", NoLogger.Instance);
+        var cache = new MemberCache(directory: "", NoLogger.Instance);
         Learn(1, "a", "b");
         Assert.True(cache.RecordAddress(1, "x"));
         Assert.False(cache.RecordAddress(1, "x"));
@@ -29,17 +29,20 @@ public sealed class MemberCacheTests
     }
 
     [Fact]
-    public void Stored_table_that_knows_none_of_the_configured_members_is_ignored()
+    public void Stored_table_yields_only_to_a_newer_one_or_to_that_of_another_group()
     {
         using var directory = new TemporaryDirectory();
         var book = new MetaMemberBook { Revision = 4, Table = MemberTable.Of(Members("a", "b")) };
         File.WriteAllBytes(directory.File("members"), book.ToByteArray());
-        List<MetaMember> founder = [new() { Id = 101, Address = "x" }];
-        Assert.Equal(
-            Members("a", "b"),
-            new MemberCache(Members("old"), directory.Path, NoLogger.Instance).Current.Members
-        );
-        Assert.Equal(founder, new MemberCache(founder, directory.Path, NoLogger.Instance).Current.Members);
+        var stored = new MemberCache(directory.Path, NoLogger.Instance).Current.Book;
+        var cache = new MemberCache(directory: "", NoLogger.Instance);
+        var first = new MetaMemberBook { Table = MemberTable.Of(Members("x")) };
+
+        Assert.True(cache.Update(stored));
+        Assert.False(cache.Update(first));
+        Assert.Equal(Members("a", "b"), cache.Current.Members);
+        Assert.True(cache.Update(first, replaces: true));
+        Assert.Equal(Members("x"), cache.Current.Members);
     }
 
     private static List<MetaMember> Members(params string[] addresses) =>

@@ -25,6 +25,8 @@ public sealed class MemberChangeTests : IAsyncLifetime
         tikv.region.log-compaction-threshold = 16 KiB
         tikv.region.log-limit = 64 KiB
         tikv.meta.member-check-interval = 100ms
+        tikv.cluster.check-interval = 500ms
+        tikv.pd.store-disconnect-time = 5s
         """;
 
     private TestCluster _group = new(Config);
@@ -47,13 +49,8 @@ public sealed class MemberChangeTests : IAsyncLifetime
         var cluster = await pd.ClusterIdAsync();
         var four = _group.Add(4);
         four.Start();
-        await Eventually.TrueAsync(() => four.Log.Of("TKA421").Count > 0, "the new node is told to wait");
-        Assert.Contains(
-            $"tkv ctl member add 4 {four.Tikv.Address}",
-            four.Log.Of("TKA421")[0],
-            StringComparison.Ordinal
-        );
-        Assert.False(four.Tikv.Engines!.MetaMembership!.Added);
+        await Eventually.TrueAsync(() => four.Tikv.Membership.Claim.IsGiven, "the new node finds the group complete");
+        Assert.Null(four.Tikv.Engines!.MetaMembership);
 
         var add = MemberChanges.Add(4, four.Tikv.Address);
         Assert.Equal(Verdict.Accepted, (await AskAsync(_group.Nodes[1], add)).Verdict);
@@ -65,8 +62,6 @@ public sealed class MemberChangeTests : IAsyncLifetime
         // A repeated request is accepted, too, whichever node receives it.
         var again = await AskAsync(four, add);
         Assert.Equal((Verdict.Accepted, 4), (again.Verdict, again.Members.Count));
-        Assert.Equal([true, true, true, true], again.Members.Select(m => m.Listed));
-        Assert.Equal([true, true, true, false], (await AskAsync(_group.Nodes[0], add)).Members.Select(m => m.Listed));
         await WriteAsync(four, 1);
         await AllAreEqualAsync(_group.Nodes);
         var url = Member.PeerUrlOf(four.Tikv.Address);
@@ -120,8 +115,7 @@ public sealed class MemberChangeTests : IAsyncLifetime
     }
 
     /// <summary>
-    /// A member that returns with the same id and an empty directory is refused for ever. A member with another id
-    /// takes its place, at its address.
+    /// The first time, an administrator records the successor. The second time, the node asks for one itself.
     /// </summary>
     [Fact]
     [Trait("Tier", "Full")]
@@ -151,30 +145,11 @@ public sealed class MemberChangeTests : IAsyncLifetime
         _group.Nodes[0].Start();
         await AllAreEqualAsync([_group.Nodes[0], _group.Nodes[1], four]);
 
-        // Start member 4 with the original member list, which names member 3 at this address.
-        await four.StopAsync();
-        var list = four.Config;
-        four.Config = _group.Config;
-        four.Start();
-        await _group.Nodes[0].StopAsync();
-        await WriteAsync(four, 1);
-        _group.Nodes[0].Start();
-
-        // Member 4 loses its directory as well.
+        await _group.AllReplicasAreEqualAsync();
         await four.StopAsync();
         Directory.Delete(four.DataDirectory, true);
-        four.Config = list;
         four.Start();
-        await Eventually.TrueAsync(() => four.Log.Of("TKA404").Count > 0, "the lost member hears that it is refused");
-        Assert.Contains("tkv ctl member replace 4 ", four.Log.Of("TKA404")[0], StringComparison.Ordinal);
-        Assert.Null(State(four));
-        await WriteAsync(_group.Nodes[0], 1);
-
-        // A directory that was refused as member 4 can still become member 5.
-        Assert.Equal(Verdict.Accepted, (await AskAsync(_group.Nodes[0], MemberChanges.Replace(4, 5, address))).Verdict);
-        await four.StopAsync();
-        four.Config = list.Replace("\"4@", "\"5@", StringComparison.Ordinal);
-        four.Start();
+        await BecomesAsync(4, Role.Removed, () => WriteAsync(_group.Nodes[0], 1));
         await BecomesAsync(5, Role.Voter, () => WriteAsync(four, 1));
     }
 
@@ -190,7 +165,7 @@ public sealed class MemberChangeTests : IAsyncLifetime
         await WriteAsync(_group.Nodes[0], 3);
         var four = _group.Add(4);
         var five = _group.Add(5);
-        var user = _group.Add(6, isMember: false);
+        var user = _group.Add(6, mayRunPd: false);
         foreach (var node in new[] { four, five, user })
         {
             node.Start();
@@ -215,10 +190,7 @@ public sealed class MemberChangeTests : IAsyncLifetime
         );
         await _group.StopAsync();
         foreach (var node in new[] { four, five, user })
-        {
-            node.Config = _group.Config;
             node.Start();
-        }
 
         await WriteAsync(user, 1);
         await WriteAsync(four, 1);
@@ -242,12 +214,12 @@ public sealed class MemberChangeTests : IAsyncLifetime
             (await AskAsync(_group.Nodes[0], MemberChanges.Remove(1))).Why,
             StringComparison.Ordinal
         );
-        var two = _group.Add(2);
-        two.Start();
+        var two = await _group.AddSecondAsync(mayRunPd: true);
         Assert.Equal(
             Verdict.Accepted,
-            (await AskAsync(_group.Nodes[0], MemberChanges.Replace(1, 2, two.Tikv.Address))).Verdict
+            (await AskAsync(_group.Nodes[0], MemberChanges.Replace(1, 2, $"127.0.0.1:{two.Port}"))).Verdict
         );
+        two.Start();
         await BecomesAsync(1, Role.Removed, () => WriteAsync(_group.Nodes[0], 1));
         await _group.Nodes[0].StopAsync();
         await WriteAsync(two, 1);

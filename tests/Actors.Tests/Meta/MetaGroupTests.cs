@@ -2,7 +2,6 @@ using Akka.Actor;
 using Google.Protobuf;
 using TiKvActors.Actors.Tests.Cluster;
 using TiKvActors.Protocol;
-using TiKvActors.Protocol.Errors;
 using TiKvActors.Regions.Peers;
 using TiKvActors.Storage;
 using Command = TiKvActors.Protocol.MetaCommand.Types;
@@ -38,9 +37,15 @@ public sealed class MetaGroupTests : IAsyncLifetime
         var three = _group.Nodes[2];
         one.Start();
         two.Start();
-        await Eventually.TrueAsync(() => Recorded(one) == 1 && Recorded(two) == 1, "two members have met");
         foreach (var node in new[] { one, two })
-            Assert.Equal(RegionErrorKind.RegionNotInitialized, (await AskAsync(node, Append(1, "A"))).Error.Kind());
+        {
+            await Eventually.TrueAsync(
+                () => node.Tikv.Membership.Obstacle.StartsWith($"127.0.0.1:{three.Port} did not answer"),
+                "two nodes have met"
+            );
+            Assert.Null(node.Tikv.Engines?.MetaMembership);
+        }
+
         three.Start();
         Assert.NotNull((await DoAsync(Append(1, "A"))).Result.Done);
         foreach (
@@ -99,22 +104,6 @@ public sealed class MetaGroupTests : IAsyncLifetime
 
     [Fact]
     [Trait("Tier", "Full")]
-    public async Task Member_that_lost_its_directory_is_refused()
-    {
-        _group.Start();
-        await DoAsync(Append(1, "A"));
-        var lost = _group.Nodes[2];
-        await lost.StopAsync();
-        Directory.Delete(lost.DataDirectory, true);
-        lost.Start();
-        await Eventually.TrueAsync(() => lost.Log.Of("TKA404").Count > 0, "the lost member hears that it is refused");
-        Assert.All(lost.Log.Of("TKA404"), line => Assert.Contains("another directory", line));
-        Assert.Equal(RegionErrorKind.RegionNotInitialized, (await AskAsync(lost, Append(2, "A"))).Error.Kind());
-        Assert.NotNull((await DoAsync(Append(2, "A"))).Result.Done);
-    }
-
-    [Fact]
-    [Trait("Tier", "Full")]
     public async Task Member_of_an_earlier_group_takes_no_part_in_a_new_group_at_the_same_addresses()
     {
         var one = _group.Nodes[0];
@@ -127,7 +116,7 @@ public sealed class MetaGroupTests : IAsyncLifetime
         foreach (var node in new[] { one, two })
         {
             Directory.Delete(node.DataDirectory, true);
-            node.Config += $"\ntikv.meta.members = [\"1@127.0.0.1:{one.Port}\", \"2@127.0.0.1:{two.Port}\"]";
+            node.Config += $"\n{TestCluster.JoinList([one.Port, two.Port])}";
             node.Start();
         }
 
@@ -156,6 +145,7 @@ public sealed class MetaGroupTests : IAsyncLifetime
         _group.Start();
         await DoAsync(Append(1, "A"));
         var original = _group.Nodes[1];
+        await original.IsAdmittedAsync();
         await original.StopAsync();
         original.TakeImage();
         var directory = original.DataDirectory + ".copy";
@@ -167,15 +157,13 @@ public sealed class MetaGroupTests : IAsyncLifetime
             await node.Tikv.Started;
         }
 
-        var why = await copy.Tikv.Removed.WaitAsync(TimeSpan.FromSeconds(60));
+        var why = (await copy.Tikv.Removed.WaitAsync(TimeSpan.FromSeconds(60))).Reason;
         Assert.Contains($"member 2 of the meta group runs at 127.0.0.1:{original.Port}", why, StringComparison.Ordinal);
         // After this stop, there is a majority only with the original member 2.
         await _group.Nodes[2].StopAsync();
         Assert.NotNull((await DoAsync(Append(2, "A"))).Result.Done);
         Assert.False(original.Tikv.Removed.IsCompleted);
     }
-
-    private static int Recorded(TestNode node) => node.Tikv.Engines?.MetaMembership?.Recorded.Count ?? 0;
 
     private static MetaRequest Append(long sequenceNr, string writer, int bytes = 1)
     {
@@ -212,7 +200,7 @@ public sealed class MetaGroupTests : IAsyncLifetime
         Eventually.NotNullAsync(
             async () =>
             {
-                foreach (var node in _group.Nodes.Where(n => n.IsRunning && n.Tikv.Engines is not null))
+                foreach (var node in _group.Nodes.Where(n => n.IsRunning && n.Tikv.Node?.MetaGroup is not null))
                 {
                     if (await AskAsync(node, request) is { Error: null } response)
                         return response;

@@ -34,8 +34,7 @@ public sealed partial class TikvSettingsTests
     [InlineData("tikv.store.labels = [\"zone\"]", "store.labels")]
     [InlineData("tikv.store.labels = [\"zone=a\", \"zone=b\"]", "store.labels")]
     [InlineData("tikv.pd.store-disconnect-time = 0s", "store-disconnect-time")]
-    [InlineData("tikv.meta.members = [\"127.0.0.1:2551\"]", "meta.members")]
-    [InlineData("tikv.meta.members = [\"1@a:1\", \"1@b:1\"]", "meta.members")]
+    [InlineData("tikv.cluster.join = [\"127.0.0.1\"]", "--join")]
     public void Error_of_an_invalid_setting_names_it(string hocon, string named) =>
         Assert.Contains(named, Assert.Throws<ConfigurationException>(() => Parse(hocon)).Message);
 
@@ -53,7 +52,11 @@ public sealed partial class TikvSettingsTests
     [Fact]
     public void Code_reads_exactly_the_keys_of_the_reference_configuration()
     {
-        var source = File.ReadAllText(Path.Combine(Checkout.Root, "src/Actors/TikvSettings.cs"));
+        var source = string.Concat(
+            new[] { "TikvSettings.cs", "JoinConfig.cs" }.Select(name =>
+                File.ReadAllText(Path.Combine(Checkout.Root, "src/Actors", name))
+            )
+        );
         var read = Read()
             .Matches(source)
             .Select(m =>

@@ -277,9 +277,15 @@ public sealed class PdIncarnationTests : IAsyncLifetime
     [Trait("Tier", "Full")]
     public async Task Node_that_shuts_down_releases_PD()
     {
-        await _group.Nodes[0].StopAsync();
-        _group.Nodes[0].MayRunPd = true;
-        _group.Nodes[0].Start();
+        await Task.WhenAll(_group.Nodes.Select(node => node.IsAdmittedAsync()));
+        await _group.StopAsync();
+        foreach (var node in _group.Nodes)
+        {
+            node.HoldsBackPd = false;
+            node.MayRunPd = node.Number == 1;
+        }
+
+        _group.Start();
         await _group.Nodes[0].System.ActorSelection("/user/tikv/pd").ClusterIdAsync();
         await _group.Nodes[0].StopAsync(handsOver: true);
         Assert.IsType<IncarnationReleased>((await _group.Nodes[1].PdEventsAsync())[^1]);

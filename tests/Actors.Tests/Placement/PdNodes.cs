@@ -16,16 +16,14 @@ internal static class PdNodes
     private static readonly TimeSpan _attempt = TimeSpan.FromSeconds(2);
 
     /// <summary>
-    /// Starts the nodes without the role <c>pd</c>, so that the test decides where and when PD runs. It can then run
+    /// Starts the nodes with idle singletons, so that the test decides where and when PD runs. It can then run
     /// two PDs at once, as the singleton does only during a partition.
     /// </summary>
     public static void StartWithoutPd(this TestCluster cluster)
     {
         foreach (var node in cluster.Nodes)
         {
-            node.MayRunPd = false;
-            // The resolver downs all members if none has the role that it counts.
-            node.Config += "\nakka.cluster.split-brain-resolver.keep-majority.role = store";
+            node.HoldsBackPd = true;
             // A new actor system would lack the test's PD.
             node.RestartsItself = false;
         }
