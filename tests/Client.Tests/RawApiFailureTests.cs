@@ -471,6 +471,28 @@ public class RawApiFailureTests
     }
 
     [Fact]
+    public async Task Endpoints_of_different_clusters_are_refused_although_a_third_one_never_answers()
+    {
+        _cluster.OnPd = async (address, _, attempt) =>
+        {
+            if (address == "dead:1")
+                await Task.Delay(Timeout.Infinite, attempt);
+            return address == "stray:1"
+                ? new Protocol.Pdpb.GetMembersResponse { Header = new() { ClusterId = FakeCluster.Id + 1 } }
+                : null;
+        };
+
+        var refusal = await Assert.ThrowsAsync<ConnectionFailedException>(() =>
+            _cluster.ConnectAsync(new TikvClientOptions(), "n1:1,dead:1,stray:1")
+        );
+
+        Assert.Contains(
+            $"n1:1 to cluster {FakeCluster.Id}, and stray:1 to cluster {FakeCluster.Id + 1}",
+            refusal.Message
+        );
+    }
+
+    [Fact]
     public async Task Node_that_is_still_starting_is_asked_again()
     {
         var silent = 1;

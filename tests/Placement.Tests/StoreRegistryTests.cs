@@ -250,7 +250,7 @@ public sealed class StoreRegistryTests
         Heartbeat(1);
         Heartbeat(2);
         Assert.Null(Remove(3).Error);
-        Assert.Contains("tkv ctl store remove 3 --force", Register(4, "host:3").Error.Message);
+        Assert.Contains("tkv ctl store remove 3 --force", Register(2, "host:3").Error.Message);
         Assert.Null(Remove(3, destroyed: true).Error);
         Assert.Null(Register(4, "host:3").Error);
         Assert.Equal(ErrorType.StoreTombstone, Register(3).Error.Type);

@@ -19,7 +19,7 @@ public sealed class StoreEnginesTests : IDisposable
     [Fact]
     public void Longer_support_is_remembered_over_restarts_until_it_has_expired()
     {
-        var time = new VirtualTime();
+        var time = new ManualClock();
         var longer = TimeSpan.FromSeconds(10);
         var shorter = TimeSpan.FromSeconds(1);
         _store.Options = new StoreEnginesOptions { Time = time, Support = longer };
@@ -28,7 +28,7 @@ public sealed class StoreEnginesTests : IDisposable
         _store.Reopen().SaveEvidence();
         Assert.Equal(longer, _store.Reopen().FormerSupportLeft);
 
-        time.Pass(longer);
+        time.Now += longer;
         _store.Engines.SaveEvidence();
         Assert.Equal(shorter, _store.Reopen().FormerSupportLeft);
     }
@@ -409,4 +409,13 @@ public sealed class StoreEnginesTests : IDisposable
             Path.Combine(_store.Directory, "identity"),
             Google.Protobuf.MessageExtensions.ToByteArray(identity)
         );
+
+    private sealed class ManualClock : TimeProvider
+    {
+        public TimeSpan Now { get; set; }
+
+        public override long TimestampFrequency => TimeSpan.TicksPerSecond;
+
+        public override long GetTimestamp() => Now.Ticks;
+    }
 }

@@ -59,7 +59,7 @@ public sealed class LostMajorityTests
         dead[0].Start();
         Assert.Contains(
             $"store {lost[0]}",
-            await dead[0].Tikv.Removed.WaitAsync(TimeSpan.FromSeconds(60)),
+            (await dead[0].Tikv.Removed.WaitAsync(TimeSpan.FromSeconds(60))).Reason,
             StringComparison.Ordinal
         );
         Assert.Equal("a after", await cluster.Client.GetAsync("a"));

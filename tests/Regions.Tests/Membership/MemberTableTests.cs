@@ -148,7 +148,7 @@ public sealed class MemberTableTests
         _table = admitted.Table;
         Assert.Same(_table, MemberTable.Admit(4, Token("a"), "host-4:1", _table).Table);
         var other = MemberTable.Admit(4, Token("b"), "host-4:1", _table);
-        Assert.Contains("tkv ctl member replace 4 ", other.Refused, StringComparison.Ordinal);
+        Assert.Contains("it asks for a new id", other.Refused, StringComparison.Ordinal);
         Assert.Same(_table, other.Table);
         Assert.Contains(MemberTable.Present(_table), m => m.Id == 4);
     }
