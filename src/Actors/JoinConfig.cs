@@ -15,7 +15,9 @@ public static class JoinConfig
     private const string Localhost = "localhost";
     private const string Loopback = "127.0.0.1";
 
-    /// <exception cref="ConfigurationException">An address is malformed, or the settings don't fit together.</exception>
+    /// <exception cref="ConfigurationException">
+    /// An address is malformed, or the settings don't fit together.
+    /// </exception>
     public static JoinSettings Read(Config system)
     {
         var config = new SettingsSection(system.WithFallback(TikvSettings.Reference()), "tikv");

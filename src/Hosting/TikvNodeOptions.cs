@@ -59,8 +59,8 @@ public sealed record TikvNodeOptions : IBindableOptions
 
     /// <summary>
     /// The <c>host:port</c> of the nodes through which this one finds its cluster, spelled as they spell themselves.
-    /// Give all nodes the same list, usually of three. If all listed nodes are new, they bootstrap a cluster, and become
-    /// its PD nodes. Later nodes become PD nodes up to <c>tikv.pd.max-replicas</c>, and a node that has lost its
+    /// Give all nodes the same list, usually of three. If all listed nodes are new, they bootstrap a cluster, and
+    /// become its PD nodes. Later nodes become PD nodes up to <c>tikv.pd.max-replicas</c>, and a node that has lost its
     /// directory takes its own place again. Empty: a new node bootstraps a cluster alone, which can't grow until the
     /// node is restarted with a list.
     /// </summary>

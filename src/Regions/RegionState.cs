@@ -59,13 +59,10 @@ public static class RegionState
         return next.Erasures.Count == 0 ? next : Erasures.Add(next);
     }
 
-    private static bool IsJoint(Region region) =>
-        region.Peers.Any(p => p.Role is PeerRole.IncomingVoter or PeerRole.DemotingVoter);
-
     /// <summary>Returns the Raft configuration that the roles of the region's peers describe.</summary>
     public static ConfState ToConfState(Region region)
     {
-        var joint = IsJoint(region);
+        var joint = region.IsJoint();
         var state = new ConfState();
         foreach (var peer in region.Peers)
         {
@@ -125,7 +122,7 @@ public static class RegionState
 
         // Raft always enters a joint configuration for several changes, and the leader leaves it when it sees the
         // peers' roles. Without a voter among the changes no role would show it.
-        if (joint && !IsJoint(next))
+        if (joint && !next.IsJoint())
             return (
                 $"{request.Changes.Count} changes of region {region.Id} involve no voter: make them one at a time",
                 region
@@ -303,8 +300,8 @@ public static class RegionState
             return $"{names}: their ranges {KeyRanges.Describe(source)} and {KeyRanges.Describe(target)} are not "
                 + "adjacent";
         if (
-            IsJoint(source)
-            || IsJoint(target)
+            source.IsJoint()
+            || target.IsJoint()
             || source.Peers.Count != target.Peers.Count
             || source.Peers.Any(p => target.Peers.All(q => q.StoreId != p.StoreId || q.Role != p.Role))
         )

@@ -10,8 +10,8 @@ using TiKvActors.Regions.Membership;
 namespace TiKvActors.Actors.Membership;
 
 /// <summary>
-/// The part of <see cref="MembershipActor"/> that runs <see cref="ClusterJoin"/>: passes in what the node knows, carries
-/// out the actions, and publishes the results. Only for that actor's thread.
+/// The part of <see cref="MembershipActor"/> that runs <see cref="ClusterJoin"/>: passes in what the node knows,
+/// carries out the actions, and publishes the results. Only for that actor's thread.
 /// </summary>
 internal sealed class JoinDriver(
     IActorContext context,

@@ -46,6 +46,9 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
         public static readonly GetStatus Instance = new();
     }
 
+    /// <param name="IsSettled">Whether the node has had the time to learn that it is leaving or down.</param>
+    public sealed record SingletonEnded(bool IsSettled = false);
+
     private sealed class Tick
     {
         public static readonly Tick Instance = new();
@@ -190,6 +193,12 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
                 Receive(response, now);
                 break;
             case MembershipResponse:
+                break;
+            case SingletonEnded { IsSettled: false }:
+                Timers.StartSingleTimer("singleton", new SingletonEnded(IsSettled: true), _settings.AnswerTimeout);
+                break;
+            case SingletonEnded:
+                _formation.SingletonEnded(View());
                 break;
             case GetStatus:
                 Sender.Tell(new Status(_formation.Current, View().Phase, _formation.Incarnation));

@@ -29,6 +29,7 @@ public sealed class TikvMembership : IExtension
     private readonly TaskCompletionSource<string> _refused = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly Cluster _cluster;
     private readonly MetaClient _group;
+    private readonly IActorRef _actor;
     private volatile string _obstacle = "";
     private volatile IReadOnlyList<string> _joinWarnings = [];
     private volatile Acceptance _claim;
@@ -71,7 +72,10 @@ public sealed class TikvMembership : IExtension
         });
         QuarantineGuard.Install(system);
         _group = MetaClient.Get(system);
-        system.SystemActorOf(MembershipActor.Props(_cluster, settings, _group, this), NodePaths.MembershipName);
+        _actor = system.SystemActorOf(
+            MembershipActor.Props(_cluster, settings, _group, this),
+            NodePaths.MembershipName
+        );
         system.SystemActorOf(VersionReporter.Props(this), VersionReporter.Name);
     }
 
@@ -149,6 +153,12 @@ public sealed class TikvMembership : IExtension
     }
 
     internal void Restart(RestartReason reason) => _restartNeeded.TrySetResult(reason);
+
+    /// <summary>
+    /// Reports that PD's singleton on this node hands over. Akka's manager obeys any node that asks for that, even one
+    /// of another cluster whose oldest member once had this address, and never starts the singleton again.
+    /// </summary>
+    internal void NoteSingletonEnded() => _actor.Tell(new MembershipActor.SingletonEnded(), ActorRefs.NoSender);
 
     internal void Refuse(string why) => _refused.TrySetResult(why);
 

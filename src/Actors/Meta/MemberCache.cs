@@ -8,9 +8,9 @@ namespace TiKvActors.Actors.Meta;
 
 /// <summary>
 /// Caches the table of the meta group's members, as far as this node knows it. Newer tables come with responses from
-/// other nodes, or from a member's own rows. The cache is kept in the file <c>members</c> of the data directory, if there
-/// is one, so that a node with an old join list finds the group after a restart. It is only a hint, so the file is
-/// replaced as a whole and not synced. Thread-safe.
+/// other nodes, or from a member's own rows. The cache is kept in the file <c>members</c> of the data directory, if
+/// there is one, so that a node with an old join list finds the group after a restart. It is only a hint, so the file
+/// is replaced as a whole and not synced. Thread-safe.
 /// </summary>
 public sealed class MemberCache
 {
@@ -40,7 +40,9 @@ public sealed class MemberCache
     public static MetaMemberBook? Peek(string directory) =>
         Read(FileIn(directory), NoLogger.Instance) is { Table: not null } book ? book : null;
 
-    /// <param name="replaces">True if the known table may be of another group, so that its revision means nothing.</param>
+    /// <param name="replaces">
+    /// True if the known table may be of another group, so that its revision means nothing.
+    /// </param>
     /// <returns>Whether this changed the member list.</returns>
     public bool Update(MetaMemberBook book, bool replaces = false)
     {

@@ -79,7 +79,9 @@ internal sealed partial class MetaGroup : PeerSupervisor
             .Actor.Props.Create(() => new MetaGroup(settings, node, member, address))
             .WithDispatcher("tikv.dispatchers.store");
 
-    /// <summary>Returns the id of the directory's member; null if the group has admitted none. Reads the disk.</summary>
+    /// <summary>
+    /// Returns the id of the directory's member; null if the group has admitted none. Reads the disk.
+    /// </summary>
     public static ulong? AdmittedIn(StoreEngines engines)
     {
         if (engines.MetaMembership is not { } membership)
@@ -409,8 +411,8 @@ internal sealed partial class MetaGroup : PeerSupervisor
             case MetaGroupSuperseded notice when _admission.GivesWayTo(notice):
                 _node.ReportRemoval(
                     new NodeRemoval(
-                        $"PD was reset both on this node and on member {notice.FounderId} at {Sender.Path.Address.Host}:"
-                            + $"{Sender.Path.Address.Port}, which goes on. "
+                        $"PD was reset both on this node and on member {notice.FounderId} at "
+                            + $"{Sender.Path.Address.HostAndPort()}, which goes on. "
                             + $"Delete the files meta and members in {_node.Engines.Directory}, "
                             + "and start this node with only the role store, and with that node in --join"
                     )

@@ -51,7 +51,9 @@ public sealed class PdReset
     /// <summary>The group's configuration on this member; null if the directory has no copy of PD's state.</summary>
     private readonly Region? _group;
 
-    /// <summary>The revision of the table of members that a plain store has cached. The new one must be higher.</summary>
+    /// <summary>
+    /// The revision of the table of members that a plain store has cached. The new one must be higher.
+    /// </summary>
     private readonly ulong _knownRevision;
 
     /// <summary>Reads the directory, and changes nothing.</summary>

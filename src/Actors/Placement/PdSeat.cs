@@ -1,4 +1,5 @@
 using Akka.Actor;
+using TiKvActors.Actors.Membership;
 using TiKvActors.Protocol;
 
 namespace TiKvActors.Actors.Placement;
@@ -46,6 +47,7 @@ internal sealed class PdSeat(string site, Props pdProps, TimeSpan releaseTimeout
                 break;
             case Pd.Release:
                 _isLeaving = true;
+                TikvMembership.Get(Context.System).NoteSingletonEnded();
                 break;
             case Terminated:
                 _pd = null;

@@ -541,7 +541,9 @@ internal sealed class Transaction : ITransaction
         }
     }
 
-    /// <summary>Locks a key unless it is locked, or has changed since the snapshot. It must be the caller's turn.</summary>
+    /// <summary>
+    /// Locks a key unless it is locked, or has changed since the snapshot. It must be the caller's turn.
+    /// </summary>
     /// <returns>The value; null if the key is skipped.</returns>
     private async Task<ByteString?> TryLockAsync(ByteString requestKey, CancellationToken cancellationToken)
     {

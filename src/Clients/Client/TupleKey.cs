@@ -8,8 +8,8 @@ namespace TiKvActors.Client;
 
 /// <summary>
 /// A key of several parts, which sorts as its parts do: <c>("order", 9)</c> comes before <c>("order", 10)</c>. It
-/// converts to <see cref="TikvBytes"/> implicitly. The bytes are FoundationDB's tuple encoding, for which most languages
-/// have a library. The default is the empty tuple. Immutable.
+/// converts to <see cref="TikvBytes"/> implicitly. The bytes are FoundationDB's tuple encoding, for which most
+/// languages have a library. The default is the empty tuple. Immutable.
 /// <para>
 /// A part is null, a byte array, a string, another tuple, an integer of any type, a <see cref="float"/>, a
 /// <see cref="double"/>, a <see cref="bool"/> or a <see cref="Guid"/>. Parts of different kinds sort in this order, and

@@ -182,7 +182,9 @@ internal sealed class PlaygroundNode(int number, string root, PlaygroundOptions 
             Config = settings,
         };
 
-    /// <summary>Lists the PD nodes and the first stores, so that even a single PD node has other nodes to ask.</summary>
+    /// <summary>
+    /// Lists the PD nodes and the first stores, so that even a single PD node has other nodes to ask.
+    /// </summary>
     private List<string> JoinList() =>
         [
             .. Enumerable

@@ -18,7 +18,9 @@ internal static class PathSettings
     ];
 
     /// <summary>Returns the absolute path for each setting that has a relative one.</summary>
-    /// <exception cref="ConfigurationException">The application has probably started in the wrong directory.</exception>
+    /// <exception cref="ConfigurationException">
+    /// The application has probably started in the wrong directory.
+    /// </exception>
     public static Dictionary<string, string> Resolve(Config config, ContentRoot root)
     {
         var paths = FindRelative(config).ToDictionary(key => key, key => root.Resolve(config.GetString(key)));
@@ -28,8 +30,8 @@ internal static class PathSettings
     }
 
     /// <summary>
-    /// Checks the paths of a shared actor system. Its settings are fixed in Akka.Hosting's builder, which doesn't expose
-    /// the host's services.
+    /// Checks the paths of a shared actor system. Its settings are fixed in Akka.Hosting's builder, which doesn't
+    /// expose the host's services.
     /// </summary>
     /// <exception cref="ConfigurationException">A path is relative.</exception>
     public static void CheckAbsolute(Config config)
@@ -41,7 +43,9 @@ internal static class PathSettings
             );
     }
 
-    /// <summary>Unless the application sets a content root, .NET takes the working directory, wherever that is.</summary>
+    /// <summary>
+    /// Unless the application sets a content root, .NET takes the working directory, wherever that is.
+    /// </summary>
     private static void CheckNoDataBesideProgram(string relative, string resolved)
     {
         var besideProgram = Path.GetFullPath(relative, AppContext.BaseDirectory);

@@ -106,7 +106,8 @@ internal sealed class AllowedTypes
     public IReadOnlySet<Type> Messages { get; }
 
     /// <summary>
-    /// The exact types of all values that messages may contain, except for actor references and <see cref="TikvBytes"/>.
+    /// The exact types of all values that messages may contain, except for actor references and
+    /// <see cref="TikvBytes"/>.
     /// </summary>
     public IReadOnlySet<Type> Concrete => _concrete;
 

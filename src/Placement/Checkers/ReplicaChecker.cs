@@ -25,10 +25,7 @@ internal sealed class ReplicaChecker(ClusterView view)
         var region = info.Region;
         var rules = view.RulesOf(region);
         var unfit = view.Health.UnfitOf(region);
-        if (
-            (unfit.Count == 0 && IsHealthy(region, rules))
-            || region.Peers.Any(p => p.Role is PeerRole.IncomingVoter or PeerRole.DemotingVoter)
-        )
+        if ((unfit.Count == 0 && IsHealthy(region, rules)) || region.IsJoint())
             return null;
         var learners = view.WantedLearners(info);
         var voters = region.Peers.Where(p => p.Role == PeerRole.Voter).Select(p => p.StoreId).Order().ToList();

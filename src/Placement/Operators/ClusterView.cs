@@ -66,7 +66,9 @@ internal sealed class ClusterView(
 
     public LeaderRules Rules => rules;
 
-    /// <summary>The ranges in which no region may move. Null for evictions and for operators that a user adds.</summary>
+    /// <summary>
+    /// The ranges in which no region may move. Null for evictions and for operators that a user adds.
+    /// </summary>
     public PausedRanges? Pauses { get; init; }
 
     /// <summary>
@@ -285,7 +287,7 @@ internal sealed class ClusterView(
         // Another leader would show clients other data, and a move of peers could delete the only right replica.
         if (health.FindingOf(info.Region.Id) is { } finding)
             return ReplicaHealth.Describe(finding);
-        if (info.Region.Peers.Any(p => p.Role is PeerRole.IncomingVoter or PeerRole.DemotingVoter))
+        if (info.Region.IsJoint())
             return "its peers are changing";
         if (Pauses?.Overlaps(info.Region, Now) == true)
             return "TiDB is writing an index or a table there";

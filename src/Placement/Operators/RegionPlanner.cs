@@ -56,7 +56,7 @@ internal sealed class RegionPlanner(StoreTable stores, bool removesExtraReplicas
     )
     {
         // The region's leader ends a joint configuration by itself.
-        if (region.Peers.Any(p => p.Role is PeerRole.IncomingVoter or PeerRole.DemotingVoter))
+        if (region.IsJoint())
             return RegionStep.None;
         var voters = region.Peers.Where(p => p.Role == PeerRole.Voter).OrderBy(p => p.StoreId).ToList();
         var wanted = goal.Stores.Count > 0 ? goal.Stores : [.. voters.Select(p => p.StoreId)];

@@ -21,10 +21,11 @@ internal sealed class VoterSets
     {
         var stores = info.Voters.ToArray();
         Array.Sort(stores);
-        var peers = info.Region.Peers;
-        if (peers.Any(p => p.Role is PeerRole.IncomingVoter or PeerRole.DemotingVoter))
+        if (info.Region.IsJoint())
         {
-            var old = peers.Where(p => p.Role is PeerRole.Voter or PeerRole.DemotingVoter).Select(p => p.StoreId);
+            var old = info
+                .Region.Peers.Where(p => p.Role is PeerRole.Voter or PeerRole.DemotingVoter)
+                .Select(p => p.StoreId);
             _joint.Add(
                 new VoterSet
                 {

@@ -175,10 +175,7 @@ public sealed class OperatorController(
         var region = info.Region;
         var running = operators.Find(region.Id);
         running?.SeenAt = now;
-        if (
-            info.Leader is not { } leader
-            || region.Peers.Any(p => p.Role is PeerRole.IncomingVoter or PeerRole.DemotingVoter)
-        )
+        if (info.Leader is not { } leader || region.IsJoint())
             return RegionStep.None;
         var view = views.Cached(now);
         var repair = new ReplicaChecker(view).Check(info);

@@ -14,7 +14,8 @@ namespace TiKvActors.Placement.Stores;
 /// <summary>
 /// Finds the regions that a starting node waits for, because an operator takes its readiness as permission to replace
 /// the next node. These are the regions with a voter on a destroyed store at the node's address, and those that are
-/// still growing to three voters. The result follows from PD's tables, so a restart of the node or of PD changes nothing.
+/// still growing to three voters. The result follows from PD's tables, so a restart of the node or of PD changes
+/// nothing.
 /// </summary>
 internal sealed class RestorationCheck(
     StoreTable stores,
@@ -79,7 +80,12 @@ internal sealed class RestorationCheck(
         var view = views.Cached(now);
         if (view.Config.ReplicaScheduleLimit == 0)
             return "replica-schedule-limit is 0";
-        return new ReplicaChecker(view).Check(info) is { WaitReason.Length: > 0 } goal ? goal.WaitReason : null;
+        return new ReplicaChecker(view).Check(info) switch
+        {
+            { WaitReason.Length: > 0 } goal => goal.WaitReason,
+            null when !info.Region.IsJoint() => "PD keeps its number of voters until max-replicas is set",
+            _ => null,
+        };
     }
 
     private bool IsAvailable(ulong storeId, TimeSpan now) =>

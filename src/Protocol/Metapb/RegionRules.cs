@@ -2,6 +2,9 @@ namespace TiKvActors.Protocol.Metapb;
 
 public sealed partial class Region
 {
+    /// <summary>Returns whether the region is between two sets of voters, and needs a majority of each.</summary>
+    public bool IsJoint() => Peers.Any(p => p.Role is PeerRole.IncomingVoter or PeerRole.DemotingVoter);
+
     /// <summary>
     /// Returns whether the peers that agree are a quorum: a majority of the voters, in a joint configuration a majority
     /// of both its halves.

@@ -252,6 +252,22 @@ public sealed class ClusterFormation
             );
     }
 
+    /// <summary>
+    /// Called a while after PD's singleton on this node has handed over. If the node is still Up, it is still the
+    /// oldest, so no other node starts PD.
+    /// </summary>
+    public void SingletonEnded(ClusterView view)
+    {
+        Observe(view);
+        if (_view.Phase == MemberPhase.Up)
+            Restart(
+                new RestartReason(
+                    RestartCause.SingletonLost,
+                    "a node that does not count this one as a member of its cluster has made PD stop here"
+                )
+            );
+    }
+
     private ClusterStanding CurrentStanding() =>
         _view.Phase switch
         {

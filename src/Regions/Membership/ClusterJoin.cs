@@ -7,7 +7,7 @@ namespace TiKvActors.Regions.Membership;
 /// (docs/internals/adr/0002-cluster-formation.md). It probes the nodes of the join list, and takes these steps:
 /// <code>
 ///   empty directory ──► ClusterSearch ──┐
-///                                       ├──► confirmed ──► (ClusterFormation, PD registers the store) ──► MemberClaim
+///                                       ├──► confirmed ──► (ClusterFormation, store registered) ──► MemberClaim
 ///   directory with data ► IdentityCheck ┘
 /// </code>
 /// The caller passes in the monotonic time. Actions to carry out are collected in <see cref="Actions"/>.
@@ -73,7 +73,7 @@ public sealed class ClusterJoin(JoinSettings settings, FormationSettings timing,
 
         // The store comes first. If PD refuses it, the node will end, and must leave no dead member behind.
         var isRegistered = node.IsStoreRegistered || !settings.HasStore;
-        if (settings.MayRunPd && node.View.Phase == MemberPhase.Up && isRegistered)
+        if (settings.MayRunPd && node is { View.Phase: MemberPhase.Up, Book.Table: not null } && isRegistered)
             Claim(node);
     }
 

@@ -112,8 +112,8 @@ public static class ClusterSearch
 
     /// <summary>Explains why a node has found a cluster, but can't join it.</summary>
     public static string WithoutPd(Contact contact) =>
-        $"{contact.Address} belongs to an existing cluster, which needs a majority of its PD nodes to accept this node. "
-        + "Start them. If their directories are lost, recover PD (docs/operating/recovery.md)";
+        $"{contact.Address} belongs to an existing cluster, which needs a majority of its PD nodes to accept "
+        + "this node. Start them. If their directories are lost, recover PD (docs/operating/recovery.md)";
 
     /// <returns>Null if this node may bootstrap a cluster now; otherwise what it waits for.</returns>
     private static string? CheckBootstrap(JoinSettings settings, Contacts contacts)

@@ -1,8 +1,12 @@
 namespace TiKvActors.Regions.Membership;
 
-/// <summary>The settings by which a node finds its cluster. All addresses are host:port of the actor protocol.</summary>
+/// <summary>
+/// The settings by which a node finds its cluster. All addresses are host:port of the actor protocol.
+/// </summary>
 /// <param name="Self">The node's own address.</param>
-/// <param name="Addresses">The join list, which may include the node. Empty with discovery, and on a single node.</param>
+/// <param name="Addresses">
+/// The join list, which may include the node. Empty with discovery, and on a single node.
+/// </param>
 public sealed record JoinSettings(string Self, IReadOnlyList<string> Addresses)
 {
     /// <summary>The name of the join list in messages, for both the command line and applications.</summary>

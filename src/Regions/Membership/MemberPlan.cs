@@ -21,7 +21,7 @@ public sealed record MemberView(
     IReadOnlySet<ulong> Living
 )
 {
-    public bool IsJoint => Region.Peers.Any(p => p.Role is PeerRole.IncomingVoter or PeerRole.DemotingVoter);
+    public bool IsJoint => Region.IsJoint();
 
     /// <summary>
     /// The ids of the voters. In a joint configuration these are the voters of the new configuration.
@@ -77,8 +77,8 @@ public static class MemberPlan
     }
 
     /// <summary>
-    /// Returns whether a member has nothing to wait for: it is a voter, or the second member, which stands by until there
-    /// is a third. In a joint configuration the group still depends on the old voters.
+    /// Returns whether a member has nothing to wait for: it is a voter, or the second member, which stands by until
+    /// there is a third. In a joint configuration the group still depends on the old voters.
     /// </summary>
     /// <param name="table">Null if the members have never changed.</param>
     public static bool HasItsRole(ulong id, Region region, MetaMemberTable? table) =>

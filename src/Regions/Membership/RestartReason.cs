@@ -20,6 +20,9 @@ public enum RestartCause
     /// </summary>
     Isolated,
 
+    /// <summary>PD's singleton has handed over, although this system stays in the cluster.</summary>
+    SingletonLost,
+
     /// <summary>The node becomes a member of the meta group, so its next system needs the role pd.</summary>
     BecomesPdNode,
 

@@ -64,7 +64,9 @@ internal sealed class TestNode(int number, int port, string directory, string ex
             _restarts = Task.Run(() => RestartWhenNeededAsync(system));
     }
 
-    /// <summary>Waits until the node's directory has a member of the meta group, whatever its roles are later.</summary>
+    /// <summary>
+    /// Waits until the node's directory has a member of the meta group, whatever its roles are later.
+    /// </summary>
     public Task IsAdmittedAsync() =>
         Eventually.TrueAsync(
             () => Tikv.Engines?.Data.ReadRegionState(MetaRegion.Id) is not null,

@@ -4,6 +4,7 @@ using Akka.Actor;
 using TiKvActors.Actors.Tests.Cluster;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Pdpb;
+using TiKvActors.Regions.Membership;
 using Xunit.Abstractions;
 using AkkaCluster = Akka.Cluster.Cluster;
 
@@ -59,6 +60,25 @@ public sealed class PdSingletonTests(ITestOutputHelper output) : IAsyncLifetime
         var second = events.FindIndex(e => e is IncarnationStarted started && started.Address == next);
         Assert.IsType<IncarnationReleased>(events[second - 1]);
         Assert.Equal("value", Encoding.UTF8.GetString((await client.GetAsync("key"u8.ToArray()))!));
+    }
+
+    /// <summary>
+    /// A cluster sends this to the address of its former oldest member, whoever listens there by now.
+    /// </summary>
+    [Fact]
+    [Trait("Tier", "Full")]
+    public async Task PD_comes_back_after_a_node_of_another_cluster_has_asked_for_a_hand_over()
+    {
+        var (pdNode, others) = await PdNodeAsync();
+        var request = Type.GetType("Akka.Cluster.Tools.Singleton.HandOverToMe, Akka.Cluster.Tools")!
+            .GetProperty("Instance")!
+            .GetValue(null);
+        var restart = pdNode.Tikv.Membership.RestartNeeded;
+
+        pdNode.System.ActorSelection("/user/tikv/pd-singleton").Tell(request, pdNode.System.ActorOf(Props.Empty));
+
+        Assert.Equal(RestartCause.SingletonLost, (await restart.WaitAsync(TimeSpan.FromSeconds(60))).Cause);
+        await NextPdAsync(pdNode, others[0]);
     }
 
     [Fact]

@@ -101,7 +101,9 @@ internal sealed class TransactionModel(
         }
     }
 
-    /// <summary>Compares values, because a transaction that inserts a key and deletes it again changes nothing.</summary>
+    /// <summary>
+    /// Compares values, because a transaction that inserts a key and deletes it again changes nothing.
+    /// </summary>
     private void CheckReads(ulong committed)
     {
         foreach (var key in _readFromSnapshot.Except(Writes.Keys))

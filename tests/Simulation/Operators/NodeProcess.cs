@@ -88,7 +88,8 @@ internal sealed class NodeProcess
     }
 
     public override string ToString() =>
-        $"store {Volume.StoreId}, member {MemberId}, {(Cluster is null ? "outside" : "up")} {Obstacle}{_join.GroupError}{_refusal}";
+        $"store {Volume.StoreId}, member {MemberId}, {(Cluster is null ? "outside" : "up")} "
+        + $"{Obstacle}{_join.GroupError}{_refusal}";
 
     private void Later(Action action) => World.After(World.Between(TickInterval / 2, TickInterval), () =>
         {

@@ -4,7 +4,9 @@ using TiKvActors.Regions.Stores;
 
 namespace TiKvActors.Simulation.Operators;
 
-/// <summary>Runs the real <c>safe-to-stop</c> and <c>diagnose</c>, and compares them with what a kill would do.</summary>
+/// <summary>
+/// Runs the real <c>safe-to-stop</c> and <c>diagnose</c>, and compares them with what a kill would do.
+/// </summary>
 internal static class Promises
 {
     public static void Check(Fleet fleet)

@@ -48,9 +48,7 @@ internal sealed class RaftGroup(Fleet fleet, SimCluster cluster, Region region)
                 Install(peer, node);
         }
 
-        if (
-            Region.Peers.Any(p => p.Role is PeerRole.IncomingVoter or PeerRole.DemotingVoter) && fleet.World.Chance(0.3)
-        )
+        if (Region.IsJoint() && fleet.World.Chance(0.3))
             Change(new ChangePeerV2Request());
     }
 

@@ -147,7 +147,9 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
         }
     }
 
-    /// <summary>Checks that no other endpoint answers for another cluster. Otherwise their order would choose the data.</summary>
+    /// <summary>
+    /// Checks that no other endpoint answers for another cluster. Otherwise their order would choose the data.
+    /// </summary>
     private async Task CrossCheckAsync(Call call, string answered, ulong clusterId)
     {
         var others = _addresses.Where(address => address != answered).ToList();
@@ -205,7 +207,7 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
             switch (answer.Response)
             {
                 case null when answer.Status is StatusCode.FailedPrecondition:
-                    // The address may belong to another cluster by now, so the call fails only if all of them refuse it.
+                    // The address may belong to another cluster by now, so the call fails only if all refuse it.
                     await ChooseNextEndpointAsync(call, address, isThere: false).ConfigureAwait(false);
                     refused++;
                     if (refused < _addresses.Length)
