@@ -22,6 +22,7 @@ public sealed class KeyKindTests
     public async Task First_write_decides_between_raw_and_transactional_keys_when_two_clients_race()
     {
         await using var cluster = await TestCluster.StartAsync(3, "tikv.pd.api-version = v1");
+        await cluster.AllReplicasAreEqualAsync();
         var leader = (await cluster.LeaderOfAsync("a")).Node;
         var others = cluster.Nodes.Where(n => n != leader).ToList();
         var raw = AskPeerAsync<RawPutResponse>(cluster, others[0], new RawPutRequest { Key = _key, Value = _key });
