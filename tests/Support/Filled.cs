@@ -50,7 +50,7 @@ internal static class Filled
             FieldType.UInt32 => (uint)random.Next(1, int.MaxValue),
             FieldType.UInt64 or FieldType.Fixed64 => (ulong)random.NextInt64(1, long.MaxValue),
             FieldType.Int32 => random.Next(int.MinValue, 0),
-            FieldType.Int64 => random.NextInt64(long.MinValue, 0),
+            FieldType.Int64 or FieldType.SFixed64 => random.NextInt64(long.MinValue, 0),
             FieldType.Double => random.NextDouble() + 1,
             FieldType.Float => random.NextSingle() + 1,
             var type => throw new NotSupportedException($"{field.FullName}: {type}"),

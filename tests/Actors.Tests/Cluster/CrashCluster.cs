@@ -282,17 +282,18 @@ public sealed class CrashCluster : IAsyncLifetime
 
     private async Task LeaveAsync(WriteLoad load, Crash crash, int writes, Action? beforeReturn = null)
     {
-        // The store id of a node that has just started is not known yet.
-        var away = await Eventually.NotNullAsync(
-            async () =>
-            {
-                var leader = await _cluster.LeaderOfAsync("a");
-                return Mortal.FirstOrDefault(n =>
-                    n != leader.Node && leader.Status.Region.Peers.Any(p => p.StoreId == n.StoreId)
-                );
-            },
-            "a follower may go away"
-        );
+        // The store id of a node that has just started is not known yet. The only candidate may crash meanwhile.
+        TestNode? away = null;
+        await EventuallyOr(crash, async () =>
+        {
+            var leader = await _cluster.LeaderOfAsync("a");
+            away = Mortal.FirstOrDefault(n =>
+                n != leader.Node && leader.Status.Region.Peers.Any(p => p.StoreId == n.StoreId)
+            );
+            return away is not null;
+        });
+        if (away is null)
+            return;
         await away.StopAsync();
         // Another node may crash while this one is away. Then no majority is left.
         if (writes > 0)
