@@ -483,7 +483,7 @@ public class RawApiFailureTests
         };
 
         var refusal = await Assert.ThrowsAsync<ConnectionFailedException>(() =>
-            _cluster.ConnectAsync(new TikvClientOptions(), "n1:1,dead:1,stray:1")
+            _cluster.ConnectAsync(options => options, "n1:1,dead:1,stray:1")
         );
 
         Assert.Contains(

@@ -57,11 +57,11 @@ internal sealed class JoinDriver(
     }
 
     /// <summary>Completes the response to a probe, unless the node has not read its directory yet.</summary>
-    public void Answer(string caller, MembershipResponse response, ClusterView view)
+    public void Answer(string caller, MembershipResponse response, ClusterView view, TimeSpan now)
     {
         var node = Describe(view);
         response.Identity = node?.Identity;
-        response.Join = node is null ? null : _join.Answer(caller, node);
+        response.Join = node is null ? null : _join.Answer(caller, node, now);
     }
 
     /// <summary>Takes the response to a probe.</summary>

@@ -184,7 +184,7 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
                     answer.Identity = _group.Identity.Current;
                     answer.ClusterVersion = _version.Current;
                     if (request.Round == 0 && Sender.Path.Address.HasGlobalScope)
-                        _join.Answer(Sender.Path.Address.HostAndPort(), answer, View());
+                        _join.Answer(Sender.Path.Address.HostAndPort(), answer, View(), now);
                     Sender.Tell(answer);
                 }
 

@@ -443,8 +443,8 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
             throw new StaleDirectoryException(
                 $"data directory {_node.Engines.Directory} lacks writes that it has acknowledged: "
                     + $"{NameOf(from)} has seen sync {report.Seen.Number} of its journal. "
-                    + "The directory was replaced by an older copy, or the disk has lost synced writes. It must not "
-                    + "be used again. Replace the node by a new one, which copies the data from the other nodes"
+                    + "It is an older copy, a copy has run in its place, or the disk has lost synced writes. It must "
+                    + "not be used again. Start the node with the newer directory, or else with an empty one"
             );
         }
 

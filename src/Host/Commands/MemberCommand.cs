@@ -218,7 +218,7 @@ internal static class MemberCommand
         members.FirstOrDefault(m => m.Id == subject) switch
         {
             { Known: false } m => Text(
-                $"member {m.Id} waits for its node: no node with the role pd has connected from {m.Address} yet"
+                $"member {m.Id} waits until the node at {m.Address} takes it, which needs the role pd"
             ),
             { Role: Role.Waiting } m => Text($"member {m.Id} is about to become a learner"),
             { Role: Role.Learner, Removed: false, Answers: false } m => Text(

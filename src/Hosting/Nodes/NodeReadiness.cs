@@ -58,10 +58,10 @@ internal sealed record NodeReadiness(bool StorageOpen, bool MemberUp, bool PdKno
                         {
                             true => null,
                             false when Obstacle.Length > 0 => $"not a member of the cluster: {Obstacle}",
-                            false => "not a member of the cluster yet (a new cluster needs all PD nodes; "
-                                + "later, a majority is enough)",
+                            false => "not a member of the cluster yet (that needs a majority of the PD nodes; "
+                                + "if their directories are lost, see docs/operating/recovery.md)",
                         },
-                        PdKnown ? null : "PD does not answer",
+                        PdKnown || !MemberUp ? null : "PD does not answer",
                         PdKnown && !Accepted && Refusals.Count == 0
                             ? "PD has not registered the node's store yet, "
                                 + "or the meta group has not accepted its member"

@@ -168,7 +168,7 @@ internal sealed class StoreRegistry(
             return true;
         var remedy = known is null
             ? removal.TryRemoveLost(other, call)
-            : "start this node at another address, or remove the other store if it is destroyed: "
+            : "start one of the two at another address, or remove the other store if it is destroyed: "
                 + $"tkv ctl store remove {other.Id} --force";
         if (remedy is null)
             return true;

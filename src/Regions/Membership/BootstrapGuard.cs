@@ -40,7 +40,9 @@ public static class BootstrapGuard
     private static string Risk(JoinSettings settings, IEnumerable<string> others)
     {
         var list = string.Join(',', settings.Addresses.Union(others.Prepend(settings.Self)));
-        var change = settings.Service is null ? $"with {JoinSettings.Option} set to {list}" : "without InitialStores";
+        var change = settings.Service is null
+            ? $"with a {JoinSettings.Option} that has at least [{list}]"
+            : "without InitialStores";
         return $"would bootstrap a second cluster if it lost its directory. Restart it {change}";
     }
 }

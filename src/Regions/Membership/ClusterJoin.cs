@@ -64,7 +64,7 @@ public sealed class ClusterJoin(JoinSettings settings, FormationSettings timing,
         {
             _firstProbes ??= now;
             _nextProbes = isOutside ? now : now + timing.CheckInterval;
-            Actions.AddRange(_contacts.Choose(_listed, node).Select(address => new JoinAction.Probe(address)));
+            Actions.AddRange(_contacts.Choose(_listed, node, now).Select(address => new JoinAction.Probe(address)));
         }
 
         if (isDue || _hasNewResponse)
@@ -85,9 +85,9 @@ public sealed class ClusterJoin(JoinSettings settings, FormationSettings timing,
     }
 
     /// <summary>Returns the response to another node's probe.</summary>
-    public JoinState Answer(string caller, LocalNode node)
+    public JoinState Answer(string caller, LocalNode node, TimeSpan now)
     {
-        _contacts.NoteCaller(caller);
+        _contacts.NoteCaller(caller, now);
         return new JoinState
         {
             Listed = { _contacts.Listed },
@@ -241,11 +241,13 @@ public sealed class ClusterJoin(JoinSettings settings, FormationSettings timing,
     {
         if (BootstrapGuard.CheckSettings(settings, node) is { } risk)
             yield return risk;
-        var listed = contacts.Responders.Where(c => contacts.Listed.Contains(c.Address));
-        foreach (var foreign in listed.Where(c => IdentityCheck.AreSame(node.Identity, c.Identity) == false))
+        var foreign = contacts.Responders.Where(c => IdentityCheck.AreSame(node.Identity, c.Identity) == false);
+        foreach (var other in foreign)
         {
-            yield return $"{IdentityCheck.Conflict(node.Identity, foreign)}. Clients of the two see different data. "
-                + "Start the stray node with an empty directory and the right list, or correct this node's list";
+            if (
+                IdentityCheck.DescribeRival(settings, node, other, contacts.Listed.Contains(other.Address)) is { } rival
+            )
+                yield return rival;
         }
 
         var isAlone = BootstrapGuard.OtherNodes(settings, node).Count == 0;

@@ -8,7 +8,7 @@ internal sealed class ContactTable(string self, TimeSpan lifetime)
     private const int MaxCallers = 64;
 
     private readonly Dictionary<string, (Contact Contact, TimeSpan At)> _responses = [];
-    private readonly List<string> _callers = [];
+    private readonly Dictionary<string, TimeSpan> _callers = [];
     private IReadOnlyList<string> _expected = [];
     private IReadOnlyList<string> _probed = [];
 
@@ -16,19 +16,23 @@ internal sealed class ContactTable(string self, TimeSpan lifetime)
     public IReadOnlyList<string> Listed { get; private set; } = [];
 
     /// <summary>Remembers a node that has probed this one. It may know of a cluster that the list misses.</summary>
-    public void NoteCaller(string address)
+    public void NoteCaller(string address, TimeSpan now)
     {
-        if (_callers.Count < MaxCallers && !_callers.Contains(address))
-            _callers.Add(address);
+        if (_callers.Count < MaxCallers)
+            _callers[address] = now;
     }
 
     /// <summary>Returns the nodes to probe, and forgets all others.</summary>
-    public IReadOnlyList<string> Choose(IReadOnlyList<string> listed, LocalNode node)
+    public IReadOnlyList<string> Choose(IReadOnlyList<string> listed, LocalNode node, TimeSpan now)
     {
+        foreach (var (address, _) in _callers.Where(caller => now - caller.Value >= lifetime))
+            _callers.Remove(address);
+        var strangers = _callers.Keys.Except(node.View.Members.Select(m => m.Address));
         var members = node.Members.Where(m => !node.IsNew && m.Id != node.MemberId).Select(m => m.Address);
         Listed = listed;
         _expected = [.. listed.Concat(members).Except([self])];
-        _probed = node.IsNew ? [.. _expected.Concat(_callers).Except([self])] : _expected;
+        // Only the list and the known members may confirm a starting node that has data.
+        _probed = node.IsNew || node.View.IsMember ? [.. _expected.Concat(strangers).Except([self])] : _expected;
         foreach (var address in _responses.Keys.Except(_probed))
             _responses.Remove(address);
         return _probed;

@@ -77,8 +77,26 @@ public static class IdentityCheck
         || node.Book.Table?.Members.Any(m => settings.Addresses.Contains(m.Address)) == true
         || contacts.Responders.Any(c => c.State.IsNew && c.State.Listed.Contains(settings.Self));
 
-    /// <summary>Describes a node of another cluster.</summary>
-    public static string Conflict(ClusterIdentity own, Contact other) =>
+    /// <summary>
+    /// Warns a node that serves of a node of another cluster, and says which of the two is the stray.
+    /// </summary>
+    /// <returns>Null if the other node is neither listed, nor has this node's address among its members.</returns>
+    public static string? DescribeRival(JoinSettings settings, LocalNode node, Contact other, bool isListed)
+    {
+        var claimsThis = other.Members.Any(m => m.Address == settings.Self);
+        var isClaimed = node.Members.Any(m => m.Address == other.Address);
+        if (!isListed && !claimsThis && !isClaimed)
+            return null;
+        var remedy =
+            claimsThis == isClaimed
+                ? $"Correct {JoinSettings.Option}"
+                : $"{(claimsThis ? settings.Self : other.Address)} has the address of a PD node of the other cluster. If it was "
+                    + $"started by mistake, restart it with an empty directory and that cluster's {JoinSettings.Option}";
+        return $"{settings.Self} serves {Name(node.Identity)}, but {other.Address} serves {Name(other.Identity)}. "
+            + $"Clients of the two see different data. {remedy}";
+    }
+
+    private static string Conflict(ClusterIdentity own, Contact other) =>
         $"the data directory belongs to {Name(own)}, but {other.Address}, which is listed in {JoinSettings.Option}, "
         + $"belongs to {Name(other.Identity)}";
 

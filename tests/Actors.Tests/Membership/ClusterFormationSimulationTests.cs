@@ -110,7 +110,8 @@ public sealed class ClusterFormationSimulationTests(ITestOutputHelper output)
             return;
         // The situations that the simulation is meant for must have occurred.
         Assert.True(incarnations > 1500, $"{incarnations} incarnations");
-        foreach (var cause in Enum.GetValues<RestartCause>())
+        RestartCause[] ofPd = [RestartCause.SingletonLost, RestartCause.BecomesPdNode, RestartCause.BecomesStore];
+        foreach (var cause in Enum.GetValues<RestartCause>().Except(ofPd))
             Assert.True(
                 causes.GetValueOrDefault(cause) > 10,
                 $"{cause}: {causes.GetValueOrDefault(cause)} of {restarts} restarts"

@@ -32,7 +32,9 @@ public sealed class OperatorMistakeTests : IAsyncLifetime
         var first = _cluster.AddressOf(0);
         await _cluster.Launch(0, join: first).ReadyAsync();
         await _cluster.RunAsync("raw", "put", "key", "100");
-        await _cluster.Launch(1, join: first).PrintsAsync($"Restart it with --join (Join) set to {first},");
+        await _cluster
+            .Launch(1, join: first)
+            .PrintsAsync($"Restart it with a --join (Join) that has at least [{first},");
         Assert.False(_cluster[1].Ready.IsCompleted);
 
         await _cluster[0].KillAsync();
@@ -72,7 +74,9 @@ public sealed class OperatorMistakeTests : IAsyncLifetime
         await using var connected = await _cluster.ConnectAsync();
         await WipeAsync(0);
         await _cluster.Launch(0, join: "").ReadyAsync();
-        await _cluster[1].PrintsAsync("Clients of the two see different data");
+        foreach (var node in new[] { 0, 1 })
+            await _cluster[node]
+                .PrintsAsync($"see different data. {_cluster.AddressOf(0)} has the address of a PD node");
 
         foreach (var order in new int[][] { [0, 1, 3], [3, 1, 0] })
         {
@@ -90,6 +94,24 @@ public sealed class OperatorMistakeTests : IAsyncLifetime
         await _cluster[0].KillAsync();
         Assert.Equal(1, await _cluster.Launch(0).ExitAsync());
         Assert.Contains("start this node with an empty directory", _cluster[0].Output);
+    }
+
+    [Fact]
+    public async Task Client_refuses_the_endpoints_of_a_single_node_and_of_its_copy()
+    {
+        await _cluster.Launch(0, join: "").ReadyAsync();
+        await _cluster[0].KillAsync();
+        TemporaryDirectory.Copy(DirectoryOf(0), DirectoryOf(1));
+        await _cluster.Launch(1, join: "").ReadyAsync();
+        await Eventually.TrueAsync(
+            async () => (await _cluster.RunAsync("ctl", "member", "list")).Contains(_cluster.AddressOf(1)),
+            "the copy has recorded its move"
+        );
+        await _cluster.Launch(0, join: "").ReadyAsync();
+
+        var refusal = await Assert.ThrowsAsync<ConnectionFailedException>(() => _cluster.ConnectAsync());
+
+        Assert.Contains("is a copy", refusal.Message);
     }
 
     [Fact]

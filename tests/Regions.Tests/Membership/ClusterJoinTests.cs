@@ -95,9 +95,9 @@ public sealed class ClusterJoinTests
     }
 
     [Theory]
-    [InlineData("", "set to b,c")]
-    [InlineData("b", "set to b,c")]
-    [InlineData("bd", "set to b,d,c")]
+    [InlineData("", "[b,c]")]
+    [InlineData("b", "[b,c]")]
+    [InlineData("bd", "[b,d,c]")]
     [InlineData("bc", null)]
     [InlineData("d", null)]
     public void Cluster_grows_only_if_its_node_could_not_bootstrap_without_the_others(string list, string? remedy)
@@ -107,7 +107,7 @@ public sealed class ClusterJoinTests
         var refusal = BootstrapGuard.CheckGrowth(settings, NodeWith("b"), joiner: "c");
         var warning = BootstrapGuard.CheckSettings(settings, NodeWith("bc"));
 
-        Assert.All([refusal, warning], text => Assert.Equal(remedy, text?[text.IndexOf("set to")..]));
+        Assert.All([refusal, warning], text => Assert.Equal(remedy, text?[text.IndexOf('[')..]));
         Assert.Null(BootstrapGuard.CheckSettings(settings, NodeWith("b")));
     }
 

@@ -157,7 +157,7 @@ internal sealed class NodeProcess
                 break;
             case JoinAction.Probe probe when _fleet.Reach(this, probe.Address) is { } other:
                 var node = other.Describe();
-                var contact = new Contact(other.Address, node.Identity, other._join.Answer(Address, node));
+                var contact = new Contact(other.Address, node.Identity, other._join.Answer(Address, node, World.Now));
                 Later(() => join.Receive(contact, World.Now));
                 break;
             case JoinAction.UseGroup use:

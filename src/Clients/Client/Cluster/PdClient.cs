@@ -152,21 +152,32 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
     /// </summary>
     private async Task CrossCheckAsync(Call call, string answered, ulong clusterId)
     {
-        var others = _addresses.Where(address => address != answered).ToList();
+        var addresses = _addresses;
+        if (addresses.Length == 1)
+            return;
         var answers = await Task.WhenAll(
-                others.Select(address =>
+                addresses.Select(address =>
                     TryAsync<GetMembersResponse>(call, address, new GetMembersRequest(), _crossCheckTimeout)
                 )
             )
             .ConfigureAwait(false);
-        foreach (var (address, answer) in others.Zip(answers))
+        var pdNodes = PdNodesIn(answers[Array.IndexOf(addresses, answered)].Response);
+        foreach (var (address, answer) in addresses.Zip(answers))
         {
             if (answer.Response?.Header is { ClusterId: not 0 } header && header.ClusterId != clusterId)
                 throw new ConnectionFailedException(
                     $"the endpoints belong to different clusters: {answered} to cluster {clusterId}, and {address} to "
                         + $"cluster {header.ClusterId}. List the nodes of only one, or stop the stray node"
                 );
+            if (pdNodes.Count > 0 && PdNodesIn(answer.Response) is { Count: > 0 } others && !others.Overlaps(pdNodes))
+                throw new ConnectionFailedException(
+                    $"the endpoints {answered} and {address} have no PD node in common, so one of their clusters "
+                        + "is a copy of the other. List the nodes of only one"
+                );
         }
+
+        static HashSet<string> PdNodesIn(GetMembersResponse? response) =>
+            [.. response?.Members.SelectMany(member => member.PeerUrls) ?? []];
     }
 
     /// <param name="build">Creates the request, without its header.</param>
