@@ -260,11 +260,11 @@ internal sealed class RequestGateway : UntypedActor
         };
         if (context is { ClusterId: not 0 } && context.ClusterId != services.ClusterId)
         {
+            // This node may have the address of one of the client's stores. A region error sends it to the others.
+            var error = RegionErrors.StoreNotMatch(context.Peer?.StoreId ?? 0, services.StoreId);
+            error.Message = $"{ErrorTexts.ClusterIdMismatch}, need {services.ClusterId} but got {context.ClusterId}";
             responder.Respond(
-                scope.Fail(
-                    message,
-                    $"{ErrorTexts.ClusterIdMismatch}, need {services.ClusterId} but got {context.ClusterId}"
-                )
+                context.RegionId == 0 ? scope.Fail(message, error.Message) : RequestScope.Fail(message, error)
             );
             return;
         }

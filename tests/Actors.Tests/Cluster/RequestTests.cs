@@ -87,6 +87,8 @@ public sealed class RequestTests(ThreeNodes shared)
             "mismatch cluster id",
             (await Client.AskAsync<RawGetResponse>(_cluster.Node(1), foreign))!.Error
         );
+        foreign.Context.RegionId = 1;
+        Assert.NotNull((await Client.AskAsync<RawGetResponse>(_cluster.Node(1), foreign))!.RegionError.StoreNotMatch);
     }
 
     [Fact]

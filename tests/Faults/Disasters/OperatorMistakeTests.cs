@@ -72,6 +72,7 @@ public sealed class OperatorMistakeTests : IAsyncLifetime
     {
         await StartAsync();
         await using var connected = await _cluster.ConnectAsync();
+        await connected.Raw.GetAsync("key");
         await WipeAsync(0);
         await _cluster.Launch(0, join: "").ReadyAsync();
         foreach (var node in new[] { 0, 1 })
