@@ -13,7 +13,17 @@ internal static class AvailabilityChecks
             yield return Describe(outage, isPdAway: report.PdError.Length > 0);
         if (outage is { HasNodes: true, HasLostPdNode: true })
             yield break;
-        if (report.PdError.Length > 0)
+        if (outage.PdLacksMajority)
+        {
+            yield return Found(
+                Severity.Critical,
+                Checks.Pd,
+                "PD has no majority, because most of its nodes run without their data",
+                "give them their directories back. If the data is lost for good, recover PD "
+                    + "(docs/operating/recovery.md#recover-pd-after-most-pd-nodes-are-lost)"
+            );
+        }
+        else if (report.PdError.Length > 0)
         {
             yield return Found(
                 Severity.Critical,

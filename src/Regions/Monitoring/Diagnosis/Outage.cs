@@ -36,7 +36,8 @@ internal sealed class Outage
                 && report.Nodes.Any(n => n.Address == m.Address && n.HasMemberId && n.MemberId != m.Id)
             ),
         ];
-        LostPdNodes = addresses.Concat(MissingMembers.Select(m => m.Address)).ToHashSet();
+        var withoutMember = report.Nodes.Where(n => n is { HasMemberId: true, MemberId: 0 }).Select(n => n.Address);
+        LostPdNodes = addresses.Concat(withoutMember).Concat(MissingMembers.Select(m => m.Address)).ToHashSet();
         foreach (var set in layout.VoterSets ?? [])
         {
             var lost = set.StoreIds.Count(LostStores.Contains);

@@ -61,6 +61,17 @@ public class ClusterDiagnosisTests
     }
 
     [Fact]
+    public void PD_has_no_majority_if_most_of_its_nodes_answer_with_empty_directories()
+    {
+        LosePd();
+        _report.Meta = null;
+        _report.Nodes[0].MemberId = 0;
+        _report.Nodes[1].MemberId = 0;
+
+        Assert.Contains("recover PD", Single(Severity.Critical, "pd").Remedy);
+    }
+
+    [Fact]
     public void Node_with_another_directory_does_not_count_for_the_store_and_member_that_had_its_address()
     {
         _report.Meta.Members.Add(
