@@ -39,7 +39,7 @@ public static class BootstrapGuard
 
     private static string Risk(JoinSettings settings, IEnumerable<string> others)
     {
-        var list = string.Join(',', settings.Addresses.Union(others.Prepend(settings.Self)));
+        var list = string.Join(',', others.Prepend(settings.Self));
         var change = settings.Service is null
             ? $"with a {JoinSettings.Option} that has at least [{list}]"
             : "without InitialStores";

@@ -113,7 +113,7 @@ public sealed class DisasterTests(ITestOutputHelper print) : IDisposable
             );
         }
 
-        cluster.Launch(2);
+        cluster.Launch(2, join: string.Join(',', new[] { 2, 3, 4 }.Select(cluster.AddressOf)));
         await SucceedsAsync(cluster, "ctl", "unsafe", "recover", $"{stores[0]}", $"{stores[1]}", "--yes");
         await AssertIntactAsync(cluster.Endpoints, before);
         Assert.Contains("shop", await cluster.RunAsync("ctl", "keyspace", "list"));

@@ -37,13 +37,15 @@ public sealed class AdvertisedAddressTests : IAsyncLifetime
             .Range(0, 2)
             .Select(n => (Pd: Map(2379 + n), Store: Map(20160 + n), Status: Map(20180 + n)))
             .ToList();
-        for (var n = 0; n < 2; n++)
-        {
-            await StartAsync(
-                n,
-                n == 0 ? [TikvRoles.Pd, TikvRoles.Store] : [TikvRoles.Store],
-                listed: 0,
-                $$"""
+        await Task.WhenAll(
+            Enumerable
+                .Range(0, 2)
+                .Select(n =>
+                    StartAsync(
+                        n,
+                        n == 0 ? [TikvRoles.Pd, TikvRoles.Store] : [TikvRoles.Store],
+                        listed: 2,
+                        $$"""
                 tikv.grpc {
                   port = {{_offset + 20160 + n}}, pd-port = {{_offset + 2379 + n}}, status-port = {{_offset
                     + 20180
@@ -53,8 +55,9 @@ public sealed class AdvertisedAddressTests : IAsyncLifetime
                   advertised-status-port = {{mapped[n].Status}}
                 }
                 """
-            );
-        }
+                    )
+                )
+        );
 
         var advertised = mapped.SelectMany(m => new[] { $"localhost:{m.Pd}", $"localhost:{m.Store}" }).ToHashSet();
         await using var client = await TikvClient.ConnectAsync(

@@ -97,7 +97,7 @@ public sealed class ClusterJoinTests
     [Theory]
     [InlineData("", "[b,c]")]
     [InlineData("b", "[b,c]")]
-    [InlineData("bd", "[b,d,c]")]
+    [InlineData("bd", "[b,c]")]
     [InlineData("bc", null)]
     [InlineData("d", null)]
     public void Cluster_grows_only_if_its_node_could_not_bootstrap_without_the_others(string list, string? remedy)
