@@ -19,6 +19,9 @@ public sealed class ClusterJoin(JoinSettings settings, FormationSettings timing,
 
     private readonly ContactTable _contacts = new(settings.Self, timing.CheckInterval + timing.AnswerTimeout);
 
+    /// <summary>The nodes that have responded since the last tick.</summary>
+    private readonly HashSet<string> _newResponders = [];
+
     /// <summary>The join list; null until the first discovery has ended.</summary>
     private IReadOnlyList<string>? _listed = settings.Service is null ? settings.Addresses : null;
 
@@ -27,7 +30,6 @@ public sealed class ClusterJoin(JoinSettings settings, FormationSettings timing,
     private TimeSpan _nextProbes = TimeSpan.MinValue;
     private TimeSpan? _firstProbes;
     private JoinAction.StartMember? _started;
-    private bool _hasNewResponse;
     private bool _isAskingGroup;
     private string _groupError = "";
     private bool _isStarting = true;
@@ -67,9 +69,9 @@ public sealed class ClusterJoin(JoinSettings settings, FormationSettings timing,
             Actions.AddRange(_contacts.Choose(_listed, node, now).Select(address => new JoinAction.Probe(address)));
         }
 
-        if (isDue || _hasNewResponse)
+        if (isDue || _newResponders.Count > 0)
             Judge(node, _contacts.Read(now - _firstProbes >= timing.AnswerTimeout, now), now);
-        _hasNewResponse = false;
+        _newResponders.Clear();
 
         // The store comes first. If PD refuses it, the node will end, and must leave no dead member behind.
         var isRegistered = node.IsStoreRegistered || !settings.HasStore;
@@ -81,13 +83,15 @@ public sealed class ClusterJoin(JoinSettings settings, FormationSettings timing,
     public void Receive(Contact contact, TimeSpan now)
     {
         _contacts.Add(contact, now);
-        _hasNewResponse = true;
+        _newResponders.Add(contact.Address);
     }
 
     /// <summary>Returns the response to another node's probe.</summary>
     public JoinState Answer(string caller, LocalNode node, TimeSpan now)
     {
         _contacts.NoteCaller(caller, now);
+        if (_contacts.Listed.Contains(caller) && !_contacts.HasResponded(caller, now))
+            _nextProbes = now;
         return new JoinState
         {
             Listed = { _contacts.Listed },
@@ -128,6 +132,7 @@ public sealed class ClusterJoin(JoinSettings settings, FormationSettings timing,
     private void Judge(LocalNode node, Contacts contacts, TimeSpan now)
     {
         Obstacle = "";
+        FollowMoves(node, contacts);
         if (node.View.Phase != MemberPhase.Outside)
             Warnings = [.. FindWarnings(node, contacts)];
         else if (_started is not null)
@@ -150,7 +155,7 @@ public sealed class ClusterJoin(JoinSettings settings, FormationSettings timing,
                 break;
             case SearchResult.Join join:
                 Obstacle = ClusterSearch.WithoutPd(join.Contact);
-                Follow(join.Contact, contacts, replacesBook: join.Contact.State.GroupId != node.GroupId);
+                UseGroupOf(join.Contact, replacesBook: join.Contact.State.GroupId != node.GroupId);
                 break;
             case SearchResult.Bootstrap { Members: var members }:
                 var book = new MetaMemberBook { Table = MemberTable.Of(members) };
@@ -182,23 +187,27 @@ public sealed class ClusterJoin(JoinSettings settings, FormationSettings timing,
         if (decision.Verdict == IdentityVerdict.Refused)
             Refuse(decision.Reason);
         else if (fellows.MaxBy(c => c.State.Book.Revision) is { } best)
-            Follow(best, contacts, replacesBook: false);
+            UseGroupOf(best, replacesBook: false);
     }
 
+    private void UseGroupOf(Contact other, bool replacesBook) =>
+        Actions.Add(new JoinAction.UseGroup(other.State.GroupId, other.State.Book, replacesBook));
+
     /// <summary>
-    /// Uses the meta group of another node, and the addresses at which its members respond. If most members have moved
-    /// at once, they need each other's addresses before they can elect a leader that updates the table.
+    /// Uses the addresses at which members respond. Only a majority can record a move in the table, and that majority
+    /// may need the member that has moved.
     /// </summary>
-    private void Follow(Contact guide, Contacts contacts, bool replacesBook)
+    private void FollowMoves(LocalNode node, Contacts contacts)
     {
-        Actions.Add(new JoinAction.UseGroup(guide.State.GroupId, guide.State.Book, replacesBook));
-        foreach (var member in guide.Members)
+        foreach (var member in node.Members.Where(m => m.Id != node.MemberId))
         {
-            // Of a member and a copy of its directory, the one at the recorded address is the original.
+            // A member and a copy of its directory may both respond. The original is at the recorded address.
             var found = contacts
-                .Responders.Where(c => c.Identity.GroupId == guide.State.GroupId && c.State.MemberId == member.Id)
+                .Responders.Where(c => c.Identity.GroupId == node.GroupId && c.State.MemberId == member.Id)
+                .Where(c => c.Address == member.Address || contacts.Listed.Contains(c.Address))
                 .MaxBy(c => c.Address == member.Address);
-            if (found is not null)
+            // An earlier response may be from before a move that the table has by now.
+            if (found is not null && _newResponders.Contains(found.Address))
                 Actions.Add(new JoinAction.RecordAddress(member.Id, found.Address));
         }
     }

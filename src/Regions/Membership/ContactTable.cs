@@ -44,11 +44,14 @@ internal sealed class ContactTable(string self, TimeSpan lifetime)
             _responses[contact.Address] = (contact, now);
     }
 
+    public bool HasResponded(string address, TimeSpan now) =>
+        _responses.TryGetValue(address, out var response) && now - response.At < lifetime;
+
     /// <param name="isOverdue">Whether silent nodes have had the time to respond.</param>
     public Contacts Read(bool isOverdue, TimeSpan now)
     {
         var responders = _probed
-            .Where(address => _responses.TryGetValue(address, out var response) && now - response.At < lifetime)
+            .Where(address => HasResponded(address, now))
             .Select(address => _responses[address].Contact)
             .ToList();
         var silent = _expected.Except(responders.Select(c => c.Address)).ToList();

@@ -111,6 +111,26 @@ public sealed class ClusterJoinTests
         Assert.Null(BootstrapGuard.CheckSettings(settings, NodeWith("b")));
     }
 
+    [Theory]
+    [InlineData("e", "e")]
+    [InlineData("ed", "d")]
+    public void Serving_node_follows_a_member_to_a_listed_address_unless_the_original_responds(
+        string responders,
+        string expected
+    )
+    {
+        var time = TimeSpan.FromSeconds(1);
+        var join = new ClusterJoin(new("b", Nodes("bce")), new(time, time, time, time, time, time), hasServed: false);
+        var node = NodeWith("bcd") with { GroupId = Own, View = ClusterView.None with { Phase = MemberPhase.Up } };
+        join.Tick(node, time);
+
+        foreach (var address in Nodes(responders))
+            join.Receive(new Contact(address, new() { GroupId = Own }, new() { MemberId = 3 }), time);
+        join.Tick(node, time);
+
+        Assert.Equal([new(3, expected)], join.Actions.OfType<JoinAction.RecordAddress>());
+    }
+
     private static List<string> Nodes(string letters) => [.. letters.Select(letter => $"{letter}")];
 
     private static MetaMemberBook BookOf(string members) =>

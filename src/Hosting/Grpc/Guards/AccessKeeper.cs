@@ -119,7 +119,7 @@ internal sealed class AccessKeeper(NodeAccess access) : UntypedActor, IWithTimer
 
     private bool IsOlder(AccessPolicy policy) => policy.ClusterId == Known.ClusterId && policy.Version < Known.Version;
 
-    /// <summary>A node with the wrong seeds must not forget the policy that protects its data.</summary>
+    /// <summary>A node with a wrong join list must not forget the policy that protects its data.</summary>
     private static bool IsOwnCluster(ulong clusterId) =>
         Tikv.Get(Context.System).Engines?.Ident is not { } store || store.ClusterId == clusterId;
 }
