@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using System.Globalization;
+using System.Net;
 using Akka.Cluster;
 using Akka.Configuration;
 using TiKvActors.Actors;
@@ -128,7 +129,7 @@ internal sealed class ServerRun(ServerOptions options, Output output)
     /// Checks that the list names this node as it names itself. Other nodes reach it only by that name; with another
     /// one it would wait for itself forever.
     /// </summary>
-    private static async Task CheckNameAsync(TikvNodeOptions node, CancellationToken cancellation)
+    private async Task CheckNameAsync(TikvNodeOptions node, CancellationToken cancellation)
     {
         var self = NetworkAddress.Join(node.Host, node.PublicPort ?? node.Port);
         var listed = JoinConfig.Parse(node.Join, node.Host);
@@ -138,14 +139,20 @@ internal sealed class ServerRun(ServerOptions options, Output output)
             || node.Config?.GetString(PublicHostKey, "") is { Length: > 0 }
         )
             return;
-        if (await HostNames.FindAsync(self, listed, cancellation) is { } other)
+        if (await HostNames.FindAsync(self, listed, cancellation) is not { } other)
+            return;
+        var otherHost = other[..other.LastIndexOf(':')];
+        var advice = $"start it with --host {otherHost}, or name it {self} on every node";
+        if (IPAddress.TryParse(node.Host, out _) || IPAddress.TryParse(otherHost, out _))
         {
             throw new CommandException(
                 ExitCode.BadUsage,
-                $"--join {other} is this node, which calls itself {self}: "
-                    + $"start it with --host {other[..other.LastIndexOf(':')]}, or name it {self} on every node"
+                $"--join {other} is this node, which calls itself {self}: {advice}"
             );
         }
+
+        // Two names prove nothing: a new pod can get the address of a deleted one, whose DNS record is still cached.
+        output.Alert($"warning: --join {other} resolves to this node, {self}. If it means this node, {advice}");
     }
 
     private static async Task<TikvHost> StartAsync(TikvNodeOptions node, ManagementSettings management)

@@ -140,9 +140,6 @@ public sealed class KubernetesTests(ITestOutputHelper print)
         await release.DeleteAsync(1);
         release.DeleteClaim(1);
         await release.CreateAsync(1);
-        await ContainerEngine.PrintsAsync(release[1], "TKA105");
-        Assert.False(await release.ProbeAsync(1, "readinessProbe"));
-        Assert.True(await release.ProbeAsync(1, "livenessProbe"));
 
         await release.ReadyAsync(1);
         await AllCanBeSparedAsync(release);
