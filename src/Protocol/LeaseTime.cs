@@ -2,8 +2,8 @@ namespace TiKvActors.Protocol;
 
 /// <summary>
 /// A reading of both clocks of a machine, for the holder of a lease. The monotonic clock stands still while the machine
-/// is suspended, and the wall clock can be set back, so the holder goes by the one that has advanced more. Whoever
-/// waits for the end of another's lease must use only the monotonic clock.
+/// is suspended, and the wall clock can be set back, so the holder uses the longer of the two elapsed times.
+/// A node that waits for another node's lease to expire must use only the monotonic clock.
 /// </summary>
 /// <param name="Wall">The machine's own wall clock. The time on which the nodes agree would hide a suspension.</param>
 [EditorBrowsable(EditorBrowsableState.Never)]

@@ -74,7 +74,7 @@ internal sealed partial class SimNode
     private TimeSpan LocalNow => _clockOrigin + _uptime.Now * _clockRate;
 
     /// <summary>
-    /// One good clock must be enough. So half of the machines get suspended, and the others' wall clocks stand still.
+    /// Leases must be safe if one clock fails: even nodes get suspended, and the wall clocks of odd nodes stop.
     /// </summary>
     private bool HasGoodWallClock => Id % 2 == 0;
 

@@ -260,7 +260,7 @@ internal sealed class RequestGateway : UntypedActor
         };
         if (context is { ClusterId: not 0 } && context.ClusterId != services.ClusterId)
         {
-            // This node may have the address of one of the client's stores. A region error sends it to the others.
+            // A store of the client's cluster may have had this address. The error makes the client try other replicas.
             var error = RegionErrors.StoreNotMatch(context.Peer?.StoreId ?? 0, services.StoreId);
             error.Message = $"{ErrorTexts.ClusterIdMismatch}, need {services.ClusterId} but got {context.ClusterId}";
             responder.Respond(

@@ -2,7 +2,7 @@ namespace TiKvActors.Client;
 
 /// <summary>
 /// The TLS settings of a client. It reads the PEM files for each new connection, so they can be renewed while it runs.
-/// For a client among an application's services, relative paths start at the host's content root.
+/// If the client is registered for dependency injection, relative paths are resolved against the content root.
 /// </summary>
 public sealed record TikvTlsOptions : IBindableOptions
 {

@@ -54,7 +54,7 @@ internal sealed class RestorationCheck(
 
     private bool IsGrowing(RegionInfo info)
     {
-        // In a joint configuration the region still depends on its old voters.
+        // Incoming voters don't count: during joint consensus, a commit still needs a majority of the old voters.
         var voters = info.Region.Peers.Count(p => p.Role is PeerRole.Voter or PeerRole.DemotingVoter);
         return voters < ReplicaCount.Safe && voters < rules.CountOf(rules.Of(info.Region).Voters);
     }

@@ -85,7 +85,7 @@ public static class ClusterSearch
 
     private static SearchResult ChooseCluster(JoinSettings settings, List<Contact> established, Contacts contacts)
     {
-        // A cluster that refuses to grow is not counted, so a node that was started alone by mistake blocks nobody.
+        // Skip clusters that accept no new nodes. Otherwise a stray single node would keep this node from joining.
         var clusters = established
             .Where(c => c.State.GroupId != 0 && c.Members.Count > 0)
             .Where(c => !settings.KeepsData || c.State.GrowthRefusal.Length == 0)

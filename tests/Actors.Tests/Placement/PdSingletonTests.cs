@@ -63,7 +63,7 @@ public sealed class PdSingletonTests(ITestOutputHelper output) : IAsyncLifetime
     }
 
     /// <summary>
-    /// A cluster sends this to the address of its former oldest member, whoever listens there by now.
+    /// Akka sends HandOverToMe to the former oldest member's address, even if another cluster's node now has it.
     /// </summary>
     [Fact]
     [Trait("Tier", "Full")]

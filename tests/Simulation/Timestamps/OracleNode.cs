@@ -31,7 +31,7 @@ internal sealed class OracleNode(World world, int id, double rate, TimeSpan orig
     public Uptime Uptime { get; } = new(world);
 
     /// <summary>
-    /// One good clock must be enough. So half of the machines get suspended, and the others' own wall clocks jump.
+    /// Leases must be safe if one clock fails: even nodes get suspended, and the wall clocks of odd nodes jump.
     /// </summary>
     public bool HasGoodWallClock => id % 2 == 0;
 

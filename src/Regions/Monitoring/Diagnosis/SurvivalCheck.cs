@@ -15,7 +15,7 @@ internal static class SurvivalCheck
             .Stores.Where(s => !outage.LostStores.Contains(s.Id))
             .ToDictionary(s => s.Id, s => s.Address);
         var servingPdNodes = report.Nodes.Select(n => n.Address).Except(outage.LostPdNodes).ToHashSet();
-        // In a joint configuration, a group needs the majority of its old voters, too.
+        // During joint consensus, a Raft group needs a majority of both its old and its new voters.
         var members = report.Meta?.Members ?? [];
         var oldPdNodes = members.Any(m => m.Role is Role.Incoming or Role.Outgoing)
             ? members.Where(m => m.Role is Role.Voter or Role.Outgoing).Select(m => m.Address).ToList()
