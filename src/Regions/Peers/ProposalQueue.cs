@@ -10,7 +10,7 @@ namespace TiKvActors.Regions.Peers;
 
 /// <summary>
 /// Answers the requests in a peer's proposals when their outcome is known, and limits the writes that wait. See
-/// "Answers to writes" in src/Regions/README.md.
+/// "Responses to writes" in src/Regions/README.md.
 /// </summary>
 internal sealed class ProposalQueue(Replica replica, RaftNode raft, TxnScheduler scheduler)
 {

@@ -45,9 +45,7 @@ public sealed partial class CodeBlockTests
 
     private static readonly List<(string Page, string Code)> _blocks =
     [
-        .. Page
-            .All.Append(Page.Read("src/ActorProtocol/README.md"))
-            .SelectMany(page => page.Blocks, (page, b) => (page.Path, b.Code)),
+        .. Page.All.SelectMany(page => page.Blocks, (page, b) => (page.Path, b.Code)),
     ];
 
     [Fact]
