@@ -1,5 +1,4 @@
 using Akka.Configuration;
-using TiKvActors.Actors.Journal;
 using TiKvActors.Protocol;
 using TiKvActors.Regions.Membership;
 
@@ -20,7 +19,7 @@ public static class JoinConfig
     /// </exception>
     public static JoinSettings Read(Config system)
     {
-        var config = new SettingsSection(system.WithFallback(TikvSettings.Reference()), "tikv");
+        var config = TikvSettings.Section(system);
         var publicHost = system.GetString($"{Tcp}.public-hostname", "");
         var publicPort = system.GetInt($"{Tcp}.public-port", 0);
         var host = publicHost.Length > 0 ? publicHost : system.GetString($"{Tcp}.hostname", "");

@@ -4,18 +4,15 @@ using TiKvActors.Placement.Settings;
 
 namespace TiKvActors.Actors;
 
-/// <param name="ReleaseTimeout">How long an incarnation that shuts down tries to persist its release.</param>
 /// <param name="Timestamps">The settings of the timestamp oracle.</param>
 /// <param name="RestartBackoff">
-/// The delay before PD restarts after a failure. It doubles up to <paramref name="RestartBackoffMax"/>.
+/// The delay before PD restarts after a failure. It doubles up to <see cref="RestartBackoffMax"/>.
 /// </param>
 internal sealed record PdSettings(
     PdConfig Config,
     int SnapshotInterval,
     TimestampOracleConfig Timestamps,
-    TimeSpan ReleaseTimeout,
-    TimeSpan RestartBackoff,
-    TimeSpan RestartBackoffMax
+    TimeSpan RestartBackoff
 )
 {
     /// <summary>The id under which PD persists its events.</summary>
@@ -25,7 +22,15 @@ internal sealed record PdSettings(
     public const int AutoInitialStores = 0;
 
     /// <summary>How often PD looks for regions to move.</summary>
-    public TimeSpan ScheduleInterval { get; init; } = TimeSpan.FromMilliseconds(200);
+    public static readonly TimeSpan ScheduleInterval = TimeSpan.FromMilliseconds(200);
+
+    /// <summary>
+    /// How long an incarnation that shuts down tries to persist its release. The PD of another site waits as long,
+    /// because the release can't be persisted once the next incarnation has started.
+    /// </summary>
+    public static readonly TimeSpan ReleaseTimeout = TimeSpan.FromSeconds(1);
+
+    public static readonly TimeSpan RestartBackoffMax = TimeSpan.FromSeconds(5);
 
     /// <summary>The limits of etcd's API.</summary>
     public EtcdConfig Etcd { get; init; } = new();

@@ -15,8 +15,6 @@ using TiKvActors.Protocol.Metapb;
 using TiKvActors.Raft;
 using TiKvActors.Regions;
 using TiKvActors.Regions.Feeds;
-using TiKvActors.Regions.Membership;
-using TiKvActors.Regions.Meta;
 using TiKvActors.Regions.Monitoring.Requests;
 using TiKvActors.Storage;
 using TiKvActors.Storage.Mvcc;
@@ -27,6 +25,9 @@ namespace TiKvActors.Actors;
 /// <summary>The settings under <c>tikv</c>. reference.conf explains them, with their units and consequences.</summary>
 public sealed partial record TikvSettings
 {
+    /// <summary>The path of the options that only this project's tests and tools set.</summary>
+    public const string InternalPath = "tikv.internal";
+
     /// <summary>Empty on a node that keeps no data.</summary>
     public required string DataDirectory { get; init; }
 
@@ -56,7 +57,8 @@ public sealed partial record TikvSettings
 
     internal DiskSettings Disk { get; private init; } = null!;
 
-    internal LinkSettings Link { get; private init; } = null!;
+    /// <summary>Whether Raft messages to other sites are compressed.</summary>
+    internal bool CompressesLinks { get; private init; }
 
     /// <summary>The peers' settings. The store fills in its id.</summary>
     internal PeerConfig Peer { get; private init; } = null!;
@@ -67,7 +69,7 @@ public sealed partial record TikvSettings
 
     internal RequestMonitorSettings RequestMonitor { get; private init; } = null!;
 
-    internal MetaSettings Meta { get; private init; } = null!;
+    internal TimeSpan MemberCheckInterval { get; private init; }
 
     /// <summary>
     /// Returns the embedded reference.conf of this and all lower layers. An actor system that runs a node needs it as a
@@ -88,13 +90,12 @@ public sealed partial record TikvSettings
     /// </exception>
     public static TikvSettings From(Config system)
     {
-        var config = new SettingsSection(system.WithFallback(Reference()), "tikv");
+        var config = Section(system);
         var pd = config.Section("pd");
         var store = config.Section("store");
-        var raft = config.Section("raft");
         var region = config.Section("region");
-        var tick = store.PositiveTime("tick-interval");
-        var meta = ReadMeta(system);
+        var internals = config.Section("internal");
+        var tick = internals.PositiveTime("store.tick-interval");
         var initialStores = JoinConfig.Read(system).InitialStores;
         var budget = ResourceBudget.From(system);
         APIVersion? apiVersion = pd.Text("api-version") is { Length: > 0 } mode ? ParseApiVersion(mode) : null;
@@ -111,7 +112,11 @@ public sealed partial record TikvSettings
             Budget = budget,
             Feeds = new FeedSettings(config.Size("store.max-feeds-size", auto: budget.FeedBytes)),
             Pd = new PdSettings(
-                new PdConfig(initialStores ?? PdSettings.AutoInitialStores, apiVersion, (uint)pd.Count("id-window"))
+                new PdConfig(
+                    initialStores ?? PdSettings.AutoInitialStores,
+                    apiVersion,
+                    (uint)internals.Count("pd.id-window")
+                )
                 {
                     StoreDisconnectTime = pd.PositiveTime("store-disconnect-time"),
                     Scheduling = ReadScheduling(pd),
@@ -125,114 +130,64 @@ public sealed partial record TikvSettings
                         ? new GcPolicy(config.PositiveTime("gc.life-time"), config.PositiveTime("gc.run-interval"))
                         : null,
                 },
-                pd.Count("snapshot-interval"),
-                ReadTimestamps(pd),
-                pd.PositiveTime("release-timeout"),
-                pd.PositiveTime("restart-backoff"),
-                pd.PositiveTime("restart-backoff-max")
+                internals.Count("pd.snapshot-interval"),
+                new TimestampOracleConfig(internals.PositiveTime("pd.tso.window"), pd.PositiveTime("tso.lease")),
+                internals.PositiveTime("pd.restart-backoff")
             )
             {
-                ScheduleInterval = pd.PositiveTime("schedule-interval"),
                 Etcd = ReadEtcd(pd),
             },
             Store = new StoreSettings(
                 tick,
                 store.PositiveTime("pd-heartbeat-interval"),
                 store.PositiveTime("region-heartbeat-interval"),
-                store.PositiveTime("pd-retry-interval"),
-                store.CountByCores("appliers", coresForEach: 4, min: 2),
-                store.Size32("apply-batch-size"),
-                store.CountByCores("point-readers", coresForEach: 1, min: 2),
-                store.CountByCores("scan-readers", coresForEach: 2, min: 2),
-                store.PositiveTime("peer-restart-backoff"),
-                store.PositiveTime("peer-restart-backoff-max"),
-                store.PositiveTime("engine-restart-backoff")
+                internals.PositiveTime("store.pd-retry-interval"),
+                internals.PositiveTime("store.peer-restart-backoff"),
+                internals.PositiveTime("store.engine-restart-backoff")
             )
             {
                 Labels = ReadLabels(config),
                 SafeTsInterval = store.PositiveTime("safe-ts-interval"),
                 ElectionsPerTick = 32 * Environment.ProcessorCount,
-                ApplyGatherTime = store.TimeOrZero("apply-gather-time"),
+                ApplyGatherTime = internals.TimeOrZero("store.apply-gather-time"),
             },
-            LockCheckInterval = config.PositiveTime("gc.lock-check-interval"),
-            HandOverTimeout = store.TimeOrZero("hand-over-timeout"),
+            LockCheckInterval = internals.PositiveTime("gc.lock-check-interval"),
+            HandOverTimeout = internals.TimeOrZero("store.hand-over-timeout"),
             Disk = new DiskSettings(
                 config.Size("disk.reserve"),
-                config.PositiveTime("disk.check-interval"),
-                config.PositiveTime("disk.reclaim-interval")
+                internals.PositiveTime("disk.check-interval"),
+                internals.PositiveTime("disk.reclaim-interval")
             ),
-            Link = new LinkSettings(
-                config.Size32("link.batch-size"),
-                config.Count("link.max-waiting"),
-                config.Switch("link.compress")
-            ),
-            Peer = ReadPeer(region, raft, tick) with { LockMemory = new MemoryQuota(budget.LockBytes) },
+            CompressesLinks = config.Switch("link.compress"),
+            Peer = ReadPeer(config, tick) with { LockMemory = new MemoryQuota(budget.LockBytes) },
             Snapshot = ReadSnapshots(config),
             RequestMonitor = new RequestMonitorSettings(
                 config.TimeOrZero("monitoring.slow-threshold"),
                 Ratio(config, "monitoring.trace-sample-ratio")
             ),
             Gateway = new GatewaySettings(
-                config.Count("gateway.max-requests"),
+                internals.Count("gateway.max-requests"),
                 config.Size("gateway.max-requests-size", auto: budget.RequestBytes),
-                config.Count("gateway.max-routed-requests"),
-                config.Size32("gateway.batch-response-size"),
-                config.Size32("gateway.max-response-size"),
-                config.PositiveTime("gateway.default-deadline"),
-                config.PositiveTime("gateway.attempt-timeout")
+                internals.Count("gateway.max-routed-requests"),
+                MaxActorResponseBytes(system),
+                internals.PositiveTime("gateway.default-deadline"),
+                internals.PositiveTime("gateway.attempt-timeout")
             )
             {
-                Shards = config.CountByCores("gateway.shards", coresForEach: 4, min: 1),
                 MaxResponsesBytes = config.Size("gateway.max-responses-size", auto: budget.ResponseBytes),
             },
-            Meta = meta,
+            MemberCheckInterval = internals.PositiveTime("meta.member-check-interval"),
         };
     }
 
-    /// <summary>Reads only <c>tikv.meta</c>, for a system that may have no store.</summary>
-    /// <exception cref="ConfigurationException">A value is out of its range; the message names the key.</exception>
-    public static MetaSettings ReadMeta(Config system)
-    {
-        var config = new SettingsSection(system.WithFallback(Reference()), "tikv");
-        var calls = new MetaCallSettings(
-            config.PositiveTime("meta.call-deadline"),
-            config.PositiveTime("meta.attempt-timeout"),
-            config.PositiveTime("meta.retry-backoff")
-        );
-        return new MetaSettings(
-            calls,
-            config.Text("data-directory"),
-            config.PositiveTime("meta.member-check-interval")
-        );
-    }
+    /// <summary>Returns the settings under <c>tikv</c>, with their defaults.</summary>
+    public static SettingsSection Section(Config system) => new(system.WithFallback(Reference()), "tikv");
 
-    /// <summary>Reads only <c>tikv.cluster</c>.</summary>
-    /// <exception cref="ConfigurationException">A value is out of its range; the message names the key.</exception>
-    internal static FormationSettings ReadCluster(Config system)
+    /// <summary>Returns the size limit of a response in the actor protocol, which has to fit into a frame.</summary>
+    public static int MaxActorResponseBytes(Config system)
     {
-        var config = new SettingsSection(system.WithFallback(Reference()), "tikv");
-        return new FormationSettings(
-            config.PositiveTime("cluster.retry-interval"),
-            config.PositiveTime("cluster.check-interval"),
-            config.PositiveTime("cluster.answer-timeout"),
-            config.PositiveTime("cluster.join-timeout"),
-            config.PositiveTime("cluster.forgotten-timeout"),
-            config.PositiveTime("cluster.quarantine-timeout")
-        );
-    }
-
-    /// <summary>Reads only <c>tikv.sharding</c>, for a system that may have no store.</summary>
-    /// <exception cref="ConfigurationException">A value is out of its range; the message names the key.</exception>
-    public static ShardingSettings ReadSharding(Config system)
-    {
-        var config = new SettingsSection(system.WithFallback(Reference()), "tikv");
-        return new ShardingSettings(
-            config.PositiveTime("sharding.leader-timeout"),
-            config.PositiveTime("sharding.retry-interval"),
-            config.PositiveTime("sharding.move-timeout"),
-            config.Count("sharding.max-moving"),
-            config.TimeOrZero("sharding.passivate-idle-after")
-        );
+        var tcp = new SettingsSection(system.WithFallback(Reference()), "akka.remote.dot-netty.tcp");
+        return tcp.Size32("maximum-frame-size") / 4 * 3;
     }
 
     /// <exception cref="ConfigurationException">The text is none of the three modes.</exception>
@@ -304,15 +259,19 @@ public sealed partial record TikvSettings
         var maxRate = config.Size("snapshot.max-rate", min: 0);
         return new SnapshotSettings(
             config.CountByCores("snapshot.max-receiving", coresForEach: 4, min: 2),
-            config.PositiveTime("snapshot.chunk-timeout"),
+            config.PositiveTime("internal.snapshot.chunk-timeout"),
             MaxRate: maxRate == 0 ? int.MaxValue : maxRate,
             MinRate: config.Size("snapshot.min-rate", auto: Environment.ProcessorCount * (2L << 20))
         );
     }
 
-    private static PeerConfig ReadPeer(SettingsSection region, SettingsSection raft, TimeSpan tick)
+    private static PeerConfig ReadPeer(SettingsSection config, TimeSpan tick)
     {
+        var region = config.Section("region");
+        var raft = config.Section("raft");
+        var internals = config.Section("internal");
         var maxEntry = region.Size32("max-entry-size");
+        var maxPending = Math.Max(32L << 20, 4L * maxEntry);
         return new PeerConfig
         {
             StoreId = 0,
@@ -320,35 +279,27 @@ public sealed partial record TikvSettings
             {
                 Id = 0,
                 ElectionTimeoutTicks = raft.Count("election-timeout-ticks"),
-                HeartbeatTicks = raft.Count("heartbeat-ticks"),
                 TickInterval = tick,
-                ClockDriftBound = raft.Number("clock-drift-bound"),
-                MaxMessageBytes = raft.Size32("max-message-size"),
-                MaxInflightMessages = raft.Count("max-inflight-messages"),
-                MaxInflightBytes = raft.Size32("max-inflight-size"),
                 MaxDeferredBytes = raft.Size32("max-deferred-size", min: 0),
-                MaxCachedLogBytes = raft.Size32("cached-log-size"),
+                MaxCachedLogBytes = internals.Size32("raft.cached-log-size"),
                 // The configured limit applies to keys and values. Leave room for their encoding and for the command
                 // around them.
                 MaxEntryBytes = maxEntry + (maxEntry / 8) + Protocol.RequestLimits.MaxEntryOverheadBytes,
-                MaxPendingBytes = 2L * region.Size32("max-pending-size"),
+                MaxPendingBytes = 2L * maxPending,
             },
             // This counts encoded keys. The length of the user's own keys and values has been checked before.
             MaxEntryBytes = maxEntry + Protocol.RequestLimits.MaxEntryOverheadBytes,
-            MaxPendingRequests = region.Count("max-pending-requests"),
-            MaxPendingBytes = region.Size32("max-pending-size"),
-            MaxProposalBytes = region.Size32("max-proposal-size"),
-            LogCompactionThresholdBytes = region.Size32("log-compaction-threshold"),
+            MaxPendingRequests = internals.Count("region.max-pending-requests"),
+            MaxPendingBytes = maxPending,
+            LogCompactionThresholdBytes = internals.Size32("region.log-compaction-threshold"),
             LogLimitBytes = region.Size32("log-limit"),
-            CatchUpLogLimitBytes = region.Size32("catch-up-log-limit"),
-            IdleCompactionInterval = region.PositiveTime("idle-compaction-interval"),
-            IdleLogEntries = (ulong)region.Count("idle-log-entries"),
-            UndeterminedAfterTicks = Ticks(region, "undetermined-after", tick),
+            CatchUpLogLimitBytes = internals.Size32("region.catch-up-log-limit"),
+            IdleCompactionInterval = internals.PositiveTime("region.idle-compaction-interval"),
+            IdleLogEntries = (ulong)internals.Count("region.idle-log-entries"),
             LockWaitLimit = region.PositiveTime("max-lock-wait"),
             // In-memory locks are persisted in one entry, so together they must fit into it.
             MaxLockBytes = Math.Min(region.Size32("max-lock-memory", min: 0), maxEntry),
-            LastingLockTicks = Ticks(region, "lasting-lock-time", tick),
-            BusyBackoff = region.PositiveTime("busy-backoff"),
+            LastingLockTicks = Math.Max(1, (int)(internals.PositiveTime("region.lasting-lock-time") / tick)),
             Split = ReadSplit(region),
             // These take 512 KiB. The writes during one transaction should not fill them.
             ProposedWrites = new ProposedWrites(1 << 16),
@@ -361,17 +312,6 @@ public sealed partial record TikvSettings
         return quota <= EtcdConfig.MaxQuotaBytes
             ? new EtcdConfig(quota, pd.Size32("etcd.history-size"))
             : throw pd.Invalid("etcd.quota", $"at most {EtcdConfig.MaxQuotaBytes >> 20} MiB");
-    }
-
-    private static TimestampOracleConfig ReadTimestamps(SettingsSection pd)
-    {
-        var drift = pd.Number("tso.clock-drift-bound");
-        return new TimestampOracleConfig(
-            pd.PositiveTime("tso.window"),
-            pd.PositiveTime("tso.lease"),
-            drift is >= 0 and < 1 ? drift : throw pd.Invalid("tso.clock-drift-bound", "at least 0 and less than 1"),
-            pd.Count("tso.max-waiting")
-        );
     }
 
     private static IReadOnlyList<StoreLabel> ReadLabels(SettingsSection config)
@@ -394,40 +334,25 @@ public sealed partial record TikvSettings
     [GeneratedRegex(@"^([A-Za-z0-9][-A-Za-z0-9_./]*)=([-A-Za-z0-9_./]+)$")]
     private static partial Regex LabelForm();
 
-    private static int Ticks(SettingsSection config, string key, TimeSpan tick) =>
-        Math.Max(1, (int)(config.PositiveTime(key) / tick));
-
     private static double Ratio(SettingsSection config, string key) =>
         config.Number(key) is >= 0 and <= 1 ? config.Number(key) : throw config.Invalid(key, "a number from 0 to 1");
 }
-
-/// <param name="DataDirectory">Empty on a system without a store.</param>
-public sealed record MetaSettings(MetaCallSettings Calls, string DataDirectory, TimeSpan MemberCheckInterval);
-
-internal sealed record LinkSettings(int BatchBytes, int MaxWaiting, bool Compresses);
-
-/// <param name="PassivateIdleAfter">Zero if idle entities are never stopped.</param>
-public sealed record ShardingSettings(
-    TimeSpan LeaderTimeout,
-    TimeSpan RetryInterval,
-    TimeSpan MoveTimeout,
-    int MaxMoving,
-    TimeSpan PassivateIdleAfter
-);
 
 internal sealed record GatewaySettings(
     int MaxRequests,
     long MaxRequestsBytes,
     int MaxRoutedRequests,
-    int BatchResponseBytes,
     int MaxResponseBytes,
     TimeSpan DefaultDeadline,
     TimeSpan AttemptTimeout
 )
 {
+    /// <summary>The maximum total size of the responses in one batch response.</summary>
+    public const int BatchResponseBytes = 1 << 20;
+
     /// <summary>The limit of all responses that are being built or sent.</summary>
     public long MaxResponsesBytes { get; init; }
 
     /// <summary>The number of gateways.</summary>
-    public int Shards { get; init; } = 1;
+    public int Shards { get; } = Math.Max(1, Environment.ProcessorCount / 4);
 }

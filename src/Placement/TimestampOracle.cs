@@ -12,7 +12,12 @@ namespace TiKvActors.Placement;
 /// <param name="MaxWaiting">
 /// The maximum number of requests that wait for the journal. Further requests are refused.
 /// </param>
-public sealed record TimestampOracleConfig(TimeSpan Window, TimeSpan Lease, double DriftBound, int MaxWaiting);
+public sealed record TimestampOracleConfig(
+    TimeSpan Window,
+    TimeSpan Lease,
+    double DriftBound = 0.1,
+    int MaxWaiting = 65_536
+);
 
 /// <summary>
 /// Issues timestamps that increase strictly, in real time, across all incarnations of PD

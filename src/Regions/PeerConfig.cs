@@ -121,7 +121,7 @@ public sealed record PeerConfig
     public TimeSpan MaxThrottleTime { get; init; } = TimeSpan.FromSeconds(1);
 
     /// <summary>How long a busy peer asks clients to wait before they try again.</summary>
-    public TimeSpan BusyBackoff { get; init; } = TimeSpan.FromMilliseconds(50);
+    public static TimeSpan BusyBackoff { get; } = TimeSpan.FromMilliseconds(50);
 
     /// <summary>Returns a copy with this topology, whose round trips lengthen Raft's time-outs.</summary>
     public PeerConfig In(StoreTopology topology) =>

@@ -32,6 +32,7 @@ public sealed record StorageSettings
 
     public TimeSpan DataWriteTimeout { get; init; } = TimeSpan.FromSeconds(10);
 
+    /// <summary>The number of events that a recovering actor reads at a time.</summary>
     public int ReplayChunkEvents { get; init; } = 256;
 
     public int SnapshotChunkBytes { get; init; } = 256 << 10;
@@ -42,9 +43,10 @@ public sealed record StorageSettings
 /// <summary>The settings of one RocksDB instance.</summary>
 public sealed record EngineSettings
 {
-    public long WriteBufferBytes { get; init; } = 32 << 20;
+    /// <summary>The number of write buffers of a column family. If all are full, writes wait for the disk.</summary>
+    public const int MaxWriteBuffers = 4;
 
-    public int MaxWriteBuffers { get; init; } = 4;
+    public long WriteBufferBytes { get; init; } = 32 << 20;
 
     public required long MaxWalBytes { get; init; }
 
@@ -55,6 +57,4 @@ public sealed record EngineSettings
     public required int MaxOpenFiles { get; init; }
 
     public long TableFileBytes { get; init; } = 64 << 20;
-
-    public int BloomBitsPerKey { get; init; } = 10;
 }

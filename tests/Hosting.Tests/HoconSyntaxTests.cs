@@ -23,8 +23,8 @@ public class HoconSyntaxTests
     [Fact]
     public void A_setting_without_a_value_is_refused() =>
         Assert.Contains(
-            "tikv.store.appliers has no value",
-            Assert.Throws<FormatException>(() => UserSettings.Parse("tikv.store.appliers = ")).Message,
+            "tikv.pd.leader-schedule-limit has no value",
+            Assert.Throws<FormatException>(() => UserSettings.Parse("tikv.pd.leader-schedule-limit = ")).Message,
             StringComparison.Ordinal
         );
 }

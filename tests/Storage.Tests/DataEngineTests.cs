@@ -290,7 +290,7 @@ public sealed class DataEngineTests : IDisposable
         _store.Options = _store.Options with { Time = time };
         var data = _store.Reopen().Data;
         var file = Path.Combine(_store.Directory, "rows.sst");
-        using (var writer = EngineOptions.NewTableWriter(StorageSettings.Default.Data))
+        using (var writer = EngineOptions.NewTableWriter())
         {
             writer.Open(file);
             writer.Put(Keys.Data(ColumnFamily.Default, "a"u8), "1"u8.ToArray());

@@ -14,7 +14,7 @@ namespace TiKvActors.Actors.Gateway;
 /// refuses requests for the other kind. The first write decides the kind. Until the store knows the decision, writes
 /// wait here.
 /// </summary>
-internal sealed class FirstWrites(IActorRef gateway, GatewaySettings settings, TimeSpan backoff)
+internal sealed class FirstWrites(IActorRef gateway, GatewaySettings settings)
 {
     /// <summary>The store did not learn the kind of keys in time.</summary>
     public sealed record KeyKindTimedOut(Exception Cause);
@@ -65,7 +65,7 @@ internal sealed class FirstWrites(IActorRef gateway, GatewaySettings settings, T
                 one.Request.Fail(
                     RegionErrors.ServerIsBusy(
                         "PD has not yet recorded whether this cluster has raw or transactional keys",
-                        backoff
+                        PeerConfig.BusyBackoff
                     )
                 );
             else if (known.Kind == RequestFactory.KeysOf(one.Message))

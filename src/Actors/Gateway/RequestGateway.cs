@@ -64,7 +64,7 @@ internal sealed class RequestGateway : UntypedActor
         _admission = node.Requests;
         _routed = node.RoutedRequests;
         _responses = new MemoryAccount(node.ResponseMemory);
-        _firstWrites = new FirstWrites(Self, settings.Gateway, settings.Peer.BusyBackoff);
+        _firstWrites = new FirstWrites(Self, settings.Gateway);
         _pd = Context.ActorSelection(NodePaths.LocalPd);
     }
 
@@ -74,7 +74,7 @@ internal sealed class RequestGateway : UntypedActor
     public static Props Props(TikvSettings settings, NodeState node, bool isFirst) =>
         Akka
             .Actor.Props.Create(() => new RequestGateway(settings, node, isFirst))
-            .WithDispatcher("tikv.dispatchers.store");
+            .WithDispatcher("tikv.internal.dispatchers.store");
 
     protected override void PreStart()
     {
@@ -108,7 +108,7 @@ internal sealed class RequestGateway : UntypedActor
                 OnBatch(batch, memory, arrivedAt);
                 break;
             case BatchReplies replies:
-                replies.Flush(_settings.Gateway.BatchResponseBytes);
+                replies.Flush(GatewaySettings.BatchResponseBytes);
                 if (replies.Outstanding == 0)
                     _replies.Remove(replies.Sender);
                 break;
@@ -340,7 +340,7 @@ internal sealed class RequestGateway : UntypedActor
     }
 
     private IMessage Busy(IRegionRequest message, string why) =>
-        RequestScope.Fail(message, RegionErrors.ServerIsBusy(why, _settings.Peer.BusyBackoff));
+        RequestScope.Fail(message, RegionErrors.ServerIsBusy(why, PeerConfig.BusyBackoff));
 
     /// <summary>
     /// Sends the collected requests to their peers after the messages that are now in the mailbox. Collecting them

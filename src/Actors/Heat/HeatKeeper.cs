@@ -39,7 +39,7 @@ internal sealed class HeatKeeper(
     ) =>
         Akka
             .Actor.Props.Create(() => new HeatKeeper(counters, storeAddresses, clock))
-            .WithDispatcher("tikv.dispatchers.slow");
+            .WithDispatcher("tikv.internal.dispatchers.slow");
 
     protected override void PreStart()
     {

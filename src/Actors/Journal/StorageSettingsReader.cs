@@ -26,33 +26,35 @@ internal static class StorageSettingsReader
         /// </exception>
         public static StorageSettings From(Config config, ResourceBudget budget)
         {
-            var storage = new SettingsSection(config.WithFallback(StorageHocon.Reference()), "tikv.storage");
+            var tikv = new SettingsSection(config.WithFallback(StorageHocon.Reference()), "tikv");
+            var storage = tikv.Section("storage");
+            var data = storage.Section("data");
+            var internals = tikv.Section("internal.storage");
             return new StorageSettings
             {
                 BlockCacheBytes = storage.Size("block-cache-size", min: 1 << 20, auto: budget.BlockCacheBytes),
-                Data = Engine(storage.Section("data"), budget.WriteBufferBytes, budget.OpenDataFiles),
-                Raft = Engine(storage.Section("raft"), budget.WriteBufferBytes, budget.OpenJournalFiles),
+                Data = new EngineSettings
+                {
+                    WriteBufferBytes = data.Size("write-buffer-size", min: 64 << 10, auto: budget.WriteBufferBytes),
+                    MaxWalBytes = internals.Size("data.max-wal-size"),
+                    MaxBackgroundCompactions = data.CountByCores("max-background-compactions", coresForEach: 4, min: 2),
+                    MaxBackgroundFlushes = Math.Max(1, Environment.ProcessorCount / 8),
+                    MaxOpenFiles = data.IsAuto("max-open-files") ? budget.OpenDataFiles : FileCount(data),
+                    TableFileBytes = internals.Size("data.table-file-size"),
+                },
+                Raft = StorageSettings.Default.Raft with
+                {
+                    WriteBufferBytes = internals.Size("raft.write-buffer-size", auto: budget.WriteBufferBytes),
+                    MaxWalBytes = internals.Size("raft.max-wal-size"),
+                    MaxOpenFiles = budget.OpenJournalFiles,
+                },
                 JournalWriteTimeout = storage.PositiveTime("journal.write-timeout"),
                 DataWriteTimeout = storage.PositiveTime("data.write-timeout"),
-                ReplayChunkEvents = storage.Count("journal.replay-chunk-events"),
                 SnapshotChunkBytes = storage.Size32("snapshot-chunk-size", min: 1 << 10),
-                CloseTimeout = storage.PositiveTime("close-timeout"),
+                CloseTimeout = internals.PositiveTime("close-timeout"),
             };
         }
     }
-
-    private static EngineSettings Engine(SettingsSection engine, long autoBufferBytes, int autoOpenFiles) =>
-        new()
-        {
-            WriteBufferBytes = engine.Size("write-buffer-size", min: 64 << 10, auto: autoBufferBytes),
-            MaxWriteBuffers = engine.Count("max-write-buffers"),
-            MaxWalBytes = engine.Size("max-wal-size", min: 1 << 20),
-            MaxBackgroundCompactions = engine.CountByCores("max-background-compactions", coresForEach: 4, min: 2),
-            MaxBackgroundFlushes = engine.CountByCores("max-background-flushes", coresForEach: 8, min: 1),
-            MaxOpenFiles = engine.IsAuto("max-open-files") ? autoOpenFiles : FileCount(engine),
-            TableFileBytes = engine.Size("table-file-size", min: 64 << 10),
-            BloomBitsPerKey = engine.Count("bloom-bits-per-key"),
-        };
 
     private static int FileCount(SettingsSection engine)
     {

@@ -64,7 +64,12 @@ public sealed class TikvMembership : IExtension
                 "akka.cluster.seed-nodes must be empty: "
                     + $"the nodes find each other by {JoinSettings.Option}, and a seed node could form a second cluster"
             );
-        var settings = TikvSettings.ReadCluster(system.Settings.Config);
+        var settings = new FormationSettings
+        {
+            CheckInterval = TikvSettings
+                .Section(system.Settings.Config)
+                .PositiveTime("internal.cluster.check-interval"),
+        };
         system.RegisterOnTermination(() =>
         {
             if (CoordinatedShutdown.Get(system).ShutdownReason is CoordinatedShutdown.ClusterDowningReason)

@@ -20,16 +20,16 @@ internal sealed class MetaClient : IExtension
 
     private MetaClient(ExtendedActorSystem system)
     {
-        var settings = TikvSettings.ReadMeta(system.Settings.Config);
+        var directory = TikvSettings.Section(system.Settings.Config).Text("data-directory");
         var self = system.Provider.DefaultAddress.HostAndPort();
         // The Caller actor normally ends each call in time. This timeout applies if that actor has stopped.
-        _askTimeout = settings.Calls.Deadline + settings.Calls.AttemptTimeout;
+        _askTimeout = MetaCallTimes.Deadline + MetaCallTimes.AttemptTimeout;
         Clock = new MonotonicClock(NodeRecords.Get(system).Time);
         PdJournal = new JournalWatch(() => Clock.Now);
-        _cache = new MemberCache(settings.DataDirectory, LiveLog.Of(system, typeof(MemberCache)));
-        if (settings.DataDirectory.Length == 0)
+        _cache = new MemberCache(directory, LiveLog.Of(system, typeof(MemberCache)));
+        if (directory.Length == 0)
             Identity.SetMember(null, isRunning: false);
-        _caller = system.SystemActorOf(Caller.Props(settings, _cache, Identity, self), "tikv-meta-client");
+        _caller = system.SystemActorOf(Caller.Props(_cache, Identity, self), "tikv-meta-client");
     }
 
     /// <summary>The cluster that the node belongs to.</summary>
@@ -182,7 +182,7 @@ internal sealed class MetaClient : IExtension
         private readonly string _address;
         private TimeSpan? _due;
 
-        public Caller(MetaSettings settings, MemberCache cache, NodeIdentity identity, string address)
+        public Caller(MemberCache cache, NodeIdentity identity, string address)
         {
             _cache = cache;
             _identity = identity;
@@ -195,13 +195,13 @@ internal sealed class MetaClient : IExtension
                     nearest = i;
             }
 
-            _calls = new MetaCalls<IActorRef>(members, nearest, settings.Calls);
+            _calls = new MetaCalls<IActorRef>(members, nearest);
         }
 
         public ITimerScheduler Timers { get; set; } = null!;
 
-        public static Props Props(MetaSettings settings, MemberCache cache, NodeIdentity identity, string address) =>
-            Akka.Actor.Props.Create(() => new Caller(settings, cache, identity, address));
+        public static Props Props(MemberCache cache, NodeIdentity identity, string address) =>
+            Akka.Actor.Props.Create(() => new Caller(cache, identity, address));
 
         protected override void PreStart() =>
             Context.System.EventStream.Subscribe(Self, typeof(RemotingLifecycleEvent));

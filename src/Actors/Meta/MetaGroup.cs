@@ -77,7 +77,7 @@ internal sealed partial class MetaGroup : PeerSupervisor
     public static Props Props(TikvSettings settings, NodeState node, JoinAction.StartMember member, string address) =>
         Akka
             .Actor.Props.Create(() => new MetaGroup(settings, node, member, address))
-            .WithDispatcher("tikv.dispatchers.store");
+            .WithDispatcher("tikv.internal.dispatchers.store");
 
     /// <summary>
     /// Returns the id of the directory's member; null if the group has admitted none. Reads the disk.
@@ -97,7 +97,7 @@ internal sealed partial class MetaGroup : PeerSupervisor
     }
 
     /// <summary>The group's peer must not wait behind thousands of regions' peers: PD would lose its lease.</summary>
-    protected override string PeerDispatcher => "tikv.dispatchers.store";
+    protected override string PeerDispatcher => "tikv.internal.dispatchers.store";
 
     protected override void PreStart()
     {
@@ -218,7 +218,7 @@ internal sealed partial class MetaGroup : PeerSupervisor
     private void Admit()
     {
         Become(Admitting);
-        Timers.StartPeriodicTimer("hello", SendHello.Instance, TimeSpan.Zero, _settings.Meta.MemberCheckInterval);
+        Timers.StartPeriodicTimer("hello", SendHello.Instance, TimeSpan.Zero, _settings.MemberCheckInterval);
     }
 
     private void Admitting(object message)
@@ -364,7 +364,7 @@ internal sealed partial class MetaGroup : PeerSupervisor
             : [];
         _peers.Load(new StoreStates(start is null ? [] : [start], tombstones, new Dictionary<ulong, ulong>()));
         StartTicks();
-        Timers.StartPeriodicTimer("members", CheckMembers.Instance, TimeSpan.Zero, _settings.Meta.MemberCheckInterval);
+        Timers.StartPeriodicTimer("members", CheckMembers.Instance, TimeSpan.Zero, _settings.MemberCheckInterval);
         if (_admission.Membership.Superseded.Count > 0)
             Timers.StartPeriodicTimer("superseded", NotifySuperseded.Instance, TimeSpan.Zero, _supersededInterval);
     }

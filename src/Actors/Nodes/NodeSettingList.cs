@@ -9,6 +9,7 @@ namespace TiKvActors.Actors.Nodes;
 
 /// <summary>
 /// Lists a node's settings: all under <c>tikv</c>, and those under <c>akka</c> that differ from Akka's defaults.
+/// Internal options appear only if they were set.
 /// </summary>
 internal static class NodeSettingList
 {
@@ -73,7 +74,8 @@ internal static class NodeSettingList
                     Origin = sources.Find(source => source.Values.GetValueOrDefault(s.Key) == s.Value).Origin
                         ?? origins.Other,
                     IsPerNode = _perNode.Any(start => s.Key.StartsWith(start, StringComparison.Ordinal)),
-                }),
+                })
+                .Where(s => s.Origin != SettingOrigins.Default || !IsInternal(s.Name)),
         ];
     }
 
@@ -91,6 +93,8 @@ internal static class NodeSettingList
                 .Where(a => !a.IsDynamic && isPart(a.GetName().Name ?? ""))
                 .SelectMany(a => _defaults.GetOrAdd(a, DefaultsIn)),
         ];
+
+    private static bool IsInternal(string name) => name.StartsWith(TikvSettings.InternalPath, StringComparison.Ordinal);
 
     private static (string Name, string Value)[] DefaultsIn(Assembly assembly) =>
         [

@@ -327,7 +327,7 @@ public sealed class TikvExtension : IExtension
 
     /// <summary>
     /// Whether the node hands over what it leads before the system ends: its regions and the meta group
-    /// (tikv.store.hand-over-timeout). Set it to false when all stores stop.
+    /// (tikv.internal.store.hand-over-timeout). Set it to false when all stores stop.
     /// </summary>
     public bool HandsOver { get; set; } = true;
 

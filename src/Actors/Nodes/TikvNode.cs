@@ -114,7 +114,10 @@ internal sealed class TikvNode : UntypedActor, IWithTimers
         Context.ActorOf(NodeMonitor.Props(_extension), NodePaths.MonitorName);
         Context.ActorOf(ClusterAdministration.Props(_extension.WhyUnsafeToStopAsync), NodePaths.ClusterName);
         Context.ActorOf(ClockWatch.Props(), ClockWatch.Name);
-        _slowWorker = Context.ActorOf(SlowWorker.Props().WithDispatcher("tikv.dispatchers.slow"), "slow-worker");
+        _slowWorker = Context.ActorOf(
+            SlowWorker.Props().WithDispatcher("tikv.internal.dispatchers.slow"),
+            "slow-worker"
+        );
         _log.BudgetChosen(_settings);
         Context.ActorOf(ResourceLog.Props(), "resources");
         StartPd();
@@ -145,7 +148,7 @@ internal sealed class TikvNode : UntypedActor, IWithTimers
         string[] sites = _settings.PdEnabled ? ["", Sites.OfRoles(Cluster.Get(system).SelfRoles)] : [];
         foreach (var site in sites.Distinct())
         {
-            var seat = PdSeat.Props(site, PdProps(), _settings.Pd.ReleaseTimeout);
+            var seat = PdSeat.Props(site, PdProps());
             Context.ActorOf(
                 PdSingleton.Manager(system, site, seat, Pd.Release.Instance),
                 PdSingleton.ManagerName(site)

@@ -15,7 +15,7 @@ internal sealed class VersionRecorder(StoreEngines engines) : UntypedActor
     private readonly ILoggingAdapter _log = LiveLog.Of(Context);
 
     public static Props Props(StoreEngines engines) =>
-        Akka.Actor.Props.Create(() => new VersionRecorder(engines)).WithDispatcher("tikv.dispatchers.slow");
+        Akka.Actor.Props.Create(() => new VersionRecorder(engines)).WithDispatcher("tikv.internal.dispatchers.slow");
 
     protected override void PreStart() => Context.System.EventStream.Subscribe(Self, typeof(ClusterVersionGate.Heard));
 

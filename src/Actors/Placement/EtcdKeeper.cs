@@ -67,18 +67,18 @@ internal sealed class EtcdKeeper : UntypedPersistentActor, IWithTimers
     {
         var keeper = Akka
             .Actor.Props.Create(() => new EtcdKeeper(pd, clusterId, settings))
-            .WithDispatcher("tikv.dispatchers.etcd");
+            .WithDispatcher("tikv.internal.dispatchers.etcd");
         return BackoffSupervisor.Props(
             Backoff
                 .OnStop(
                     keeper,
                     "keeper",
                     settings.RestartBackoff,
-                    settings.RestartBackoffMax,
+                    PdSettings.RestartBackoffMax,
                     randomFactor: 0.2,
                     maxNrOfRetries: -1
                 )
-                .WithAutoReset(settings.RestartBackoffMax)
+                .WithAutoReset(PdSettings.RestartBackoffMax)
                 .WithDefaultStoppingStrategy()
                 .WithReplyWhileStopped(NotServing)
         );

@@ -169,11 +169,11 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
                     incarnation,
                     "incarnation",
                     settings.RestartBackoff,
-                    settings.RestartBackoffMax,
+                    PdSettings.RestartBackoffMax,
                     randomFactor: 0.2,
                     maxNrOfRetries: -1
                 )
-                .WithAutoReset(settings.RestartBackoffMax)
+                .WithAutoReset(PdSettings.RestartBackoffMax)
                 .WithDefaultStoppingStrategy()
                 .WithFinalStopMessage(message => message is Release)
         );
@@ -240,7 +240,7 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
         _timestamps.Start(window?.End ?? 0, TimeSpan.FromMilliseconds(window?.LeaseMillis ?? 0), _storedBy);
         WaitForLeaseExpiry();
         Self.Tell(RecordCluster.Instance);
-        Timers.StartPeriodicTimer(nameof(Schedule), Schedule.Instance, _settings.ScheduleInterval);
+        Timers.StartPeriodicTimer(nameof(Schedule), Schedule.Instance, PdSettings.ScheduleInterval);
         Context.ActorOf(PdSurvey.Props(_state.ClusterId, _metrics), "survey");
         _etcd = Context.ActorOf(EtcdKeeper.Props(Self, _state.ClusterId, _settings), "etcd");
     }
@@ -635,7 +635,7 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
             return;
         }
 
-        Timers.StartSingleTimer(nameof(ReleaseTimedOut), ReleaseTimedOut.Instance, _settings.ReleaseTimeout);
+        Timers.StartSingleTimer(nameof(ReleaseTimedOut), ReleaseTimedOut.Instance, PdSettings.ReleaseTimeout);
         PersistAsync(_state.Release(), _ => Context.Stop(Self));
     }
 

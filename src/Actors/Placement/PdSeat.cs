@@ -8,13 +8,7 @@ namespace TiKvActors.Actors.Placement;
 /// The cluster singleton of one site, or of all PD nodes. Runs PD as its child while its site is the chosen one. At
 /// other times it drops requests, and their senders repeat them.
 /// </summary>
-/// <param name="releaseTimeout">
-/// How long to wait for the PD of the previous site to give up its lease. It can't do that any more once the next one
-/// has started.
-/// </param>
-internal sealed class PdSeat(string site, Props pdProps, TimeSpan releaseTimeout)
-    : UntypedActorWithUnboundedStash,
-        IWithTimers
+internal sealed class PdSeat(string site, Props pdProps) : UntypedActorWithUnboundedStash, IWithTimers
 {
     private IActorRef? _pd;
     private bool _isLeaving;
@@ -24,8 +18,7 @@ internal sealed class PdSeat(string site, Props pdProps, TimeSpan releaseTimeout
 
     private bool IsChosen => !_isLeaving && PdSite.Get(Context.System).Current == site;
 
-    public static Props Props(string site, Props pd, TimeSpan releaseTimeout) =>
-        Akka.Actor.Props.Create(() => new PdSeat(site, pd, releaseTimeout));
+    public static Props Props(string site, Props pd) => Akka.Actor.Props.Create(() => new PdSeat(site, pd));
 
     protected override void PreStart()
     {
@@ -39,7 +32,11 @@ internal sealed class PdSeat(string site, Props pdProps, TimeSpan releaseTimeout
         {
             case PdSiteChosen:
                 _awaitsRelease = IsChosen;
-                Timers.StartSingleTimer(nameof(IncarnationReleased), new IncarnationReleased(), releaseTimeout);
+                Timers.StartSingleTimer(
+                    nameof(IncarnationReleased),
+                    new IncarnationReleased(),
+                    PdSettings.ReleaseTimeout
+                );
                 break;
             case IncarnationReleased:
                 _awaitsRelease = false;

@@ -66,7 +66,7 @@ internal sealed class SnapshotReceiver : UntypedActor, IWithTimers
     ) =>
         Akka
             .Actor.Props.Create(() => new SnapshotReceiver(services, announcement, peer, address, isUrgent))
-            .WithDispatcher("tikv.dispatchers.slow");
+            .WithDispatcher("tikv.internal.dispatchers.slow");
 
     protected override void PreStart()
     {

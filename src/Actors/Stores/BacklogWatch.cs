@@ -21,7 +21,7 @@ internal sealed class BacklogWatch(NodeState node) : UntypedActor, IWithTimers
     public ITimerScheduler Timers { get; set; } = null!;
 
     public static Props Props(NodeState node) =>
-        Akka.Actor.Props.Create(() => new BacklogWatch(node)).WithDispatcher("tikv.dispatchers.backlog");
+        Akka.Actor.Props.Create(() => new BacklogWatch(node)).WithDispatcher("tikv.internal.dispatchers.backlog");
 
     protected override void PreStart() => Self.Tell(Poll.Instance);
 

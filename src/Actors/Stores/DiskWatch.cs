@@ -97,7 +97,7 @@ internal sealed class DiskWatch : UntypedActor, IWithTimers
     ) =>
         Akka
             .Actor.Props.Create(() => new DiskWatch(directory, settings, freeSpace, engines, state))
-            .WithDispatcher("tikv.dispatchers.slow");
+            .WithDispatcher("tikv.internal.dispatchers.slow");
 
     protected override void PreStart()
     {

@@ -84,7 +84,9 @@ internal sealed class FeedServer : UntypedActor, IWithTimers, IFeedHost
     MonotonicClock IFeedHost.Clock => _services.Clock;
 
     public static Props Props(StoreServices services, IActorRef lockCleaner) =>
-        Akka.Actor.Props.Create(() => new FeedServer(services, lockCleaner)).WithDispatcher("tikv.dispatchers.feeds");
+        Akka
+            .Actor.Props.Create(() => new FeedServer(services, lockCleaner))
+            .WithDispatcher("tikv.internal.dispatchers.feeds");
 
     void IFeedHost.Advance(IReadOnlyList<ulong> regionIds) => _services.Store.Tell(new RoundWanted(regionIds));
 

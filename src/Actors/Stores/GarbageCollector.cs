@@ -59,7 +59,9 @@ internal sealed class GarbageCollector : UntypedActor, IWithTimers
     public ITimerScheduler Timers { get; set; } = null!;
 
     public static Props Props(StoreServices services, NodeState node) =>
-        Akka.Actor.Props.Create(() => new GarbageCollector(services, node)).WithDispatcher("tikv.dispatchers.slow");
+        Akka
+            .Actor.Props.Create(() => new GarbageCollector(services, node))
+            .WithDispatcher("tikv.internal.dispatchers.slow");
 
     protected override void OnReceive(object message)
     {

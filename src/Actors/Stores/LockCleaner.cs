@@ -85,7 +85,9 @@ internal sealed class LockCleaner : UntypedActor, IWithTimers
     public ITimerScheduler Timers { get; set; } = null!;
 
     public static Props Props(StoreServices services, TimeSpan interval) =>
-        Akka.Actor.Props.Create(() => new LockCleaner(services, interval)).WithDispatcher("tikv.dispatchers.slow");
+        Akka
+            .Actor.Props.Create(() => new LockCleaner(services, interval))
+            .WithDispatcher("tikv.internal.dispatchers.slow");
 
     protected override void PreStart() => Timers.StartPeriodicTimer("poll", Poll.Instance, _interval);
 

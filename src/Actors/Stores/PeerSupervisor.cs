@@ -103,13 +103,16 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
 
     protected override void PreStart()
     {
-        _slowWorker = Context.ActorOf(SlowWorker.Props().WithDispatcher("tikv.dispatchers.slow"), "slow-worker");
+        _slowWorker = Context.ActorOf(
+            SlowWorker.Props().WithDispatcher("tikv.internal.dispatchers.slow"),
+            "slow-worker"
+        );
         _tickBarrier = Context.ActorOf(TickBarrier.Props().WithDispatcher(PeerDispatcher), "tick-barrier");
     }
 
     protected override void PostStop() => _hashes?.Dispose();
 
-    protected virtual string PeerDispatcher => "tikv.dispatchers.region";
+    protected virtual string PeerDispatcher => "tikv.internal.dispatchers.region";
 
     /// <summary>
     /// The id of the meta group that this node is a member of; 0 if it isn't a member, or the group is not known.
@@ -145,7 +148,7 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
     {
         var clock = _node.Clock;
         var engines = _node.Engines;
-        var slow = "tikv.dispatchers.slow";
+        var slow = "tikv.internal.dispatchers.slow";
         var queues = new StoreQueues();
         var topology = new StoreTopology(storeId, _settings.Store.TickInterval);
         var source = SnapshotSource.Props(
@@ -165,7 +168,7 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
                 Context.ActorOf(
                     Applier
                         .Props(inbox, engines.Data, _settings.Store, queues, _hashes, hasher, changes)
-                        .WithDispatcher("tikv.dispatchers.apply"),
+                        .WithDispatcher("tikv.internal.dispatchers.apply"),
                     $"applier-{i}"
                 )
             ));
@@ -214,9 +217,13 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
                 Pool(
                     "point-reader",
                     _settings.Store.PointReaders,
-                    reader.WithDispatcher("tikv.dispatchers.point-read")
+                    reader.WithDispatcher("tikv.internal.dispatchers.point-read")
                 ),
-                Pool("scan-reader", _settings.Store.ScanReaders, reader.WithDispatcher("tikv.dispatchers.scan-read"))
+                Pool(
+                    "scan-reader",
+                    _settings.Store.ScanReaders,
+                    reader.WithDispatcher("tikv.internal.dispatchers.scan-read")
+                )
             ),
             QuickReads = new QuickReads(() => engines.Data.NewSnapshot(onlyMemory: true), clock),
             RequestMonitor = _node.RequestMonitor,
@@ -511,7 +518,7 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
             var name = NameOf(storeId);
             var props = StoreLink
                 .Props(HeaderTo(storeId), () => witness.ReportFor(name), _services)
-                .WithDispatcher("tikv.dispatchers.store");
+                .WithDispatcher("tikv.internal.dispatchers.store");
             link = Context.ActorOf(props, $"link-{storeId}");
             _services.Links[storeId] = link;
             if (!_services.Addresses.ContainsKey(storeId))

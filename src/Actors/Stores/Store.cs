@@ -33,7 +33,7 @@ internal sealed partial class Store : PeerSupervisor
     public static Props Props(TikvSettings settings, NodeState node, string address, ClientAddresses clients) =>
         Akka
             .Actor.Props.Create(() => new Store(settings, node, address, clients))
-            .WithDispatcher("tikv.dispatchers.store");
+            .WithDispatcher("tikv.internal.dispatchers.store");
 
     protected override bool IsRestartable(IActorRef child) =>
         child.Equals(_node.Feeds) || child.Equals(_node.LockCleaner);

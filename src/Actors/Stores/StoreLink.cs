@@ -16,6 +16,12 @@ namespace TiKvActors.Actors.Stores;
 /// </summary>
 internal sealed class StoreLink : UntypedActor
 {
+    /// <summary>The maximum size of the Raft messages in one remote message.</summary>
+    private const int BatchBytes = 1 << 20;
+
+    /// <summary>The maximum number of messages that wait for the store's address. Raft resends dropped ones.</summary>
+    private const int MaxWaiting = 8192;
+
     /// <param name="Address">The host:port of the store's Akka endpoint.</param>
     public sealed record AddressKnown(string Address);
 
@@ -46,7 +52,6 @@ internal sealed class StoreLink : UntypedActor
     private readonly StoreHeader _header;
     private readonly Func<JournalReport> _report;
     private readonly StoreServices _services;
-    private readonly LinkSettings _settings;
     private readonly ClusterVersionGate _version = ClusterVersionGate.Get(Context.System);
     private readonly ILoggingAdapter _log = LiveLog.Of(Context);
     private string? _address;
@@ -59,7 +64,6 @@ internal sealed class StoreLink : UntypedActor
         _header = header;
         _report = report;
         _services = services;
-        _settings = services.Settings.Link;
     }
 
     /// <param name="report">Returns the report that goes with every batch. Called on the link's thread.</param>
@@ -133,7 +137,7 @@ internal sealed class StoreLink : UntypedActor
 
     private void LimitWaiting()
     {
-        if (_waiting.Count <= _settings.MaxWaiting)
+        if (_waiting.Count <= MaxWaiting)
             return;
         _waiting.Dequeue();
         _services.Queues.Linking.Leave(1);
@@ -165,14 +169,14 @@ internal sealed class StoreLink : UntypedActor
             while (_waiting.TryPeek(out var next))
             {
                 bytes += ApproximateSize(next);
-                if (batch.Msgs.Count > 0 && bytes > _settings.BatchBytes)
+                if (batch.Msgs.Count > 0 && bytes > BatchBytes)
                     break;
                 batch.Msgs.Add(_waiting.Dequeue());
             }
 
             _services.Queues.Linking.Leave(batch.Msgs.Count);
             Send(
-                _settings.Compresses
+                _services.Settings.CompressesLinks
                 && _services.Topology.IsRemote(_header.ToStoreId)
                 && LinkCompression.TryCompress(batch) is { } compressed
                     ? new StoreRaftBatch { CompressedBatch = compressed }

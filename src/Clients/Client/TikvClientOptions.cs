@@ -94,7 +94,7 @@ public sealed record TikvClientOptions : IBindableOptions
 
     /// <summary>
     /// The time limit of one request about PD's members to a node. It is longer than the nodes'
-    /// <c>tikv.meta.call-deadline</c>, so that a node can still report why the members do not answer.
+    /// the meta group's limit of 10 s, so that a node can still report why the members do not answer.
     /// </summary>
     public TimeSpan MembersAttemptTimeout { get; set; } = TimeSpan.FromSeconds(12);
 

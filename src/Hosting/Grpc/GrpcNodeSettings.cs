@@ -21,9 +21,6 @@ internal sealed record GrpcNodeSettings(
 {
     private const string Tcp = "akka.remote.dot-netty.tcp";
 
-    /// <summary>The shortest time that can be set: Kestrel's clock has a resolution of one second.</summary>
-    private static readonly TimeSpan _minTime = TimeSpan.FromSeconds(1);
-
     /// <summary>Leaves PD several chances to confirm the grants.</summary>
     private static readonly TimeSpan _minStaleness = TimeSpan.FromSeconds(10);
 
@@ -46,7 +43,7 @@ internal sealed record GrpcNodeSettings(
     /// <summary>The value of <c>tikv.access.max-staleness</c>.</summary>
     public TimeSpan MaxGrantStaleness { get; private init; }
 
-    /// <summary>The value of <c>max-large-batches-size</c>.</summary>
+    /// <summary>The maximum total size of the large BatchCommands messages in progress.</summary>
     public long LargeBatchesBytes { get; private init; }
 
     private string AdvertisedHost { get; init; } = "";
@@ -73,7 +70,7 @@ internal sealed record GrpcNodeSettings(
             : actorHost;
         var host = config.Text("host");
         var budget = ResourceBudget.From(system);
-        var largeBatches = Math.Min(budget.RequestBytes / 2, (4L << 20) * Environment.ProcessorCount);
+        var requestBytes = TikvSettings.Section(system).Size("gateway.max-requests-size", auto: budget.RequestBytes);
         var receiving = config.Size("max-receiving-size", auto: budget.ReceivingBytes);
         var access = new SettingsSection(system.WithFallback(Reference), "tikv.access");
         var staleness = access.Time("max-staleness");
@@ -84,16 +81,12 @@ internal sealed record GrpcNodeSettings(
             config.WholeNumber("pd-port"),
             config.WholeNumber("port"),
             config.WholeNumber("status-port"),
-            (uint)Bytes("max-response-size"),
+            (uint)Math.Min(config.Size("max-response-size"), int.MaxValue),
             new GrpcSettings(host.Length > 0 ? host : actorHost, 0)
             {
-                MaxReceiveBytes = (int)Math.Min(Bytes("max-receive-size"), receiving),
+                MaxReceiveBytes = (int)Math.Min(receiving, int.MaxValue),
                 ReceiveMemory = new MemoryQuota(receiving),
-                MaxStreamsPerConnection = config.Count("max-streams-per-connection"),
                 CompressesResponses = config.Switch("compress-responses"),
-                KeepAliveTime = Time("keep-alive-time"),
-                KeepAliveTimeout = Time("keep-alive-timeout"),
-                IdleTimeout = Time("idle-timeout"),
                 Tls = TlsSettings.From(system),
                 Browsers = BrowserGuard.Of(system),
             }
@@ -106,13 +99,11 @@ internal sealed record GrpcNodeSettings(
                 _ => host,
             },
             MaxGrantStaleness = staleness,
-            LargeBatchesBytes = config.Size("max-large-batches-size", auto: largeBatches),
+            LargeBatchesBytes = Math.Min(requestBytes / 2, (4L << 20) * Environment.ProcessorCount),
             AdvertisedPdPort = Port("advertised-pd-port"),
             AdvertisedStorePort = Port("advertised-port"),
             AdvertisedStatusPort = Port("advertised-status-port"),
         };
-
-        int Bytes(string key) => (int)Math.Min(config.Size(key), int.MaxValue);
 
         int? Port(string key) =>
             config.WholeNumber(key) switch
@@ -121,16 +112,6 @@ internal sealed record GrpcNodeSettings(
                 > 0 and <= IPEndPoint.MaxPort and var port => port,
                 _ => throw config.Invalid(key, "a port, or 0"),
             };
-
-        TimeSpan Time(string key)
-        {
-            var time = config.Time(key);
-            if (time == Timeout.InfiniteTimeSpan)
-                return TimeSpan.MaxValue;
-            if (time >= _minTime)
-                return time;
-            throw config.Invalid(key, "at least 1s");
-        }
     }
 
     public GrpcNodeSettings Shifted(int by) =>

@@ -171,14 +171,14 @@ internal sealed class GrpcServer : IAsyncDisposable
 
     private static void Limit(KestrelServerLimits limits, GrpcSettings settings)
     {
-        limits.Http2.MaxStreamsPerConnection = settings.MaxStreamsPerConnection;
+        limits.Http2.MaxStreamsPerConnection = 1024;
         // A stream that waits unread (LargeMessages) must leave room for other calls, such as a client's health checks.
         // Kestrel renews a window only after half of it was read.
         limits.Http2.InitialConnectionWindowSize = 5 * limits.Http2.InitialStreamWindowSize;
         limits.Http2.KeepAlivePingDelay = settings.KeepAliveTime;
-        limits.Http2.KeepAlivePingTimeout = settings.KeepAliveTimeout;
+        limits.Http2.KeepAlivePingTimeout = TimeSpan.FromSeconds(3);
         // Clients keep connections open without calls. Pings find those that are lost.
-        limits.KeepAliveTimeout = settings.IdleTimeout;
+        limits.KeepAliveTimeout = TimeSpan.FromHours(1);
         // The length of each message is limited, not that of a call, and a call may be as slow as the client likes.
         limits.MaxRequestBodySize = null;
         limits.MinRequestBodyDataRate = null;

@@ -14,19 +14,11 @@ internal sealed record GrpcSettings(string Host, int Port)
     /// <summary>The memory for requests that have partly arrived. The ports of a node share it.</summary>
     public MemoryQuota ReceiveMemory { get; init; } = new(long.MaxValue);
 
-    public int MaxStreamsPerConnection { get; init; } = 1024;
-
     /// <summary>Whether answers are compressed for clients that accept it.</summary>
     public bool CompressesResponses { get; init; }
 
     /// <summary>How long an HTTP/2 connection may be silent before the server sends a ping.</summary>
     public TimeSpan KeepAliveTime { get; init; } = TimeSpan.FromSeconds(10);
-
-    /// <summary>How long the answer to a ping may take before the connection counts as lost.</summary>
-    public TimeSpan KeepAliveTimeout { get; init; } = TimeSpan.FromSeconds(3);
-
-    /// <summary>How long a connection may be without calls, whether it answers pings or not.</summary>
-    public TimeSpan IdleTimeout { get; init; } = TimeSpan.FromHours(1);
 
     /// <summary>The certificates of the port; null for plaintext.</summary>
     public TlsSettings? Tls { get; init; }

@@ -1,5 +1,6 @@
 using Akka.Configuration;
 using Akka.Configuration.Hocon;
+using TiKvActors.Actors;
 
 namespace TiKvActors.Hosting.Nodes;
 
@@ -48,10 +49,13 @@ internal static class StrictHocon
         foreach (var (name, value) in given.GetObject().Items)
         {
             if (!names.TryGetValue(name, out var meant))
-                throw new FormatException(
-                    $"{path}.{name} is not a setting; {path} has "
-                        + $"{string.Join(", ", names.Keys.Order(StringComparer.Ordinal))}"
-                );
+            {
+                var listed = names
+                    .Keys.Where(key => $"{path}.{key}" != TikvSettings.InternalPath)
+                    .Order(StringComparer.Ordinal);
+                throw new FormatException($"{path}.{name} is not a setting; {path} has {string.Join(", ", listed)}");
+            }
+
             if (value.IsEmpty)
                 throw new FormatException($"{path}.{name} has no value");
             CheckNames($"{path}.{name}", value, meant);

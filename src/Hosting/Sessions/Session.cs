@@ -20,6 +20,9 @@ namespace TiKvActors.Hosting.Sessions;
 /// </summary>
 internal sealed class Session : UntypedActor, IWithTimers
 {
+    /// <summary>The maximum number of requests that wait for an earlier one.</summary>
+    private const int MaxWaiting = 256;
+
     /// <summary>
     /// The shard's stop message. The shard sends it when the session has asked for it, or when the shard moves to
     /// another node.
@@ -206,7 +209,7 @@ internal sealed class Session : UntypedActor, IWithTimers
     /// </summary>
     private TxnSessionError? Refusal(ITxnSessionRequest request)
     {
-        if (_waiting.Count >= _host.Settings.MaxWaiting)
+        if (_waiting.Count >= MaxWaiting)
             return SessionErrors.Of(
                 Kind.ServerIsBusy,
                 $"{_waiting.Count} requests of this session are already waiting: "

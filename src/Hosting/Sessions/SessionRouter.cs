@@ -11,6 +11,9 @@ namespace TiKvActors.Hosting.Sessions;
 /// <param name="region">The shard region of the sessions.</param>
 internal sealed class SessionRouter(SessionHost host, IActorRef region) : UntypedActor
 {
+    /// <summary>The maximum number of concurrent lookups of transaction outcomes and placement keys.</summary>
+    private const int MaxLookups = 1000;
+
     private sealed record Answered(IActorRef Caller, object Response);
 
     /// <param name="Begin">The request, with the name of the new session.</param>
@@ -38,7 +41,7 @@ internal sealed class SessionRouter(SessionHost host, IActorRef region) : Untype
             case ITxnSessionRequest:
                 region.Forward(message);
                 break;
-            case TxnOutcomeRequest when _questions >= host.Settings.MaxQuestions:
+            case TxnOutcomeRequest when _questions >= MaxLookups:
                 Sender.Tell(new TxnOutcomeResponse { Error = Busy });
                 break;
             case TxnOutcomeRequest outcome:
@@ -80,7 +83,7 @@ internal sealed class SessionRouter(SessionHost host, IActorRef region) : Untype
             begin.Session = SessionIds.OnAnyNode(begin.Id);
             region.Forward(begin);
         }
-        else if (_questions >= host.Settings.MaxQuestions)
+        else if (_questions >= MaxLookups)
             Sender.Tell(new TxnBeginResponse { Error = Busy });
         else
         {

@@ -1,4 +1,5 @@
 using Akka.Configuration;
+using TiKvActors.Actors;
 using TiKvActors.Actors.Journal;
 using TiKvActors.Storage.Resources;
 
@@ -13,8 +14,6 @@ internal sealed record SessionSettings
 
     public required long MaxSessionsBytes { get; init; }
 
-    public required int MaxWaiting { get; init; }
-
     public required int MaxResponseBytes { get; init; }
 
     public required TimeSpan OwnerLease { get; init; }
@@ -22,8 +21,6 @@ internal sealed record SessionSettings
     public required TimeSpan IdleTimeout { get; init; }
 
     public required TimeSpan DrainTimeout { get; init; }
-
-    public required int MaxQuestions { get; init; }
 
     public static Config Reference { get; } =
         ConfigurationFactory.FromResource("TiKvActors.Hosting.reference.conf", typeof(SessionSettings).Assembly);
@@ -37,12 +34,10 @@ internal sealed record SessionSettings
             MaxSessions = txn.Count("max-sessions"),
             MaxSessionBytes = txn.Size("max-session-size"),
             MaxSessionsBytes = txn.Size("max-sessions-size", auto: ResourceBudget.From(system).SessionBytes),
-            MaxWaiting = txn.Count("max-waiting"),
-            MaxResponseBytes = txn.Size32("max-response-size"),
+            MaxResponseBytes = TikvSettings.MaxActorResponseBytes(system),
             OwnerLease = txn.PositiveTime("owner-lease"),
             IdleTimeout = txn.PositiveTime("idle-timeout"),
             DrainTimeout = txn.TimeOrZero("drain-timeout"),
-            MaxQuestions = txn.Count("max-questions"),
         };
     }
 }

@@ -10,7 +10,7 @@ namespace TiKvActors.Hosting.Sharding;
 
 /// <summary>
 /// Places entities near the leader of their data: a shard of <see cref="PlacementShards"/> goes to the node that leads
-/// the region in which its range begins. If PD doesn't name the leader in time (tikv.sharding.leader-timeout), or the
+/// the region in which its range begins. If PD doesn't name the leader in time, or the
 /// leader's node hosts no shards, the shard goes to the node with the fewest shards; among equals, to the first by
 /// address. A shard stays where it is, even if another node becomes the leader, until a move is requested
 /// (<see cref="TikvSharding.MoveToLeadersAsync"/>). While a member joins, leaves or is unreachable, requested moves
@@ -19,6 +19,11 @@ namespace TiKvActors.Hosting.Sharding;
 /// <param name="typeName">The name of the entity type, which requests for moves use.</param>
 internal sealed class RegionLeaderAllocationStrategy(string typeName) : IActorSystemDependentAllocationStrategy
 {
+    private static readonly TimeSpan _retryInterval = TimeSpan.FromMilliseconds(100);
+
+    /// <summary>How long a request to move shards stays valid if they can't move yet.</summary>
+    private static readonly TimeSpan _moveTimeout = TimeSpan.FromMinutes(1);
+
     private readonly MonotonicClock _clock = new(TimeProvider.System);
     private readonly Lock _gate = new();
     private Running? _running;
@@ -30,9 +35,14 @@ internal sealed class RegionLeaderAllocationStrategy(string typeName) : IActorSy
         Func<IReadOnlyList<ShardMember>> Members,
         RegionLeaders Leaders,
         ShardMoves Moves,
-        ShardingSettings Settings,
         ILoggingAdapter Log
     );
+
+    /// <summary>How long PD is asked for a shard's leader. Messages for a new shard wait meanwhile.</summary>
+    internal TimeSpan LeaderTimeout { get; init; } = TimeSpan.FromSeconds(2);
+
+    /// <summary>The maximum number of shards that move at the same time.</summary>
+    internal int MaxMoving { get; init; } = 16;
 
     /// <summary>Called by Akka when the coordinator of the entity type starts on this node.</summary>
     public void Start(ActorSystem system)
@@ -42,27 +52,19 @@ internal sealed class RegionLeaderAllocationStrategy(string typeName) : IActorSy
             system,
             cluster.SelfAddress.HostAndPort(),
             () => MembersOf(cluster.State),
-            system.ActorSelection("/user/tikv/pd"),
-            TikvSettings.ReadSharding(system.Settings.Config)
+            system.ActorSelection("/user/tikv/pd")
         );
         TikvSharding.Get(system).Register(typeName, this);
     }
 
-    internal void Start(
-        ActorSystem system,
-        string self,
-        Func<IReadOnlyList<ShardMember>> members,
-        ICanTell pd,
-        ShardingSettings settings
-    )
+    internal void Start(ActorSystem system, string self, Func<IReadOnlyList<ShardMember>> members, ICanTell pd)
     {
         lock (_gate)
             _running = new Running(
                 self,
                 members,
-                new RegionLeaders(pd, _clock, settings.RetryInterval),
-                new ShardMoves(settings.MoveTimeout),
-                settings,
+                new RegionLeaders(pd, _clock, _retryInterval),
+                new ShardMoves(_moveTimeout),
                 LiveLog.Of(system, typeof(RegionLeaderAllocationStrategy))
             );
     }
@@ -76,9 +78,7 @@ internal sealed class RegionLeaderAllocationStrategy(string typeName) : IActorSy
         var running = Current;
         var isRange = PlacementShards.IsShardId(shardId);
         var leader = isRange
-            ? await running
-                .Leaders.FindAsync(shardId, _clock.Now + running.Settings.LeaderTimeout)
-                .ConfigureAwait(false)
+            ? await running.Leaders.FindAsync(shardId, _clock.Now + LeaderTimeout).ConfigureAwait(false)
             : null;
         var chosen = ShardPlacement.Choose(Hosts(running.Self, currentShardAllocations), running.Members(), leader);
         if (isRange && chosen.Address != leader)
@@ -98,9 +98,9 @@ internal sealed class RegionLeaderAllocationStrategy(string typeName) : IActorSy
         IReadOnlyList<string> due;
         lock (_gate)
             due = running.Moves.Due(homes.Keys, rebalanceInProgress.ToHashSet(), _clock.Now);
-        var free = running.Settings.MaxMoving - rebalanceInProgress.Count;
+        var free = MaxMoving - rebalanceInProgress.Count;
         var moved = ImmutableHashSet.CreateBuilder<string>();
-        var deadline = _clock.Now + running.Settings.LeaderTimeout;
+        var deadline = _clock.Now + LeaderTimeout;
         foreach (var shard in due)
         {
             if (moved.Count >= free || !ShardPlacement.MayMove(running.Members()))

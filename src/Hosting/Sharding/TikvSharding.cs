@@ -22,12 +22,12 @@ public sealed class TikvSharding : IExtension
     private readonly ConcurrentDictionary<string, RegionLeaderAllocationStrategy> _strategies = new();
     private readonly ActorSystem _system;
     private readonly Cluster _cluster;
-    private readonly ShardingSettings _settings;
+    private readonly TimeSpan _passivateIdleAfter;
 
     private TikvSharding(ExtendedActorSystem system)
     {
         _system = system;
-        _settings = TikvSettings.ReadSharding(system.Settings.Config);
+        _passivateIdleAfter = TikvSettings.Section(system.Settings.Config).TimeOrZero("sharding.passivate-idle-after");
         _cluster = Cluster.Get(system);
         system.SystemActorOf(ShardMoveReceiver.Props(Accept), NodePaths.ShardMovesName);
     }
@@ -63,7 +63,7 @@ public sealed class TikvSharding : IExtension
     )
     {
         var sharding = ClusterSharding.Get(_system);
-        var given = ClusterShardingSettings.Create(_system).WithPassivateIdleAfter(_settings.PassivateIdleAfter);
+        var given = ClusterShardingSettings.Create(_system).WithPassivateIdleAfter(_passivateIdleAfter);
         var settings = (tune?.Invoke(given) ?? given)
             .WithRole(TikvRoles.Store)
             .WithStateStoreMode(StateStoreMode.Persistence)
@@ -83,9 +83,8 @@ public sealed class TikvSharding : IExtension
     /// <summary>
     /// Asks the coordinator of the entity type to move shards, with their entities, to the nodes that currently lead
     /// the regions of their ranges. The coordinator does so in its next rounds
-    /// (akka.cluster.sharding.rebalance-interval), at most tikv.sharding.max-moving shards at a time, and only while no
-    /// member joins, leaves or is unreachable. Moves that were not possible within tikv.sharding.move-timeout are
-    /// dropped.
+    /// (akka.cluster.sharding.rebalance-interval), at most 16 shards at a time, and only while no
+    /// member joins, leaves or is unreachable. Moves that were not possible within a minute are dropped.
     /// </summary>
     /// <param name="shardIds">Null for all shards.</param>
     /// <returns>

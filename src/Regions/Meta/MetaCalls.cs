@@ -3,12 +3,19 @@ using TiKvActors.Protocol.Errorpb;
 
 namespace TiKvActors.Regions.Meta;
 
-/// <param name="Deadline">
-/// The time limit of a call, including the time that it waits for earlier calls with the same key.
-/// </param>
-/// <param name="AttemptTimeout">How long a call waits for one member before it tries another.</param>
-/// <param name="RetryBackoff">The delay between attempts if no leader is found.</param>
-public sealed record MetaCallSettings(TimeSpan Deadline, TimeSpan AttemptTimeout, TimeSpan RetryBackoff);
+public static class MetaCallTimes
+{
+    /// <summary>
+    /// How long a call is tried. Must be longer than an election, and below the plugins' circuit-breaker.call-timeout.
+    /// </summary>
+    public static readonly TimeSpan Deadline = TimeSpan.FromSeconds(10);
+
+    /// <summary>How long a call waits for one member before it tries another.</summary>
+    public static readonly TimeSpan AttemptTimeout = TimeSpan.FromSeconds(2);
+
+    /// <summary>The delay between attempts if no leader is found.</summary>
+    public static readonly TimeSpan RetryBackoff = TimeSpan.FromMilliseconds(100);
+}
 
 /// <summary>
 /// Manages calls to the meta group. Each call is attempted until a member answers or the call's deadline passes. If an
@@ -48,7 +55,6 @@ public sealed class MetaCalls<TCaller>
         public string LastError { get; set; } = "an earlier call was not answered either";
     }
 
-    private readonly MetaCallSettings _settings;
     private IReadOnlyList<MetaMember> _members;
 
     /// <summary>
@@ -63,11 +69,10 @@ public sealed class MetaCalls<TCaller>
 
     /// <param name="members">Empty if they are not known yet. Calls wait for them.</param>
     /// <param name="nearest">The index of the member that is asked first.</param>
-    public MetaCalls(IReadOnlyList<MetaMember> members, int nearest, MetaCallSettings settings)
+    public MetaCalls(IReadOnlyList<MetaMember> members, int nearest)
     {
         _members = members;
         _target = nearest;
-        _settings = settings;
     }
 
     /// <summary>Sets the members according to the newest table. Current attempts continue.</summary>
@@ -103,7 +108,7 @@ public sealed class MetaCalls<TCaller>
     /// <param name="request">The request. Its id and timeout are set for each attempt.</param>
     public void Start(string key, MetaRequest request, TCaller caller, TimeSpan now)
     {
-        var call = new Call(request, caller, now + _settings.Deadline);
+        var call = new Call(request, caller, now + MetaCallTimes.Deadline);
         if (_queues.TryGetValue(key, out var queue))
         {
             queue.Add(call);
@@ -164,7 +169,7 @@ public sealed class MetaCalls<TCaller>
                 continue;
             first.UnderWay = 0;
             first.LastError = $"{Show(first.Asked)} {why}";
-            first.Next = Earlier(first.Next, now + _settings.RetryBackoff);
+            first.Next = Earlier(first.Next, now + MetaCallTimes.RetryBackoff);
         }
     }
 
@@ -193,7 +198,7 @@ public sealed class MetaCalls<TCaller>
         if (Follow(error, call))
             Try(key, call, now);
         else
-            call.Next = now + _settings.RetryBackoff;
+            call.Next = now + MetaCallTimes.RetryBackoff;
     }
 
     /// <returns>Whether the next attempt can start at once.</returns>
@@ -233,14 +238,14 @@ public sealed class MetaCalls<TCaller>
         if (_members.Count == 0)
         {
             call.LastError = "this node has not found its cluster yet";
-            call.Next = now + _settings.RetryBackoff;
+            call.Next = now + MetaCallTimes.RetryBackoff;
             return;
         }
 
         for (var i = 0; i < _members.Count && IsLost(_members[_target], now); i++)
             _target = (_target + 1) % _members.Count;
         var left = call.Deadline - now;
-        var timeout = left < _settings.AttemptTimeout ? left : _settings.AttemptTimeout;
+        var timeout = left < MetaCallTimes.AttemptTimeout ? left : MetaCallTimes.AttemptTimeout;
         call.Asked = _members[_target];
         call.Next = now + timeout;
         call.UnderWay = ++_lastAttempt;
@@ -253,7 +258,7 @@ public sealed class MetaCalls<TCaller>
     }
 
     private bool IsLost(MetaMember member, TimeSpan now) =>
-        _lost.TryGetValue(member.Address, out var since) && now - since < _settings.AttemptTimeout;
+        _lost.TryGetValue(member.Address, out var since) && now - since < MetaCallTimes.AttemptTimeout;
 
     private void Finish(string key, Call call, MetaResponse? response, MetaGroupException? failure, TimeSpan now)
     {
@@ -271,7 +276,7 @@ public sealed class MetaCalls<TCaller>
 
     private MetaGroupException Unanswered(Call call) =>
         new(
-            $"the meta group has not answered within {_settings.Deadline.TotalSeconds:0.###} s ({call.LastError})"
+            $"the meta group has not answered within {MetaCallTimes.Deadline.TotalSeconds:0.###} s ({call.LastError})"
                 + (
                     call.Request is { Command: null, Members: null or { List: not null } }
                         ? ""

@@ -79,7 +79,7 @@ public sealed class Replica(PeerConfig config, RaftNode raft, PeerInitialState i
 
     public Error NotLeader() => RegionErrors.NotLeader(Region.Id, raft.IsLeader ? null : Leader);
 
-    public Error Busy(string reason) => RegionErrors.ServerIsBusy(reason, config.BusyBackoff);
+    public Error Busy(string reason) => RegionErrors.ServerIsBusy(reason, PeerConfig.BusyBackoff);
 
     /// <summary>
     /// Returns the error for a refused proposal. Nothing was appended, so these errors promise that the command had no

@@ -469,7 +469,7 @@ public sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig co
         foreach (var erasure in _erasures.TakeExpired(now))
             region.Refuse(
                 erasure,
-                RegionErrors.ServerIsBusy("PD has issued no timestamp for the deletion", config.BusyBackoff)
+                RegionErrors.ServerIsBusy("PD has issued no timestamp for the deletion", PeerConfig.BusyBackoff)
             );
     }
 

@@ -96,7 +96,7 @@ public sealed partial class DataEngine : IDataEngine
             databaseOptions,
             [.. families.Select(f => (ColumnFamilies.NameOf(f), Handle(f)))]
         );
-        Backlog = new EngineBacklog(path, Counters, settings);
+        Backlog = new EngineBacklog(path, Counters);
         Space = new DataSpace(this, expiry);
         Pins = new PinnedSnapshots(this, options.Time);
     }

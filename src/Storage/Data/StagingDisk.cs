@@ -74,7 +74,7 @@ internal sealed class StagingDisk(string root, DataEngine engine, EngineSettings
     {
         // PD moves regions away from a full store. Their snapshots must not use up its reserve.
         var fullBytes = Math.Min(settings.TableFileBytes, DiskSpace.FreeBytes(root) / 64);
-        var writer = EngineOptions.NewTableWriter(settings);
+        var writer = EngineOptions.NewTableWriter();
         try
         {
             using var path = new NativePaths(PathOf(folder, name));

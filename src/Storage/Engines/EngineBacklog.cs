@@ -3,10 +3,10 @@ namespace TiKvActors.Storage.Engines;
 /// <summary>
 /// Tells how far the flushes and compactions of one engine are behind its writes. May block on the disk.
 /// </summary>
-internal sealed class EngineBacklog(string path, EngineCounters counters, EngineSettings settings)
+internal sealed class EngineBacklog(string path, EngineCounters counters)
 {
     /// <summary>From 0 with one full write buffer to 1 when all are full.</summary>
-    public double OfFlushes => Between(1, Math.Max(2, settings.MaxWriteBuffers), "rocksdb.num-immutable-mem-table");
+    public double OfFlushes => Between(1, EngineSettings.MaxWriteBuffers, "rocksdb.num-immutable-mem-table");
 
     /// <summary>From 0 while compactions keep up to 1 where RocksDB begins to stall writes.</summary>
     public double OfCompactions =>

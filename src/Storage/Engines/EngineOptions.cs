@@ -10,6 +10,9 @@ internal static class EngineOptions
 {
     public const int BlockBytes = 16 << 10;
 
+    /// <summary>Gives about 1 % false positives.</summary>
+    private const int BloomBitsPerKey = 10;
+
     // Where RocksDB begins to stall writes. That also holds up commits and Raft, so these are above RocksDB's defaults,
     // and the store slows new data down well before (EngineBacklog).
     public const int StallLevel0Files = 36;
@@ -71,10 +74,10 @@ internal static class EngineOptions
 
     public static ColumnFamilyOptions Family(EngineSettings settings, SharedBlockCache cache) =>
         new ColumnFamilyOptions()
-            .SetBlockBasedTableFactory(Table(settings).SetBlockCache(cache.Cache))
+            .SetBlockBasedTableFactory(Table().SetBlockCache(cache.Cache))
             .SetTargetFileSizeBase((ulong)settings.TableFileBytes)
             .SetWriteBufferSize((ulong)settings.WriteBufferBytes)
-            .SetMaxWriteBufferNumber(settings.MaxWriteBuffers)
+            .SetMaxWriteBufferNumber(EngineSettings.MaxWriteBuffers)
             .SetLevel0SlowdownWritesTrigger(StallLevel0Files)
             .SetLevel0StopWritesTrigger(2 * StallLevel0Files)
             .SetSoftPendingCompactionBytesLimit(StallPendingBytes)
@@ -172,14 +175,14 @@ internal static class EngineOptions
     }
 
     /// <summary>Returns a writer of a table file that is written outside of an engine and then ingested.</summary>
-    public static SstFileWriter NewTableWriter(EngineSettings settings)
+    public static SstFileWriter NewTableWriter()
     {
         var environment = new EnvOptions();
         // Hand the file to the disk piece by piece. One large sync at the end would hold up the journal's syncs.
         Native.Instance.rocksdb_envoptions_set_bytes_per_sync(environment.Handle, BytesPerSync);
         return new SstFileWriter(
             environment,
-            new ColumnFamilyOptions().SetBlockBasedTableFactory(Table(settings)).SetCompression(Compression.Lz4)
+            new ColumnFamilyOptions().SetBlockBasedTableFactory(Table()).SetCompression(Compression.Lz4)
         );
     }
 
@@ -187,12 +190,12 @@ internal static class EngineOptions
     /// Indexes and filters are more than a hundredth of the data, so they belong in the block cache. They are
     /// partitioned, so that a miss reads a few KiB instead of a file's whole index.
     /// </summary>
-    private static BlockBasedTableOptions Table(EngineSettings settings)
+    private static BlockBasedTableOptions Table()
     {
         var table = new BlockBasedTableOptions()
             .SetBlockSize(BlockBytes)
             .SetFormatVersion(TableFormatVersion)
-            .SetFilterPolicy(BloomFilterPolicy.Create(settings.BloomBitsPerKey, use_block_based_builder: false))
+            .SetFilterPolicy(BloomFilterPolicy.Create(BloomBitsPerKey, use_block_based_builder: false))
             .SetIndexType(BlockBasedTableIndexType.TwoLevelIndex)
             .SetCacheIndexAndFilterBlocks(true)
             .SetPinL0FilterAndIndexBlocksInCache(true);

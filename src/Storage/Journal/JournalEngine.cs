@@ -70,7 +70,7 @@ public sealed partial class JournalEngine
         }
         Files = new EngineFiles(_db, _gate, path, [_db.GetDefaultColumnFamily()]);
         Counters = new EngineCounters(_db, _gate, databaseOptions, [("default", _db.GetDefaultColumnFamily())]);
-        Backlog = new EngineBacklog(path, Counters, settings);
+        Backlog = new EngineBacklog(path, Counters);
         ReplayChunkEvents = options.Settings.ReplayChunkEvents;
         _commits = new GroupCommit(
             $"journal {Path.GetFileName(Path.GetDirectoryName(path))}",

@@ -69,12 +69,13 @@ public sealed class CrashCluster : IAsyncLifetime
             4,
             """
             tikv.pd { initial-stores = 3, remove-extra-replica = off }
-            tikv.region { log-compaction-threshold = 8 KiB, log-limit = 48 KiB, catch-up-log-limit = 48 KiB }
-            tikv.raft.cached-log-size = 2 KiB
-            tikv.store { peer-restart-backoff = 50ms, engine-restart-backoff = 50ms }
-            tikv.snapshot.chunk-timeout = 1s
+            tikv.region.log-limit = 48 KiB
+            tikv.internal.region { log-compaction-threshold = 8 KiB, catch-up-log-limit = 48 KiB }
+            tikv.internal.raft.cached-log-size = 2 KiB
+            tikv.internal.store { peer-restart-backoff = 50ms, engine-restart-backoff = 50ms }
+            tikv.internal.snapshot.chunk-timeout = 1s
             tikv.storage.snapshot-chunk-size = 16 KiB
-            tikv.gateway.attempt-timeout = 500ms
+            tikv.internal.gateway.attempt-timeout = 500ms
             """
         );
         _cluster.Client.Asks = n => n.Number == 1;

@@ -10,7 +10,7 @@ public sealed class DamageTests
     [Fact]
     public async Task Store_reopens_its_engines_after_a_journal_failure_and_loses_no_acknowledged_write()
     {
-        await using var cluster = await TestCluster.StartAsync(3, "tikv.store.engine-restart-backoff = 100ms");
+        await using var cluster = await TestCluster.StartAsync(3, "tikv.internal.store.engine-restart-backoff = 100ms");
         await using var load = new WriteLoad(cluster.Client);
         await load.ProgressAsync(100);
         var leader = await cluster.LeaderOfAsync("a");
@@ -37,7 +37,7 @@ public sealed class DamageTests
     [Trait("Tier", "Full")]
     public async Task PD_keeps_answering_region_queries_while_its_disk_refuses_writes()
     {
-        await using var cluster = await TestCluster.StartAsync(3, "tikv.store.engine-restart-backoff = 100ms");
+        await using var cluster = await TestCluster.StartAsync(3, "tikv.internal.store.engine-restart-backoff = 100ms");
         var node = cluster.Node(1);
         var before = node.Tikv.Engines;
         node.Tikv.FailPoints.Set(FailPoints.JournalCommit, () => throw new IOException("disk error made by a test"));
@@ -70,7 +70,7 @@ public sealed class DamageTests
     [Trait("Tier", "Full")]
     public async Task Store_reopens_its_engines_when_it_cannot_read_the_state_of_a_failed_peer()
     {
-        const string backoffs = "tikv.store { engine-restart-backoff = 100ms, peer-restart-backoff = 50ms }";
+        const string backoffs = "tikv.internal.store { engine-restart-backoff = 100ms, peer-restart-backoff = 50ms }";
         await using var cluster = await TestCluster.StartAsync(3, backoffs);
         await using var load = new WriteLoad(cluster.Client);
         await load.ProgressAsync(50);
@@ -110,8 +110,9 @@ public sealed class DamageTests
         await using var cluster = await TestCluster.StartAsync(
             3,
             """
-            tikv.region { log-compaction-threshold = 16 KiB, log-limit = 32 KiB }
-            tikv.store.peer-restart-backoff = 50ms
+            tikv.region.log-limit = 32 KiB
+            tikv.internal.region.log-compaction-threshold = 16 KiB
+            tikv.internal.store.peer-restart-backoff = 50ms
             """
         );
         await using var load = new WriteLoad(cluster.Client, valueBytes: 1000);
@@ -137,7 +138,7 @@ public sealed class DamageTests
     public async Task Peer_that_cannot_write_its_data_restarts_without_affecting_other_regions()
     {
         // The back-off must last long enough for the checks that are made while the peer is stopped.
-        await using var cluster = await TestCluster.StartAsync(3, "tikv.store.peer-restart-backoff = 3s");
+        await using var cluster = await TestCluster.StartAsync(3, "tikv.internal.store.peer-restart-backoff = 3s");
         await cluster.Client.SplitAsync("m");
         var failing = await cluster.LeaderOfAsync("a");
         var store = cluster.Nodes.First(n => n != failing.Node);

@@ -12,7 +12,7 @@ public sealed class EngineCloseTests
     [Fact]
     public async Task Node_opens_its_store_again_after_a_write_outlasted_the_close_timeout()
     {
-        await using var cluster = await TestCluster.StartAsync(config: "tikv.storage.close-timeout = 1ms");
+        await using var cluster = await TestCluster.StartAsync(config: "tikv.internal.storage.close-timeout = 1ms");
         await cluster.Client.PutAsync("a", "1");
         var node = cluster.Node(2);
         using var disk = new ManualResetEventSlim();

@@ -40,7 +40,7 @@ public sealed class FailoverTests
         await using var cluster = await TestCluster.StartAsync(
             3,
             """
-            tikv.store.hand-over-timeout = 60s
+            tikv.internal.store.hand-over-timeout = 60s
             akka.coordinated-shutdown.phases.before-service-unbind.timeout = 70s
             """
         );
@@ -117,7 +117,7 @@ public sealed class FailoverTests
     [Trait("Tier", "Full")]
     public async Task Routed_request_does_not_wait_for_a_node_that_has_stopped()
     {
-        await using var cluster = await TestCluster.StartAsync(3, "tikv.gateway.attempt-timeout = 60s");
+        await using var cluster = await TestCluster.StartAsync(3, "tikv.internal.gateway.attempt-timeout = 60s");
         await cluster.Client.PutAsync("a", "1");
         await cluster.MoveLeadershipAsync("a", cluster.Node(2));
         var request = new RawGetRequest
@@ -140,7 +140,8 @@ public sealed class FailoverTests
         await using var cluster = await TestCluster.StartAsync(
             3,
             """
-            tikv.region { log-compaction-threshold = 32 KiB, log-limit = 64 KiB, catch-up-log-limit = 64 KiB }
+            tikv.region.log-limit = 64 KiB
+            tikv.internal.region { log-compaction-threshold = 32 KiB, catch-up-log-limit = 64 KiB }
             tikv.storage.snapshot-chunk-size = 8 KiB
             """
         );

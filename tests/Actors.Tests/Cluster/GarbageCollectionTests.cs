@@ -14,11 +14,13 @@ namespace TiKvActors.Actors.Tests.Cluster;
 public sealed class GarbageCollectionTests
 {
     private const int Keys = 30;
-    private const string ByHand = "tikv.gc { life-time = 1h, run-interval = 1s, lock-check-interval = 1h }";
+    private const string ByHand =
+        "tikv.gc { life-time = 1h, run-interval = 1s }, tikv.internal.gc.lock-check-interval = 1h";
 
     // If a transaction sets a lock later than the life time after its start, the last run may miss that lock. Then only
     // the stores' own search for locks would find it, which doesn't run during these tests.
-    private const string Quick = "tikv.gc { life-time = 5s, run-interval = 300ms, lock-check-interval = 1h }";
+    private const string Quick =
+        "tikv.gc { life-time = 5s, run-interval = 300ms }, tikv.internal.gc.lock-check-interval = 1h";
 
     private static readonly TikvClientOptions _registersSoon = new() { RegisterAfter = TimeSpan.FromMilliseconds(100) };
 
@@ -71,7 +73,7 @@ public sealed class GarbageCollectionTests
     public async Task Transaction_that_holds_back_the_safe_point_keeps_its_locks()
     {
         await using var cluster = await TestCluster.StartAsync(
-            config: $"{ByHand}\ntikv.region.lasting-lock-time = 200ms"
+            config: $"{ByHand}\ntikv.internal.region.lasting-lock-time = 200ms"
         );
         await using var tikv = await ActorClient.ConnectAsync(EndpointsOf(cluster), _registersSoon);
         var client = tikv.Transactions;
@@ -134,8 +136,8 @@ public sealed class GarbageCollectionTests
     public async Task Locks_of_a_dead_client_are_removed_before_the_safe_point_passes_them()
     {
         await using var cluster = await TestCluster.StartAsync(
-            config: "tikv { gc { life-time = 1h, run-interval = 100ms, lock-check-interval = 200ms }\n"
-                + " region.lasting-lock-time = 200ms }"
+            config: "tikv.gc { life-time = 1h, run-interval = 100ms }\n"
+                + "tikv.internal { gc.lock-check-interval = 200ms, region.lasting-lock-time = 200ms }"
         );
         await using var tikv = await ActorClient.ConnectAsync(
             EndpointsOf(cluster),

@@ -113,14 +113,15 @@ public sealed class ManyRegionsTests(ITestOutputHelper output)
     {
         await using var cluster = await TestCluster.StartAsync(
             1,
-            $"tikv.dispatchers.region {{ executor = \"{typeof(DedicatedThreads).AssemblyQualifiedName}\", threads = 1 }}"
+            $"tikv.internal.dispatchers.region "
+                + $"{{ executor = \"{typeof(DedicatedThreads).AssemblyQualifiedName}\", threads = 1 }}"
         );
         var node = cluster.Node(1);
         var ticks = node.Tikv.Node!.Services!.Ticks;
         var isOccupied = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         var isFree = new TaskCompletionSource();
         node.System.ActorOf(
-            Props.Create(() => new Occupier(isOccupied, isFree.Task)).WithDispatcher("tikv.dispatchers.region")
+            Props.Create(() => new Occupier(isOccupied, isFree.Task)).WithDispatcher("tikv.internal.dispatchers.region")
         );
         try
         {

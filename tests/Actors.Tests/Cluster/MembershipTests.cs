@@ -26,7 +26,7 @@ public sealed class MembershipTests
             4,
             """
             tikv.pd { initial-stores = 3, remove-extra-replica = off }
-            tikv.store.peer-restart-backoff = 50ms
+            tikv.internal.store.peer-restart-backoff = 50ms
             """
         );
         await using var load = new WriteLoad(cluster.Client);

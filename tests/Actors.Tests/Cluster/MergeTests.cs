@@ -15,7 +15,7 @@ public sealed class MergeTests
     [InlineData(MergeFailPoints.MergeApplied)]
     public async Task Regions_merge_under_load_and_lose_no_write(string? failAt)
     {
-        await using var cluster = await TestCluster.StartAsync(3, "tikv.store.peer-restart-backoff = 50ms");
+        await using var cluster = await TestCluster.StartAsync(3, "tikv.internal.store.peer-restart-backoff = 50ms");
         await using var load = new WriteLoad(cluster.Client);
         await cluster.Client.SplitAsync("m");
         await load.ProgressAsync(50);

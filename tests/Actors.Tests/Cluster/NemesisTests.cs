@@ -26,8 +26,9 @@ public sealed class NemesisTests
         await using var cluster = await TestCluster.StartAsync(
             3,
             """
-            tikv.region { log-compaction-threshold = 2 KiB, log-limit = 4 KiB, catch-up-log-limit = 4 KiB }
-            tikv.store { peer-restart-backoff = 50ms, engine-restart-backoff = 50ms }
+            tikv.region.log-limit = 4 KiB
+            tikv.internal.region { log-compaction-threshold = 2 KiB, catch-up-log-limit = 4 KiB }
+            tikv.internal.store { peer-restart-backoff = 50ms, engine-restart-backoff = 50ms }
             """
         );
         await using var tikv = await ActorClient.ConnectAsync(

@@ -163,7 +163,9 @@ public sealed class NodeReportTests(ThreeNodes shared)
     [Trait("Tier", "Full")]
     public async Task Node_with_closed_engines_reports_its_store_and_the_reason()
     {
-        await using var cluster = await TestCluster.StartAsync(config: "tikv.store.engine-restart-backoff = 1h");
+        await using var cluster = await TestCluster.StartAsync(
+            config: "tikv.internal.store.engine-restart-backoff = 1h"
+        );
         var node = cluster.Node(2);
         var store = 0ul;
         await Eventually.TrueAsync(

@@ -23,9 +23,10 @@ public sealed class OverloadTests
 
     private static string Config =>
         $$"""
-            tikv {
+            tikv.region.log-limit = 256 KiB
+            tikv.internal {
               gateway { max-requests = {{MaxRequests}}, max-routed-requests = {{MaxRouted}}, attempt-timeout = 80s, default-deadline = 80s }
-              region { max-pending-requests = {{MaxPending}}, log-compaction-threshold = 64 KiB, log-limit = 256 KiB }
+              region { max-pending-requests = {{MaxPending}}, log-compaction-threshold = 64 KiB }
               raft.cached-log-size = 64 KiB
             }
             """;

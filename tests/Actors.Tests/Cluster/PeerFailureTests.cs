@@ -107,7 +107,7 @@ public sealed partial class PeerFailureTests
         TestCluster.StartAsync(
             3,
             $$"""
-            tikv.store.peer-restart-backoff = 100ms
+            tikv.internal.store.peer-restart-backoff = 100ms
             akka.persistence.journal.rocksdb {
               event-adapters.rejecting = "{{typeof(RejectingAdapter).FullName}}, {{typeof(RejectingAdapter).Assembly.GetName().Name}}"
               event-adapter-bindings { "{{typeof(RaftAdvanced).FullName}}, {{typeof(RaftAdvanced).Assembly.GetName().Name}}" = rejecting }

@@ -18,7 +18,7 @@ public sealed class PutBudgetTests(ITestOutputHelper output)
     public async Task Put_stays_within_a_fifth_of_its_budget()
     {
         await using var cluster = await TestCluster.StartAsync(
-            config: CountingMailbox.Hocon + "\ntikv.store.apply-gather-time = 1s"
+            config: CountingMailbox.Hocon + "\ntikv.internal.store.apply-gather-time = 1s"
         );
         await cluster.Client.PutAsync("a", "the leader serves");
         await cluster.AllReplicasAreEqualAsync();

@@ -114,9 +114,10 @@ public sealed class SnapshotInFlightTests
     {
         await using var cluster = await StartAsync(
             """
-            tikv.snapshot { max-rate = 1 KiB, chunk-timeout = 1h }
+            tikv.snapshot.max-rate = 1 KiB
+            tikv.internal.snapshot.chunk-timeout = 1h
             tikv.storage.snapshot-chunk-size = 1 KiB
-            tikv.region.catch-up-log-limit = 1 GiB
+            tikv.internal.region.catch-up-log-limit = 1 GiB
             """
         );
         await using var load = new WriteLoad(cluster.Client, valueBytes: 1000);
@@ -168,9 +169,10 @@ public sealed class SnapshotInFlightTests
         TestCluster.StartAsync(
             3,
             $$"""
-            tikv.region { log-compaction-threshold = 8 KiB, log-limit = 16 KiB, catch-up-log-limit = 16 KiB }
-            tikv.store.peer-restart-backoff = 50ms
-            tikv.snapshot.chunk-timeout = 2s
+            tikv.region.log-limit = 16 KiB
+            tikv.internal.region { log-compaction-threshold = 8 KiB, catch-up-log-limit = 16 KiB }
+            tikv.internal.store.peer-restart-backoff = 50ms
+            tikv.internal.snapshot.chunk-timeout = 2s
             tikv.storage.snapshot-chunk-size = 8 KiB
             {{more}}
             """

@@ -14,7 +14,7 @@ public sealed class SpaceTests
     private const long EmptyBytes = 10 << 20;
 
     private const string Config = """
-        tikv.disk.reclaim-interval = 500ms
+        tikv.internal.disk.reclaim-interval = 500ms
         tikv.region { split-size = 8 MiB, max-entry-size = 1 MiB }
         tikv.pd { max-merge-region-size = 1 MiB, split-merge-interval = 1s }
         tikv.gc { life-time = 1h, run-interval = 1s }

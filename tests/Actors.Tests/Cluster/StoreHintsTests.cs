@@ -22,7 +22,7 @@ public sealed class StoreHintsTests
     [Fact]
     public async Task Store_closes_its_engines_after_a_failed_start_so_that_the_next_attempt_can_open_them()
     {
-        await using var cluster = await TestCluster.StartAsync(1, "tikv.store.engine-restart-backoff = 100ms");
+        await using var cluster = await TestCluster.StartAsync(1, "tikv.internal.store.engine-restart-backoff = 100ms");
         var node = cluster.Node(1);
         var file = FileOf(node);
         await node.StopAsync();

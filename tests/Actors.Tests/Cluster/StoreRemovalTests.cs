@@ -181,7 +181,7 @@ public sealed class StoreRemovalTests
         await using var cluster = await TestCluster.StartAsync(
             4,
             "tikv.pd.initial-stores = 3",
-            c => c.Node(4).Config += "\ntikv.store.pd-retry-interval = 2s",
+            c => c.Node(4).Config += "\ntikv.internal.store.pd-retry-interval = 2s",
             allAreMembers: true
         );
         // PD has to run on the node whose store and member it removes.

@@ -122,10 +122,10 @@ internal sealed class TestNode(int number, int port, string directory, string ex
                         verify-interval = 0
                       }
                       store {
-                        pd-retry-interval = 100ms
                         pd-heartbeat-interval = 1s
                         region-heartbeat-interval = 1s
                       }
+                      internal.store.pd-retry-interval = 100ms
                       storage.block-cache-size = 8 MiB
                     }
                     """

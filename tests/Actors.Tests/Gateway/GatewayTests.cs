@@ -20,7 +20,7 @@ public sealed class GatewayTests(OneNode shared)
     [Fact]
     public async Task Routed_request_counts_once_against_the_request_limit()
     {
-        await using var cluster = await TestCluster.StartAsync(1, "tikv.gateway.max-requests = 1");
+        await using var cluster = await TestCluster.StartAsync(1, "tikv.internal.gateway.max-requests = 1");
         await Eventually.NotNullAsync(
             async () => (await cluster.Client.RegionsAsync()).Find(r => r.Leader is { Id: not 0 }),
             "PD knows the leader"

@@ -23,7 +23,7 @@ public sealed class RequestRouterTests : IAsyncLifetime
     {
         var time = new VirtualTime();
         var pd = _system.ActorOf(Props.Create(() => new Late(time)));
-        var settings = new GatewaySettings(1, 1, 1, 1, 1, TimeSpan.FromSeconds(1), TimeSpan.FromSeconds(1));
+        var settings = new GatewaySettings(1, 1, 1, 1, TimeSpan.FromSeconds(1), TimeSpan.FromSeconds(1));
         var router = new RequestRouter(
             new ActorTransport(_system, pd, settings, clusterId: 1, time: time),
             APIVersion.V2,

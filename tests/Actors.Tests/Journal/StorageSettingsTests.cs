@@ -35,9 +35,9 @@ public sealed class StorageSettingsTests
             "write-buffer-size = 1",
             Assert.Throws<ConfigurationException>(() => StorageSettings.From(config)).Message
         );
-        config = ConfigurationFactory.ParseString("tikv.storage.journal.replay-chunk-events = 0");
+        config = ConfigurationFactory.ParseString("tikv.storage.data.max-background-compactions = 0");
         Assert.Contains(
-            "replay-chunk-events = 0",
+            "max-background-compactions = 0",
             Assert.Throws<ConfigurationException>(() => StorageSettings.From(config)).Message
         );
         config = ConfigurationFactory.ParseString("tikv.storage.data.write-buffer-size = 4 MiB");
@@ -58,8 +58,8 @@ public sealed class StorageSettingsTests
         var budget = ResourceBudget.Of(process, 1.0 / nodes);
         var storage = StorageSettings.From(Config.Empty, budget);
         var writeBuffers =
-            (ColumnFamilies.Physical.Count() * storage.Data.MaxWriteBuffers * storage.Data.WriteBufferBytes)
-            + (storage.Raft.MaxWriteBuffers * storage.Raft.WriteBufferBytes);
+            (ColumnFamilies.Physical.Count() * EngineSettings.MaxWriteBuffers * storage.Data.WriteBufferBytes)
+            + (EngineSettings.MaxWriteBuffers * storage.Raft.WriteBufferBytes);
         Assert.InRange(nodes * (storage.BlockCacheBytes + writeBuffers), 1, (containerMiB * MiB) - process.HeapBytes);
         var queues =
             budget.ReceivingBytes

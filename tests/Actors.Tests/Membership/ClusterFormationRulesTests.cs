@@ -6,14 +6,11 @@ namespace TiKvActors.Actors.Tests.Membership;
 /// <summary>Tests the decisions of a single node, which is voter a of a, b and c.</summary>
 public sealed class ClusterFormationRulesTests
 {
-    private static readonly FormationSettings Settings = new(
-        TimeSpan.FromSeconds(0.5),
-        TimeSpan.FromSeconds(5),
-        TimeSpan.FromSeconds(3),
-        TimeSpan.FromSeconds(5),
-        TimeSpan.FromSeconds(20),
-        TimeSpan.FromSeconds(5)
-    );
+    private static readonly FormationSettings Settings = new()
+    {
+        RetryInterval = TimeSpan.FromSeconds(0.5),
+        ForgottenTimeout = TimeSpan.FromSeconds(20),
+    };
 
     private static readonly SystemAddress Self = Id("a", 1);
 

@@ -38,10 +38,7 @@ public sealed class ClusterFormationTests : IAsyncLifetime
             unreachable-nodes-reaper-interval = 200ms
           }
         }
-        tikv.cluster {
-          retry-interval = 100ms
-          check-interval = 500ms
-        }
+        tikv.internal.cluster.check-interval = 500ms
         """;
 
     private readonly TestCluster _group = new(Config, restartsSystems: false);

@@ -1,4 +1,3 @@
-using Akka.Configuration;
 using TiKvActors.Protocol;
 using TiKvActors.Regions.Membership;
 
@@ -14,10 +13,7 @@ internal sealed class FormationSimulation
 {
     private static readonly TimeSpan Longest = TimeSpan.FromSeconds(10);
 
-    private static readonly FormationSettings Settings = TikvSettings.ReadCluster(Config.Empty) with
-    {
-        RetryInterval = TimeSpan.FromSeconds(0.5),
-    };
+    private static readonly FormationSettings Settings = new() { RetryInterval = TimeSpan.FromSeconds(0.5) };
 
     /// <summary>How long a member is silent before the failure detector suspects it.</summary>
     private static readonly TimeSpan Suspicion = TimeSpan.FromSeconds(4.5);

@@ -12,8 +12,7 @@ public sealed class GroupPlugins : IAsyncLifetime
     // events.
     private readonly TestCluster _group = new(
         """
-        tikv.store.tick-interval = 20ms
-        tikv.meta.retry-backoff = 10ms
+        tikv.internal.store.tick-interval = 20ms
         akka.persistence.journal.replicated.chunk-size = 60
         """,
         nodes: 1

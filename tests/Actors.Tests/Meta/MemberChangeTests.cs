@@ -22,10 +22,10 @@ namespace TiKvActors.Actors.Tests.Meta;
 public sealed class MemberChangeTests : IAsyncLifetime
 {
     private const string Config = """
-        tikv.region.log-compaction-threshold = 16 KiB
+        tikv.internal.region.log-compaction-threshold = 16 KiB
         tikv.region.log-limit = 64 KiB
-        tikv.meta.member-check-interval = 100ms
-        tikv.cluster.check-interval = 500ms
+        tikv.internal.meta.member-check-interval = 100ms
+        tikv.internal.cluster.check-interval = 500ms
         tikv.pd.store-disconnect-time = 5s
         """;
 

@@ -16,7 +16,7 @@ public sealed class MetaGroupTests : IAsyncLifetime
 
     private readonly TestCluster _group = new(
         """
-        tikv.region.log-compaction-threshold = 16 KiB
+        tikv.internal.region.log-compaction-threshold = 16 KiB
         tikv.region.log-limit = 64 KiB
         """
     );

@@ -18,7 +18,7 @@ public sealed class AkkaSettingsTests
             """
             akka.persistence.journal.plugin = akka.persistence.journal.inmem
             akka.persistence.snapshot-store.plugin = akka.persistence.snapshot-store.inmem
-            tikv.region.log-compaction-threshold = 1 KiB
+            tikv.internal.region.log-compaction-threshold = 1 KiB
             """
         );
         await using var load = new WriteLoad(cluster.Client, valueBytes: 1000);

@@ -11,12 +11,14 @@ public sealed class NodeSettingListTests
     {
         var settings = List(
             computed: "tikv.data-directory = here, tikv.pd.initial-stores = 2",
-            flags: "tikv.store.appliers = 5",
-            file: "tikv.store { appliers = 4, scan-readers = 3, point-readers = 2 }\ntikv.pd.initial-stores = 1"
+            flags: "tikv.pd.leader-schedule-limit = 5, tikv.internal.pd.id-window = 1",
+            file: "tikv.pd { leader-schedule-limit = 4, merge-schedule-limit = 3, store-limit = 2, initial-stores = 1 }"
         );
-        Assert.Equal(("5", "command line", false), Of("tikv.store.appliers"));
-        Assert.Equal(("3", "my.conf", false), Of("tikv.store.scan-readers"));
-        Assert.Equal(("2", "my.conf", false), Of("tikv.store.point-readers"));
+        Assert.Equal(("5", "command line", false), Of("tikv.pd.leader-schedule-limit"));
+        Assert.Equal(("3", "my.conf", false), Of("tikv.pd.merge-schedule-limit"));
+        Assert.Equal(("2", "my.conf", false), Of("tikv.pd.store-limit"));
+        Assert.Equal(("1", "command line", false), Of("tikv.internal.pd.id-window"));
+        Assert.DoesNotContain("tikv.internal.pd.snapshot-interval", settings.Keys);
         Assert.Equal(("256 MiB", "default", false), Of("tikv.region.split-size"));
         Assert.Equal(("here", "application", true), Of("tikv.data-directory"));
         Assert.Equal(("2", "application", true), Of("tikv.pd.initial-stores"));

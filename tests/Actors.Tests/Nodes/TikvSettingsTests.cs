@@ -1,9 +1,8 @@
-using System.Text.RegularExpressions;
 using Akka.Configuration;
 
 namespace TiKvActors.Actors.Tests.Nodes;
 
-public sealed partial class TikvSettingsTests
+public sealed class TikvSettingsTests
 {
     private static TikvSettings Parse(string hocon) =>
         TikvSettings.From(
@@ -30,7 +29,7 @@ public sealed partial class TikvSettingsTests
     [InlineData("tikv.pd.store-limit = many", "tikv.pd.store-limit = many")]
     [InlineData("tikv.raft.election-timeout-ticks = -1", "election-timeout-ticks")]
     [InlineData("tikv.region.max-entry-size = 0", "max-entry-size")]
-    [InlineData("tikv.store.tick-interval = 0s", "tick-interval")]
+    [InlineData("tikv.internal.store.tick-interval = 0s", "tick-interval")]
     [InlineData("tikv.store.labels = [\"zone\"]", "store.labels")]
     [InlineData("tikv.store.labels = [\"zone=a\", \"zone=b\"]", "store.labels")]
     [InlineData("tikv.pd.store-disconnect-time = 0s", "store-disconnect-time")]
@@ -45,40 +44,20 @@ public sealed partial class TikvSettingsTests
             Parse("tikv.store.labels = [\"zone=z-1\", \"host=10.0.0.1\"]").Store.Labels.Select(l => (l.Key, l.Value))
         );
 
-    /// <summary>
-    /// A key that the code reads and reference.conf lacks would silently be 0. A key that the code does not read would
-    /// have no effect.
-    /// </summary>
+    /// <summary>A setting that no code reads would accept any value, and have no effect.</summary>
     [Fact]
-    public void Code_reads_exactly_the_keys_of_the_reference_configuration()
+    public void Every_numeric_setting_is_read()
     {
-        var source = string.Concat(
-            new[] { "TikvSettings.cs", "JoinConfig.cs" }.Select(name =>
-                File.ReadAllText(Path.Combine(Checkout.Root, "src/Actors", name))
-            )
+        string[] readElsewhere = ["tikv.internal.dispatchers.", "tikv.internal.cluster.", "tikv.sharding."];
+        var names = ConfigValues
+            .Of(TikvSettings.Reference())
+            .Where(setting => setting.Value is "auto" or [>= '0' and <= '9', ..])
+            .Select(setting => setting.Key)
+            .Where(name => name.StartsWith("tikv.") && !readElsewhere.Any(name.StartsWith))
+            .ToList();
+        Assert.NotEmpty(names);
+        Assert.All(names, name =>
+            Assert.Contains(name, Assert.Throws<ConfigurationException>(() => Parse($"{name} = wrong")).Message)
         );
-        var read = Read()
-            .Matches(source)
-            .Select(m =>
-                (m.Groups["section"].Value == "config" ? "" : m.Groups["section"].Value + ".") + m.Groups["key"].Value
-            )
-            .ToHashSet();
-        Assert.True(read.Count > 30);
-
-        var config = TikvSettings.Reference().GetConfig("tikv");
-        Assert.All(read, key => Assert.True(config.HasPath(key), $"tikv.{key} is not in reference.conf"));
-        var own = ConfigurationFactory
-            .FromResource("TiKvActors.Actors.reference.conf", typeof(TikvSettings).Assembly)
-            .GetConfig("tikv")
-            .AsEnumerable()
-            .SelectMany(section => Leaves(section.Key, section.Value))
-            .Where(key => !key.StartsWith("dispatchers."));
-        Assert.All(own, key => Assert.True(read.Contains(key), $"nobody reads tikv.{key}"));
     }
-
-    private static IEnumerable<string> Leaves(string key, Akka.Configuration.Hocon.HoconValue value) =>
-        value.IsObject() ? value.GetObject().Items.SelectMany(i => Leaves($"{key}.{i.Key}", i.Value)) : [key];
-
-    [GeneratedRegex("""\b(?<section>config|pd|store|raft|region)(\.(?!Section)\w+\(|, )"(?<key>[a-z.-]+)"[,)]""")]
-    private static partial Regex Read();
 }

@@ -15,9 +15,9 @@ public sealed class PdIncarnationTests : IAsyncLifetime
     // PD persists an event for every second id that it allocates, because it reserves only one id ahead.
     private readonly TestCluster _group = new(
         """
-        tikv.pd.id-window = 1
-        tikv.pd.snapshot-interval = 10
-        tikv.pd.restart-backoff = 50ms
+        tikv.internal.pd.id-window = 1
+        tikv.internal.pd.snapshot-interval = 10
+        tikv.internal.pd.restart-backoff = 50ms
         akka.persistence.journal.replicated.class = "TiKvActors.Actors.Tests.Placement.RefusingJournal, Actors.Tests"
         """
     );

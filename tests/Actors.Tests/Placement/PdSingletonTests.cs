@@ -20,8 +20,8 @@ public sealed class PdSingletonTests(ITestOutputHelper output) : IAsyncLifetime
         $$"""
         {{TestCluster.NoFailureDetector}}
         tikv.pd.initial-stores = 3
-        tikv.pd.restart-backoff = 50ms
-        tikv.store.hand-over-timeout = 0s
+        tikv.internal.pd.restart-backoff = 50ms
+        tikv.internal.store.hand-over-timeout = 0s
         akka.cluster {
           gossip-interval = 100ms
           leader-actions-interval = 100ms

@@ -15,9 +15,9 @@ public sealed class PdTimestampTests : IAsyncLifetime
 {
     private readonly TestCluster _group = new(
         """
-        tikv.pd.restart-backoff = 50ms
+        tikv.internal.pd.restart-backoff = 50ms
         tikv.pd.tso.lease = 1s
-        tikv.pd.snapshot-interval = 3
+        tikv.internal.pd.snapshot-interval = 3
         """
     );
 
@@ -297,9 +297,9 @@ public sealed class LocalPdTimestampTests
         await using var cluster = await TestCluster.StartAsync(
             1,
             """
-            tikv.pd.id-window = 1
-            tikv.pd.snapshot-interval = 1
-            tikv.pd.tso.window = 4ms
+            tikv.internal.pd.id-window = 1
+            tikv.internal.pd.snapshot-interval = 1
+            tikv.internal.pd.tso.window = 4ms
             """
         );
         var node = cluster.Node(1);

@@ -9,7 +9,7 @@ public sealed class TimestampWindowTests : IAsyncLifetime
     private readonly TestCluster _group = new(
         """
         tikv.pd.tso.lease = 1s
-        tikv.pd.snapshot-interval = 1000
+        tikv.internal.pd.snapshot-interval = 1000
         """
     );
 

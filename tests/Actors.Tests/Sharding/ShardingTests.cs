@@ -36,8 +36,7 @@ public sealed partial class ShardingTests : IAsyncLifetime
             sharding { rebalance-interval = 200ms, retry-interval = 200ms, coordinator-failure-backoff = 200ms }
           }
         }
-        tikv {
-          cluster.retry-interval = 100ms
+        tikv.internal {
           pd.restart-backoff = 50ms
           store.hand-over-timeout = 0s
         }

@@ -16,7 +16,7 @@ public sealed class BackupDiskTests
         await using var playground = await DiskTests.StartAsync(
             stores.Root,
             folder,
-            "tikv.disk { reserve = 512 MiB, check-interval = 100ms }",
+            "tikv.disk.reserve = 512 MiB, tikv.internal.disk.check-interval = 100ms",
             stores.Environment
         );
         await using var client = await TikvClient.ConnectAsync(playground.Endpoint);

@@ -31,9 +31,12 @@ internal sealed class CrashRun : IDisposable
 {
     // The sizes are small, so that every round compacts logs, flushes memory and merges files.
     private const string Hocon = """
-        tikv.region { log-compaction-threshold = 64 KiB, log-limit = 256 KiB, idle-compaction-interval = 500ms, idle-log-entries = 4 }
-        tikv.storage.data { write-buffer-size = 256 KiB, max-wal-size = 1 MiB }
-        tikv.storage.raft { write-buffer-size = 256 KiB, max-wal-size = 1 MiB }
+        tikv.region.log-limit = 256 KiB
+        tikv.internal.region.log-compaction-threshold = 64 KiB
+        tikv.internal.region { idle-compaction-interval = 500ms, idle-log-entries = 4 }
+        tikv.storage.data.write-buffer-size = 256 KiB
+        tikv.internal.storage.data.max-wal-size = 1 MiB
+        tikv.internal.storage.raft { write-buffer-size = 256 KiB, max-wal-size = 1 MiB }
         """;
 
     private readonly CrashOptions _options;

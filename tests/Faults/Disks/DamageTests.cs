@@ -15,9 +15,12 @@ public sealed class DamageTests
 
     // The sizes are small, so that rows and logs soon reach table files.
     private const string Hocon = """
-        tikv.region { log-compaction-threshold = 64 KiB, log-limit = 256 KiB, idle-compaction-interval = 500ms, idle-log-entries = 4 }
-        tikv.storage.data { write-buffer-size = 64 KiB, max-wal-size = 1 MiB }
-        tikv.storage.raft { write-buffer-size = 64 KiB, max-wal-size = 1 MiB }
+        tikv.region.log-limit = 256 KiB
+        tikv.internal.region.log-compaction-threshold = 64 KiB
+        tikv.internal.region { idle-compaction-interval = 500ms, idle-log-entries = 4 }
+        tikv.storage.data.write-buffer-size = 64 KiB
+        tikv.internal.storage.data.max-wal-size = 1 MiB
+        tikv.internal.storage.raft { write-buffer-size = 64 KiB, max-wal-size = 1 MiB }
         """;
 
     [Fact]

@@ -85,7 +85,8 @@ public sealed class DiskTests
         using var folder = new TemporaryDirectory();
         File.WriteAllText(
             folder.File("disk.conf"),
-            "akka.loglevel = INFO\ntikv.disk { reserve = 768 MiB, check-interval = 100ms, reclaim-interval = 2s }"
+            "akka.loglevel = INFO\ntikv.disk.reserve = 768 MiB\n"
+                + "tikv.internal.disk { check-interval = 100ms, reclaim-interval = 2s }"
         );
         await using var playground = await PlaygroundProcess.StartAsync(
             $"--data \"{disk.Path}\" --config \"{folder.File("disk.conf")}\"",
@@ -158,7 +159,7 @@ public sealed class DiskTests
         await using var playground = await StartAsync(
             root,
             folder,
-            "tikv.disk { reserve = 48 MiB, check-interval = 100ms }",
+            "tikv.disk.reserve = 48 MiB, tikv.internal.disk.check-interval = 100ms",
             environment
         );
         await using var tikv = await TikvClient.ConnectAsync(
@@ -220,9 +221,11 @@ public sealed class DiskTests
             folder.File("disk.conf"),
             $$"""
             akka.loglevel = INFO
-            tikv.region { log-compaction-threshold = 256 KiB, log-limit = 1 MiB }
-            tikv.storage.data { write-buffer-size = 1 MiB, max-wal-size = 2 MiB, write-timeout = 5s }
-            tikv.storage.raft { write-buffer-size = 1 MiB, max-wal-size = 2 MiB }
+            tikv.region.log-limit = 1 MiB
+            tikv.internal.region.log-compaction-threshold = 256 KiB
+            tikv.storage.data { write-buffer-size = 1 MiB, write-timeout = 5s }
+            tikv.internal.storage.data.max-wal-size = 2 MiB
+            tikv.internal.storage.raft { write-buffer-size = 1 MiB, max-wal-size = 2 MiB }
             {{config}}
             """
         );

@@ -12,7 +12,7 @@ public sealed class DescriptorTests(ITestOutputHelper print)
 {
     /// <summary>With these, a few writes make both engines open new files.</summary>
     private const string SmallBuffers =
-        "--set tikv.storage.data.write-buffer-size=256KiB --set tikv.storage.raft.write-buffer-size=256KiB";
+        "--set tikv.storage.data.write-buffer-size=256KiB --set tikv.internal.storage.raft.write-buffer-size=256KiB";
 
     private const string LowLimit = "prlimit --nofile=1024";
 

@@ -72,7 +72,7 @@ public sealed class RollingRestartTests(ITestOutputHelper print) : IDisposable
             HasManagement = true,
             Settings =
                 $"--set tikv.snapshot.max-rate={snapshotRate} --set tikv.region.log-limit=1MiB "
-                + "--set tikv.region.catch-up-log-limit=2MiB --set tikv.region.split-size=8MiB",
+                + "--set tikv.internal.region.catch-up-log-limit=2MiB --set tikv.region.split-size=8MiB",
         };
         try
         {

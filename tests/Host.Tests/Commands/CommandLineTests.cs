@@ -1218,7 +1218,7 @@ public class CommandLineTests(SharedPlayground cluster)
 
     [Theory]
     [InlineData("tikv.gc.life-time = soon", "life-time")]
-    [InlineData("tikv.link.max-waiting = 0", "link.max-waiting = 0 is not allowed, it must be positive")]
+    [InlineData("tikv.region.split-keys = 0", "region.split-keys = 0 is not allowed, it must be positive")]
     [InlineData("tikv { gc { lifetime = 5m } }", "tikv.gc.lifetime is not a setting; tikv.gc has enabled, life-time, ")]
     [InlineData("tikv.garbage = off", "tikv.garbage is not a setting; tikv has access, allow-plaintext, ")]
     public async Task Invalid_setting_is_named(string setting, string expected)

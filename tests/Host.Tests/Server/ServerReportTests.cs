@@ -13,10 +13,16 @@ public sealed class ServerReportTests(ITestOutputHelper print)
     public async Task Server_logs_JSON_from_its_start_to_its_end_and_knows_the_origins_of_its_settings()
     {
         using var directory = new TemporaryDirectory();
-        await File.WriteAllTextAsync(directory.File("my.conf"), "tikv.store { appliers = 3, scan-readers = 3 }");
+        await File.WriteAllTextAsync(
+            directory.File("my.conf"),
+            "tikv.pd { leader-schedule-limit = 3, merge-schedule-limit = 3 }"
+        );
         await using var server = new ServerCluster(1, print) { Settings = "--api v1", HasManagement = true };
         await server
-            .Launch(0, $"--log-format json --set tikv.store.appliers=1 --config \"{directory.File("my.conf")}\"")
+            .Launch(
+                0,
+                $"--log-format json --set tikv.pd.leader-schedule-limit=1 --config \"{directory.File("my.conf")}\""
+            )
             .ReadyAsync();
         var node = server.AddressOf(0);
         await using (var tikv = await server.ConnectAsync())
@@ -28,8 +34,8 @@ public sealed class ServerReportTests(ITestOutputHelper print)
             Assert.Equal(
                 [
                     ("tikv.monitoring.log-format", "command line"),
-                    ("tikv.store.appliers", "command line"),
-                    ("tikv.store.scan-readers", "my.conf"),
+                    ("tikv.pd.leader-schedule-limit", "command line"),
+                    ("tikv.pd.merge-schedule-limit", "my.conf"),
                 ],
                 report
                     .Settings.Where(s =>

@@ -410,14 +410,8 @@ public class ServerTests(ITestOutputHelper print)
         "--set",
         "tikv.pd.api=v2"
     )]
-    [InlineData("tikv.grpc.keep-alive-time = 0s is not allowed", "--set", "tikv.grpc.keep-alive-time=0s")]
-    [InlineData("tikv.grpc.idle-timeout = 1ms is not allowed", "--set", "tikv.grpc.idle-timeout=1ms")]
-    [InlineData(
-        "tikv.grpc.max-streams-per-connection = 0 is not allowed",
-        "--set",
-        "tikv.grpc.max-streams-per-connection=0"
-    )]
-    [InlineData("tikv.grpc.max-receive-size = 0 is not allowed", "--set", "tikv.grpc.max-receive-size=0")]
+    [InlineData("tikv.grpc.keep-alive-time is not a setting", "--set", "tikv.grpc.keep-alive-time=5s")]
+    [InlineData("tikv.grpc.max-receiving-size = 0 is not allowed", "--set", "tikv.grpc.max-receiving-size=0")]
     [InlineData(
         "the ports for clients (tikv.grpc) would be open without TLS to every machine that can reach 0.0.0.0",
         "--host",

@@ -13,16 +13,16 @@ public sealed class UserSettingsTests : IDisposable
     {
         Directory.CreateDirectory(_directory.File("parts"));
         Write("parts/pd.conf", "tikv.pd.initial-stores = 5\ninclude \"stores.conf\"");
-        Write("parts/stores.conf", "share = 2\ntikv.store.appliers = ${share}");
+        Write("parts/stores.conf", "share = 2\ntikv.pd.leader-schedule-limit = ${share}");
         var file = Write(
             "node.conf",
-            "tikv.pd.api-version = v1\ninclude \"parts/pd.conf\"\ntikv.store.scan-readers = 3"
+            "tikv.pd.api-version = v1\ninclude \"parts/pd.conf\"\ntikv.pd.merge-schedule-limit = 3"
         );
         var settings = UserSettings.Read(file);
         Assert.Equal(5, settings.GetInt("tikv.pd.initial-stores"));
         Assert.Equal("v1", settings.GetString("tikv.pd.api-version"));
-        Assert.Equal(2, settings.GetInt("tikv.store.appliers"));
-        Assert.Equal(3, settings.GetInt("tikv.store.scan-readers"));
+        Assert.Equal(2, settings.GetInt("tikv.pd.leader-schedule-limit"));
+        Assert.Equal(3, settings.GetInt("tikv.pd.merge-schedule-limit"));
     }
 
     [Theory]

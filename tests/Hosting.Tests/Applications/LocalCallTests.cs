@@ -67,14 +67,14 @@ public class LocalCallTests
     {
         await using var cluster = await StartAsync(node =>
         {
-            node.Settings = "tikv.grpc { max-receive-size = 200 KiB, max-response-size = 100 KiB }";
+            node.Settings = "tikv.grpc { max-receiving-size = 200 KiB, max-response-size = 100 KiB }";
             node.Client.CallTimeout = TimeSpan.FromSeconds(5);
         });
         var raw = cluster.Client.Raw;
         await raw.PutAsync("a", new byte[150_000]);
         var request = Assert.ThrowsAnyAsync<TikvException>(() => raw.PutAsync("c", new byte[300_000]));
         var response = Assert.ThrowsAnyAsync<TikvException>(() => raw.BatchGetAsync(["a"]));
-        Assert.Contains("tikv.grpc.max-receive-size", (await request).Message, StringComparison.Ordinal);
+        Assert.Contains("tikv.grpc.max-receiving-size", (await request).Message, StringComparison.Ordinal);
         Assert.IsNotType<UndeterminedException>(await request);
         Assert.Contains("tikv.grpc.max-response-size", (await response).Message, StringComparison.Ordinal);
         Assert.Equal(0, Tikv.Get(cluster.Nodes[0].System).ResponseMemory.Bytes);

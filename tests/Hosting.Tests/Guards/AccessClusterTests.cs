@@ -120,7 +120,9 @@ public sealed class AccessClusterTests
     [Fact]
     public async Task Full_keyspace_refuses_new_data_until_some_is_deleted()
     {
-        await using var cluster = await SecuredCluster.StartAsync("--stores 1 --set tikv.disk.reclaim-interval=1s");
+        await using var cluster = await SecuredCluster.StartAsync(
+            "--stores 1 --set tikv.internal.disk.reclaim-interval=1s"
+        );
         await cluster.RunAsync("admin", 0, "ctl keyspace limit shop --size 4MiB");
         var shop = cluster.Client("shop", "shop");
         var blog = cluster.Client("blog", "blog");

@@ -48,9 +48,7 @@ public sealed class LargeMessagesTests
     [Trait("Tier", "Full")]
     public async Task Node_completes_a_flood_of_large_puts_without_refusing_one()
     {
-        var limit = ConfigurationFactory.ParseString(
-            "tikv.gateway.max-requests-size = 4 MiB, tikv.grpc.max-large-batches-size = 2 MiB"
-        );
+        var limit = ConfigurationFactory.ParseString("tikv.gateway.max-requests-size = 4 MiB");
         await using var cluster = await TikvTestCluster.StartAsync(
             new() { ConfigureNode = node => node.Config = limit.WithFallback(node.Config) }
         );

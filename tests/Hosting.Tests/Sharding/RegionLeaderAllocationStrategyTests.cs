@@ -16,20 +16,17 @@ namespace TiKvActors.Hosting.Tests.Sharding;
 public sealed class RegionLeaderAllocationStrategyTests : IAsyncLifetime
 {
     private static readonly PlacementShards _shards = new(4);
-    private static readonly ShardingSettings _settings = new(
-        LeaderTimeout: TimeSpan.FromSeconds(20),
-        RetryInterval: TimeSpan.FromMilliseconds(1),
-        MoveTimeout: TimeSpan.FromMinutes(10),
-        MaxMoving: 2,
-        PassivateIdleAfter: TimeSpan.Zero
-    );
 
     private readonly ActorSystem _system = ActorSystem.Create(
         "strategy",
         "akka { loglevel = OFF, stdout-loglevel = OFF }"
     );
     private readonly PdPicture _pd = new();
-    private readonly RegionLeaderAllocationStrategy _strategy = new("test");
+    private RegionLeaderAllocationStrategy _strategy = new("test")
+    {
+        LeaderTimeout = TimeSpan.FromSeconds(20),
+        MaxMoving = 2,
+    };
     private IReadOnlyList<ShardMember> _members = [Member(1), Member(2), Member(3)];
 
     public Task InitializeAsync() => Task.CompletedTask;
@@ -39,7 +36,7 @@ public sealed class RegionLeaderAllocationStrategyTests : IAsyncLifetime
     [Fact]
     public async Task Shard_is_allocated_to_the_node_that_leads_its_range()
     {
-        Start(_settings);
+        Start();
         _pd["a"] = 2;
         _pd["b"] = 3;
         // The path of the local shard region, here that of node 3, has no host and port.
@@ -51,7 +48,7 @@ public sealed class RegionLeaderAllocationStrategyTests : IAsyncLifetime
     [Fact]
     public async Task PD_is_asked_until_it_knows_the_leader()
     {
-        Start(_settings);
+        Start();
         _pd["a"] = 3;
         _pd.RefusedRequests = 3;
         Assert.Equal(Region(3), await AllocateAsync("a", Regions([], [], [])));
@@ -63,7 +60,8 @@ public sealed class RegionLeaderAllocationStrategyTests : IAsyncLifetime
     [InlineData(false)]
     public async Task Allocation_chooses_another_node_when_PD_names_no_leader_in_time(bool isSilent)
     {
-        Start(_settings with { LeaderTimeout = TimeSpan.FromMilliseconds(100) });
+        _strategy = new("test") { LeaderTimeout = TimeSpan.FromMilliseconds(100) };
+        Start();
         _pd.IsSilent = isSilent;
         Assert.Equal(Region(2), await AllocateAsync("a", Regions(["x"], [], [])).WaitAsync(TimeSpan.FromSeconds(60)));
     }
@@ -71,7 +69,7 @@ public sealed class RegionLeaderAllocationStrategyTests : IAsyncLifetime
     [Fact]
     public async Task Shard_without_a_key_range_goes_to_the_node_with_the_fewest_shards()
     {
-        Start(_settings);
+        Start();
         var region = await _strategy.AllocateShard(ActorRefs.Nobody, "42", Regions(["x"], ["y"], []));
         Assert.Equal(Region(3), region);
         Assert.Equal(0, _pd.Requests);
@@ -80,7 +78,7 @@ public sealed class RegionLeaderAllocationStrategyTests : IAsyncLifetime
     [Fact]
     public async Task Rebalancing_moves_only_requested_shards()
     {
-        Start(_settings);
+        Start();
         _pd["b"] = 2;
         _pd["c"] = 1;
         // The region of "a" has no leader.
@@ -98,7 +96,7 @@ public sealed class RegionLeaderAllocationStrategyTests : IAsyncLifetime
     [Fact]
     public async Task Shards_of_a_type_move_a_few_at_a_time()
     {
-        Start(_settings);
+        Start();
         foreach (var key in new[] { "a", "b", "c", "d" })
             _pd[key] = 2;
         _strategy.AskToMove([]);
@@ -112,7 +110,7 @@ public sealed class RegionLeaderAllocationStrategyTests : IAsyncLifetime
     [Fact]
     public async Task Requested_move_waits_until_membership_is_stable_and_the_leaders_node_hosts_shards()
     {
-        Start(_settings);
+        Start();
         _pd["a"] = 4;
         var regions = Regions([Id("a")], [], []);
         _strategy.AskToMove([Id("a")]);
@@ -149,21 +147,15 @@ public sealed class RegionLeaderAllocationStrategyTests : IAsyncLifetime
     [Fact]
     public async Task No_shard_moves_if_a_member_joins_while_PD_is_asked()
     {
-        Start(_settings);
+        Start();
         _pd["a"] = 2;
         _pd.Answering = () => _members = [.. _members.Take(3), Member(5) with { Status = MemberStatus.Joining }];
         _strategy.AskToMove([Id("a")]);
         Assert.Empty(await RebalanceAsync(Regions([Id("a")], [], [])));
     }
 
-    private void Start(ShardingSettings settings) =>
-        _strategy.Start(
-            _system,
-            Address(3),
-            () => _members,
-            _system.ActorOf(Props.Create(() => new PdOf(_pd))),
-            settings
-        );
+    private void Start() =>
+        _strategy.Start(_system, Address(3), () => _members, _system.ActorOf(Props.Create(() => new PdOf(_pd))));
 
     private Task<IActorRef> AllocateAsync(
         string key,

@@ -120,7 +120,7 @@ public sealed class ClusterJoinTests
     )
     {
         var time = TimeSpan.FromSeconds(1);
-        var join = new ClusterJoin(new("b", Nodes("bce")), new(time, time, time, time, time, time), hasServed: false);
+        var join = new ClusterJoin(new("b", Nodes("bce")), new() { CheckInterval = time }, hasServed: false);
         var node = NodeWith("bcd") with { GroupId = Own, View = ClusterView.None with { Phase = MemberPhase.Up } };
         join.Tick(node, time);
 

@@ -10,18 +10,12 @@ namespace TiKvActors.Regions.Tests.Meta;
 /// <summary>Tests calls to the meta group. The tests set the time.</summary>
 public sealed class MetaCallsTests
 {
-    private static readonly MetaCallSettings _settings = new(
-        Deadline: TimeSpan.FromSeconds(10),
-        AttemptTimeout: TimeSpan.FromSeconds(2),
-        RetryBackoff: TimeSpan.FromMilliseconds(100)
-    );
-
     private static readonly MetaMember[] _members =
     [
         .. Enumerable.Range(1, 3).Select(i => new MetaMember { Id = (ulong)i, Address = $"host-{i}:1" }),
     ];
 
-    private readonly MetaCalls<string> _calls = new(_members, nearest: 1, _settings);
+    private readonly MetaCalls<string> _calls = new(_members, nearest: 1);
     private TimeSpan _now = TimeSpan.FromHours(1);
 
     [Fact]
@@ -51,7 +45,7 @@ public sealed class MetaCallsTests
         _calls.SetMembers([new MetaMember { Id = 5, Address = "host-5:1" }]);
         Answer(second, NotLeader(0));
         Nothing();
-        Pass(_settings.RetryBackoff);
+        Pass(MetaCallTimes.RetryBackoff);
         Done(Attempt(to: 5), "a");
     }
 
@@ -63,7 +57,7 @@ public sealed class MetaCallsTests
         {
             Answer(Attempt(to), to == 1 ? RegionErrors.RegionNotInitialized(MetaRegion.Id) : NotLeader(0));
             Nothing();
-            Pass(_settings.RetryBackoff);
+            Pass(MetaCallTimes.RetryBackoff);
         }
 
         Done(Attempt(to: 3), "a");
@@ -77,7 +71,7 @@ public sealed class MetaCallsTests
         for (var to = 2; _calls.Attempts.Count > 0; attempts++, to = 5 - to)
             Answer(Attempt(to), NotLeader(5 - (ulong)to));
         Assert.Equal(_members.Length, attempts);
-        Pass(_settings.RetryBackoff);
+        Pass(MetaCallTimes.RetryBackoff);
         Assert.Single(_calls.Attempts);
     }
 
@@ -96,7 +90,7 @@ public sealed class MetaCallsTests
         {
             Answer(Attempt(to: 2), error);
             Nothing();
-            Pass(_settings.RetryBackoff);
+            Pass(MetaCallTimes.RetryBackoff);
         }
 
         Done(Attempt(to: 2), "a");
@@ -107,7 +101,7 @@ public sealed class MetaCallsTests
     {
         Call("a");
         var silent = Attempt(to: 2);
-        Pass(_settings.AttemptTimeout);
+        Pass(MetaCallTimes.AttemptTimeout);
         var second = Attempt(to: 3);
         // An error of the attempt that timed out does not affect the current attempt.
         Answer(silent, NotLeader(1));
@@ -124,7 +118,7 @@ public sealed class MetaCallsTests
         var first = Attempt(to: 2);
         _calls.Lost("host-2:1", _now);
         Nothing();
-        Pass(_settings.RetryBackoff);
+        Pass(MetaCallTimes.RetryBackoff);
         var second = Attempt(to: 3);
         // A member that has not noticed the loss yet still names member 2 as the leader.
         Answer(second, NotLeader(2));
@@ -135,7 +129,7 @@ public sealed class MetaCallsTests
         Answer(Attempt(to: 1), NotLeader(2));
         Answer(Attempt(to: 3), NotLeader(0));
         _calls.Found("host-2:1");
-        Pass(_settings.RetryBackoff);
+        Pass(MetaCallTimes.RetryBackoff);
         Answer(Attempt(to: 1), NotLeader(2));
         Done(Attempt(to: 2), "b");
         Assert.NotEqual(0UL, first.Id);
@@ -147,10 +141,10 @@ public sealed class MetaCallsTests
         Call("a");
         Attempt(to: 2);
         _calls.Opened("host-3:1", _now);
-        Pass(_settings.RetryBackoff);
+        Pass(MetaCallTimes.RetryBackoff);
         Nothing();
         _calls.Opened("host-2:1", _now);
-        Pass(_settings.RetryBackoff);
+        Pass(MetaCallTimes.RetryBackoff);
         Done(Attempt(to: 2), "a");
     }
 
@@ -161,7 +155,7 @@ public sealed class MetaCallsTests
         Attempt(to: 2);
         foreach (var member in _members)
             _calls.Lost(member.Address, _now);
-        Pass(_settings.RetryBackoff);
+        Pass(MetaCallTimes.RetryBackoff);
         Done(Attempt(to: 2), "a");
     }
 
@@ -186,10 +180,10 @@ public sealed class MetaCallsTests
     {
         Call("a 1");
         Answer(Attempt(to: 2), RegionErrors.DiskFull(2, "2 MiB left"));
-        Pass(_settings.Deadline / 2);
+        Pass(MetaCallTimes.Deadline / 2);
         Attempt(to: 2);
         Call("a 2");
-        Pass(_settings.Deadline / 2 - TimeSpan.FromTicks(1));
+        Pass(MetaCallTimes.Deadline / 2 - TimeSpan.FromTicks(1));
         Assert.Empty(_calls.Outcomes);
         _calls.Attempts.Clear();
         Pass(TimeSpan.FromTicks(1));
@@ -204,7 +198,7 @@ public sealed class MetaCallsTests
         _calls.Outcomes.Clear();
         // The next call has its own deadline.
         Assert.Equal(2000UL, Assert.Single(_calls.Attempts).Request.TimeoutMillis);
-        Pass(_settings.Deadline);
+        Pass(MetaCallTimes.Deadline);
         Assert.Equal("a 2", Assert.Single(_calls.Outcomes).Caller);
         Assert.Null(_calls.NextEvent);
     }
@@ -218,7 +212,7 @@ public sealed class MetaCallsTests
             Assert.Equal((ulong)left, Assert.Single(_calls.Attempts).Request.TimeoutMillis);
             _calls.Attempts.Clear();
             Assert.Empty(_calls.Outcomes);
-            Pass(_settings.AttemptTimeout);
+            Pass(MetaCallTimes.AttemptTimeout);
         }
 
         Assert.Single(_calls.Outcomes);
@@ -244,7 +238,7 @@ public sealed class MetaCallsTests
         for (var seed = 1; seed <= 300; seed++)
         {
             var random = new Random(seed);
-            var calls = new MetaCalls<(int Key, int Number)>(_members, random.Next(3), _settings);
+            var calls = new MetaCalls<(int Key, int Number)>(_members, random.Next(3));
             var begun = new Dictionary<(int, int), TimeSpan>();
             var last = new int[3];
             var late = new List<MetaRequest>();
@@ -294,9 +288,9 @@ public sealed class MetaCallsTests
                         begun.Remove(outcome.Caller, out var since),
                         $"seed {seed}: {outcome.Caller} ended twice"
                     );
-                    Assert.InRange(now - since, TimeSpan.Zero, _settings.Deadline);
+                    Assert.InRange(now - since, TimeSpan.Zero, MetaCallTimes.Deadline);
                     Assert.True(
-                        outcome.Failure is null || now - since == _settings.Deadline,
+                        outcome.Failure is null || now - since == MetaCallTimes.Deadline,
                         $"seed {seed}: {outcome.Caller} failed before its deadline"
                     );
                     Assert.True(

@@ -24,7 +24,11 @@ public sealed class StorePeersTests : IDisposable, IStoreHost<StorePeersTests.Ha
             this,
             _engines.Data,
             _ranges,
-            new StoreSettings(Second, Second, Second, Second, 1, 1, 1, 1, Second, Second, Second),
+            new StoreSettings(Second, Second, Second, Second, Second, Second)
+            {
+                Appliers = 1,
+                PeerRestartBackoffMax = Second,
+            },
             1
         );
     }

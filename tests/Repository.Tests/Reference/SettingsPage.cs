@@ -33,7 +33,7 @@ internal static class SettingsPage
             .Files("src", "reference.conf")
             .Order(StringComparer.Ordinal)
             .SelectMany(Read)
-            .Where(entry => entry.Path.Split('.').Contains("tikv"))
+            .Where(entry => entry.Path.Split('.').Contains("tikv") && entry.Section != "tikv.internal")
             .GroupBy(entry => entry.Section)
             .OrderBy(section => section.Key.StartsWith("akka", StringComparison.Ordinal))
             .ThenBy(section => section.Key, StringComparer.Ordinal);

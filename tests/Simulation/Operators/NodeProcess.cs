@@ -15,9 +15,7 @@ internal sealed class NodeProcess
 {
     public static readonly TimeSpan TickInterval = TimeSpan.FromMilliseconds(500);
 
-    private static readonly FormationSettings _timing = Actors.TikvSettings.ReadCluster(
-        Actors.TikvSettings.Reference()
-    );
+    private static readonly FormationSettings _timing = new();
 
     private readonly Fleet _fleet;
     private readonly Machine _machine;

@@ -38,20 +38,11 @@ internal sealed class StoreCluster
             MaxDeferredBytes = world.Pick([0L, 400, 1 << 20, 1 << 20]),
         };
         var tick = Raft.TickInterval;
-        Settings = new StoreSettings(
-            tick,
-            Timeout,
-            Timeout * 2,
-            Timeout,
-            2,
-            world.Pick([1, 200, 1 << 20]),
-            1,
-            1,
-            Timeout / 10,
-            Timeout,
-            Timeout
-        )
+        Settings = new StoreSettings(tick, Timeout, Timeout * 2, Timeout, Timeout / 10, Timeout)
         {
+            Appliers = 2,
+            ApplyBatchBytes = world.Pick([1, 200, 1 << 20]),
+            PeerRestartBackoffMax = Timeout,
             SafeTsInterval = Timeout / 2,
             ElectionsPerTick = 1,
             ApplyGatherTime = Timeout * world.Pick([0, 0.02, 0.3]),

@@ -46,7 +46,7 @@ internal sealed class LocalStore(
         if (bytes.Length > maxRequestBytes)
             throw RpcErrors.Of(
                 StatusCode.ResourceExhausted,
-                $"a request of {bytes.Length} bytes exceeds tikv.grpc.max-receive-size"
+                $"a request of {bytes.Length} bytes exceeds tikv.grpc.max-receiving-size"
             );
         var copy = (IRegionRequest)request.Descriptor.Parser.ParseFrom(bytes);
         if (access.Screen(Callers.InProcess, copy) is { } refusal)

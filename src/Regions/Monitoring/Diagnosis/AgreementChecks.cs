@@ -15,10 +15,8 @@ internal static class AgreementChecks
     /// </summary>
     private static readonly string[] _sharedSettings =
     [
-        "tikv.store.tick-interval",
+        "tikv.internal.store.tick-interval",
         "tikv.raft.election-timeout-ticks",
-        "tikv.raft.clock-drift-bound",
-        "tikv.pd.tso.clock-drift-bound",
     ];
 
     /// <summary>
