@@ -1,10 +1,10 @@
 using System.Buffers;
 using System.Text;
 using Google.Protobuf;
+using TiKvActors.Coprocessor.Codecs;
+using TiKvActors.Coprocessor.Tipb;
+using TiKvActors.Coprocessor.Types;
 using TiKvActors.Protocol.Keys;
-using TiKvActors.Regions.Coprocessor.Codecs;
-using TiKvActors.Regions.Coprocessor.Tipb;
-using TiKvActors.Regions.Coprocessor.Types;
 using TiKvActors.Storage;
 using TiKvActors.Storage.Data;
 using TiKvActors.Storage.Mvcc;

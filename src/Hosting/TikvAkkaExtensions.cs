@@ -4,6 +4,7 @@ using Akka.Hosting;
 using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 using TiKvActors.Client;
+using TiKvActors.Client.Diagnostics;
 using TiKvActors.Hosting.Applications;
 
 namespace TiKvActors.Hosting;
@@ -41,17 +42,17 @@ public static class TikvAkkaExtensions
     {
         ArgumentNullException.ThrowIfNull(builder);
         ArgumentNullException.ThrowIfNull(configure);
-        if (builder.Setups.OfType<AttachedNode.Recipe>().Any())
-            throw new ConfigurationException(AttachedNode.SecondNode);
+        if (builder.Setups.OfType<AkkaHostingSetup>().Any())
+            throw new ConfigurationException(AkkaHostingSetup.SecondNode);
         var options = new TikvNodeOptions();
         configure(options);
-        MemberSetup? member = null;
+        SharedActorSystem? shared = null;
         if (shareActorSystem)
-            member = MemberSetup.Configure(builder, options);
+            shared = SharedActorSystem.Configure(builder, options);
         else
             _ = options.ToCheckedConfig();
         return builder
-            .AddSetup(new AttachedNode.Recipe(options, member))
+            .AddSetup(new AkkaHostingSetup(options, shared))
             .AddSetup(new TikvClientSetup(system => system.GetTikv().Client))
             .WithActors((system, _) => system.GetTikv().StartAsync())
             .WithHealthCheck(NodeHealthCheck.Name, (system, _, token) =>
@@ -83,7 +84,7 @@ public static class TikvAkkaExtensions
     public static TikvService GetTikv(this ActorSystem system)
     {
         ArgumentNullException.ThrowIfNull(system);
-        return AttachedNode.Of(system);
+        return AkkaHostingSetup.ServiceOf(system);
     }
 
     private static Task<HealthCheckResult> CheckClientAsync(TikvClient client, CancellationToken cancellationToken)

@@ -4,7 +4,8 @@ using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Routing;
 using Microsoft.Extensions.DependencyInjection;
-using TiKvActors.Hosting.Management;
+using TiKvActors.Hosting.Applications;
+using TiKvActors.Node.Management;
 
 namespace TiKvActors.Hosting;
 

@@ -1,16 +1,13 @@
-using System.Globalization;
 using System.Net;
-using System.Text;
 using Akka.Actor;
 using Akka.Actor.Setup;
 using Akka.Configuration;
 using Microsoft.Extensions.Configuration;
-using TiKvActors.Actors;
+using TiKvActors.Actors.Configuration;
 using TiKvActors.Client;
-using TiKvActors.Hosting.Grpc;
-using TiKvActors.Hosting.Nodes;
-using TiKvActors.Hosting.Sessions;
-using TiKvActors.Protocol;
+using TiKvActors.Client.Configuration;
+using TiKvActors.Node.Grpc;
+using TiKvActors.Node.Lifecycle;
 
 namespace TiKvActors.Hosting;
 
@@ -20,15 +17,6 @@ namespace TiKvActors.Hosting;
 /// </summary>
 public sealed record TikvNodeOptions : IBindableOptions
 {
-    private const string RolesKey = "akka.cluster.roles";
-    private const string InitialStoresKey = "tikv.pd.initial-stores";
-    private const string LabelsKey = "tikv.store.labels";
-    private const string SitePrefix = $"{Sites.Label}=";
-
-    internal static readonly TimeSpan MaxStopWait = TimeSpan.FromDays(1);
-
-    private static readonly Lazy<Config> _known = new(() => new TikvNodeOptions().ToConfig());
-
     /// <summary>
     /// The node's <see cref="TikvRoles"/>: pd and store together (the default), only one of them, or client.
     /// </summary>
@@ -44,13 +32,13 @@ public sealed record TikvNodeOptions : IBindableOptions
     /// The name or address under which other nodes and clients reach this node, and on which it listens. An IPv6
     /// address needs no brackets. The node waits until a name resolves to an address of this machine.
     /// </summary>
-    public string Host { get; set; } = "127.0.0.1";
+    public string Host { get; set; } = NodeOptions.DefaultHost;
 
     /// <summary>
     /// The port of the actor protocol, which nodes use among themselves. 0: any free port; allowed only for the role
     /// client.
     /// </summary>
-    public int Port { get; set; } = 2551;
+    public int Port { get; set; } = NodeOptions.DefaultPort;
 
     /// <summary>
     /// The port that other nodes connect to, if it differs from <see cref="Port"/>, for example behind a port mapping.
@@ -90,12 +78,6 @@ public sealed record TikvNodeOptions : IBindableOptions
     /// discovered nodes bootstrap a cluster if all of them are new.
     /// </summary>
     public int? InitialStores { get; set; }
-
-    /// <summary>
-    /// Whether the node opens ports for clients. Only the command line sets this: the node of an application always
-    /// needs them, so it is neither public nor read from a configuration. Null: as <c>tikv.grpc.enabled</c> says.
-    /// </summary>
-    internal bool? ServesClients { get; set; }
 
     /// <summary>
     /// A number that is added to the ports for clients (<c>tikv.grpc</c>), so that nodes on one machine have different
@@ -140,9 +122,6 @@ public sealed record TikvNodeOptions : IBindableOptions
 
     /// <summary>Settings with absolute paths, which replace the relative ones that were given.</summary>
     internal IReadOnlyDictionary<string, string> ResolvedPaths { get; init; } = new Dictionary<string, string>();
-
-    /// <summary>The configuration of a node whose options are all left as they are.</summary>
-    internal static Config Defaults => _known.Value;
 
     internal List<Func<ActorSystem, ITikvClient, Task>> ActorStarters { get; } = [];
 
@@ -190,7 +169,7 @@ public sealed record TikvNodeOptions : IBindableOptions
     {
         try
         {
-            Config = StrictHocon.WithKnownNames(config, _known.Value);
+            Config = StrictHocon.WithKnownNames(config, NodeOptions.Defaults);
         }
         catch (FormatException e)
         {
@@ -208,7 +187,7 @@ public sealed record TikvNodeOptions : IBindableOptions
     {
         try
         {
-            var config = ToConfig();
+            var config = ToNodeOptions().ToConfig();
             return FindProblem(config) is { } problem
                 ? throw new ConfigurationException($"{nameof(TikvNodeOptions)}.{problem}")
                 : config;
@@ -223,40 +202,25 @@ public sealed record TikvNodeOptions : IBindableOptions
         }
     }
 
-    /// <summary>Returns the complete configuration of the node's actor system.</summary>
-    /// <exception cref="ArgumentException">The combination of roles is not allowed.</exception>
-    /// <exception cref="FormatException"><see cref="Settings"/> is malformed, or has an unknown name.</exception>
-    internal Config ToConfig()
-    {
-        var given = Given();
-        return ConfigurationFactory
-            .ParseString(ToHocon(given))
-            .WithFallback(given)
-            .WithFallback(SessionSettings.Reference)
-            .WithFallback(GrpcNodeSettings.Reference)
-            .WithFallback(TikvSettings.Reference());
-    }
-
-    /// <summary>Returns the node's site; null if it has none.</summary>
-    internal string? SiteIn(Config config) =>
-        Site
-        ?? config
-            .GetStringList(LabelsKey, [])
-            .FirstOrDefault(label => label.StartsWith(SitePrefix, StringComparison.Ordinal))
-            ?[SitePrefix.Length..];
-
-    /// <summary>Returns the settings of the user and of the roles.</summary>
-    private Config Given()
-    {
-        var role = ConfigurationFactory.FromResource(
-            $"TiKvActors.Hosting.{TikvRoles.FileOf(Roles)}",
-            typeof(TikvNodeOptions).Assembly
-        );
-        var given = Config is null ? role : Config.WithFallback(role);
-        return string.IsNullOrWhiteSpace(Settings)
-            ? given
-            : StrictHocon.WithKnownRoots(StrictHocon.Parse(Settings, _known.Value)).WithFallback(given);
-    }
+    private NodeOptions ToNodeOptions() =>
+        new()
+        {
+            Roles = Roles,
+            DataDirectory = DataDirectory,
+            Host = Host,
+            Port = Port,
+            PublicPort = PublicPort,
+            Join = Join,
+            JoinService = JoinService,
+            Site = Site,
+            ApiMode = ApiMode,
+            InitialStores = InitialStores,
+            ClientPortOffset = ClientPortOffset,
+            AdvertisedHost = AdvertisedHost,
+            Settings = Settings,
+            Config = Config,
+            ResolvedPaths = ResolvedPaths,
+        };
 
     private string? FindProblem(Config config)
     {
@@ -281,79 +245,10 @@ public sealed record TikvNodeOptions : IBindableOptions
         if (!string.IsNullOrEmpty(Client.Endpoints))
             return $"{nameof(Client)}.{nameof(Client.Endpoints)} must be empty: "
                 + "the node's client finds PD through the node";
-        if (!GrpcNodeSettings.From(config).Enabled)
+        if (!ClientPortSettings.From(config).Enabled)
             return $"{nameof(Settings)}: tikv.grpc.enabled must be on, "
                 + "because the node's client reaches PD through these ports";
         _ = TikvSettings.From(config);
         return null;
     }
-
-    private string ToHocon(Config given)
-    {
-        var text = new StringBuilder();
-        void Set(string key, string value) => text.Append(key).Append(" = ").Append(value).Append('\n');
-
-        Set("akka.remote.dot-netty.tcp.hostname", Quote(Host));
-        Set("akka.remote.dot-netty.tcp.port", Number(Port));
-        if (PublicPort is { } publicPort)
-            Set("akka.remote.dot-netty.tcp.public-port", Number(publicPort));
-        // TikvHost terminates the actor system itself, and the process ends after that.
-        Set("akka.coordinated-shutdown { exit-clr", "off, run-by-clr-shutdown-hook = off }");
-        if (Join.Count > 0)
-            Set(JoinConfig.ListPath, List(Join));
-        if (JoinService is not null)
-            Set(JoinConfig.ServicePath, Quote(JoinService));
-        if (DataDirectory is not null)
-            Set("tikv.data-directory", Quote(DataDirectory));
-        if (SiteIn(given) is { } site)
-        {
-            var labels = given
-                .GetStringList(LabelsKey, [])
-                .Where(label => !label.StartsWith(SitePrefix, StringComparison.Ordinal));
-            Set(LabelsKey, List(labels.Prepend(SitePrefix + site)));
-            var roles = given.GetStringList(RolesKey, []);
-            if (roles.Contains(TikvRoles.Pd))
-                Set(RolesKey, List(roles.Append(Sites.PdRole(site))));
-        }
-
-        if (ApiMode is not null)
-            Set("tikv.pd.api-version", Quote(ApiMode));
-        if (InitialStores is { } initialStores)
-            Set(InitialStoresKey, Number(initialStores));
-        if (ServesClients is { } servesClients)
-            Set("tikv.grpc.enabled", servesClients ? "on" : "off");
-        foreach (var key in new[] { "tikv.grpc.port", "tikv.grpc.pd-port", "tikv.grpc.status-port" })
-            Set(key, Number(ClientPort(given, key)));
-        if (AdvertisedHost is not null)
-            Set("tikv.grpc.advertised-host", Quote(AdvertisedHost));
-        foreach (
-            var key in new[]
-            {
-                "tikv.grpc.advertised-port",
-                "tikv.grpc.advertised-pd-port",
-                "tikv.grpc.advertised-status-port",
-            }
-        )
-        {
-            var port = given.GetInt(key, 0);
-            if (port > 0)
-                Set(key, Number(port + ClientPortOffset));
-        }
-
-        foreach (var (key, path) in ResolvedPaths)
-            Set(key, Quote(path));
-        return text.ToString();
-    }
-
-    private int ClientPort(Config given, string key) =>
-        Port == 0 && !given.HasPath(key)
-            ? 0
-            : given.WithFallback(GrpcNodeSettings.Reference).GetInt(key) + ClientPortOffset;
-
-    private static string Number(int number) => number.ToString(CultureInfo.InvariantCulture);
-
-    private static string List(IEnumerable<string> items) => $"[{string.Join(", ", items.Select(Quote))}]";
-
-    private static string Quote(string text) =>
-        $"\"{text.Replace("\\", "\\\\", StringComparison.Ordinal).Replace("\"", "\\\"", StringComparison.Ordinal)}\"";
 }

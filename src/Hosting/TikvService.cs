@@ -8,10 +8,12 @@ using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Options;
 using TiKvActors.Client;
+using TiKvActors.Client.Configuration;
 using TiKvActors.Hosting.Applications;
-using TiKvActors.Hosting.Grpc;
-using TiKvActors.Hosting.Grpc.Web;
-using TiKvActors.Hosting.Nodes;
+using TiKvActors.Node;
+using TiKvActors.Node.Grpc;
+using TiKvActors.Node.Lifecycle;
+using TiKvActors.Node.Web;
 
 namespace TiKvActors.Hosting;
 
@@ -22,7 +24,7 @@ namespace TiKvActors.Hosting;
 /// </summary>
 public sealed class TikvService
 {
-    private static readonly TimeSpan _pollInterval = TimeSpan.FromMilliseconds(100);
+    private const string StoppedEarly = "the node was stopped before it was ready";
 
     private readonly TikvNodeOptions _options;
     private readonly Config _config;
@@ -30,11 +32,12 @@ public sealed class TikvService
     private readonly IHostApplicationLifetime? _lifetime;
     private readonly ILoggerFactory _loggers;
     private readonly ILogger _log;
-    private readonly Func<Task<TikvHost>>? _startHost;
+    private readonly Func<Task<TikvNode>>? _startShared;
     private readonly StopWait? _stopWait;
     private readonly CancellationTokenSource _stopping = new();
+    private readonly TaskCompletionSource _opened = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly Lock _gate = new();
-    private volatile TikvHost? _host;
+    private volatile TikvNode? _node;
     private Task? _started;
     private Task? _stopped;
     private Task _watching = Task.CompletedTask;
@@ -42,7 +45,7 @@ public sealed class TikvService
     /// <param name="application">
     /// The services of the application that the node stops with; null if there is none.
     /// </param>
-    /// <param name="startHost">
+    /// <param name="startShared">
     /// Starts the node in the application's actor system. Null: the node gets an actor system of its own.
     /// </param>
     /// <exception cref="ConfigurationException">An option is missing, malformed or out of range.</exception>
@@ -50,12 +53,12 @@ public sealed class TikvService
         TikvNodeOptions options,
         ILoggerFactory loggers,
         IServiceProvider? application,
-        Func<Task<TikvHost>>? startHost = null
+        Func<Task<TikvNode>>? startShared = null
     )
     {
         _loggers = loggers;
         _lifetime = application?.GetService<IHostApplicationLifetime>();
-        _startHost = startHost;
+        _startShared = startShared;
         _log = loggers.CreateLogger(NodeLogger.Category);
         var logging = NodeLogger.ConfigFor(_log);
         var root = ContentRoot.Of(application);
@@ -69,10 +72,10 @@ public sealed class TikvService
             options.Client with
             {
                 LoggerFactory = options.Client.LoggerFactory ?? loggers,
-                Site = options.Client.Site ?? options.SiteIn(_config),
+                Site = options.Client.Site ?? NodeOptions.SiteIn(_config),
                 Tls = root.Resolve(options.Client.Tls),
             },
-            GrpcNodeSettings.From(_config),
+            ClientPortSettings.From(_config),
             FindPorts
         );
         if (_lifetime is not null)
@@ -95,12 +98,12 @@ public sealed class TikvService
     /// each one.
     /// </summary>
     /// <exception cref="InvalidOperationException">The node has not started yet.</exception>
-    public ActorSystem System => Host.System;
+    public ActorSystem System => Node.System;
 
     /// <exception cref="InvalidOperationException">The node has not started yet.</exception>
-    internal TikvHost Host => _host ?? throw new InvalidOperationException("the node has not started yet");
+    internal TikvNode Node => _node ?? throw new InvalidOperationException("the node has not started yet");
 
-    internal bool HasStarted => _host is not null;
+    internal bool HasStarted => _node is not null;
 
     /// <summary>
     /// Waits until the node is a member of its cluster and serves clients. After a restart, that includes the time that
@@ -115,35 +118,32 @@ public sealed class TikvService
     /// <exception cref="OperationCanceledException">The token was cancelled.</exception>
     public async Task ReadyAsync(CancellationToken cancellationToken = default)
     {
-        var started = StartAsync();
-        while (await MissingAsync().ConfigureAwait(false) is { Length: > 0 })
+        using var wait = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken, _stopping.Token);
+        try
         {
-            if (started.IsFaulted)
-                await started.ConfigureAwait(false);
-            if (_host is { Ended.IsFaulted: true } ended)
-                await ended.Ended.ConfigureAwait(false);
-            if (
-                _host is { Ended.Status: TaskStatus.RanToCompletion or TaskStatus.Canceled }
-                || _stopping.IsCancellationRequested
-            )
-                throw new InvalidOperationException("the node was stopped before it was ready");
-            await Task.Delay(_pollInterval, cancellationToken).ConfigureAwait(false);
+            // Don't wait for the application's actors to start: they may be waiting for this method.
+            await Task.WhenAny(StartAsync(), _opened.Task).Unwrap().WaitAsync(wait.Token).ConfigureAwait(false);
+            if (await Node.WaitUntilReadyAsync(report: null, wait.Token).ConfigureAwait(false))
+                return;
+            await Node.Ended.ConfigureAwait(false);
         }
+        catch (OperationCanceledException e) when (!cancellationToken.IsCancellationRequested)
+        {
+            throw new InvalidOperationException(StoppedEarly, e);
+        }
+
+        throw new InvalidOperationException(StoppedEarly);
     }
 
     /// <summary>Describes why the node is not ready; empty if it is.</summary>
     internal async Task<string> MissingAsync()
     {
-        if (_host is not { } host)
+        if (_node is not { } node)
             return "the node has not started yet";
-        if (host.Ended.IsCompleted)
+        if (node.Ended.IsCompleted)
             return "the node has stopped";
-        var now = await NodeReadiness.OfAsync(host).ConfigureAwait(false);
-        if (!now.IsReady)
-            return now.Missing;
-        if (host.Clients is { Serving.IsCompleted: false })
-            return "the node does not serve clients yet";
-        return "";
+        var now = await node.CheckReadinessAsync().ConfigureAwait(false);
+        return now.Missing;
     }
 
     /// <summary>
@@ -163,7 +163,7 @@ public sealed class TikvService
     /// Waits until the cluster can spare the node, transfers its leaderships, stops its entities, closes the client,
     /// and leaves the cluster. Never fails.
     /// </summary>
-    /// <inheritdoc cref="TikvHost.StopAsync" path="/param"/>
+    /// <inheritdoc cref="TikvNode.StopAsync" path="/param"/>
     internal Task StopAsync(bool handsOver = true)
     {
         lock (_gate)
@@ -172,7 +172,7 @@ public sealed class TikvService
 
     /// <inheritdoc cref="StopWait.WaitAsync"/>
     internal Task WaitUntilSparedAsync() =>
-        _host is { } host && _stopWait is not null ? _stopWait.WaitAsync(host) : Task.CompletedTask;
+        _node is { } node && _stopWait is not null ? _stopWait.WaitAsync(node) : Task.CompletedTask;
 
     /// <inheritdoc cref="StopWait.End"/>
     internal void EndStopWait() => _stopWait?.End();
@@ -182,8 +182,8 @@ public sealed class TikvService
     /// </summary>
     /// <returns>Null while the node is starting.</returns>
     /// <exception cref="ConnectionFailedException">The node has failed to start.</exception>
-    private GrpcNode? FindPorts() =>
-        _host?.Clients
+    private ClientPorts? FindPorts() =>
+        _node?.Ports
         ?? (
             StartAsync().Exception?.InnerException is { } cause
                 ? throw new ConnectionFailedException($"the node has failed to start: {cause.Message}", cause)
@@ -194,17 +194,18 @@ public sealed class TikvService
     {
         new ThreadPoolWatch(_config.GetBoolean("tikv.resources.add-threads"), _log).Start(_ended.Token);
         await NodeNames.WaitAsync(_config, _log.NameAwaited, _stopping.Token).ConfigureAwait(false);
-        _host = await StartHostAsync().ConfigureAwait(false);
-        _watching = StopApplicationWithAsync(_host);
+        _node = await OpenNodeAsync().ConfigureAwait(false);
+        _opened.SetResult();
+        _watching = StopApplicationWithAsync(_node);
         await StartActorsAsync().ConfigureAwait(false);
     }
 
-    private async Task<TikvHost> StartHostAsync()
+    private async Task<TikvNode> OpenNodeAsync()
     {
         try
         {
-            if (_startHost is not null)
-                return await _startHost().ConfigureAwait(false);
+            if (_startShared is not null)
+                return await _startShared().ConfigureAwait(false);
             Setup[] setups =
             [
                 new TikvClientSetup(_ => Client),
@@ -212,12 +213,12 @@ public sealed class TikvService
                 new NodeLogger.Target(_loggers),
                 NodeLogger.GuardFor(_log),
             ];
-            return await TikvHost.StartAsync(_config, setups, StartActorsAsync).ConfigureAwait(false);
+            return await TikvNode.StartAsync(_config, setups, StartActorsAsync).ConfigureAwait(false);
         }
         catch (PortInUseException e)
         {
             var option =
-                e.Setting == TikvHost.PortPath
+                e.Setting == ActorSystemFactory.PortPath
                     ? nameof(_options.Port)
                     : $"{nameof(_options.ClientPortOffset)} or {e.Setting}";
             throw new PortInUseException(
@@ -249,16 +250,16 @@ public sealed class TikvService
         // Task.WhenAny waits without throwing. A failed start is reported to the caller of StartAsync, and a later
         // failure is logged.
         await Task.WhenAny(_started ?? Task.CompletedTask).ConfigureAwait(false);
-        if (_host is { } host)
+        if (_node is { } node)
         {
             if (!handsOver)
-                StopEntities(host.System);
+                StopEntities(node.System);
             // Close the client after the entities have stopped, but before the ports close: it must still remove its
             // last commits' locks.
             CoordinatedShutdown
-                .Get(host.System)
+                .Get(node.System)
                 .AddTask(CoordinatedShutdown.PhaseClusterLeave, "tikv-client", CloseClientAsync);
-            await Task.WhenAny(host.StopAsync(handsOver)).ConfigureAwait(false);
+            await Task.WhenAny(node.StopAsync(handsOver)).ConfigureAwait(false);
         }
 
         await CloseClientAsync().ConfigureAwait(false);
@@ -280,12 +281,12 @@ public sealed class TikvService
         return Done.Instance;
     }
 
-    private async Task StopApplicationWithAsync(TikvHost host)
+    private async Task StopApplicationWithAsync(TikvNode node)
     {
-        await Task.WhenAny(host.Ended).ConfigureAwait(false);
+        await Task.WhenAny(node.Ended).ConfigureAwait(false);
         if (_lifetime is null)
             return;
-        if (host.Ended.Exception?.InnerException is { } cause)
+        if (node.Ended.Exception?.InnerException is { } cause)
         {
             _log.NodeFailed(cause, cause.Message);
             Environment.ExitCode = 1;

@@ -30,21 +30,21 @@ public static class TikvServices
         ArgumentNullException.ThrowIfNull(services);
         ArgumentNullException.ThrowIfNull(configure);
         if (services.Any(service => service.ServiceType == typeof(TikvService)))
-            throw new ConfigurationException(AttachedNode.SecondNode);
+            throw new ConfigurationException(AkkaHostingSetup.SecondNode);
         // The node is created together with its lifecycle, so disposing of the services stops it even if the host never
         // starts.
         services
             .Configure(configure)
             .AddLogging()
-            .AddSingleton(provider => new NodeLifecycle(
+            .AddSingleton(provider => new NodeHostedService(
                 new TikvService(
                     provider.GetRequiredService<IOptions<TikvNodeOptions>>().Value,
                     provider.GetRequiredService<ILoggerFactory>(),
                     provider
                 )
             ));
-        services.AddSingleton(provider => provider.GetRequiredService<NodeLifecycle>().Node);
-        services.AddHostedService(provider => provider.GetRequiredService<NodeLifecycle>());
+        services.AddSingleton(provider => provider.GetRequiredService<NodeHostedService>().Node);
+        services.AddHostedService(provider => provider.GetRequiredService<NodeHostedService>());
         services.AddHealthChecks().AddCheck<NodeHealthCheck>(NodeHealthCheck.Name);
         // The health check of WithTikv is the first sign of a second node. The host would only report a duplicate name.
         services
@@ -52,7 +52,7 @@ public static class TikvServices
             .Validate(checks =>
                 checks.Registrations.Count(check => check.Name == NodeHealthCheck.Name) <= 1
                     ? true
-                    : throw new ConfigurationException(AttachedNode.SecondNode)
+                    : throw new ConfigurationException(AkkaHostingSetup.SecondNode)
             );
         return services.AddTikvClient(serviceKey: null, provider => provider.GetRequiredService<TikvService>().Client);
     }

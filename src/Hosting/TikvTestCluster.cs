@@ -35,7 +35,7 @@ public sealed class TikvTestCluster : IAsyncDisposable
 
     /// <summary>The connection string for further clients, for example that of the application under test.</summary>
     public string ConnectionString =>
-        string.Join(',', Nodes.Take(MaxPdNodes).Select(node => node.Host.Clients!.PdAddress));
+        string.Join(',', Nodes.Take(MaxPdNodes).Select(node => node.Node.Ports!.PdAddress));
 
     /// <summary>The client of the first node. The cluster disposes of it.</summary>
     public TikvClient Client => Nodes[0].Client;

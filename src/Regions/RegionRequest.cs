@@ -5,7 +5,7 @@ using TiKvActors.Protocol.Errors;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Metapb;
-using TiKvActors.Regions.Monitoring.Requests;
+using TiKvActors.Regions.Monitoring;
 using TiKvActors.Storage.Data;
 using TiKvActors.Storage.Mvcc;
 using TiKvActors.Storage.Tables;

@@ -1,5 +1,6 @@
 using System.Security.Cryptography;
 using Google.Protobuf;
+using TiKvActors.Actors.Network;
 using TiKvActors.Protocol.Kvrpcpb;
 
 namespace TiKvActors.Actors.Tests;

@@ -18,6 +18,7 @@ using TiKvActors.Client;
 using TiKvActors.Client.Locks;
 using TiKvActors.Coordination;
 using TiKvActors.Persistence;
+using AkkaCluster = Akka.Cluster.Cluster;
 
 namespace TiKvActors.Akka.Tests;
 
@@ -210,7 +211,10 @@ public sealed class ExampleTests(SharedCluster shared)
                 .WithShardRegion<Cart>("cart", cartProps, extractor, new ShardOptions { LeaseImplementation = lease });
             // end
         });
-        await Cluster.Get(app.System).JoinAsync(Cluster.Get(app.System).SelfAddress).WaitAsync(Application.Timeout);
+        await AkkaCluster
+            .Get(app.System)
+            .JoinAsync(AkkaCluster.Get(app.System).SelfAddress)
+            .WaitAsync(Application.Timeout);
 
         var actors = ActorRegistry.For(app.System);
         await Task.WhenAll(

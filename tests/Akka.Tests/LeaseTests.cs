@@ -10,6 +10,7 @@ using Akka.Remote.Hosting;
 using Akka.Remote.Transport;
 using TiKvActors.Client;
 using TiKvActors.Coordination;
+using AkkaCluster = Akka.Cluster.Cluster;
 
 namespace TiKvActors.Akka.Tests;
 
@@ -99,7 +100,7 @@ public sealed class LeaseTests(SharedCluster shared)
         var transport = ((IRemoteActorRefProvider)((ExtendedActorSystem)first.System).Provider).Transport;
         await transport.ManagementCommand(
             new SetThrottle(
-                Cluster.Get(second.System).SelfAddress,
+                AkkaCluster.Get(second.System).SelfAddress,
                 ThrottleTransportAdapter.Direction.Both,
                 Blackhole.Instance
             )
@@ -107,7 +108,7 @@ public sealed class LeaseTests(SharedCluster shared)
 
         var ended = await Task.WhenAny(first.System.WhenTerminated, second.System.WhenTerminated)
             .WaitAsync(Application.Timeout);
-        var survivor = Cluster.Get(ended == first.System.WhenTerminated ? second.System : first.System);
+        var survivor = AkkaCluster.Get(ended == first.System.WhenTerminated ? second.System : first.System);
         await Eventually.TrueAsync(
             () => survivor.State.Members is [{ Status: MemberStatus.Up }],
             "a cluster of the survivor"
@@ -130,7 +131,7 @@ public sealed class LeaseTests(SharedCluster shared)
         LeaseProvider.Get(app.System).GetLease("name", TikvLease.ConfigPath, owner);
 
     private static Task JoinAsync(Application node, Application seed) =>
-        Cluster.Get(node.System).JoinAsync(Cluster.Get(seed.System).SelfAddress).WaitAsync(Application.Timeout);
+        AkkaCluster.Get(node.System).JoinAsync(AkkaCluster.Get(seed.System).SelfAddress).WaitAsync(Application.Timeout);
 
     private Task<Application> StartNodeAsync(Action<AkkaConfigurationBuilder> configure) =>
         Application.StartAsync(akka =>

@@ -1,3 +1,5 @@
+using TiKvActors.Client.Configuration;
+
 namespace TiKvActors.Client.Tests;
 
 public class EndpointTests

@@ -2,6 +2,7 @@ using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Microsoft.Extensions.Hosting;
+using TiKvActors.Client.Configuration;
 using TiKvActors.Client.Tests.Transport;
 
 namespace TiKvActors.Client.Tests;

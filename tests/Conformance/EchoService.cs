@@ -1,7 +1,7 @@
 using System.Diagnostics;
 using Grpc.Core;
-using TiKvActors.Hosting.Grpc;
-using TiKvActors.Hosting.Grpc.Services;
+using TiKvActors.Node.Grpc;
+using TiKvActors.Node.Grpc.Services;
 
 namespace TiKvActors.Conformance;
 

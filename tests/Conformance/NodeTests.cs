@@ -1,4 +1,4 @@
-using TiKvActors.Hosting.Grpc.Web;
+using TiKvActors.Node.Web;
 
 namespace TiKvActors.Conformance;
 

@@ -1,9 +1,9 @@
 using Google.Protobuf;
 using Grpc.Core;
 using TiKvActors.Hosting;
-using TiKvActors.Hosting.Grpc;
-using TiKvActors.Hosting.Grpc.Services;
-using TiKvActors.Hosting.Nodes;
+using TiKvActors.Node.Grpc;
+using TiKvActors.Node.Grpc.Services;
+using TiKvActors.Node.Lifecycle;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Pdpb;
 using TiKvActors.Protocol.Tikvpb;
@@ -53,7 +53,7 @@ public sealed class SilenceTests(SilenceTests.Node node) : IClassFixture<Silence
 
     public sealed class Node : IAsyncLifetime
     {
-        private TikvHost? _host;
+        private TikvNode? _host;
         private GrpcServer? _server;
 
         public int Port => _server!.Port;
@@ -61,8 +61,8 @@ public sealed class SilenceTests(SilenceTests.Node node) : IClassFixture<Silence
         public async Task InitializeAsync()
         {
             // The node's only contact is an address where no node listens.
-            _host = await TikvHost.StartAsync(
-                new TikvNodeOptions
+            _host = await TikvNode.StartAsync(
+                new NodeOptions
                 {
                     Roles = [TikvRoles.Client],
                     Port = 0,

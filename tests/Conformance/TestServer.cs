@@ -2,7 +2,7 @@ using System.Collections.Concurrent;
 using System.Net.NetworkInformation;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Http;
-using TiKvActors.Hosting.Grpc;
+using TiKvActors.Node.Grpc;
 
 namespace TiKvActors.Conformance;
 

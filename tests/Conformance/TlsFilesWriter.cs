@@ -1,5 +1,5 @@
 using System.Security.Cryptography.X509Certificates;
-using TiKvActors.Hosting.Grpc.Web;
+using TiKvActors.Node.Web;
 
 namespace TiKvActors.Conformance;
 

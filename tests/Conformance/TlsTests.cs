@@ -1,7 +1,7 @@
 using System.Net.Security;
 using System.Net.Sockets;
 using System.Security.Cryptography.X509Certificates;
-using TiKvActors.Hosting.Grpc.Web;
+using TiKvActors.Node.Web;
 
 namespace TiKvActors.Conformance;
 

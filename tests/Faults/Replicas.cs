@@ -1,8 +1,8 @@
 using System.Globalization;
 using TiKvActors.Client;
 using TiKvActors.Protocol.RaftServerpb;
+using TiKvActors.Protocol.Rows;
 using TiKvActors.Storage;
-using TiKvActors.Storage.Data;
 using TiKvActors.Storage.Stores;
 
 namespace TiKvActors.Faults;
@@ -93,7 +93,7 @@ internal static class Replicas
                 s.Region.Id,
                 Path.GetFileName(directory),
                 engines.Data.ReadApplyState(s.Region.Id)!.AppliedIndex,
-                RangeChecksum.OfRegion(snapshot, s.Region.StartKey.Span, s.Region.EndKey.Span)
+                snapshot.Checksum(s.Region.StartKey.Span, s.Region.EndKey.Span)
             ))
             .ToList();
     }

@@ -1,5 +1,5 @@
 using TiKvActors.Host.Terminal;
-using TiKvActors.Hosting.Nodes;
+using TiKvActors.Node.Lifecycle;
 
 namespace TiKvActors.Hosting.Tests;
 

@@ -2,7 +2,7 @@ using System.Globalization;
 using System.Text.Json;
 using Akka.Configuration;
 using Akka.Event;
-using TiKvActors.Hosting.Nodes;
+using TiKvActors.Node.Lifecycle;
 
 namespace TiKvActors.Hosting.Tests;
 

@@ -31,19 +31,22 @@ public class DependencyTests
     [InlineData("Protocol", "", "Grpc.Core.Api")]
     [InlineData("Raft", "", "")]
     [InlineData("Storage", "", "RocksDbSharp")]
-    [InlineData("Regions", "Raft Storage", "")]
+    [InlineData("Coprocessor", "", "")]
+    [InlineData("Regions", "Coprocessor Raft Storage", "")]
+    [InlineData("Cluster", "Raft Regions Storage", "")]
     [InlineData("Placement", "", "Cronos")]
     [InlineData("ActorProtocol", "", "Akka")]
-    [InlineData("Actors", "ActorProtocol Placement Raft Regions Storage", "Akka DotNetty")]
+    [InlineData("Actors", "ActorProtocol Cluster Placement Raft Regions Storage", "Akka DotNetty")]
     [InlineData("Client", "", "DistributedLock Grpc.Core.Api Grpc.Net.Client")]
     [InlineData("Akka", "ActorProtocol Client", "Akka")]
     [InlineData("Backup", "Client", "AWSSDK ZstdSharp")]
+    [InlineData("WebConsole", "Client Cluster Regions", "")]
     [InlineData(
-        "Hosting",
-        "ActorProtocol Actors Akka Backup Client Placement Regions Storage WebConsole",
-        "Akka Grpc Hyperion OpenTelemetry"
+        "Node",
+        "ActorProtocol Actors Backup Client Cluster Placement Regions Storage WebConsole",
+        "Akka Grpc OpenTelemetry"
     )]
-    [InlineData("WebConsole", "Client Regions", "")]
+    [InlineData("Hosting", "Actors Akka Client Cluster Node", "Akka Hyperion")]
     public void Project_uses_only_the_allowed_assemblies(string project, string projects, string packages)
     {
         var allowedProjects = $"Protocol {projects}".Split().Select(name => $"TiKvActors.{name}");

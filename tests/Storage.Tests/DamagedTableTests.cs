@@ -47,7 +47,7 @@ public sealed class DamagedTableTests : IDisposable
         {
             Assert.NotNull(snapshot.Get(ColumnFamily.Default, Key(Rows - 1)));
             var error = Assert.Throws<RocksDbException>(() =>
-                isScan ? RangeChecksum.OfRegion(snapshot, [], []) : snapshot.Get(ColumnFamily.Default, Key(Rows / 2))!
+                isScan ? snapshot.Checksum([], []) : snapshot.Get(ColumnFamily.Default, Key(Rows / 2))!
             );
             Assert.Equal(error.Message, Data.Damage);
         }

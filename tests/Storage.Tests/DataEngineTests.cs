@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using System.Text;
 using RocksDbSharp;
 using TiKvActors.Protocol.RaftServerpb;
+using TiKvActors.Protocol.Rows;
 using TiKvActors.Storage.Data;
 using TiKvActors.Storage.Engines;
 using PeerState = TiKvActors.Protocol.RaftServerpb.PeerState;
@@ -406,7 +407,7 @@ public sealed class DataEngineTests : IDisposable
     private static RangeChecksum Checksum(TestStore store)
     {
         using var snapshot = store.Engines.Data.NewSnapshot();
-        return RangeChecksum.OfRegion(snapshot, ""u8, ""u8);
+        return snapshot.Checksum(""u8, ""u8);
     }
 
     private static string KeysIn(

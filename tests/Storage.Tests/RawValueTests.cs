@@ -1,5 +1,5 @@
 using TiKvActors.Protocol.Kvrpcpb;
-using TiKvActors.Storage.Data;
+using TiKvActors.Protocol.Rows;
 using TiKvActors.Storage.Raw;
 
 namespace TiKvActors.Storage.Tests;

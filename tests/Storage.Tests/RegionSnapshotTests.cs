@@ -3,6 +3,7 @@ using Google.Protobuf;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Eraftpb;
 using TiKvActors.Protocol.RaftServerpb;
+using TiKvActors.Protocol.Rows;
 using TiKvActors.Storage.Data;
 using TiKvActors.Storage.Tables;
 
@@ -235,7 +236,7 @@ public sealed class RegionSnapshotTests : IDisposable
     private static RangeChecksum Checksum(TestStore store)
     {
         using var snapshot = store.Engines.Data.NewSnapshot();
-        return RangeChecksum.OfRegion(snapshot, "m"u8, "n"u8);
+        return snapshot.Checksum("m"u8, "n"u8);
     }
 
     private void AssertInstalled()

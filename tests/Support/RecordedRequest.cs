@@ -1,10 +1,10 @@
 using System.IO.Compression;
 using System.Text.Json;
 using Google.Protobuf;
+using TiKvActors.Coprocessor.Jobs;
+using TiKvActors.Coprocessor.Tipb;
+using TiKvActors.Coprocessor.Types;
 using TiKvActors.Protocol.Kvrpcpb;
-using TiKvActors.Regions.Coprocessor.Jobs;
-using TiKvActors.Regions.Coprocessor.Tipb;
-using TiKvActors.Regions.Coprocessor.Types;
 
 namespace TiKvActors.Support;
 
@@ -14,10 +14,7 @@ namespace TiKvActors.Support;
 /// </param>
 internal sealed record RecordedRequest(string Sql, byte[] Plan, byte[][] Pairs, byte[] Result)
 {
-    private static readonly string _file = Path.Combine(
-        Checkout.Root,
-        "tests/Regions.Tests/Coprocessor/recorded.json.br"
-    );
+    private static readonly string _file = Path.Combine(Checkout.Root, "tests/Coprocessor.Tests/recorded.json.br");
 
     /// <summary>The time at which all recorded requests run.</summary>
     public static DateTimeOffset Now { get; } = new(2025, 12, 31, 23, 30, 15, 987, TimeSpan.Zero);

@@ -1,8 +1,8 @@
+using TiKvActors.Coprocessor.Codecs;
+using TiKvActors.Coprocessor.Expressions;
+using TiKvActors.Coprocessor.Tipb;
+using TiKvActors.Coprocessor.Types;
 using TiKvActors.Protocol.Kvrpcpb;
-using TiKvActors.Regions.Coprocessor.Codecs;
-using TiKvActors.Regions.Coprocessor.Expressions;
-using TiKvActors.Regions.Coprocessor.Tipb;
-using TiKvActors.Regions.Coprocessor.Types;
 
 namespace TiKvActors.Support;
 

@@ -1,6 +1,6 @@
 using System.Text.RegularExpressions;
-using TiKvActors.Regions.Coprocessor.Tipb;
-using TiKvActors.Regions.Coprocessor.Types;
+using TiKvActors.Coprocessor.Tipb;
+using TiKvActors.Coprocessor.Types;
 
 namespace TiKvActors.Support;
 

@@ -1,5 +1,6 @@
 using Akka.Actor;
 using Akka.Event;
+using TiKvActors.Actors.Diagnostics;
 using TiKvActors.Placement.Backups;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Pdpb;

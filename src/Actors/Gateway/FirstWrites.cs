@@ -1,4 +1,5 @@
 using Akka.Actor;
+using TiKvActors.Actors.Configuration;
 using TiKvActors.Actors.Regions;
 using TiKvActors.Actors.Stores;
 using TiKvActors.Protocol;

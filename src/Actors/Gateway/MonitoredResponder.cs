@@ -1,6 +1,6 @@
 using Google.Protobuf;
 using TiKvActors.Regions;
-using TiKvActors.Regions.Monitoring.Requests;
+using TiKvActors.Regions.Monitoring;
 
 namespace TiKvActors.Actors.Gateway;
 

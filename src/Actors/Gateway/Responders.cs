@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using Akka.Actor;
 using Google.Protobuf;
+using TiKvActors.Actors.Routing;
 using TiKvActors.Actors.Workarounds;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Tikvpb;

@@ -1,8 +1,9 @@
 using Akka.Actor;
-using Akka.Cluster;
+using TiKvActors.Actors.Network;
+using TiKvActors.Cluster.Heat;
 using TiKvActors.Protocol;
 using TiKvActors.Regions;
-using TiKvActors.Regions.Monitoring.Heat;
+using AkkaCluster = Akka.Cluster.Cluster;
 
 namespace TiKvActors.Actors.Heat;
 
@@ -90,7 +91,7 @@ internal sealed class HeatKeeper(
     private List<string> FindNodes()
     {
         var system = (ExtendedActorSystem)Context.System;
-        var members = Cluster.Get(system).State.Members.Select(m => m.Address);
+        var members = AkkaCluster.Get(system).State.Members.Select(m => m.Address);
         var addresses = members.Append(system.Provider.DefaultAddress).Select(a => a.HostAndPort());
         return [.. addresses.Union(storeAddresses()).Order(StringComparer.Ordinal)];
     }

@@ -1,6 +1,10 @@
 using Akka.Actor;
 using Akka.Cluster;
+using TiKvActors.Actors.Configuration;
+using TiKvActors.Actors.Identity;
+using TiKvActors.Actors.Network;
 using TiKvActors.Protocol;
+using AkkaCluster = Akka.Cluster.Cluster;
 
 namespace TiKvActors.Actors.Membership;
 
@@ -11,7 +15,7 @@ namespace TiKvActors.Actors.Membership;
 /// <param name="whyUnsafeToStop">Returns the reasons why this node should not stop now.</param>
 public sealed class ClusterAdministration(Func<Task<IReadOnlyList<string>>> whyUnsafeToStop) : UntypedActor
 {
-    private readonly Cluster _cluster = Cluster.Get(Context.System);
+    private readonly AkkaCluster _cluster = AkkaCluster.Get(Context.System);
 
     public static Props Props(Func<Task<IReadOnlyList<string>>> whyUnsafeToStop) =>
         Akka.Actor.Props.Create(() => new ClusterAdministration(whyUnsafeToStop));
@@ -53,7 +57,7 @@ public sealed class ClusterAdministration(Func<Task<IReadOnlyList<string>>> whyU
             );
     }
 
-    public static ClusterStateResponse State(Cluster cluster)
+    public static ClusterStateResponse State(AkkaCluster cluster)
     {
         var state = cluster.State;
         var pd = PdSingleton.NodeOf(PdSite.Get(cluster.System).Current, state);
@@ -68,7 +72,7 @@ public sealed class ClusterAdministration(Func<Task<IReadOnlyList<string>>> whyU
     }
 
     /// <returns>Why the change was refused; empty if it has started.</returns>
-    public static string Change(Cluster cluster, ClusterChangeRequest request)
+    public static string Change(AkkaCluster cluster, ClusterChangeRequest request)
     {
         var address = NetworkAddress.Normalize(request.Address);
         if (cluster.State.Members.FirstOrDefault(m => m.Address.HostAndPort() == address) is not { } member)

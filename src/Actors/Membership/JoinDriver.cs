@@ -1,11 +1,15 @@
 using System.Net;
 using Akka.Actor;
-using Akka.Cluster;
 using Akka.Discovery;
 using Akka.Event;
+using TiKvActors.Actors.Configuration;
+using TiKvActors.Actors.Diagnostics;
+using TiKvActors.Actors.Identity;
 using TiKvActors.Actors.Meta;
+using TiKvActors.Actors.Network;
+using TiKvActors.Cluster.Membership;
 using TiKvActors.Protocol;
-using TiKvActors.Regions.Membership;
+using AkkaCluster = Akka.Cluster.Cluster;
 
 namespace TiKvActors.Actors.Membership;
 
@@ -17,7 +21,7 @@ internal sealed class JoinDriver(
     IActorContext context,
     SystemAddress self,
     FormationSettings timing,
-    TikvMembership membership
+    ClusterMembership membership
 )
 {
     /// <summary>The name under which Akka.Discovery finds the port of the actor protocol.</summary>
@@ -33,7 +37,7 @@ internal sealed class JoinDriver(
     private readonly ClusterJoin _join = new(membership.Join, timing, membership.Owner.IsRestart);
     private readonly MetaClient _group = MetaClient.Get(context.System);
     private readonly ILoggingAdapter _log = LiveLog.Of(context);
-    private readonly bool _hasPdRole = Cluster.Get(context.System).SelfRoles.Contains(PdSingleton.Role);
+    private readonly bool _hasPdRole = AkkaCluster.Get(context.System).SelfRoles.Contains(PdSingleton.Role);
     private bool _changesRole;
     private TimeSpan _logsObstacleAt;
 

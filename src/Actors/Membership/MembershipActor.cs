@@ -5,12 +5,16 @@ using Akka.Cluster;
 using Akka.Event;
 using Akka.Remote;
 using Google.Protobuf;
+using TiKvActors.Actors.Diagnostics;
+using TiKvActors.Actors.Identity;
 using TiKvActors.Actors.Meta;
+using TiKvActors.Actors.Network;
 using TiKvActors.Actors.Workarounds;
+using TiKvActors.Cluster.Membership;
 using TiKvActors.Protocol;
 using TiKvActors.Regions;
-using TiKvActors.Regions.Membership;
 using TiKvActors.Regions.Peers;
+using AkkaCluster = Akka.Cluster.Cluster;
 using Region = TiKvActors.Protocol.Metapb.Region;
 
 namespace TiKvActors.Actors.Membership;
@@ -66,10 +70,10 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
 
     private sealed record CrashRecorded(SystemAddress Member, bool IsRecorded);
 
-    private readonly Cluster _cluster;
+    private readonly AkkaCluster _cluster;
     private readonly FormationSettings _settings;
     private readonly MetaClient _group;
-    private readonly TikvMembership _membership;
+    private readonly ClusterMembership _membership;
     private readonly ClusterFormation _formation;
     private readonly JoinDriver _join;
     private readonly CrashedMembers _crashed = new();
@@ -81,7 +85,12 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
     private MemberPhase? _end;
     private bool _isLeader;
 
-    public MembershipActor(Cluster cluster, FormationSettings settings, MetaClient group, TikvMembership membership)
+    public MembershipActor(
+        AkkaCluster cluster,
+        FormationSettings settings,
+        MetaClient group,
+        ClusterMembership membership
+    )
     {
         _cluster = cluster;
         _settings = settings;
@@ -96,10 +105,10 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
     public ITimerScheduler Timers { get; set; } = null!;
 
     public static Props Props(
-        Cluster cluster,
+        AkkaCluster cluster,
         FormationSettings settings,
         MetaClient group,
-        TikvMembership membership
+        ClusterMembership membership
     ) => Akka.Actor.Props.Create(() => new MembershipActor(cluster, settings, group, membership));
 
     /// <summary>

@@ -7,7 +7,7 @@ public sealed class NodeOwnerSetup : Setup
 {
     /// <summary>
     /// Whether the owner gives the node the role pd, or takes it away, when the node asks for that with
-    /// <see cref="TikvMembership.RestartNeeded"/>. Akka fixes the roles for the life of an actor system.
+    /// <see cref="ClusterMembership.RestartNeeded"/>. Akka fixes the roles for the life of an actor system.
     /// </summary>
     public bool ChangesPdRole { get; init; }
 

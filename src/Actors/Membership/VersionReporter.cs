@@ -1,7 +1,10 @@
 using Akka.Actor;
-using Akka.Cluster;
+using TiKvActors.Actors.Configuration;
+using TiKvActors.Actors.Identity;
+using TiKvActors.Actors.Network;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Pdpb;
+using AkkaCluster = Akka.Cluster.Cluster;
 
 namespace TiKvActors.Actors.Membership;
 
@@ -9,7 +12,7 @@ namespace TiKvActors.Actors.Membership;
 /// The actor <c>/system/tikv-version</c>, on every member of the cluster. Reports the program's version to PD, and
 /// learns the cluster version from the answers. Tells the system's owner if the program doesn't support that version.
 /// </summary>
-internal sealed class VersionReporter(TikvMembership membership) : UntypedActor, IWithTimers
+internal sealed class VersionReporter(ClusterMembership membership) : UntypedActor, IWithTimers
 {
     public const string Name = "tikv-version";
 
@@ -22,12 +25,12 @@ internal sealed class VersionReporter(TikvMembership membership) : UntypedActor,
 
     private static readonly TimeSpan _interval = TimeSpan.FromSeconds(2);
 
-    private readonly Cluster _cluster = Cluster.Get(Context.System);
+    private readonly AkkaCluster _cluster = AkkaCluster.Get(Context.System);
     private readonly ClusterVersionGate _version = ClusterVersionGate.Get(Context.System);
 
     public ITimerScheduler Timers { get; set; } = null!;
 
-    public static Props Props(TikvMembership membership) =>
+    public static Props Props(ClusterMembership membership) =>
         Akka.Actor.Props.Create(() => new VersionReporter(membership));
 
     protected override void PreStart()

@@ -1,8 +1,9 @@
 using Akka.Event;
 using Google.Protobuf;
+using TiKvActors.Actors.Diagnostics;
+using TiKvActors.Cluster.Membership;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Serialization;
-using TiKvActors.Regions.Membership;
 
 namespace TiKvActors.Actors.Meta;
 

@@ -1,6 +1,6 @@
 using Akka.Actor;
+using TiKvActors.Cluster.Meta;
 using TiKvActors.Protocol;
-using TiKvActors.Regions.Meta;
 using Verdict = TiKvActors.Protocol.MetaMembersResponse.Types.Verdict;
 
 namespace TiKvActors.Actors.Meta;

@@ -1,10 +1,14 @@
 using Akka.Actor;
 using Akka.Remote;
 using Google.Protobuf;
+using TiKvActors.Actors.Configuration;
+using TiKvActors.Actors.Diagnostics;
+using TiKvActors.Actors.Identity;
+using TiKvActors.Actors.Network;
+using TiKvActors.Cluster.Meta;
 using TiKvActors.Placement;
 using TiKvActors.Protocol;
 using TiKvActors.Regions;
-using TiKvActors.Regions.Meta;
 
 namespace TiKvActors.Actors.Meta;
 

@@ -1,12 +1,12 @@
 using Akka.Actor;
+using TiKvActors.Cluster.Membership;
+using TiKvActors.Cluster.Meta;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Errorpb;
 using TiKvActors.Protocol.Errors;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.RaftCmdpb;
 using TiKvActors.Regions;
-using TiKvActors.Regions.Membership;
-using TiKvActors.Regions.Meta;
 using TiKvActors.Storage.Data;
 using Region = TiKvActors.Protocol.Metapb.Region;
 

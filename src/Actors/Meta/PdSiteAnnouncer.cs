@@ -1,9 +1,12 @@
 using Akka.Actor;
 using Akka.Cluster;
+using TiKvActors.Actors.Configuration;
+using TiKvActors.Actors.Network;
+using TiKvActors.Cluster.Membership;
+using TiKvActors.Cluster.Meta;
 using TiKvActors.Protocol;
-using TiKvActors.Regions.Membership;
-using TiKvActors.Regions.Meta;
 using TiKvActors.Regions.Peers;
+using AkkaCluster = Akka.Cluster.Cluster;
 
 namespace TiKvActors.Actors.Meta;
 
@@ -27,7 +30,8 @@ internal sealed class PdSiteAnnouncer(ActorSystem system, MetaClient group)
             member => member.Id,
             member =>
                 Sites.OfRoles(
-                    Cluster.Get(system).State.Members.FirstOrDefault(m => AddressOf(m) == member.Address)?.Roles ?? []
+                    AkkaCluster.Get(system).State.Members.FirstOrDefault(m => AddressOf(m) == member.Address)?.Roles
+                        ?? []
                 )
         );
 
@@ -35,7 +39,7 @@ internal sealed class PdSiteAnnouncer(ActorSystem system, MetaClient group)
     /// <returns>The transfer of the leadership to PD's site; null if the leader stays.</returns>
     public MemberStep? Announce(IReadOnlyList<string> preferred, PeerStatus status, MemberView view, TimeSpan now)
     {
-        var cluster = Cluster.Get(system);
+        var cluster = AkkaCluster.Get(system);
         _leadsSince ??= now;
         if (now - _leadsSince < _firstAnswers || cluster.SelfMember.Status != MemberStatus.Up)
             return null;

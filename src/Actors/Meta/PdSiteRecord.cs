@@ -1,4 +1,5 @@
 using Google.Protobuf;
+using TiKvActors.Cluster.Meta;
 using TiKvActors.Protocol;
 using TiKvActors.Regions.Meta;
 

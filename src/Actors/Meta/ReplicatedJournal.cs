@@ -6,8 +6,8 @@ using Akka.Persistence.Journal;
 using Google.Protobuf;
 using TiKvActors.Actors.Journal;
 using TiKvActors.Actors.Workarounds;
+using TiKvActors.Cluster.Meta;
 using TiKvActors.Protocol;
-using TiKvActors.Regions.Meta;
 using Command = TiKvActors.Protocol.MetaCommand.Types;
 using Query = TiKvActors.Protocol.MetaQuery.Types;
 

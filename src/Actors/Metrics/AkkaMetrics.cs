@@ -1,7 +1,10 @@
 using Akka.Actor;
 using Akka.Cluster;
 using Akka.Event;
+using TiKvActors.Actors.Diagnostics;
+using TiKvActors.Actors.Network;
 using TiKvActors.Regions;
+using AkkaCluster = Akka.Cluster.Cluster;
 
 namespace TiKvActors.Actors.Metrics;
 
@@ -35,17 +38,17 @@ internal static class AkkaMetrics
         );
         metrics.Gauge("akka.cluster.members", "Members of the Akka cluster, as this node sees them", () =>
         {
-            var members = Cluster.Get(system).State.Members;
+            var members = AkkaCluster.Get(system).State.Members;
             return _statuses.Select(status => new Sample(
                 members.Count(m => m.Status == status),
                 ("status", $"{status}")
             ));
         });
         metrics.Gauge("akka.cluster.unreachable_members", "Members that this node takes for unreachable", () =>
-            Cluster.Get(system).State.Unreachable.Count
+            AkkaCluster.Get(system).State.Unreachable.Count
         );
         metrics.Gauge("akka.cluster.leader", "1 if this node leads the Akka cluster, else 0", () =>
-            Cluster.Get(system).State.Leader == system.Provider.DefaultAddress ? 1 : 0
+            AkkaCluster.Get(system).State.Leader == system.Provider.DefaultAddress ? 1 : 0
         );
     }
 

@@ -1,4 +1,5 @@
 using System.Globalization;
+using TiKvActors.Actors.Diagnostics;
 using TiKvActors.Storage.Engines;
 using TiKvActors.Storage.Stores;
 

@@ -1,3 +1,4 @@
+using TiKvActors.Actors.Diagnostics;
 using TiKvActors.Actors.Regions;
 using TiKvActors.Regions;
 

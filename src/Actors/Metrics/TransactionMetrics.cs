@@ -1,3 +1,4 @@
+using TiKvActors.Actors.Diagnostics;
 using TiKvActors.Actors.Stores;
 using TiKvActors.Regions;
 

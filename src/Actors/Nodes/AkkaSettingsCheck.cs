@@ -1,6 +1,7 @@
 using Akka.Actor;
 using Akka.Configuration;
 using TiKvActors.ActorProtocol;
+using TiKvActors.Actors.Configuration;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Serialization;
 

@@ -1,8 +1,11 @@
 using Akka.Actor;
 using Akka.Cluster;
+using TiKvActors.Actors.Configuration;
+using TiKvActors.Actors.Diagnostics;
 using TiKvActors.Actors.Membership;
 using TiKvActors.Protocol;
 using TiKvActors.Regions;
+using AkkaCluster = Akka.Cluster.Cluster;
 
 namespace TiKvActors.Actors.Nodes;
 
@@ -18,7 +21,7 @@ internal sealed class ClockWatch : UntypedActor, IWithTimers
     private static readonly TimeSpan _interval = TimeSpan.FromSeconds(5);
 
     private readonly AgreedTime _time = NodeRecords.Get(Context.System).Time;
-    private readonly Cluster _cluster = Cluster.Get(Context.System);
+    private readonly AkkaCluster _cluster = AkkaCluster.Get(Context.System);
     private readonly SortedSet<Address> _others = [];
     private readonly HashSet<Address> _awaited = [];
     private readonly List<AgreedTime.Reading> _readings = [];
@@ -68,7 +71,7 @@ internal sealed class ClockWatch : UntypedActor, IWithTimers
     {
         if (
             member.Address == _cluster.SelfAddress
-            || !(member.HasRole(PdSingleton.Role) || member.HasRole(TikvMembership.StoreRole))
+            || !(member.HasRole(PdSingleton.Role) || member.HasRole(ClusterMembership.StoreRole))
         )
             return;
         if (member.Status is MemberStatus.Joining or MemberStatus.WeaklyUp or MemberStatus.Up)

@@ -1,8 +1,11 @@
 using Akka.Actor;
 using Akka.Cluster;
 using Akka.Event;
-using TiKvActors.Regions.Monitoring.History;
+using TiKvActors.Actors.Diagnostics;
+using TiKvActors.Actors.Network;
+using TiKvActors.Cluster.History;
 using TiKvActors.Storage;
+using AkkaCluster = Akka.Cluster.Cluster;
 using Kind = TiKvActors.Protocol.NodeEvent.Types.Kind;
 
 namespace TiKvActors.Actors.Nodes;
@@ -15,7 +18,7 @@ internal sealed class NodeEventWatch : UntypedActor
 {
     private readonly EventLog _events = NodeRecords.Get(Context.System).Events;
     private readonly LogFilterEvaluator _filter = Context.System.Settings.LogFilter;
-    private readonly Cluster _cluster = Cluster.Get(Context.System);
+    private readonly AkkaCluster _cluster = AkkaCluster.Get(Context.System);
 
     public static Props Props() => Akka.Actor.Props.Create(() => new NodeEventWatch());
 

@@ -1,10 +1,12 @@
 using System.Diagnostics;
 using Akka.Actor;
-using Akka.Cluster;
 using Akka.Event;
+using TiKvActors.Actors.Diagnostics;
 using TiKvActors.Actors.Membership;
+using TiKvActors.Actors.Network;
+using TiKvActors.Cluster.History;
 using TiKvActors.Protocol;
-using TiKvActors.Regions.Monitoring.History;
+using AkkaCluster = Akka.Cluster.Cluster;
 
 namespace TiKvActors.Actors.Nodes;
 
@@ -30,7 +32,7 @@ internal sealed class NodeMonitor : UntypedActor, IWithTimers
 
     private readonly TikvExtension _tikv;
     private readonly NodeRecords _records = NodeRecords.Get(Context.System);
-    private readonly Cluster _cluster = Cluster.Get(Context.System);
+    private readonly AkkaCluster _cluster = AkkaCluster.Get(Context.System);
     private readonly ILoggingAdapter _log = LiveLog.Of(Context);
     private readonly RoundTrips _roundTrips;
     private readonly NodeReporter _reporter;

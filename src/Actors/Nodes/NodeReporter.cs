@@ -1,14 +1,15 @@
 using Akka.Actor;
-using Akka.Cluster;
 using Akka.Cluster.Sharding;
 using Akka.Event;
 using Google.Protobuf;
+using TiKvActors.Actors.Diagnostics;
 using TiKvActors.Actors.Gateway;
 using TiKvActors.Actors.Meta;
+using TiKvActors.Cluster.History;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Errors;
-using TiKvActors.Regions.Monitoring.History;
 using TiKvActors.Storage.Resources;
+using AkkaCluster = Akka.Cluster.Cluster;
 
 namespace TiKvActors.Actors.Nodes;
 
@@ -93,7 +94,7 @@ internal sealed class NodeReporter(ActorSystem system, TikvExtension tikv, Round
         return report;
     }
 
-    private IEnumerable<string> Roles() => Cluster.Get(system).SelfRoles.Order(StringComparer.Ordinal);
+    private IEnumerable<string> Roles() => AkkaCluster.Get(system).SelfRoles.Order(StringComparer.Ordinal);
 
     /// <param name="removal">Why the node was removed from the cluster; null if it was not.</param>
     private IEnumerable<string> Problems(string? removal)

@@ -2,8 +2,9 @@ using System.Collections.Concurrent;
 using System.Reflection;
 using Akka.Configuration;
 using Akka.Persistence;
+using TiKvActors.Actors.Configuration;
+using TiKvActors.Cluster.History;
 using TiKvActors.Protocol;
-using TiKvActors.Regions.Monitoring.History;
 
 namespace TiKvActors.Actors.Nodes;
 

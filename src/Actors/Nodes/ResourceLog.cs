@@ -1,5 +1,6 @@
 using Akka.Actor;
 using Akka.Event;
+using TiKvActors.Actors.Diagnostics;
 using TiKvActors.Actors.Workarounds;
 using TiKvActors.Storage.Resources;
 

@@ -1,5 +1,6 @@
 using System.Text.RegularExpressions;
 using Akka.Actor;
+using TiKvActors.Actors.Configuration;
 
 namespace TiKvActors.Actors.Nodes;
 

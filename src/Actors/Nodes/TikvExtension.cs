@@ -2,18 +2,22 @@ using Akka;
 using Akka.Actor;
 using Akka.Event;
 using Google.Protobuf;
+using TiKvActors.Actors.Configuration;
+using TiKvActors.Actors.Diagnostics;
+using TiKvActors.Actors.Identity;
 using TiKvActors.Actors.Journal;
 using TiKvActors.Actors.Membership;
 using TiKvActors.Actors.Metrics;
+using TiKvActors.Actors.Network;
 using TiKvActors.Actors.Regions;
 using TiKvActors.Actors.Stores;
 using TiKvActors.Actors.Tls;
 using TiKvActors.Actors.Workarounds;
+using TiKvActors.Cluster.History;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Regions;
-using TiKvActors.Regions.Monitoring.History;
-using TiKvActors.Regions.Monitoring.Requests;
+using TiKvActors.Regions.Monitoring;
 using TiKvActors.Regions.Snapshots;
 using TiKvActors.Storage;
 using TiKvActors.Storage.Engines;
@@ -105,9 +109,12 @@ public sealed class TikvExtension : IExtension
         CoordinatedShutdown
             .Get(system)
             .AddTask(CoordinatedShutdown.PhaseBeforeServiceUnbind, "tikv-hand-over", HandOverAsync);
-        Membership = TikvMembership.Get(system);
+        Membership = ClusterMembership.Get(system);
         NodeConnections.Get(system);
-        Root = system.ActorOf(TikvNode.Props(Settings, this, new MonotonicClock(NodeRecords.Get(system).Time)), "tikv");
+        Root = system.ActorOf(
+            RootActor.Props(Settings, this, new MonotonicClock(NodeRecords.Get(system).Time)),
+            "tikv"
+        );
         PublishMetrics(metrics, system);
     }
 
@@ -133,13 +140,14 @@ public sealed class TikvExtension : IExtension
     /// <summary>
     /// Starts an actor for a layer above this one, next to the node's own actors, at <c>/user/tikv/{name}</c>.
     /// </summary>
-    public void AddActor(Props props, string name) => Root.Tell(new TikvNode.AddActor(props, name), ActorRefs.NoSender);
+    public void AddActor(Props props, string name) =>
+        Root.Tell(new RootActor.AddActor(props, name), ActorRefs.NoSender);
 
     /// <summary>The node's latest events, which its reports list. Thread-safe.</summary>
     public EventLog Events => NodeRecords.Get(_system).Events;
 
     /// <summary>The system's membership in the Akka cluster.</summary>
-    public TikvMembership Membership { get; }
+    public ClusterMembership Membership { get; }
 
     /// <summary>Counters since the process started.</summary>
     public StoreCounters Counters { get; } = new();

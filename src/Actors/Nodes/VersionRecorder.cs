@@ -1,5 +1,7 @@
 using Akka.Actor;
 using Akka.Event;
+using TiKvActors.Actors.Diagnostics;
+using TiKvActors.Actors.Identity;
 using TiKvActors.Storage.Stores;
 
 namespace TiKvActors.Actors.Nodes;

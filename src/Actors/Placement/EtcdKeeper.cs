@@ -2,6 +2,8 @@ using Akka.Actor;
 using Akka.Event;
 using Akka.Pattern;
 using Akka.Persistence;
+using TiKvActors.Actors.Configuration;
+using TiKvActors.Actors.Diagnostics;
 using TiKvActors.Actors.Meta;
 using TiKvActors.Placement.Etcd;
 using TiKvActors.Placement.SafePoints;

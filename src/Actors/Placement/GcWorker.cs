@@ -1,6 +1,9 @@
 using Akka.Actor;
 using Akka.Event;
 using Google.Protobuf;
+using TiKvActors.Actors.Configuration;
+using TiKvActors.Actors.Diagnostics;
+using TiKvActors.Actors.Network;
 using TiKvActors.Actors.Routing;
 using TiKvActors.Placement;
 using TiKvActors.Placement.SafePoints;

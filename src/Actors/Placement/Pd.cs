@@ -1,13 +1,17 @@
 using System.Security.Cryptography;
 using Akka.Actor;
-using Akka.Cluster;
 using Akka.Event;
 using Akka.Pattern;
 using Akka.Persistence;
 using Google.Protobuf;
 using TiKvActors.Actors.Backups;
+using TiKvActors.Actors.Configuration;
+using TiKvActors.Actors.Diagnostics;
+using TiKvActors.Actors.Identity;
 using TiKvActors.Actors.Membership;
 using TiKvActors.Actors.Meta;
+using TiKvActors.Actors.Network;
+using TiKvActors.Cluster.Meta;
 using TiKvActors.Placement;
 using TiKvActors.Placement.Requests;
 using TiKvActors.Placement.SafePoints;
@@ -16,7 +20,7 @@ using TiKvActors.Placement.Verification;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Pdpb;
 using TiKvActors.Regions;
-using TiKvActors.Regions.Meta;
+using AkkaCluster = Akka.Cluster.Cluster;
 
 namespace TiKvActors.Actors.Placement;
 
@@ -137,7 +141,7 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
         _settings = settings;
         _random = random;
         _clock = _group.Clock;
-        var cluster = Cluster.Get(Context.System);
+        var cluster = AkkaCluster.Get(Context.System);
         _state = new PdState(
             settings.ConfigFor(_group.Members.Count),
             random.IncarnationId(),

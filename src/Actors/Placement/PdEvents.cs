@@ -1,8 +1,8 @@
 using System.Globalization;
+using TiKvActors.Cluster.History;
 using TiKvActors.Placement.Operators;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Pdpb;
-using TiKvActors.Regions.Monitoring.History;
 using Kind = TiKvActors.Protocol.NodeEvent.Types.Kind;
 using Store = TiKvActors.Protocol.Metapb.Store;
 

@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using System.Globalization;
+using TiKvActors.Actors.Diagnostics;
 using TiKvActors.Placement;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Pdpb;

@@ -1,5 +1,8 @@
 using System.Diagnostics;
 using Akka.Actor;
+using TiKvActors.Actors.Configuration;
+using TiKvActors.Actors.Diagnostics;
+using TiKvActors.Actors.Network;
 using TiKvActors.Protocol;
 
 namespace TiKvActors.Actors.Placement;

@@ -1,5 +1,7 @@
 using Akka.Actor;
+using TiKvActors.Actors.Configuration;
 using TiKvActors.Actors.Membership;
+using TiKvActors.Actors.Network;
 using TiKvActors.Protocol;
 
 namespace TiKvActors.Actors.Placement;
@@ -44,7 +46,7 @@ internal sealed class PdSeat(string site, Props pdProps) : UntypedActorWithUnbou
                 break;
             case Pd.Release:
                 _isLeaving = true;
-                TikvMembership.Get(Context.System).NoteSingletonEnded();
+                ClusterMembership.Get(Context.System).NoteSingletonEnded();
                 break;
             case Terminated:
                 _pd = null;

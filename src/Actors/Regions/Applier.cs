@@ -1,4 +1,6 @@
 using Akka.Actor;
+using TiKvActors.Actors.Diagnostics;
+using TiKvActors.Actors.Dispatchers;
 using TiKvActors.Protocol.Eraftpb;
 using TiKvActors.Regions;
 using TiKvActors.Regions.Apply;

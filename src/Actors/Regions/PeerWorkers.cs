@@ -1,4 +1,5 @@
 using Akka.Actor;
+using TiKvActors.Actors.Dispatchers;
 using TiKvActors.Raft;
 using TiKvActors.Regions.Peers;
 using TiKvActors.Regions.Peers.Shell;

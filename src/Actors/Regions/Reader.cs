@@ -1,4 +1,5 @@
 using Akka.Actor;
+using TiKvActors.Actors.Diagnostics;
 using TiKvActors.Regions;
 using TiKvActors.Regions.Peers;
 using TiKvActors.Regions.Scheduler;

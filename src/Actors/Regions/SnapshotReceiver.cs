@@ -1,5 +1,7 @@
 using Akka.Actor;
 using Akka.Event;
+using TiKvActors.Actors.Diagnostics;
+using TiKvActors.Actors.Network;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Regions.Peers;

@@ -1,4 +1,6 @@
 using Akka.Actor;
+using TiKvActors.Actors.Configuration;
+using TiKvActors.Actors.Network;
 using TiKvActors.Protocol.Errors;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;

@@ -1,5 +1,7 @@
 using Akka.Actor;
 using Akka.Event;
+using TiKvActors.Actors.Configuration;
+using TiKvActors.Actors.Diagnostics;
 using TiKvActors.Storage.Resources;
 using TiKvActors.Storage.Stores;
 

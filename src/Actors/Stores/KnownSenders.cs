@@ -1,4 +1,5 @@
 using Akka.Actor;
+using TiKvActors.Actors.Network;
 
 namespace TiKvActors.Actors.Stores;
 

@@ -1,6 +1,8 @@
 using Akka.Actor;
 using Akka.Event;
 using Google.Protobuf;
+using TiKvActors.Actors.Diagnostics;
+using TiKvActors.Actors.Network;
 using TiKvActors.Actors.Regions;
 using TiKvActors.Actors.Routing;
 using TiKvActors.Protocol;

@@ -1,8 +1,10 @@
 using System.Diagnostics;
 using Akka.Actor;
+using TiKvActors.Actors.Identity;
 using TiKvActors.Actors.Regions;
+using TiKvActors.Actors.Routing;
 using TiKvActors.Regions;
-using TiKvActors.Regions.Monitoring.Requests;
+using TiKvActors.Regions.Monitoring;
 using TiKvActors.Regions.Snapshots;
 using TiKvActors.Regions.Stores;
 using TiKvActors.Storage.Resources;

@@ -1,4 +1,5 @@
 using Akka.Actor;
+using TiKvActors.Actors.Diagnostics;
 using TiKvActors.Regions.Peers;
 
 namespace TiKvActors.Actors.Stores;

@@ -1,6 +1,11 @@
 using Akka.Actor;
 using Akka.Event;
+using TiKvActors.Actors.Configuration;
+using TiKvActors.Actors.Diagnostics;
+using TiKvActors.Actors.Dispatchers;
+using TiKvActors.Actors.Identity;
 using TiKvActors.Actors.Journal;
+using TiKvActors.Actors.Network;
 using TiKvActors.Actors.Regions;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Kvrpcpb;

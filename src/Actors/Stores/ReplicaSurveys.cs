@@ -1,4 +1,5 @@
 using Akka.Actor;
+using TiKvActors.Actors.Network;
 using TiKvActors.Actors.Regions;
 using TiKvActors.Protocol;
 using TiKvActors.Regions.Stores;

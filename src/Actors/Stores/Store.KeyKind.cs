@@ -1,4 +1,5 @@
 using Akka.Actor;
+using TiKvActors.Actors.Dispatchers;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Kvrpcpb;
 

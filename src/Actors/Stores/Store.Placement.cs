@@ -1,4 +1,9 @@
 using Akka.Actor;
+using TiKvActors.Actors.Configuration;
+using TiKvActors.Actors.Diagnostics;
+using TiKvActors.Actors.Dispatchers;
+using TiKvActors.Actors.Identity;
+using TiKvActors.Actors.Network;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Metapb;

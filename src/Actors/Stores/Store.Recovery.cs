@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using TiKvActors.Actors.Dispatchers;
 using TiKvActors.Protocol;
 using TiKvActors.Regions.Peers;
 using TiKvActors.Regions.Stores;

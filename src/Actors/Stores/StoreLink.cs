@@ -1,5 +1,8 @@
 using Akka.Actor;
 using Akka.Event;
+using TiKvActors.Actors.Diagnostics;
+using TiKvActors.Actors.Identity;
+using TiKvActors.Actors.Network;
 using TiKvActors.Actors.Regions;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Kvrpcpb;

@@ -1,6 +1,8 @@
 using Akka.Actor;
 using Akka.Event;
 using Google.Protobuf;
+using TiKvActors.Actors.Diagnostics;
+using TiKvActors.Actors.Dispatchers;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Serialization;
 

@@ -6,6 +6,7 @@ using Akka.Actor;
 using Akka.Event;
 using DotNetty.Handlers.Tls;
 using DotNetty.Transport.Channels;
+using TiKvActors.Actors.Diagnostics;
 using TiKvActors.Actors.Tls;
 
 namespace TiKvActors.Actors.Workarounds;

@@ -5,6 +5,7 @@ using Akka.Configuration;
 using Akka.Remote.Transport;
 using DotNetty.Transport.Channels;
 using DotNetty.Transport.Channels.Sockets;
+using TiKvActors.Actors.Diagnostics;
 using TiKvActors.Actors.Tls;
 using TiKvActors.Storage.Resources;
 

@@ -1,5 +1,6 @@
 using System.Text.RegularExpressions;
 using Akka.Event;
+using TiKvActors.Actors.Network;
 
 namespace TiKvActors.Actors.Workarounds;
 

@@ -1,4 +1,6 @@
 using System.Text;
+using TiKvActors.Client.Raw;
+using TiKvActors.Client.Reads;
 using TiKvActors.Client.Transactions;
 using TiKvActors.Protocol.Keys;
 

@@ -3,7 +3,7 @@ using System.Diagnostics;
 using TiKvActors.Client;
 using TiKvActors.Client.Admin;
 using TiKvActors.Host.Terminal;
-using TiKvActors.Hosting.Management;
+using TiKvActors.Node.Management;
 using TiKvActors.Protocol;
 
 namespace TiKvActors.Host.Commands;

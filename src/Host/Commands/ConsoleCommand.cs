@@ -4,7 +4,7 @@ using System.Diagnostics;
 using TiKvActors.Client;
 using TiKvActors.Host.Management;
 using TiKvActors.Host.Terminal;
-using TiKvActors.Hosting.Nodes;
+using TiKvActors.Node.Lifecycle;
 using TiKvActors.Protocol;
 
 namespace TiKvActors.Host.Commands;

@@ -1,6 +1,6 @@
 using System.CommandLine;
 using System.Net.Sockets;
-using TiKvActors.Actors;
+using TiKvActors.Actors.Configuration;
 using TiKvActors.Actors.Nodes;
 using TiKvActors.Host.Terminal;
 using TiKvActors.Protocol;

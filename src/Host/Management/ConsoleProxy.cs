@@ -4,7 +4,7 @@ using System.Text;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Http;
 using Microsoft.Extensions.DependencyInjection;
-using TiKvActors.Hosting.Grpc.Web;
+using TiKvActors.Node.Web;
 using Yarp.ReverseProxy.Forwarder;
 
 namespace TiKvActors.Host.Management;

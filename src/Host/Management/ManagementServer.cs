@@ -1,10 +1,10 @@
 using Akka.Event;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Hosting;
-using TiKvActors.Hosting.Grpc.Guards;
-using TiKvActors.Hosting.Grpc.Web;
-using TiKvActors.Hosting.Management;
-using TiKvActors.Hosting.Nodes;
+using TiKvActors.Node.Access;
+using TiKvActors.Node.Lifecycle;
+using TiKvActors.Node.Management;
+using TiKvActors.Node.Web;
 using TiKvActors.Storage.Resources;
 
 namespace TiKvActors.Host.Management;
@@ -20,7 +20,7 @@ internal sealed class ManagementServer : IAsyncDisposable
 
     /// <exception cref="Akka.Configuration.ConfigurationException">The host or port doesn't exist.</exception>
     /// <exception cref="IOException">The port cannot be used.</exception>
-    public static async Task<ManagementServer> StartAsync(TikvHost host, ManagementSettings settings)
+    public static async Task<ManagementServer> StartAsync(TikvNode host, ManagementSettings settings)
     {
         var builder = NewBuilder();
         var configure = settings.Tls is { } tls
@@ -30,7 +30,7 @@ internal sealed class ManagementServer : IAsyncDisposable
         var web = builder.Build();
         web.Use(BrowserGuard.Of(host.System.Settings.Config).CheckUnlessProbeAsync);
         web.Use(new EndpointGuard(host.Access).CheckAsync);
-        var rights = new ManagementRights(settings.AllowsChanges, settings.Data)
+        var rights = new ManagementRights(settings.AllowsChanges, settings.ReadsData, settings.WritesData)
         {
             IsAdmin = host.Access.IsAdmin,
             UserOf = NodeAccess.UserOf,

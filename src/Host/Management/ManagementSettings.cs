@@ -2,8 +2,7 @@ using System.Globalization;
 using Akka.Configuration;
 using TiKvActors.Actors.Journal;
 using TiKvActors.Actors.Serialization;
-using TiKvActors.Hosting;
-using TiKvActors.Hosting.Grpc.Web;
+using TiKvActors.Node.Web;
 using TiKvActors.Protocol;
 
 namespace TiKvActors.Host.Management;
@@ -14,7 +13,9 @@ internal sealed record ManagementSettings(bool Enabled, string Host, int Port, b
     /// <summary>The certificates of the port; null for plaintext.</summary>
     public TlsSettings? Tls { get; init; }
 
-    public TikvDataAccess Data { get; init; } = TikvDataAccess.Read;
+    public bool ReadsData { get; init; } = true;
+
+    public bool WritesData { get; init; }
 
     public string Url => $"{(Tls is null ? "http" : "https")}://{NetworkAddress.Join(Host, Port)}";
 
@@ -36,6 +37,9 @@ internal sealed record ManagementSettings(bool Enabled, string Host, int Port, b
     public static ManagementSettings From(Config system)
     {
         var config = new SettingsSection(system.WithFallback(Reference()), "tikv.management");
+        var data = config.Text("data");
+        if (data is not ("off" or "read" or "write"))
+            throw config.Invalid("data", "off, read or write");
         var settings = new ManagementSettings(
             config.Switch("enabled"),
             config.Text("host"),
@@ -44,13 +48,8 @@ internal sealed record ManagementSettings(bool Enabled, string Host, int Port, b
         )
         {
             Tls = TlsSettings.From(system),
-            Data = config.Text("data") switch
-            {
-                "off" => TikvDataAccess.Off,
-                "read" => TikvDataAccess.Read,
-                "write" => TikvDataAccess.Write,
-                _ => throw config.Invalid("data", "off, read or write"),
-            },
+            ReadsData = data != "off",
+            WritesData = data == "write",
         };
         if (settings is { Enabled: true, Tls: null })
             PortSecurity.CheckPlaintext(system, settings.Host, "the port for management (tikv.management)");

@@ -1,8 +1,8 @@
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Http;
-using TiKvActors.Hosting.Grpc.Web;
-using TiKvActors.Hosting.Management;
-using TiKvActors.Hosting.Nodes;
+using TiKvActors.Node.Lifecycle;
+using TiKvActors.Node.Management;
+using TiKvActors.Node.Web;
 using TiKvActors.Storage.Resources;
 
 namespace TiKvActors.Host.Management;
@@ -18,15 +18,15 @@ internal sealed class ProbeServer : IAsyncDisposable
     private readonly WebApplication _web;
     private readonly StatusProbes _probes;
 
-    private ProbeServer(TikvHost node, WebApplication web)
+    private ProbeServer(TikvNode node, WebApplication web)
     {
         _web = web;
-        _probes = new StatusProbes(async () => (await NodeReadiness.OfAsync(node)).IsReady);
+        _probes = new StatusProbes(async () => (await node.CheckReadinessAsync()).IsReady);
     }
 
     /// <exception cref="Akka.Configuration.ConfigurationException">The host or port doesn't exist.</exception>
     /// <exception cref="IOException">The port cannot be used.</exception>
-    public static async Task<ProbeServer> StartAsync(TikvHost node, string host, int port)
+    public static async Task<ProbeServer> StartAsync(TikvNode node, string host, int port)
     {
         var builder = WebServer.NewBuilder(ConnectionKind.Management);
         builder.Listen(host, port, Option, Option, _ => { });

@@ -1,7 +1,7 @@
 using System.Globalization;
 using Akka.Configuration;
 using TiKvActors.Host.Management;
-using TiKvActors.Hosting.Grpc;
+using TiKvActors.Node.Grpc;
 
 namespace TiKvActors.Host.Playground;
 
@@ -19,7 +19,7 @@ internal static class PlaygroundAddress
     /// <summary>Returns all ports on which a store listens, except the one for management.</summary>
     public static IEnumerable<int> PortsOf(int store, int portOffset)
     {
-        var grpc = GrpcNodeSettings.From(_host).Shifted(portOffset + store - 1);
+        var grpc = ClientPortSettings.From(_host).Shifted(portOffset + store - 1);
         return [PortOf(store, portOffset), grpc.PdPort, grpc.StorePort, grpc.StatusPort];
     }
 
@@ -39,9 +39,9 @@ internal static class PlaygroundAddress
     }
 
     /// <inheritdoc cref="ManagementOf"/>
-    public static GrpcNodeSettings GrpcOf(int store, PlaygroundOptions options)
+    public static ClientPortSettings GrpcOf(int store, PlaygroundOptions options)
     {
-        var settings = GrpcNodeSettings
+        var settings = ClientPortSettings
             .From(_host.WithFallback(options.ReadSettings()))
             .Shifted(options.PortOffset + store - 1);
         return settings with { Enabled = settings.Enabled && options.HasGrpc };

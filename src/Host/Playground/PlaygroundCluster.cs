@@ -2,7 +2,7 @@ using System.Diagnostics;
 using System.Globalization;
 using TiKvActors.Client;
 using TiKvActors.Host.Terminal;
-using TiKvActors.Hosting.Nodes;
+using TiKvActors.Node.Lifecycle;
 using TiKvActors.Protocol;
 using TiKvActors.Storage;
 using TiKvActors.Storage.Stores;

@@ -4,10 +4,9 @@ using TiKvActors.Actors.Nodes;
 using TiKvActors.Host.Management;
 using TiKvActors.Host.Server;
 using TiKvActors.Host.Terminal;
-using TiKvActors.Hosting;
-using TiKvActors.Hosting.Grpc.Endpoints;
-using TiKvActors.Hosting.Management;
-using TiKvActors.Hosting.Nodes;
+using TiKvActors.Node.Http;
+using TiKvActors.Node.Lifecycle;
+using TiKvActors.Node.Management;
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Storage;
 using TiKvActors.Storage.Data;
@@ -24,7 +23,7 @@ internal sealed class PlaygroundNode(int number, string root, PlaygroundOptions 
 {
     private static readonly TimeSpan _transferTimeout = TimeSpan.FromSeconds(5);
 
-    private TikvHost? _host;
+    private TikvNode? _node;
     private ManagementServer? _web;
     private TraceExport? _traces;
 
@@ -32,12 +31,12 @@ internal sealed class PlaygroundNode(int number, string root, PlaygroundOptions 
 
     public string Endpoint => PlaygroundAddress.Of(number, options);
 
-    public bool IsRunning => _host != null;
+    public bool IsRunning => _node != null;
 
     public int? ProcessId => null;
 
-    /// <summary>Completes when the node has ended; see <see cref="TikvHost.Ended"/>.</summary>
-    public Task Ended => _host?.Ended ?? Task.CompletedTask;
+    /// <summary>Completes when the node has ended; see <see cref="TikvNode.Ended"/>.</summary>
+    public Task Ended => _node?.Ended ?? Task.CompletedTask;
 
     private int Port => PlaygroundAddress.PortOf(number, options.PortOffset);
 
@@ -58,13 +57,15 @@ internal sealed class PlaygroundNode(int number, string root, PlaygroundOptions 
 
     public async Task StartAsync()
     {
-        if (_host != null)
+        if (_node != null)
             return;
         try
         {
             IReadOnlyList<SettingSource> sources = [.. options.ReadSources(), new(SettingOrigins.Default, Defaults())];
-            _host = await TikvHost.StartAsync(
-                PlaygroundAddress.ManagementOf(number, options).AddTo(Node(UserSettings.Combine(sources)).ToConfig()),
+            _node = await TikvNode.StartAsync(
+                PlaygroundAddress
+                    .ManagementOf(number, options)
+                    .AddTo(OptionsOf(UserSettings.Combine(sources)).ToConfig()),
                 [UserSettings.OriginsOf(sources), new StatusEndpointsSetup(MetricsEndpoint.Map)]
             );
         }
@@ -73,13 +74,13 @@ internal sealed class PlaygroundNode(int number, string root, PlaygroundOptions 
             throw new CommandException(ExitCode.Failed, problem);
         }
 
-        _host.Restarting += reason => messages($"node {number} starts again: {reason.Why}");
-        _ = ReportEndAsync(_host);
+        _node.Restarting += reason => messages($"node {number} starts again: {reason.Why}");
+        _ = ReportEndAsync(_node);
         try
         {
-            _traces = TraceExport.Start(_host.System.Settings.Config);
+            _traces = TraceExport.Start(_node.System.Settings.Config);
             if (PlaygroundAddress.ManagementOf(number, options) is { Enabled: true } management)
-                _web = await ManagementServer.StartAsync(_host, management);
+                _web = await ManagementServer.StartAsync(_node, management);
         }
         catch
         {
@@ -88,23 +89,23 @@ internal sealed class PlaygroundNode(int number, string root, PlaygroundOptions 
         }
     }
 
-    public Task ClientsServedAsync() => _host?.Clients?.Serving ?? Task.CompletedTask;
+    public Task ClientsServedAsync() => _node?.Ports?.Serving ?? Task.CompletedTask;
 
     public async Task<string> MissingAsync() =>
-        _host is { } host ? (await NodeReadiness.OfAsync(host)).Missing : "it is not running";
+        _node is { } node ? (await node.CheckReadinessAsync()).Missing : "it is not running";
 
     public async Task StopAsync(bool handsOver = true)
     {
-        if (_host is not { } host)
+        if (_node is not { } node)
             return;
-        _host = null;
+        _node = null;
         var web = _web;
         _web = null;
         using var traces = _traces;
         if (web is not null)
             await web.DisposeAsync();
         // A failure has already been reported.
-        await Task.WhenAny(host.StopAsync(handsOver));
+        await Task.WhenAny(node.StopAsync(handsOver));
     }
 
     /// <summary>
@@ -113,7 +114,7 @@ internal sealed class PlaygroundNode(int number, string root, PlaygroundOptions 
     /// </summary>
     public string Checksums()
     {
-        if (_host is not { } host || Tikv.Get(host.System).Engines is not { } engines)
+        if (_node is not { } node || Tikv.Get(node.System).Engines is not { } engines)
             return "";
         try
         {
@@ -134,7 +135,7 @@ internal sealed class PlaygroundNode(int number, string root, PlaygroundOptions 
             using var snapshot = data.NewSnapshot();
             if (snapshot.ReadRegionState(id) is not { State: PeerState.Normal } now)
                 continue;
-            var sum = RangeChecksum.OfRegion(snapshot, now.Region.StartKey.Span, now.Region.EndKey.Span);
+            var sum = snapshot.Checksum(now.Region.StartKey.Span, now.Region.EndKey.Span);
             sums.Add(
                 string.Create(
                     CultureInfo.InvariantCulture,
@@ -148,16 +149,16 @@ internal sealed class PlaygroundNode(int number, string root, PlaygroundOptions 
 
     /// <exception cref="CommandException">The transfer could not be started.</exception>
     public async Task<string> TransferLeaderAsync(ulong regionId, ulong toStoreId) =>
-        _host is { } host
-        && await Tikv.Get(host.System).TransferLeaderAsync(regionId, toStoreId, _transferTimeout) is { } refusal
+        _node is { } node
+        && await Tikv.Get(node.System).TransferLeaderAsync(regionId, toStoreId, _transferTimeout) is { } refusal
             ? throw new CommandException(ExitCode.Failed, refusal)
             : "begun";
 
-    private async Task ReportEndAsync(TikvHost host)
+    private async Task ReportEndAsync(TikvNode node)
     {
         try
         {
-            await host.Ended;
+            await node.Ended;
         }
         catch (StorageException e)
         {
@@ -165,10 +166,10 @@ internal sealed class PlaygroundNode(int number, string root, PlaygroundOptions 
         }
     }
 
-    private TikvNodeOptions Node(Config settings) =>
+    private NodeOptions OptionsOf(Config settings) =>
         new()
         {
-            Roles = number <= options.Pds ? [TikvRoles.Pd, TikvRoles.Store] : [TikvRoles.Store],
+            Roles = number <= options.Pds ? [NodeRoles.Pd, NodeRoles.Store] : [NodeRoles.Store],
             DataDirectory = DirectoryOf(root, number),
             Host = PlaygroundAddress.Host,
             Port = Port,

@@ -3,7 +3,7 @@ using TiKvActors.Actors.Journal;
 using TiKvActors.Actors.Nodes;
 using TiKvActors.Host.Management;
 using TiKvActors.Host.Terminal;
-using TiKvActors.Hosting;
+using TiKvActors.Node.Lifecycle;
 
 namespace TiKvActors.Host.Server;
 
@@ -62,7 +62,7 @@ internal sealed record ServerOptions
     /// <summary>Whether ports that other machines reach may have no TLS. True wins over the configuration.</summary>
     public bool AllowsPlaintext { get; init; }
 
-    /// <summary>See <see cref="TikvNodeOptions.Join"/>.</summary>
+    /// <summary>See <see cref="NodeOptions.Join"/>.</summary>
     public IReadOnlyList<string> Join { get; init; } = [];
 
     /// <summary>The address of the <see cref="ProbeServer"/>; null for none.</summary>
@@ -72,7 +72,7 @@ internal sealed record ServerOptions
     public TimeSpan StopWait { get; init; }
 
     /// <exception cref="CommandException">A file, a setting or an address is invalid.</exception>
-    public TikvNodeOptions ToNode()
+    public NodeOptions ToNode()
     {
         IReadOnlyList<SettingSource> sources =
         [
@@ -82,15 +82,15 @@ internal sealed record ServerOptions
         var config = UserSettings.Combine(sources);
         var tcp = new SettingsSection(config, Tcp);
         var given = Port ?? (config.HasPath(PortKey) ? tcp.WholeNumber("port") : DefaultPort);
-        var host = Host ?? (config.HasPath(HostKey) ? config.GetString(HostKey) : new TikvNodeOptions().Host);
+        var host = Host ?? (config.HasPath(HostKey) ? config.GetString(HostKey) : NodeOptions.DefaultHost);
         int? publicPort = config.HasPath(PublicPortKey) ? tcp.WholeNumber("public-port") + PortOffset : null;
         var roles = RolesIn(config);
-        var directory = roles.Contains(TikvRoles.Client)
+        var directory = roles.Contains(NodeRoles.Client)
             ? null
             : Path.GetFullPath(
                 DataDirectory ?? (config.HasPath(DirectoryKey) ? config.GetString(DirectoryKey) : "data")
             );
-        return new TikvNodeOptions
+        return new NodeOptions
         {
             Roles = roles,
             DataDirectory = directory,
@@ -108,7 +108,7 @@ internal sealed record ServerOptions
         };
     }
 
-    public ManagementSettings Management(TikvNodeOptions node)
+    public ManagementSettings Management(NodeOptions node)
     {
         var settings = ManagementSettings.From(node.Config ?? Config.Empty);
         return settings with { Port = settings.Port + PortOffset };
@@ -128,6 +128,6 @@ internal sealed record ServerOptions
             return Roles.Split(',', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries);
         return config.HasPath("akka.cluster.roles")
             ? [.. config.GetStringList("akka.cluster.roles")]
-            : new TikvNodeOptions().Roles;
+            : new NodeOptions().Roles;
     }
 }

@@ -1,19 +1,18 @@
 using System.Diagnostics;
 using System.Globalization;
 using System.Net;
-using Akka.Cluster;
 using Akka.Configuration;
-using TiKvActors.Actors;
+using TiKvActors.Actors.Configuration;
 using TiKvActors.Actors.Nodes;
 using TiKvActors.Host.Management;
 using TiKvActors.Host.Terminal;
-using TiKvActors.Hosting;
-using TiKvActors.Hosting.Grpc;
-using TiKvActors.Hosting.Grpc.Endpoints;
-using TiKvActors.Hosting.Management;
-using TiKvActors.Hosting.Nodes;
+using TiKvActors.Node.Grpc;
+using TiKvActors.Node.Http;
+using TiKvActors.Node.Lifecycle;
+using TiKvActors.Node.Management;
 using TiKvActors.Protocol;
 using TiKvActors.Storage;
+using AkkaCluster = Akka.Cluster.Cluster;
 
 namespace TiKvActors.Host.Server;
 
@@ -22,7 +21,6 @@ internal sealed class ServerRun(ServerOptions options, Output output)
 {
     private const string PublicHostKey = "akka.remote.dot-netty.tcp.public-hostname";
 
-    private static readonly TimeSpan _pollInterval = TimeSpan.FromMilliseconds(100);
     private static readonly TimeSpan _reportInterval = TimeSpan.FromSeconds(5);
 
     /// <summary>Serves until it is cancelled.</summary>
@@ -33,49 +31,47 @@ internal sealed class ServerRun(ServerOptions options, Output output)
     public async Task RunAsync(CancellationToken cancellation)
     {
         var watch = Stopwatch.StartNew();
-        var node = options.ToNode();
-        if (!await WaitForNamesAsync(node, cancellation))
+        var nodeOptions = options.ToNode();
+        if (!await WaitForNamesAsync(nodeOptions, cancellation))
             return;
-        await CheckNameAsync(node, cancellation);
-        var management = options.Management(node);
-        using var traces = TraceExport.Start(node.Config ?? Config.Empty);
-        await using var host = await StartAsync(node, management);
-        await using var web = management.Enabled ? await ManagementServer.StartAsync(host, management) : null;
+        await CheckNameAsync(nodeOptions, cancellation);
+        var management = options.Management(nodeOptions);
+        using var traces = TraceExport.Start(nodeOptions.Config ?? Config.Empty);
+        await using var node = await StartAsync(nodeOptions, management);
+        await using var web = management.Enabled ? await ManagementServer.StartAsync(node, management) : null;
         await using var probes = options.Probes is { } probe
-            ? await ProbeServer.StartAsync(host, probe.Host, probe.Port + options.PortOffset)
+            ? await ProbeServer.StartAsync(node, probe.Host, probe.Port + options.PortOffset)
             : null;
-        host.Restarting += reason => output.Alert($"the actor system starts again: {reason.Why}");
+        node.Restarting += reason => output.Alert($"the actor system starts again: {reason.Why}");
         try
         {
-            if (await ReadyAsync(host, cancellation))
+            if (await ReadyAsync(node, cancellation))
             {
-                if (host.Clients is { } clients)
-                    await clients.Serving.WaitAsync(cancellation);
                 // A program that reads a log in JSON expects nothing else on standard output.
-                Action<string> print = JsonLogger.IsChosenIn(host.System.Settings.Config)
+                Action<string> print = JsonLogger.IsChosenIn(node.System.Settings.Config)
                     ? output.Message
                     : output.Line;
-                print(Describe(watch.Elapsed, host, node, management) + Describe(host.Clients));
+                print(Describe(watch.Elapsed, node, nodeOptions, management) + Describe(node.Ports));
                 output.Flush();
             }
 
-            await host.Ended.WaitAsync(cancellation);
+            await node.Ended.WaitAsync(cancellation);
         }
         catch (OperationCanceledException) when (cancellation.IsCancellationRequested)
         {
-            await WaitUntilSafeAsync(host);
+            await WaitUntilSafeAsync(node);
             output.Message("stopping: this node hands its leaders to other nodes, then leaves the cluster");
             output.Flush();
-            await host.StopAsync();
+            await node.StopAsync();
         }
     }
 
-    private async Task WaitUntilSafeAsync(TikvHost host)
+    private async Task WaitUntilSafeAsync(TikvNode node)
     {
         if (options.StopWait == TimeSpan.Zero)
             return;
         using var limit = new CancellationTokenSource(options.StopWait);
-        if (await SafeStop.WaitAsync(host, why => Report($"not safe to stop: {why}"), limit.Token) is { } needed)
+        if (await node.WaitUntilSafeToStopAsync(why => Report($"not safe to stop: {why}"), limit.Token) is { } needed)
             output.Alert($"warning: --stop-wait is over, so this node stops although {needed}");
     }
 
@@ -83,13 +79,13 @@ internal sealed class ServerRun(ServerOptions options, Output output)
     /// Waits until the names on which the node listens resolve. Only then is it known whether their ports need TLS.
     /// </summary>
     /// <returns>False if the node was stopped meanwhile.</returns>
-    private async Task<bool> WaitForNamesAsync(TikvNodeOptions node, CancellationToken cancellation)
+    private async Task<bool> WaitForNamesAsync(NodeOptions nodeOptions, CancellationToken cancellation)
     {
-        var given = node.Config ?? Config.Empty;
+        var given = nodeOptions.Config ?? Config.Empty;
         try
         {
             await NodeNames.WaitAsync(
-                [node.Host, given.GetString("tikv.grpc.host", ""), given.GetString("tikv.management.host", "")],
+                [nodeOptions.Host, given.GetString("tikv.grpc.host", ""), given.GetString("tikv.management.host", "")],
                 Report,
                 cancellation
             );
@@ -107,18 +103,23 @@ internal sealed class ServerRun(ServerOptions options, Output output)
         output.Flush();
     }
 
-    private static string Describe(GrpcNode? clients) =>
+    private static string Describe(ClientPorts? clients) =>
         clients is null
             ? ""
             : "; for clients PD "
                 + $"{clients.Advertised.Pd}{(clients.StoreAddress is null ? "" : $", store {clients.Advertised.Store}")}";
 
-    private static string Describe(TimeSpan after, TikvHost host, TikvNodeOptions node, ManagementSettings management)
+    private static string Describe(
+        TimeSpan after,
+        TikvNode node,
+        NodeOptions nodeOptions,
+        ManagementSettings management
+    )
     {
-        var data = node.DataDirectory is null ? "" : $"; data in {node.DataDirectory}";
+        var data = nodeOptions.DataDirectory is null ? "" : $"; data in {nodeOptions.DataDirectory}";
         var console = management.Enabled ? $"console {management.Url}; " : "";
-        var roles = node.Roles.Where(Cluster.Get(host.System).SelfRoles.Contains);
-        var protocol = $"actor protocol {Tikv.Get(host.System).Address}; roles {string.Join(", ", roles)}";
+        var roles = nodeOptions.Roles.Where(AkkaCluster.Get(node.System).SelfRoles.Contains);
+        var protocol = $"actor protocol {Tikv.Get(node.System).Address}; roles {string.Join(", ", roles)}";
         return string.Create(
             CultureInfo.InvariantCulture,
             $"ready in {after.TotalSeconds:0.0} s: {console}{protocol}{data}"
@@ -129,21 +130,21 @@ internal sealed class ServerRun(ServerOptions options, Output output)
     /// Checks that the list names this node as it names itself. Other nodes reach it only by that name; with another
     /// one it would wait for itself forever.
     /// </summary>
-    private async Task CheckNameAsync(TikvNodeOptions node, CancellationToken cancellation)
+    private async Task CheckNameAsync(NodeOptions nodeOptions, CancellationToken cancellation)
     {
-        var self = NetworkAddress.Join(node.Host, node.PublicPort ?? node.Port);
-        var listed = JoinConfig.Parse(node.Join, node.Host);
+        var self = NetworkAddress.Join(nodeOptions.Host, nodeOptions.PublicPort ?? nodeOptions.Port);
+        var listed = JoinConfig.Parse(nodeOptions.Join, nodeOptions.Host);
         if (
-            !node.Roles.Contains(TikvRoles.Pd)
+            !nodeOptions.Roles.Contains(NodeRoles.Pd)
             || listed.Contains(self)
-            || node.Config?.GetString(PublicHostKey, "") is { Length: > 0 }
+            || nodeOptions.Config?.GetString(PublicHostKey, "") is { Length: > 0 }
         )
             return;
         if (await HostNames.FindAsync(self, listed, cancellation) is not { } other)
             return;
         var otherHost = other[..other.LastIndexOf(':')];
         var advice = $"start it with --host {otherHost}, or name it {self} on every node";
-        if (IPAddress.TryParse(node.Host, out _) || IPAddress.TryParse(otherHost, out _))
+        if (IPAddress.TryParse(nodeOptions.Host, out _) || IPAddress.TryParse(otherHost, out _))
         {
             throw new CommandException(
                 ExitCode.BadUsage,
@@ -155,48 +156,43 @@ internal sealed class ServerRun(ServerOptions options, Output output)
         output.Alert($"warning: --join {other} resolves to this node, {self}. If it means this node, {advice}");
     }
 
-    private static async Task<TikvHost> StartAsync(TikvNodeOptions node, ManagementSettings management)
+    private static async Task<TikvNode> StartAsync(NodeOptions nodeOptions, ManagementSettings management)
     {
         try
         {
-            return await TikvHost.StartAsync(
-                management.AddTo(node.ToConfig()),
-                [.. node.Setups, new StatusEndpointsSetup(MetricsEndpoint.Map)]
+            return await TikvNode.StartAsync(
+                management.AddTo(nodeOptions.ToConfig()),
+                [.. nodeOptions.Setups, new StatusEndpointsSetup(MetricsEndpoint.Map)]
             );
         }
         catch (ArgumentException e)
         {
             throw new CommandException(ExitCode.BadUsage, e.Message);
         }
-        catch (Exception e) when (PortInUse.Describe(e, node.Host, node.Port) is { } problem)
+        catch (Exception e) when (PortInUse.Describe(e, nodeOptions.Host, nodeOptions.Port) is { } problem)
         {
             throw new CommandException(ExitCode.Failed, problem);
         }
     }
 
     /// <returns>False if the node has ended.</returns>
-    private async Task<bool> ReadyAsync(TikvHost host, CancellationToken cancellation)
+    private Task<bool> ReadyAsync(TikvNode node, CancellationToken cancellation)
     {
         var reported = Stopwatch.StartNew();
-        while (!host.Ended.IsCompleted)
+        return node.WaitUntilReadyAsync(Show, cancellation);
+
+        void Show(NodeReadiness now)
         {
-            var now = await NodeReadiness.OfAsync(host);
             if (now.IsReady)
             {
                 foreach (var warning in now.Warnings)
                     output.Alert($"warning: {warning}");
-                return true;
             }
-
-            if (reported.Elapsed > _reportInterval)
+            else if (reported.Elapsed > _reportInterval)
             {
                 Report(now.Missing);
                 reported.Restart();
             }
-
-            await Task.Delay(_pollInterval, cancellation);
         }
-
-        return false;
     }
 }

@@ -4,7 +4,7 @@ using Akka.Remote;
 using RocksDbSharp;
 using TiKvActors.Backup;
 using TiKvActors.Client;
-using TiKvActors.Hosting.Grpc.Web;
+using TiKvActors.Node.Web;
 using TiKvActors.Storage;
 using TiKvActors.Storage.Stores;
 

@@ -1,6 +1,6 @@
 using System.Globalization;
 using System.Net.Sockets;
-using TiKvActors.Hosting.Grpc.Web;
+using TiKvActors.Node.Web;
 
 namespace TiKvActors.Host.Terminal;
 

@@ -5,17 +5,14 @@ using Akka.Configuration;
 using Akka.Configuration.Hocon;
 using TiKvActors.Actors.Nodes;
 using TiKvActors.Host.Management;
-using TiKvActors.Hosting;
-using TiKvActors.Hosting.Nodes;
+using TiKvActors.Node.Lifecycle;
 
 namespace TiKvActors.Host.Terminal;
 
 /// <summary>Reads the settings that the user gives, in HOCON.</summary>
 internal static class UserSettings
 {
-    private static readonly Config _known = ManagementSettings
-        .Reference()
-        .WithFallback(new TikvNodeOptions().ToConfig());
+    private static readonly Config _known = ManagementSettings.Reference().WithFallback(NodeOptions.Defaults);
 
     /// <summary>
     /// Returns the settings of --set and --config. Single settings win over files, and an earlier file over a later

@@ -1,5 +1,5 @@
 using Akka.Configuration;
-using TiKvActors.Client;
+using TiKvActors.Client.Configuration;
 using TiKvActors.Storage.Stores;
 
 namespace TiKvActors.Hosting.Applications;

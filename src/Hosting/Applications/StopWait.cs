@@ -1,7 +1,8 @@
 using System.Diagnostics;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
-using TiKvActors.Hosting.Nodes;
+using TiKvActors.Node;
+using TiKvActors.Node.Lifecycle;
 
 namespace TiKvActors.Hosting.Applications;
 
@@ -23,32 +24,32 @@ internal sealed class StopWait
     /// <param name="shutdownTimeout"><see cref="HostOptions.ShutdownTimeout"/>, which may be infinite.</param>
     public StopWait(IHostApplicationLifetime lifetime, TimeSpan? wanted, TimeSpan shutdownTimeout, ILogger log)
     {
-        var allowed = shutdownTimeout < TimeSpan.Zero ? TikvNodeOptions.MaxStopWait : shutdownTimeout - _leavingTime;
-        _limit = new[] { wanted ?? allowed, allowed, TikvNodeOptions.MaxStopWait }.Min();
+        var allowed = shutdownTimeout < TimeSpan.Zero ? TikvNode.MaxStopWait : shutdownTimeout - _leavingTime;
+        _limit = new[] { wanted ?? allowed, allowed, TikvNode.MaxStopWait }.Min();
         _log = log;
         _applicationStopping = lifetime.ApplicationStopping;
         _applicationStopping.Register(() => _stoppingSince.Start());
     }
 
     /// <summary>Waits once, and only if the application is stopping. The time counts from when that began.</summary>
-    public Task WaitAsync(TikvHost host)
+    public Task WaitAsync(TikvNode node)
     {
         if (!_applicationStopping.IsCancellationRequested)
             return Task.CompletedTask;
         lock (_gate)
-            return _waiting ??= Task.Run(() => WaitOnceAsync(host));
+            return _waiting ??= Task.Run(() => WaitOnceAsync(node));
     }
 
     /// <summary>Ends the wait, because the host doesn't wait any longer.</summary>
     public void End() => _over.Cancel();
 
-    private async Task WaitOnceAsync(TikvHost host)
+    private async Task WaitOnceAsync(TikvNode node)
     {
         var left = _limit - _stoppingSince.Elapsed;
         if (left <= TimeSpan.Zero)
             return;
         _over.CancelAfter(left);
-        if (await SafeStop.WaitAsync(host, _log.StopAwaited, _over.Token).ConfigureAwait(false) is { } needed)
+        if (await node.WaitUntilSafeToStopAsync(_log.StopAwaited, _over.Token).ConfigureAwait(false) is { } needed)
             _log.StoppingUnsafely(needed);
     }
 }

@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using Microsoft.Extensions.Logging;
+using TiKvActors.Node;
 using TiKvActors.Protocol.Common;
 
 namespace TiKvActors.Hosting.Applications;

@@ -1,6 +1,6 @@
 using TiKvActors.Protocol.Errorpb;
 using TiKvActors.Raft;
-using TiKvActors.Regions.Monitoring.Requests;
+using TiKvActors.Regions.Monitoring;
 
 namespace TiKvActors.Regions.Peers;
 

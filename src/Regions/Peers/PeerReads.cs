@@ -5,7 +5,7 @@ using TiKvActors.Protocol.Errorpb;
 using TiKvActors.Protocol.Errors;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Raft;
-using TiKvActors.Regions.Monitoring.Requests;
+using TiKvActors.Regions.Monitoring;
 using TiKvActors.Regions.Scheduler;
 using ReadState = TiKvActors.Raft.ReadState;
 

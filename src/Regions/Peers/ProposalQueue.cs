@@ -3,7 +3,7 @@ using TiKvActors.Protocol.Errorpb;
 using TiKvActors.Protocol.Errors;
 using TiKvActors.Raft;
 using TiKvActors.Regions.Apply;
-using TiKvActors.Regions.Monitoring.Requests;
+using TiKvActors.Regions.Monitoring;
 using TiKvActors.Regions.Scheduler;
 
 namespace TiKvActors.Regions.Peers;

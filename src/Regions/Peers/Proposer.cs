@@ -4,7 +4,7 @@ using TiKvActors.Protocol.Metapb;
 using TiKvActors.Protocol.RaftCmdpb;
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Raft;
-using TiKvActors.Regions.Monitoring.Requests;
+using TiKvActors.Regions.Monitoring;
 using TiKvActors.Regions.Scheduler;
 
 namespace TiKvActors.Regions.Peers;

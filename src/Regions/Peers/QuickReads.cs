@@ -1,4 +1,4 @@
-using TiKvActors.Regions.Monitoring.Requests;
+using TiKvActors.Regions.Monitoring;
 using TiKvActors.Regions.Scheduler;
 using TiKvActors.Storage.Data;
 

@@ -1,5 +1,5 @@
 using TiKvActors.Protocol.Errors;
-using TiKvActors.Regions.Monitoring.Requests;
+using TiKvActors.Regions.Monitoring;
 using TiKvActors.Regions.Scheduler;
 using TiKvActors.Storage.Data;
 using TiKvActors.Storage.Stores;

@@ -1,6 +1,6 @@
 using Google.Protobuf;
 using TiKvActors.Protocol.Kvrpcpb;
-using TiKvActors.Regions.Monitoring.Requests;
+using TiKvActors.Regions.Monitoring;
 
 namespace TiKvActors.Regions.Scheduler;
 

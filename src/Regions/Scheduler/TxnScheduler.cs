@@ -6,7 +6,7 @@ using TiKvActors.Protocol.Metapb;
 using TiKvActors.Protocol.RaftCmdpb;
 using TiKvActors.Protocol.Rows;
 using TiKvActors.Raft;
-using TiKvActors.Regions.Monitoring.Requests;
+using TiKvActors.Regions.Monitoring;
 using TiKvActors.Regions.Peers;
 using TiKvActors.Storage;
 using TiKvActors.Storage.Mvcc;

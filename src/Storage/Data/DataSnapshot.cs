@@ -2,6 +2,7 @@ using System.Buffers;
 using Google.Protobuf;
 using RocksDbSharp;
 using TiKvActors.Protocol.RaftServerpb;
+using TiKvActors.Protocol.Rows;
 using TiKvActors.Storage.Engines;
 
 namespace TiKvActors.Storage.Data;
@@ -87,6 +88,23 @@ public sealed class DataSnapshot : IDataSnapshot
     /// <inheritdoc cref="DataEngine.ReadRegionState"/>
     public RaftApplyState? ReadApplyState(ulong regionId) =>
         ReadLocal(Keys.ApplyState(regionId), RaftApplyState.Parser);
+
+    /// <summary>
+    /// Returns the checksum of everything that a region's replicas must agree on at the same applied index: keys and
+    /// values in [start, end) in all column families that hold rows. Each key is preceded by the number of its family.
+    /// </summary>
+    public RangeChecksum Checksum(ReadOnlySpan<byte> start, ReadOnlySpan<byte> end)
+    {
+        var sum = new RangeChecksum();
+        foreach (var family in ColumnFamilies.OfData)
+        {
+            using var cursor = OpenCursor(family, start, end, fillCache: false);
+            for (cursor.SeekToFirst(); cursor.Valid; cursor.Next())
+                sum.Add(cursor.Key, cursor.Value, tag: [(byte)family]);
+        }
+
+        return sum;
+    }
 
     public void Dispose()
     {

@@ -1,3 +1,4 @@
+using TiKvActors.Actors.Configuration;
 using TiKvActors.Actors.Dispatchers;
 
 namespace TiKvActors.Actors.Tests.Dispatchers;

@@ -1,3 +1,5 @@
+using TiKvActors.Actors.Routing;
+
 namespace TiKvActors.Actors.Tests.Gateway;
 
 public sealed class AdmissionTests

@@ -1,5 +1,5 @@
 using Google.Protobuf;
-using TiKvActors.Actors.Tests.Cluster;
+using TiKvActors.Actors.Tests.Harness;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Regions;

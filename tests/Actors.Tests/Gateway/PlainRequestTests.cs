@@ -1,8 +1,9 @@
 using Google.Protobuf;
-using TiKvActors.Actors.Tests.Cluster;
+using TiKvActors.Actors.Diagnostics;
+using TiKvActors.Actors.Tests.Harness;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
-using TiKvActors.Storage.Data;
+using TiKvActors.Protocol.Rows;
 using Region = TiKvActors.Protocol.Metapb.Region;
 
 namespace TiKvActors.Actors.Tests.Gateway;

@@ -1,5 +1,6 @@
 using Akka.Actor;
 using Google.Protobuf;
+using TiKvActors.Actors.Configuration;
 using TiKvActors.Actors.Gateway;
 using TiKvActors.Actors.Routing;
 using TiKvActors.Protocol.Errors;

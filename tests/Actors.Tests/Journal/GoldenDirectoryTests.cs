@@ -5,6 +5,7 @@ using TiKvActors.Protocol;
 using TiKvActors.Protocol.Eraftpb;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.RaftServerpb;
+using TiKvActors.Protocol.Rows;
 using TiKvActors.Storage;
 using TiKvActors.Storage.Data;
 using TiKvActors.Storage.Journal;
@@ -52,7 +53,7 @@ public class GoldenDirectoryTests
                 Assert.Equal(TestStore.Bytes($"value {i}"), value.UserValue.ToArray());
                 Assert.Equal(i % 2 == 0 ? 0ul : 4_000_000_000, value.ExpiresAt);
             }
-            Assert.Equal(new RangeChecksum(0xE6F1615BD58C247D, 101, 3095), RangeChecksum.OfRegion(snapshot, [], []));
+            Assert.Equal(new RangeChecksum(0xE6F1615BD58C247D, 101, 3095), snapshot.Checksum([], []));
         }
         Assert.Equal(Region(), engines.Data.ReadRegionStates().Single());
         Assert.Equal(Applied(), engines.Data.ReadApplyState(2));
@@ -137,10 +138,7 @@ public class GoldenDirectoryTests
         using var snapshot = data.NewSnapshot();
         var region = snapshot.ReadRegionState(regionId)!.Region;
         var rows = GoldenDirectory.Rows(mode, regionId);
-        Assert.Equal(
-            (ulong)rows.Length,
-            RangeChecksum.OfRegion(snapshot, region.StartKey.Span, region.EndKey.Span).TotalKvs
-        );
+        Assert.Equal((ulong)rows.Length, snapshot.Checksum(region.StartKey.Span, region.EndKey.Span).TotalKvs);
         foreach (var (key, value) in rows)
             Assert.Equal(value, snapshot.Get(ColumnFamily.Default, TestStore.Bytes(key)));
         if (regionId != 2)

@@ -1,4 +1,4 @@
-using TiKvActors.Regions.Membership;
+using TiKvActors.Cluster.Membership;
 using Xunit.Abstractions;
 
 namespace TiKvActors.Actors.Tests.Membership;

@@ -2,13 +2,15 @@ using Akka.Actor;
 using Akka.Configuration;
 using Akka.Remote;
 using Google.Protobuf;
+using TiKvActors.Actors.Configuration;
 using TiKvActors.Actors.Membership;
 using TiKvActors.Actors.Meta;
+using TiKvActors.Actors.Network;
 using TiKvActors.Actors.Regions;
-using TiKvActors.Actors.Tests.Cluster;
+using TiKvActors.Actors.Tests.Harness;
+using TiKvActors.Cluster.Membership;
 using TiKvActors.Protocol;
 using TiKvActors.Regions;
-using TiKvActors.Regions.Membership;
 using TiKvActors.Regions.Peers;
 using TiKvActors.Storage;
 using AkkaCluster = Akka.Cluster.Cluster;
@@ -65,7 +67,7 @@ public sealed class ClusterFormationTests : IAsyncLifetime
         );
         try
         {
-            var membership = TikvMembership.Get(client);
+            var membership = ClusterMembership.Get(client);
             _group.Start();
             await AreOneClusterAsync([.. _group.Nodes.Select(n => n.System), client]);
             Assert.Equal(1ul, (await NewestAsync(_group.Nodes[0])).Revision);
@@ -78,7 +80,7 @@ public sealed class ClusterFormationTests : IAsyncLifetime
         }
 
         // The client was terminated on purpose, which is no reason to restart it.
-        Assert.False(TikvMembership.Get(client).RestartNeeded.IsCompleted);
+        Assert.False(ClusterMembership.Get(client).RestartNeeded.IsCompleted);
     }
 
     [Fact]
@@ -198,7 +200,7 @@ public sealed class ClusterFormationTests : IAsyncLifetime
             await AreOneClusterAsync(group.Nodes);
         }
 
-        Assert.All(group.Nodes, n => Assert.False(TikvMembership.Get(n.System).RestartNeeded.IsCompleted));
+        Assert.All(group.Nodes, n => Assert.False(ClusterMembership.Get(n.System).RestartNeeded.IsCompleted));
     }
 
     /// <summary>The test records a newer incarnation, whose founder stopped before it could form a cluster.</summary>
@@ -296,7 +298,7 @@ public sealed class ClusterFormationTests : IAsyncLifetime
         {
             Assert.Contains(
                 names,
-                Assert.ThrowsAny<Exception>(() => TikvMembership.Get(system)).Message,
+                Assert.ThrowsAny<Exception>(() => ClusterMembership.Get(system)).Message,
                 StringComparison.Ordinal
             );
         }
@@ -355,7 +357,7 @@ public sealed class ClusterFormationTests : IAsyncLifetime
         [.. AkkaCluster.Get(system).State.Members.Select(m => $"{m.UniqueAddress} {m.Status}").Order()];
 
     private void NobodyHasToRestart() =>
-        Assert.All(_group.Nodes, n => Assert.False(TikvMembership.Get(n.System).RestartNeeded.IsCompleted));
+        Assert.All(_group.Nodes, n => Assert.False(ClusterMembership.Get(n.System).RestartNeeded.IsCompleted));
 
     private static async Task StartAgainAsync(TestNode node, RestartCause cause)
     {

@@ -1,5 +1,5 @@
+using TiKvActors.Cluster.Membership;
 using TiKvActors.Protocol;
-using TiKvActors.Regions.Membership;
 
 namespace TiKvActors.Actors.Tests.Membership;
 

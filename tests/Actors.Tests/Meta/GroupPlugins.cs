@@ -1,5 +1,5 @@
 using Akka.Actor;
-using TiKvActors.Actors.Tests.Cluster;
+using TiKvActors.Actors.Tests.Harness;
 
 namespace TiKvActors.Actors.Tests.Meta;
 

@@ -1,9 +1,9 @@
 using System.Threading.Channels;
 using Akka.Actor;
 using Akka.Persistence;
-using TiKvActors.Actors.Tests.Cluster;
+using TiKvActors.Actors.Tests.Harness;
+using TiKvActors.Cluster.Meta;
 using TiKvActors.Protocol;
-using TiKvActors.Regions.Meta;
 
 namespace TiKvActors.Actors.Tests.Meta;
 

@@ -1,8 +1,8 @@
 using Akka.Event;
 using Google.Protobuf;
 using TiKvActors.Actors.Meta;
+using TiKvActors.Cluster.Membership;
 using TiKvActors.Protocol;
-using TiKvActors.Regions.Membership;
 
 namespace TiKvActors.Actors.Tests.Meta;
 

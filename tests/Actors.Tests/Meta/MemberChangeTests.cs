@@ -1,13 +1,13 @@
 using Akka.Actor;
 using Google.Protobuf;
 using TiKvActors.Actors.Meta;
-using TiKvActors.Actors.Tests.Cluster;
+using TiKvActors.Actors.Tests.Harness;
 using TiKvActors.Actors.Tests.Placement;
+using TiKvActors.Cluster.Meta;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Pdpb;
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Regions;
-using TiKvActors.Regions.Meta;
 using TiKvActors.Storage;
 using Command = TiKvActors.Protocol.MetaCommand.Types;
 using Role = TiKvActors.Protocol.MetaMembersResponse.Types.Role;

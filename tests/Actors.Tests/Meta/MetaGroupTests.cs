@@ -1,6 +1,6 @@
 using Akka.Actor;
 using Google.Protobuf;
-using TiKvActors.Actors.Tests.Cluster;
+using TiKvActors.Actors.Tests.Harness;
 using TiKvActors.Protocol;
 using TiKvActors.Regions.Peers;
 using TiKvActors.Storage;

@@ -2,9 +2,9 @@ using Akka.Actor;
 using Akka.Persistence;
 using Google.Protobuf;
 using TiKvActors.Actors.Meta;
+using TiKvActors.Cluster.Meta;
 using TiKvActors.ClusterSupport.Persistence;
 using TiKvActors.Protocol;
-using TiKvActors.Regions.Meta;
 using TiKvActors.Storage;
 using Entry = TiKvActors.Protocol.Eraftpb.Entry;
 

@@ -1,8 +1,9 @@
 using Akka.Actor;
 using Akka.Configuration;
 using Akka.Serialization;
+using TiKvActors.Actors.Configuration;
 using TiKvActors.Actors.Nodes;
-using TiKvActors.Actors.Tests.Cluster;
+using TiKvActors.Actors.Tests.Harness;
 
 namespace TiKvActors.Actors.Tests.Nodes;
 

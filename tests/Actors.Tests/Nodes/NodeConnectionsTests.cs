@@ -2,7 +2,8 @@ using Akka;
 using Akka.Actor;
 using Akka.Event;
 using Akka.Remote;
-using TiKvActors.Actors.Tests.Cluster;
+using TiKvActors.Actors.Network;
+using TiKvActors.Actors.Tests.Harness;
 
 namespace TiKvActors.Actors.Tests.Nodes;
 

@@ -1,4 +1,5 @@
 using Akka.Configuration;
+using TiKvActors.Actors.Configuration;
 using TiKvActors.Actors.Nodes;
 using TiKvActors.Protocol;
 

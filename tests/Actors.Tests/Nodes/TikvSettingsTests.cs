@@ -1,4 +1,5 @@
 using Akka.Configuration;
+using TiKvActors.Actors.Configuration;
 
 namespace TiKvActors.Actors.Tests.Nodes;
 

@@ -1,8 +1,8 @@
 using TiKvActors.Actors.Placement;
+using TiKvActors.Cluster.History;
 using TiKvActors.Placement.Operators;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Pdpb;
-using TiKvActors.Regions.Monitoring.History;
 using Store = TiKvActors.Protocol.Metapb.Store;
 
 namespace TiKvActors.Actors.Tests.Placement;

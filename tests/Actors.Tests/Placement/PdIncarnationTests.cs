@@ -1,7 +1,7 @@
 using Akka.Actor;
 using Google.Protobuf;
 using TiKvActors.Actors.Placement;
-using TiKvActors.Actors.Tests.Cluster;
+using TiKvActors.Actors.Tests.Harness;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Pdpb;
 

@@ -1,10 +1,11 @@
 using Akka.Actor;
 using Akka.Pattern;
 using Google.Protobuf;
+using TiKvActors.Actors.Configuration;
 using TiKvActors.Actors.Journal;
 using TiKvActors.Actors.Meta;
 using TiKvActors.Actors.Placement;
-using TiKvActors.Actors.Tests.Cluster;
+using TiKvActors.Actors.Tests.Harness;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Pdpb;
 

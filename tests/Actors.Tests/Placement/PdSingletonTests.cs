@@ -1,10 +1,10 @@
 using System.Diagnostics;
 using System.Text;
 using Akka.Actor;
-using TiKvActors.Actors.Tests.Cluster;
+using TiKvActors.Actors.Tests.Harness;
+using TiKvActors.Cluster.Membership;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Pdpb;
-using TiKvActors.Regions.Membership;
 using Xunit.Abstractions;
 using AkkaCluster = Akka.Cluster.Cluster;
 

@@ -1,8 +1,9 @@
 using Akka.Actor;
 using Akka.Persistence;
+using TiKvActors.Actors.Configuration;
 using TiKvActors.Actors.Meta;
 using TiKvActors.Actors.Placement;
-using TiKvActors.Actors.Tests.Cluster;
+using TiKvActors.Actors.Tests.Harness;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Pdpb;
 

@@ -1,4 +1,4 @@
-using TiKvActors.Actors.Tests.Cluster;
+using TiKvActors.Actors.Tests.Harness;
 using TiKvActors.Protocol;
 
 namespace TiKvActors.Actors.Tests.Placement;

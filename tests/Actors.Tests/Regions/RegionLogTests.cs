@@ -1,4 +1,5 @@
 using Akka.Event;
+using TiKvActors.Actors.Diagnostics;
 using TiKvActors.Protocol.Eraftpb;
 using TiKvActors.Raft;
 

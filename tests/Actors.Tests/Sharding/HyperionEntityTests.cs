@@ -1,6 +1,6 @@
 using Akka.Actor;
 using Akka.Cluster.Sharding;
-using TiKvActors.Actors.Tests.Cluster;
+using TiKvActors.Actors.Tests.Harness;
 using TiKvActors.Hosting;
 using TiKvActors.Hosting.Sharding;
 

@@ -4,11 +4,13 @@ using Akka.Actor;
 using Akka.Cluster;
 using Akka.Cluster.Sharding;
 using Akka.Configuration;
+using TiKvActors.Actors.Configuration;
 using TiKvActors.Actors.Membership;
 using TiKvActors.Actors.Meta;
-using TiKvActors.Actors.Tests.Cluster;
+using TiKvActors.Actors.Tests.Harness;
 using TiKvActors.Hosting;
 using TiKvActors.Hosting.Sharding;
+using TiKvActors.Node.Sharding;
 using TiKvActors.Protocol;
 using TiKvActors.Regions;
 using AkkaCluster = Akka.Cluster.Cluster;
@@ -69,7 +71,7 @@ public sealed partial class ShardingTests : IAsyncLifetime
                 .WithFallback(ConfigurationFactory.ParseString(_cluster.Node(1).Config))
                 .WithFallback(TikvSettings.Reference())
         );
-        _ = TikvMembership.Get(_client);
+        _ = ClusterMembership.Get(_client);
         await AreMembersAsync(4);
     }
 

@@ -2,7 +2,8 @@ using System.Net;
 using System.Net.Sockets;
 using Akka.Actor;
 using Akka.Configuration;
-using TiKvActors.Actors.Tests.Cluster;
+using TiKvActors.Actors.Configuration;
+using TiKvActors.Actors.Tests.Harness;
 
 namespace TiKvActors.Actors.Tests.Workarounds;
 

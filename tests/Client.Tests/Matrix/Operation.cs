@@ -1,5 +1,6 @@
 using TiKvActors.Client.Admin;
 using TiKvActors.Client.Cluster;
+using TiKvActors.Client.Raw;
 using TiKvActors.Client.Transactions;
 using TiKvActors.Protocol;
 

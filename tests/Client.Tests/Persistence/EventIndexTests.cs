@@ -1,3 +1,4 @@
+using TiKvActors.Client.Transactions;
 using TiKvActors.Persistence;
 using TiKvActors.Persistence.Rows;
 using TiKvActors.Protocol.Kvrpcpb;

@@ -1,3 +1,4 @@
+using TiKvActors.Client.Transactions;
 using Effect = System.Action<TiKvActors.Client.Tests.Programs.TransactionModel>;
 
 namespace TiKvActors.Client.Tests.Programs;

@@ -1,3 +1,4 @@
+using TiKvActors.Client.Transactions;
 using TiKvActors.Client.Transport;
 using TiKvActors.Protocol.Kvrpcpb;
 

@@ -1,3 +1,4 @@
+using TiKvActors.Client.Transactions;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Kvrpcpb;
 

@@ -1,8 +1,8 @@
 using System.Text;
 using MySqlConnector;
-using TiKvActors.Regions.Coprocessor.Expressions;
-using TiKvActors.Regions.Coprocessor.Jobs;
-using TiKvActors.Regions.Coprocessor.Types;
+using TiKvActors.Coprocessor.Expressions;
+using TiKvActors.Coprocessor.Jobs;
+using TiKvActors.Coprocessor.Types;
 using Xunit.Abstractions;
 
 namespace TiKvActors.Conformance.Tidb;

@@ -4,7 +4,7 @@ using System.Text;
 using Akka.Configuration;
 using TiKvActors.Client;
 using TiKvActors.Hosting;
-using TiKvActors.Hosting.Nodes;
+using TiKvActors.Node.Lifecycle;
 using Xunit.Abstractions;
 using Way = TiKvActors.ClusterSupport.TapNetwork.Way;
 
@@ -254,7 +254,7 @@ public class NetworkTests(ITestOutputHelper print)
         await using var cluster = new ServerCluster(3, print, network);
         await cluster.StartAsync(0, 1, 2);
         await cluster.AreMembersAsync(0, 1, 2);
-        var options = new TikvNodeOptions
+        var options = new NodeOptions
         {
             Roles = [TikvRoles.Client],
             Host = network.AddressOf(0),
@@ -262,7 +262,7 @@ public class NetworkTests(ITestOutputHelper print)
             Join = [.. Enumerable.Range(0, 3).Select(n => cluster.AddressOf(n))],
             Config = ConfigurationFactory.ParseString("akka.loglevel = ERROR, tikv.allow-plaintext = on"),
         };
-        await using var client = await TikvHost.StartAsync(options.ToConfig());
+        await using var client = await TikvNode.StartAsync(options.ToConfig());
         await EverybodyIsUpAsync();
         await using var load = await ClusterLoad.StartAsync(cluster.Endpoints);
 

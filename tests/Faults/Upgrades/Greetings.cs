@@ -1,7 +1,7 @@
 using Akka.Actor;
-using Akka.Cluster;
 using Akka.Serialization;
-using TiKvActors.Actors;
+using TiKvActors.Actors.Identity;
+using AkkaCluster = Akka.Cluster.Cluster;
 
 namespace TiKvActors.Faults.Upgrades;
 
@@ -59,7 +59,7 @@ public sealed class Greetings : ExtensionIdProvider<Greetings>, IExtension
             if (message is Greeting)
             {
                 var from = Sender.Path.Address.HasLocalScope
-                    ? Cluster.Get(Context.System).SelfAddress
+                    ? AkkaCluster.Get(Context.System).SelfAddress
                     : Sender.Path.Address;
                 PrintOnce($"{GreetedBy} {from.Host}:{from.Port}");
             }
@@ -69,7 +69,7 @@ public sealed class Greetings : ExtensionIdProvider<Greetings>, IExtension
             }
             else
             {
-                foreach (var member in Cluster.Get(Context.System).State.Members)
+                foreach (var member in AkkaCluster.Get(Context.System).State.Members)
                     Context.ActorSelection($"{member.Address}/system/{Name}").Tell(new Greeting(), Self);
             }
         }

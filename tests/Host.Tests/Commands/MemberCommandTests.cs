@@ -1,7 +1,5 @@
-using System.CommandLine;
 using System.Text.Json;
-using TiKvActors.Hosting;
-using TiKvActors.Hosting.Nodes;
+using TiKvActors.Node.Lifecycle;
 
 namespace TiKvActors.Host.Tests.Commands;
 
@@ -19,15 +17,15 @@ public sealed class MemberCommandTests
     public async Task Members_are_listed_added_and_removed()
     {
         using var directory = new TemporaryDirectory();
-        await using var host = await TikvHost.StartAsync(
-            new TikvNodeOptions
+        await using var host = await TikvNode.StartAsync(
+            new NodeOptions
             {
                 DataDirectory = directory.File("node"),
                 Port = 2551 + _portOffset,
                 ClientPortOffset = _portOffset,
             }.ToConfig()
         );
-        await host.Clients!.Serving;
+        await host.Ports!.Serving;
 
         var (exitCode, output, _) = await RunAsync("list");
         Assert.Equal(0, exitCode);

@@ -76,7 +76,7 @@ public class ManagementTests
         }
 
         var settings = new ManagementSettings(Enabled: true, "127.0.0.1", port + 1, AllowsChanges: false);
-        await using (await ManagementServer.StartAsync(service.Host, settings))
+        await using (await ManagementServer.StartAsync(service.Node, settings))
         using (var http = new HttpClient { BaseAddress = new Uri($"http://127.0.0.1:{settings.Port}") })
         {
             Assert.Equal("alive\n", await http.GetStringAsync("/alive"));
@@ -98,7 +98,7 @@ public class ManagementTests
 
         // When changes are allowed, an administrator can remove the node from the cluster. The application then ends
         // with its node.
-        await using (await ManagementServer.StartAsync(service.Host, settings with { AllowsChanges = true }))
+        await using (await ManagementServer.StartAsync(service.Node, settings with { AllowsChanges = true }))
         using (var http = new HttpClient { BaseAddress = new Uri($"http://127.0.0.1:{settings.Port}") })
         {
             using var unknown = await http.DeleteAsync(new Uri("/cluster/members/127.0.0.1:1", UriKind.Relative));
@@ -106,7 +106,7 @@ public class ManagementTests
             using var body = new StringContent("dry-run=true");
             using var withBody = await http.PutAsync($"/cluster/members/127.0.0.1:{port}?operation=leave", body);
             Assert.Equal(HttpStatusCode.BadRequest, withBody.StatusCode);
-            var events = Tikv.Get(service.Host.System).Events;
+            var events = Tikv.Get(service.Node.System).Events;
             using var leaves = await http.DeleteAsync(new Uri($"/cluster/members/127.0.0.1:{port}", UriKind.Relative));
             Assert.Equal(HttpStatusCode.Accepted, leaves.StatusCode);
             var action = Assert.Single(events.Read(), e => e.Kind == Protocol.NodeEvent.Types.Kind.Action);
@@ -141,7 +141,7 @@ public class ManagementTests
         await stray.StartAsync();
         var service = stray.Services.GetRequiredService<TikvService>();
         var ready = service.ReadyAsync();
-        var membership = Tikv.Get(service.Host.System).Membership!;
+        var membership = Tikv.Get(service.Node.System).Membership!;
         await Eventually.TrueAsync(
             () => membership.Obstacle.Contains($"127.0.0.1:{port}", StringComparison.Ordinal),
             "it waits for the other node"

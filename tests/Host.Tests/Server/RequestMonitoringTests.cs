@@ -30,7 +30,7 @@ public sealed class RequestMonitoringTests : ILoggerFactory, ILogger
         await using var cluster = await TikvTestCluster
             .StartAsync(new TikvTestClusterOptions { Nodes = 3 })
             .WaitAsync(_timeout);
-        var nodes = cluster.Nodes.Select(node => Tikv.Get(node.Host.System)).ToList();
+        var nodes = cluster.Nodes.Select(node => Tikv.Get(node.Node.System)).ToList();
         await using var remote = await TikvClient.ConnectAsync(cluster.ConnectionString);
         await remote.Raw.PutAsync("batch", "v");
         Assert.Equal(1, CountPuts(nodes));
@@ -41,9 +41,9 @@ public sealed class RequestMonitoringTests : ILoggerFactory, ILogger
             await node.Client.Raw.PutAsync("embedded", "v");
             Assert.Equal(
                 new RawPutResponse(),
-                await Tikv.Get(node.Host.System).Gateway!.Ask<RawPutResponse>(Put(), _timeout)
+                await Tikv.Get(node.Node.System).Gateway!.Ask<RawPutResponse>(Put(), _timeout)
             );
-            using var channel = GrpcChannel.ForAddress($"http://{node.Host.Clients!.StoreAddress}");
+            using var channel = GrpcChannel.ForAddress($"http://{node.Node.Ports!.StoreAddress}");
             Assert.Equal(new RawPutResponse(), await new Protocol.Tikvpb.Tikv.TikvClient(channel).RawPutAsync(Put()));
         }
 
@@ -56,7 +56,7 @@ public sealed class RequestMonitoringTests : ILoggerFactory, ILogger
     {
         var options = new TikvTestClusterOptions { LoggerFactory = this };
         await using var cluster = await TikvTestCluster.StartAsync(options).WaitAsync(_timeout);
-        var monitor = Tikv.Get(cluster.Nodes[0].Host.System).RequestMonitor;
+        var monitor = Tikv.Get(cluster.Nodes[0].Node.System).RequestMonitor;
         var pessimistic = new TransactionOptions { Pessimistic = true };
         await using var holder = await cluster.Client.Transactions.BeginAsync(pessimistic);
         await holder.LockAsync("secret");

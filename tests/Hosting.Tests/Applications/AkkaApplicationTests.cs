@@ -14,7 +14,7 @@ using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Microsoft.Extensions.Hosting;
 using TiKvActors.Client;
-using TiKvActors.Hosting.Grpc.Web;
+using TiKvActors.Node.Web;
 using AkkaCluster = Akka.Cluster.Cluster;
 
 namespace TiKvActors.Hosting.Tests.Applications;

@@ -8,8 +8,8 @@ using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
 using TiKvActors.Client;
-using TiKvActors.Hosting.Grpc.Web;
 using TiKvActors.Hosting.Sharding;
+using TiKvActors.Node.Web;
 using AkkaCluster = Akka.Cluster.Cluster;
 using LogLevel = Microsoft.Extensions.Logging.LogLevel;
 

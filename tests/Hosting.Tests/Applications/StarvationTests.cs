@@ -1,9 +1,9 @@
-using Akka.Cluster;
 using Microsoft.Extensions.Caching.Distributed;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging;
 using TiKvActors.Client;
 using TiKvActors.Client.Caching;
+using AkkaCluster = Akka.Cluster.Cluster;
 
 namespace TiKvActors.Hosting.Tests.Applications;
 
@@ -34,7 +34,7 @@ public sealed class StarvationTests
 
         Assert.DoesNotContain(false, await Task.WhenAll(blocked));
         Assert.Equal(systems, cluster.Nodes.Select(node => node.System));
-        Assert.All(systems, system => Assert.Empty(Cluster.Get(system).State.Unreachable));
+        Assert.All(systems, system => Assert.Empty(AkkaCluster.Get(system).State.Unreachable));
     }
 
     [Fact]

@@ -2,9 +2,9 @@ using Google.Protobuf;
 using Google.Protobuf.Reflection;
 using Grpc.Core;
 using Grpc.Reflection.V1;
+using TiKvActors.Cluster.Access;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Kvrpcpb;
-using TiKvActors.Regions.Access;
 using static TiKvActors.Hosting.Tests.Guards.SecuredCluster;
 
 namespace TiKvActors.Hosting.Tests.Guards;

@@ -1,5 +1,5 @@
 using Grpc.Core;
-using TiKvActors.Hosting.Grpc.Services;
+using TiKvActors.Node.Grpc.Services;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Tikvpb;
 using static TiKvActors.Hosting.Tests.Guards.SecuredCluster;

@@ -4,7 +4,7 @@ using Grpc.Net.Client;
 using TiKvActors.Client;
 using TiKvActors.Host.Certificates;
 using TiKvActors.Host.Commands;
-using TiKvActors.Hosting.Nodes;
+using TiKvActors.Node.Lifecycle;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
 

@@ -5,7 +5,7 @@ using Grpc.Net.Client;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Options;
-using TiKvActors.Hosting.Grpc.Web;
+using TiKvActors.Node.Web;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Pdpb;
@@ -78,17 +78,17 @@ public sealed class AdministrationTests(AdministrationTests.Cluster cluster)
     [Fact]
     public async Task A_node_in_an_application_serves_clients_of_PD()
     {
-        await ServiceOf(_node).Host.Clients!.Serving.WaitAsync(_timeout);
+        await ServiceOf(_node).Node.Ports!.Serving.WaitAsync(_timeout);
         using var channel = Connect(_node);
         var members = await new PD.PDClient(channel).GetMembersAsync(new GetMembersRequest());
-        Assert.Equal($"http://{ServiceOf(_node).Host.Clients!.PdAddress}", Assert.Single(members.Leader.ClientUrls));
+        Assert.Equal($"http://{ServiceOf(_node).Node.Ports!.PdAddress}", Assert.Single(members.Leader.ClientUrls));
     }
 
     /// <summary>TiKV's clients wait no longer than three seconds for PD.</summary>
     [Fact]
     public async Task PD_splits_regions_at_many_keys_within_three_seconds()
     {
-        await ServiceOf(_node).Host.Clients!.Serving.WaitAsync(_timeout);
+        await ServiceOf(_node).Node.Ports!.Serving.WaitAsync(_timeout);
         using var channel = Connect(_node);
         var client = new PD.PDClient(channel);
         var header = new RequestHeader
@@ -109,7 +109,7 @@ public sealed class AdministrationTests(AdministrationTests.Cluster cluster)
     [Fact]
     public async Task Node_does_not_start_when_its_PD_port_is_in_use()
     {
-        var port = ServiceOf(_node).Host.Clients!.PdAddress.Split(':')[1];
+        var port = ServiceOf(_node).Node.Ports!.PdAddress.Split(':')[1];
         using var late = Application(
             new TikvNodeOptions
             {
@@ -128,7 +128,7 @@ public sealed class AdministrationTests(AdministrationTests.Cluster cluster)
         Assert.Equal(status, (await Assert.ThrowsAsync<RpcException>(() => call.ResponseAsync)).StatusCode);
 
     private static GrpcChannel Connect(IHost application) =>
-        GrpcChannel.ForAddress($"http://{ServiceOf(application).Host.Clients!.PdAddress}");
+        GrpcChannel.ForAddress($"http://{ServiceOf(application).Node.Ports!.PdAddress}");
 
     private static TikvService ServiceOf(IHost application) => application.Services.GetRequiredService<TikvService>();
 

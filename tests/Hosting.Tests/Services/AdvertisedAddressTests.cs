@@ -2,7 +2,7 @@ using Akka.Configuration;
 using Grpc.Net.Client;
 using TiKvActors.Client;
 using TiKvActors.Host.Playground;
-using TiKvActors.Hosting.Nodes;
+using TiKvActors.Node.Lifecycle;
 using TiKvActors.Protocol.Pdpb;
 
 namespace TiKvActors.Hosting.Tests.Services;
@@ -17,7 +17,7 @@ public sealed class AdvertisedAddressTests : IAsyncLifetime
 
     private readonly TemporaryDirectory _data = new();
     private readonly int _offset = Ports.FreeOffset();
-    private readonly Dictionary<int, TikvHost> _nodes = [];
+    private readonly Dictionary<int, TikvNode> _nodes = [];
     private readonly List<StoreRelay> _relays = [];
 
     public Task InitializeAsync() => Task.CompletedTask;
@@ -169,8 +169,8 @@ public sealed class AdvertisedAddressTests : IAsyncLifetime
 
     private async Task StartAsync(int node, string[] roles, int listed, string settings)
     {
-        _nodes[node] = await TikvHost.StartAsync(
-            new TikvNodeOptions
+        _nodes[node] = await TikvNode.StartAsync(
+            new NodeOptions
             {
                 Roles = roles,
                 DataDirectory = _data.File($"{node}"),
@@ -181,10 +181,10 @@ public sealed class AdvertisedAddressTests : IAsyncLifetime
             }.ToConfig()
         );
         await Eventually.TrueAsync(
-            async () => (await NodeReadiness.OfAsync(_nodes[node])).IsReady,
+            async () => (await _nodes[node].CheckReadinessAsync()).IsReady,
             $"node {node} is ready"
         );
-        if (_nodes[node].Clients is { } clients)
+        if (_nodes[node].Ports is { } clients)
             await clients.Serving.WaitAsync(_timeout);
     }
 

@@ -2,7 +2,7 @@ using Akka.Actor;
 using Google.Protobuf;
 using Grpc.Core;
 using TiKvActors.Actors.Gateway;
-using TiKvActors.Hosting.Grpc.Services;
+using TiKvActors.Node.Grpc.Services;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Tikvpb;
 using TiKvActors.Storage.Resources;

@@ -1,6 +1,6 @@
 using System.IO.Pipelines;
 using Microsoft.Extensions.Logging;
-using TiKvActors.Hosting.Grpc.Web;
+using TiKvActors.Node.Web;
 
 namespace TiKvActors.Hosting.Tests.Services;
 

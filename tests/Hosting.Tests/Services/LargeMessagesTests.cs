@@ -3,7 +3,7 @@ using System.IO.Pipelines;
 using Akka.Configuration;
 using Google.Protobuf;
 using Grpc.Core;
-using TiKvActors.Hosting.Grpc.Services;
+using TiKvActors.Node.Grpc.Services;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Tikvpb;
 
@@ -64,7 +64,7 @@ public sealed class LargeMessagesTests
 
         async Task FloodAsync()
         {
-            using var channel = ServerCluster.ChannelTo(cluster.Nodes[0].Host.Clients!.StoreAddress!);
+            using var channel = ServerCluster.ChannelTo(cluster.Nodes[0].Node.Ports!.StoreAddress!);
             using var stream = new Protocol.Tikvpb.Tikv.TikvClient(channel).BatchCommands();
             for (var id = 0ul; id < 3; id++)
                 await stream.RequestStream.WriteAsync(

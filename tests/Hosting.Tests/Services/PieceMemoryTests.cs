@@ -1,4 +1,4 @@
-using TiKvActors.Hosting.Grpc.Services;
+using TiKvActors.Node.Grpc.Services;
 using TiKvActors.Protocol;
 
 namespace TiKvActors.Hosting.Tests.Services;

@@ -1,4 +1,4 @@
-using TiKvActors.Hosting.Grpc.Services;
+using TiKvActors.Node.Grpc.Services;
 using TiKvActors.Protocol.Errors;
 using TiKvActors.Protocol.Kvrpcpb;
 

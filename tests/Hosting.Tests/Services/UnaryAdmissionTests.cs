@@ -3,12 +3,12 @@ using Google.Protobuf;
 using Grpc.Core;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Http.Features;
-using TiKvActors.Hosting.Grpc;
-using TiKvActors.Hosting.Grpc.Guards;
-using TiKvActors.Hosting.Grpc.Services;
+using TiKvActors.Cluster.Access;
+using TiKvActors.Node.Access;
+using TiKvActors.Node.Grpc;
+using TiKvActors.Node.Grpc.Services;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Kvrpcpb;
-using TiKvActors.Regions.Access;
 using TikvRpc = TiKvActors.Protocol.Tikvpb.Tikv;
 
 namespace TiKvActors.Hosting.Tests.Services;

@@ -2,7 +2,7 @@ using System.Globalization;
 using Akka.Configuration;
 using Google.Protobuf;
 using TiKvActors.Client;
-using TiKvActors.Hosting.Nodes;
+using TiKvActors.Node.Lifecycle;
 using TiKvActors.Protocol;
 using Kind = TiKvActors.Protocol.TxnSessionError.Types.Kind;
 
@@ -20,8 +20,8 @@ public sealed class SessionIdleTests
     {
         using var data = new TemporaryDirectory();
         var port = 2551 + Ports.FreeOffset();
-        await using var host = await TikvHost.StartAsync(
-            new TikvNodeOptions
+        await using var host = await TikvNode.StartAsync(
+            new NodeOptions
             {
                 DataDirectory = data.Path,
                 Port = port,
@@ -30,8 +30,8 @@ public sealed class SessionIdleTests
             }.ToConfig()
         );
         var endpoint = string.Create(CultureInfo.InvariantCulture, $"127.0.0.1:{port}");
-        await host.Clients!.Serving;
-        await using var tikv = await TikvClient.ConnectAsync(host.Clients.PdAddress);
+        await host.Ports!.Serving;
+        await using var tikv = await TikvClient.ConnectAsync(host.Ports.PdAddress);
         var client = tikv.Transactions;
         var owner = new SessionOwner(host.System, endpoint);
         await owner.BeginAsync(new TxnBeginRequest { Pessimistic = true });

@@ -1,6 +1,6 @@
 using Akka.Configuration;
-using TiKvActors.Hosting.Sessions;
-using TiKvActors.Hosting.Sharding;
+using TiKvActors.Node.Sessions;
+using TiKvActors.Node.Sharding;
 
 namespace TiKvActors.Hosting.Tests.Sessions;
 
@@ -12,7 +12,7 @@ public class SessionIdsTests
         var session = SessionIds.Near("ada"u8, "a-b");
         var shard = SessionIds.ShardOf(session)!;
         Assert.Equal($"{shard}-a-b", session);
-        Assert.Equal("ada", PlacementShards.StartOf(shard).ToStringUtf8());
+        Assert.Equal("ada", RangeShardIds.StartOf(shard).ToStringUtf8());
         Assert.Equal(shard, SessionIds.ShardOf(SessionIds.Near("ada"u8, "other")));
         Assert.NotEqual(shard, SessionIds.ShardOf(SessionIds.Near([], "a-b")));
     }
@@ -26,7 +26,7 @@ public class SessionIdsTests
             .Distinct()
             .ToList();
         Assert.Equal(64, shards.Count);
-        Assert.DoesNotContain(shards, PlacementShards.IsShardId);
+        Assert.DoesNotContain(shards, RangeShardIds.IsShardId);
         Assert.Equal(SessionIds.OnAnyNode("ada"), SessionIds.OnAnyNode("ada"));
         Assert.NotEqual(
             SessionIds.ShardOf(SessionIds.OnAnyNode("ada")),

@@ -5,11 +5,12 @@ using Akka.Configuration;
 using Google.Protobuf;
 using TiKvActors.Actors.Serialization;
 using TiKvActors.Client;
-using TiKvActors.Hosting.Nodes;
+using TiKvActors.Node.Lifecycle;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
 using Xunit.Abstractions;
+using AkkaCluster = Akka.Cluster.Cluster;
 using Kind = TiKvActors.Protocol.TxnSessionError.Types.Kind;
 
 namespace TiKvActors.Hosting.Tests.Sessions;
@@ -67,8 +68,8 @@ public sealed class SessionTests(ITestOutputHelper print) : IAsyncLifetime
 
         // The cluster notices when an actor on one of its members stops, so the transaction ends long before the idle
         // timeout.
-        await using var member = await TikvHost.StartAsync(
-            new TikvNodeOptions
+        await using var member = await TikvNode.StartAsync(
+            new NodeOptions
             {
                 Roles = [TikvRoles.Client],
                 Port = 0,
@@ -76,7 +77,7 @@ public sealed class SessionTests(ITestOutputHelper print) : IAsyncLifetime
             }.ToConfig()
         );
         await Eventually.TrueAsync(
-            () => Cluster.Get(member.System).State.Members.Count(m => m.Status == MemberStatus.Up) == 4,
+            () => AkkaCluster.Get(member.System).State.Members.Count(m => m.Status == MemberStatus.Up) == 4,
             "the application is a member"
         );
         var owner = new SessionOwner(member.System, _cluster.AddressOf(0));
@@ -327,7 +328,7 @@ public sealed class SessionTests(ITestOutputHelper print) : IAsyncLifetime
     private static string SameShardAs(string id, string prefix = "") =>
         Enumerable.Range(0, int.MaxValue).Select(i => $"{prefix}{i}").First(other => Shard(other) == Shard(id));
 
-    private static string Shard(string id) => Hosting.Sessions.SessionIds.OnAnyNode(id).Split('-')[0];
+    private static string Shard(string id) => Node.Sessions.SessionIds.OnAnyNode(id).Split('-')[0];
 
     private static async Task<ulong> OutcomeAsync(SessionOwner owner, TxnOutcomeRequest question)
     {

@@ -1,6 +1,7 @@
 using FsCheck;
 using FsCheck.Fluent;
 using TiKvActors.Hosting.Sharding;
+using TiKvActors.Node.Sharding;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
 
@@ -8,7 +9,7 @@ namespace TiKvActors.Hosting.Tests.Sharding;
 
 public sealed class PlacementShardsTests
 {
-    private static readonly PlacementShards _four = new(4);
+    private static readonly RangeShardIds _four = new(4);
 
     /// <summary>
     /// Keys of a few different bytes, with lengths around that of the prefix, so that many pairs of keys are in the
@@ -18,12 +19,12 @@ public sealed class PlacementShardsTests
         .SelectMany(length => Gen.Elements<byte>(0, 1, (byte)'a', 0x7F, 0x80, 0xFE, 0xFF).ArrayOf(length));
 
     private static readonly Gen<Place> _places =
-        from mode in Gen.Elements(KeyMode.Raw, KeyMode.Txn)
+        from mode in Gen.Elements(RangeShardIds.Raw, RangeShardIds.Txn)
         from keyspace in Gen.Elements(0u, 1u, 0xFFu, KeyspaceId.MaxValue)
         from key in _keys
         select new Place(mode, new KeyspaceId(keyspace), key);
 
-    private sealed record Place(KeyMode Mode, KeyspaceId Keyspace, byte[] Key)
+    private sealed record Place(char Mode, KeyspaceId Keyspace, byte[] Key)
     {
         public string Shard => _four.ShardId(Mode, Keyspace, Key);
 
@@ -31,11 +32,11 @@ public sealed class PlacementShardsTests
     }
 
     [Theory]
-    [InlineData(KeyMode.Raw, 1u, "ab", "r00000161620000")]
-    [InlineData(KeyMode.Raw, 0u, "", "r00000000000000")]
-    [InlineData(KeyMode.Txn, 0xFFFFu, "abcdef", "x00ffff61626364")]
+    [InlineData(RangeShardIds.Raw, 1u, "ab", "r00000161620000")]
+    [InlineData(RangeShardIds.Raw, 0u, "", "r00000000000000")]
+    [InlineData(RangeShardIds.Txn, 0xFFFFu, "abcdef", "x00ffff61626364")]
     public void Shard_id_consists_of_mode_keyspace_and_key_prefix(
-        KeyMode mode,
+        char mode,
         uint keyspace,
         string key,
         string expected
@@ -59,7 +60,7 @@ public sealed class PlacementShardsTests
     public void Shard_begins_with_its_smallest_key() => Holds(_places.Two(), pair =>
         {
             var (place, other) = pair;
-            var start = PlacementShards.StartOf(place.Shard).Span;
+            var start = RangeShardIds.StartOf(place.Shard).Span;
             var first = place with { Key = start.ToArray() };
             var isBefore = other.Key.AsSpan().SequenceCompareTo(start) < 0;
             return first.Shard == place.Shard
@@ -70,12 +71,12 @@ public sealed class PlacementShardsTests
     [Fact]
     public void Region_key_of_a_shard_is_that_of_its_smallest_key() => Holds(_places, place =>
         {
-            var start = PlacementShards.StartOf(place.Shard).Span;
-            var v1 = PlacementShards.RegionKeyOf(place.Shard, APIVersion.V1).Span;
-            return PlacementShards
+            var start = RangeShardIds.StartOf(place.Shard).Span;
+            var v1 = RangeShardIds.RegionKeyOf(place.Shard, APIVersion.V1).Span;
+            return RangeShardIds
                     .RegionKeyOf(place.Shard, APIVersion.V2)
                     .Span.SequenceEqual(RegionKey(place with { Key = start.ToArray() }))
-                && v1.SequenceEqual(place.Mode == KeyMode.Raw ? start : Memcomparable.Encode(start));
+                && v1.SequenceEqual(place.Mode == RangeShardIds.Raw ? start : Memcomparable.Encode(start));
         });
 
     [Fact]
@@ -104,21 +105,21 @@ public sealed class PlacementShardsTests
     public void Malformed_shard_id_is_refused() =>
         Assert.Contains(
             "\"42\"",
-            Assert.Throws<FormatException>(() => PlacementShards.RegionKeyOf("42", APIVersion.V2)).Message
+            Assert.Throws<FormatException>(() => RangeShardIds.RegionKeyOf("42", APIVersion.V2)).Message
         );
 
     [Theory]
     [InlineData(0)]
-    [InlineData(PlacementShards.MaxPrefixBytes + 1)]
+    [InlineData(RangeShardIds.MaxPrefixBytes + 1)]
     public void Invalid_prefix_length_is_refused(int bytes) =>
         Assert.Throws<ArgumentOutOfRangeException>(() => new PlacementShards(bytes));
 
     [Fact]
     public void Extractor_finds_entity_and_shard_by_the_entity_id()
     {
-        var id = _four.EntityId(KeyMode.Raw, "ab", "1");
+        var id = _four.EntityId(RangeShardIds.Raw, "ab", "1");
         var extractor = new PlacementExtractor(
-            _four,
+            new PlacementShards(4),
             m => (m as string)?.Split(' ')[0],
             m => ((string)m).Split(' ')[1]
         );
@@ -126,7 +127,7 @@ public sealed class PlacementShardsTests
         Assert.Equal("r00000061620000", extractor.ShardId(id));
         Assert.Empty(extractor.ShardId("elsewhere"));
         Assert.Null(extractor.EntityId(42));
-        Assert.Equal(42, new PlacementExtractor(_four).EntityMessage(42));
+        Assert.Equal(42, new PlacementExtractor(new PlacementShards(4)).EntityMessage(42));
     }
 
     /// <summary>Returns the region key of a request under API V2.</summary>

@@ -2,8 +2,7 @@ using System.Collections.Concurrent;
 using System.Collections.Immutable;
 using Akka.Actor;
 using Akka.Cluster;
-using TiKvActors.Actors;
-using TiKvActors.Hosting.Sharding;
+using TiKvActors.Node.Sharding;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
@@ -15,7 +14,7 @@ namespace TiKvActors.Hosting.Tests.Sharding;
 /// <summary>Tests the allocation strategy with a simulated PD and simulated cluster members.</summary>
 public sealed class RegionLeaderAllocationStrategyTests : IAsyncLifetime
 {
-    private static readonly PlacementShards _shards = new(4);
+    private static readonly RangeShardIds _shards = new(4);
 
     private readonly ActorSystem _system = ActorSystem.Create(
         "strategy",
@@ -168,7 +167,7 @@ public sealed class RegionLeaderAllocationStrategyTests : IAsyncLifetime
     ) => (await _strategy.Rebalance(regions, moving.Select(Id).ToImmutableHashSet())).Order(StringComparer.Ordinal);
 
     private static string Id(string key) =>
-        _shards.ShardId(KeyMode.Raw, KeyspaceId.Default, System.Text.Encoding.UTF8.GetBytes(key));
+        _shards.ShardId(RangeShardIds.Raw, KeyspaceId.Default, System.Text.Encoding.UTF8.GetBytes(key));
 
     private static ShardMember Member(int node) => new(Address(node), MemberStatus.Up, true);
 

@@ -1,5 +1,5 @@
 using Akka.Cluster;
-using TiKvActors.Hosting.Sharding;
+using TiKvActors.Node.Sharding;
 
 namespace TiKvActors.Hosting.Tests.Sharding;
 

@@ -1,3 +1,4 @@
+using TiKvActors.Cluster.Meta;
 using TiKvActors.Protocol;
 using TiKvActors.Regions.Meta;
 using Query = TiKvActors.Protocol.MetaQuery.Types;

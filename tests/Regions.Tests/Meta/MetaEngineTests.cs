@@ -1,11 +1,13 @@
 using FsCheck;
 using FsCheck.Fluent;
+using TiKvActors.Cluster.Meta;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Commands;
 using TiKvActors.Protocol.Eraftpb;
 using TiKvActors.Protocol.Metapb;
 using TiKvActors.Protocol.RaftCmdpb;
 using TiKvActors.Protocol.RaftServerpb;
+using TiKvActors.Protocol.Rows;
 using TiKvActors.Regions.Apply;
 using TiKvActors.Regions.Meta;
 using TiKvActors.Regions.Peers;
@@ -103,7 +105,7 @@ public sealed class MetaEngineTests : IDisposable
         using var snapshot = reopened.Data.NewSnapshot();
         MetaAssert.Equal(model, new MetaSnapshotView(snapshot));
         Assert.Equal(memory.All, All(snapshot));
-        Assert.Equal(index - RegionState.InitialLogIndex, RangeChecksum.OfRegion(snapshot, [], []).TotalKvs);
+        Assert.Equal(index - RegionState.InitialLogIndex, snapshot.Checksum([], []).TotalKvs);
     }
 
     /// <summary>
@@ -233,7 +235,7 @@ public sealed class MetaEngineTests : IDisposable
     private static RangeChecksum ChecksumOfRows(DataEngine engine)
     {
         using var snapshot = engine.NewSnapshot();
-        return RangeChecksum.OfRegion(snapshot, [], []);
+        return snapshot.Checksum([], []);
     }
 
     private static List<(string Key, string Value)> All(DataSnapshot snapshot)

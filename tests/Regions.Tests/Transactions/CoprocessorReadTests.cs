@@ -1,11 +1,11 @@
 using Google.Protobuf;
+using TiKvActors.Coprocessor.Jobs;
+using TiKvActors.Coprocessor.Tipb;
+using TiKvActors.Coprocessor.Types;
 using TiKvActors.Protocol.Coprocessorpb;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Metapb;
-using TiKvActors.Regions.Coprocessor.Jobs;
-using TiKvActors.Regions.Coprocessor.Tipb;
-using TiKvActors.Regions.Coprocessor.Types;
 using TiKvActors.Regions.Peers;
 using TiKvActors.Regions.Scheduler;
 using TiKvActors.Regions.Stores;

@@ -95,7 +95,7 @@ public sealed class ConfigurationExampleTests : IDisposable
             ("shop-1", 3, TimeSpan.FromSeconds(5)),
             (options.Host, options.Join.Count, options.Client.CallTimeout)
         );
-        Assert.True(options.ToConfig().GetBoolean("tikv.allow-plaintext"));
+        Assert.True(options.ToCheckedConfig().GetBoolean("tikv.allow-plaintext"));
     }
 
     [Fact]

@@ -1,4 +1,5 @@
 using TiKvActors.Client;
+using TiKvActors.Client.Reads;
 
 namespace TiKvActors.Repository.Tests.Examples;
 

@@ -1,5 +1,6 @@
 using System.Text.RegularExpressions;
 using TiKvActors.Client;
+using TiKvActors.Client.Configuration;
 using TiKvActors.Repository.Tests.Reference;
 
 namespace TiKvActors.Repository.Tests.Metrics;

@@ -1,6 +1,6 @@
 using System.Collections.Immutable;
+using TiKvActors.Cluster.Membership;
 using TiKvActors.Protocol;
-using TiKvActors.Regions.Membership;
 
 namespace TiKvActors.Simulation.Operators;
 

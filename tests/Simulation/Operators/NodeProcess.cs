@@ -1,8 +1,8 @@
 using Google.Protobuf;
+using TiKvActors.Cluster.Membership;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Metapb;
 using TiKvActors.Protocol.Pdpb;
-using TiKvActors.Regions.Membership;
 
 namespace TiKvActors.Simulation.Operators;
 

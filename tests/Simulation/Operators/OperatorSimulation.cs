@@ -1,6 +1,6 @@
+using TiKvActors.Cluster.Membership;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Metapb;
-using TiKvActors.Regions.Membership;
 
 namespace TiKvActors.Simulation.Operators;
 

@@ -1,5 +1,5 @@
+using TiKvActors.Cluster.Diagnosis;
 using TiKvActors.Protocol;
-using TiKvActors.Regions.Monitoring.Diagnosis;
 using TiKvActors.Regions.Stores;
 
 namespace TiKvActors.Simulation.Operators;

@@ -1,10 +1,10 @@
 using Google.Protobuf;
+using TiKvActors.Cluster.Membership;
 using TiKvActors.Placement;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Pdpb;
 using TiKvActors.Protocol.RaftCmdpb;
 using TiKvActors.Regions;
-using TiKvActors.Regions.Membership;
 
 namespace TiKvActors.Simulation.Operators;
 

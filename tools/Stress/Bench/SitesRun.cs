@@ -2,6 +2,7 @@ using System.Diagnostics;
 using System.Security.Cryptography;
 using TiKvActors.Client;
 using TiKvActors.Client.Admin;
+using TiKvActors.Client.Transactions;
 using TiKvActors.Host.Bench;
 using TiKvActors.Host.Playground;
 using TiKvActors.Host.Terminal;

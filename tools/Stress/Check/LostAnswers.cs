@@ -1,5 +1,5 @@
 using System.Diagnostics;
-using TiKvActors.Client;
+using TiKvActors.Client.Diagnostics;
 
 namespace TiKvActors.Stress.Check;
 

@@ -2,6 +2,7 @@ using System.Globalization;
 using System.Text;
 using System.Text.Json;
 using TiKvActors.Client;
+using TiKvActors.Client.Transactions;
 
 namespace TiKvActors.Stress.Check;
 

@@ -1,3 +1,5 @@
+using TiKvActors.Client.Configuration;
+using TiKvActors.Client.Diagnostics;
 using TiKvActors.Client.Regions;
 using TiKvActors.Client.Transport;
 using TiKvActors.Protocol;

@@ -1,4 +1,5 @@
 using Grpc.Core;
+using TiKvActors.Client.Configuration;
 using TiKvActors.Client.Transport;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Kvrpcpb;

@@ -1,3 +1,4 @@
+using TiKvActors.Client.Configuration;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Routing;
 

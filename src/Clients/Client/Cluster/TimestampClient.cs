@@ -1,3 +1,4 @@
+using TiKvActors.Client.Configuration;
 using TiKvActors.Client.Transport;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Pdpb;

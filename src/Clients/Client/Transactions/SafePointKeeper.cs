@@ -1,5 +1,6 @@
 using System.Globalization;
 using TiKvActors.Client.Cluster;
+using TiKvActors.Client.Configuration;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Pdpb;
 using TiKvActors.Protocol.Routing;

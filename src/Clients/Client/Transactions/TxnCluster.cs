@@ -1,5 +1,6 @@
 using Google.Protobuf;
 using TiKvActors.Client.Cluster;
+using TiKvActors.Client.Diagnostics;
 using TiKvActors.Client.Regions;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Keys;

@@ -1,12 +1,12 @@
 using Google.Protobuf;
+using TiKvActors.Coprocessor.Jobs;
+using TiKvActors.Coprocessor.Types;
 using TiKvActors.Protocol.Coprocessorpb;
 using TiKvActors.Protocol.Errorpb;
 using TiKvActors.Protocol.Errors;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Metapb;
-using TiKvActors.Regions.Coprocessor.Jobs;
-using TiKvActors.Regions.Coprocessor.Types;
 using TiKvActors.Storage.Data;
 using TiKvActors.Storage.Mvcc;
 

@@ -1,5 +1,6 @@
 using Google.Protobuf;
 using TiKvActors.Client;
+using TiKvActors.Client.Transactions;
 
 namespace TiKvActors.Persistence.Rows;
 

@@ -1,0 +1,49 @@
+using TiKvActors.Placement;
+using TiKvActors.Placement.Etcd;
+using TiKvActors.Placement.Settings;
+
+namespace TiKvActors.Actors.Configuration;
+
+/// <param name="Timestamps">The settings of the timestamp oracle.</param>
+/// <param name="RestartBackoff">
+/// The delay before PD restarts after a failure. It doubles up to <see cref="RestartBackoffMax"/>.
+/// </param>
+internal sealed record PdSettings(
+    PdConfig Config,
+    int SnapshotInterval,
+    TimestampOracleConfig Timestamps,
+    TimeSpan RestartBackoff
+)
+{
+    /// <summary>The id under which PD persists its events.</summary>
+    public const string PersistenceId = "pd";
+
+    /// <summary>Stands for as many initial stores as there are PD nodes, which a new node doesn't know yet.</summary>
+    public const int AutoInitialStores = 0;
+
+    /// <summary>How often PD looks for regions to move.</summary>
+    public static readonly TimeSpan ScheduleInterval = TimeSpan.FromMilliseconds(200);
+
+    /// <summary>
+    /// How long an incarnation that shuts down tries to persist its release. The PD of another site waits as long,
+    /// because the release can't be persisted once the next incarnation has started.
+    /// </summary>
+    public static readonly TimeSpan ReleaseTimeout = TimeSpan.FromSeconds(1);
+
+    public static readonly TimeSpan RestartBackoffMax = TimeSpan.FromSeconds(5);
+
+    /// <summary>The limits of etcd's API.</summary>
+    public EtcdConfig Etcd { get; init; } = new();
+
+    /// <summary>The settings for PD's own requests to regions. Required if PD runs garbage collection.</summary>
+    public GatewaySettings? Gateway { get; init; }
+
+    /// <summary>Returns <see cref="Config"/> for a cluster with so many PD nodes.</summary>
+    public PdConfig ConfigFor(int pdNodes) =>
+        Config.InitialStores == AutoInitialStores
+            ? Config with
+            {
+                InitialStores = Math.Clamp(Math.Min(pdNodes, (int)Config.MaxReplicas), 1, ReplicaCount.Safe),
+            }
+            : Config;
+}

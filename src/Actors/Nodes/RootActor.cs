@@ -1,0 +1,445 @@
+using Akka;
+using Akka.Actor;
+using Akka.Event;
+using TiKvActors.Actors.Configuration;
+using TiKvActors.Actors.Diagnostics;
+using TiKvActors.Actors.Dispatchers;
+using TiKvActors.Actors.Gateway;
+using TiKvActors.Actors.Heat;
+using TiKvActors.Actors.Identity;
+using TiKvActors.Actors.Membership;
+using TiKvActors.Actors.Meta;
+using TiKvActors.Actors.Network;
+using TiKvActors.Actors.Placement;
+using TiKvActors.Actors.Regions;
+using TiKvActors.Actors.Routing;
+using TiKvActors.Actors.Stores;
+using TiKvActors.Cluster.Membership;
+using TiKvActors.Protocol;
+using TiKvActors.Regions;
+using TiKvActors.Regions.Peers;
+using TiKvActors.Storage;
+using TiKvActors.Storage.Stores;
+using AkkaCluster = Akka.Cluster.Cluster;
+
+namespace TiKvActors.Actors.Nodes;
+
+/// <summary>
+/// <c>/user/tikv</c>: opens the engines, then starts the actors that use them. If an engine fails or hangs, it isn't
+/// known what is durable. Then everything is stopped, both engines are closed and reopened, and every peer recovers. If
+/// they can't be used because of damage, they stay closed, and the other stores serve without this one. On a node that
+/// keeps no data, only the actors that forward requests to the cluster run.
+/// <code>
+///   Opening ──► Serving ──(an engine failed, or a part stopped)──► Stopping ──► Closing ──► Opening
+///      └────────────────────────(a file is damaged)───────────────────────────────┴──► Damaged
+/// </code>
+/// </summary>
+internal sealed class RootActor : UntypedActor, IWithTimers
+{
+    /// <summary>Starts one more child, which keeps running while the engines are closed.</summary>
+    public sealed record AddActor(Props Props, string Name);
+
+    /// <param name="MemberId">Null if the meta group has admitted no member of this directory.</param>
+    private sealed record Opened(StoreEngines Engines, StoresFile StoresFile, ulong? MemberId);
+
+    private sealed class Closed
+    {
+        public static readonly Closed Instance = new();
+    }
+
+    private sealed record EnginesFailed(StoreEngines Engines, Exception Cause);
+
+    private sealed record TableDamaged(string Damage);
+
+    private sealed class OpenNow
+    {
+        public static readonly OpenNow Instance = new();
+    }
+
+    /// <summary>
+    /// Stops a part that fails. A failure of the storage is no bug, so only TKA103 logs it, without a stack trace.
+    /// </summary>
+    private sealed class StopOnFailure(Action<Exception> note)
+        : OneForOneStrategy(e =>
+        {
+            note(e);
+            return Directive.Stop;
+        })
+    {
+        protected override void LogFailure(IActorContext context, IActorRef child, Exception cause, Directive directive)
+        {
+            if (cause is not StorageException)
+                base.LogFailure(context, child, cause, directive);
+        }
+    }
+
+    private sealed class SaveEvidence
+    {
+        public static readonly SaveEvidence Instance = new();
+    }
+
+    /// <summary>How much of the evidence for its own and other nodes' writes a node forgets if it crashes.</summary>
+    private static readonly TimeSpan _evidenceInterval = TimeSpan.FromSeconds(3);
+
+    private readonly TikvSettings _settings;
+    private readonly TikvExtension _extension;
+    private readonly MonotonicClock _clock;
+    private readonly ILoggingAdapter _log = LiveLog.Of(Context);
+    private readonly HashSet<IActorRef> _parts = [];
+    private IActorRef _slowWorker = null!;
+    private StoreEngines? _engines;
+
+    /// <summary>The node's member of the meta group; null if it has none.</summary>
+    private JoinAction.StartMember? _member;
+
+    /// <summary>
+    /// The damage of a table file that was logged. The data engine reports it again whenever it is reopened.
+    /// </summary>
+    private TableDamaged? _loggedDamage;
+
+    /// <summary>The failure that stopped a part, or the damage that was found.</summary>
+    private Exception? _failure;
+
+    public RootActor(TikvSettings settings, TikvExtension extension, MonotonicClock clock)
+    {
+        _settings = settings;
+        _extension = extension;
+        _clock = clock;
+    }
+
+    public ITimerScheduler Timers { get; set; } = null!;
+
+    public static Props Props(TikvSettings settings, TikvExtension extension, MonotonicClock clock) =>
+        Akka.Actor.Props.Create(() => new RootActor(settings, extension, clock));
+
+    protected override SupervisorStrategy SupervisorStrategy() => new StopOnFailure(e => _failure = e);
+
+    protected override void PreStart()
+    {
+        Context.ActorOf(NodeEventWatch.Props(), "events");
+        Context.ActorOf(NodeMonitor.Props(_extension), NodePaths.MonitorName);
+        Context.ActorOf(ClusterAdministration.Props(_extension.WhyUnsafeToStopAsync), NodePaths.ClusterName);
+        Context.ActorOf(ClockWatch.Props(), ClockWatch.Name);
+        _slowWorker = Context.ActorOf(
+            SlowWorker.Props().WithDispatcher("tikv.internal.dispatchers.slow"),
+            "slow-worker"
+        );
+        _log.BudgetChosen(_settings);
+        Context.ActorOf(ResourceLog.Props(), "resources");
+        StartPd();
+        Context.ActorOf(MembersProxy.Props(), NodePaths.MembersName);
+        if (_extension.KeepsData)
+            Open();
+        StartHeatKeeper();
+    }
+
+    private void StartHeatKeeper()
+    {
+        var extension = _extension;
+        var counters = _settings.StoreEnabled ? extension.Counters : null;
+        var props = HeatKeeper.Props(
+            counters,
+            () => extension.Node?.KnownStores.Select(store => store.Address) ?? [],
+            _clock
+        );
+        Context.ActorOf(props, HeatKeeper.Name);
+    }
+
+    /// <summary>
+    /// PD reaches the meta group's members itself, so it runs whether this node's engines are open or not.
+    /// </summary>
+    private void StartPd()
+    {
+        var system = Context.System;
+        string[] sites = _settings.PdEnabled ? ["", Sites.OfRoles(AkkaCluster.Get(system).SelfRoles)] : [];
+        foreach (var site in sites.Distinct())
+        {
+            var seat = PdSeat.Props(site, PdProps());
+            Context.ActorOf(
+                PdSingleton.Manager(system, site, seat, Pd.Release.Instance),
+                PdSingleton.ManagerName(site)
+            );
+        }
+
+        Context.ActorOf(PdRouter.Props(), "pd");
+    }
+
+    protected override void OnReceive(object message) => Opening(message);
+
+    protected override bool AroundReceive(Receive receive, object message)
+    {
+        switch (message)
+        {
+            case AddActor added:
+                Receptionist.Offer(Context.System, Context.ActorOf(added.Props, added.Name));
+                return true;
+            case JoinAction.StartMember member:
+                _member = member;
+                if (_extension.Node is { MetaGroup: not null })
+                    StopParts($"this node becomes member {member.Id} of the meta group");
+                else if (_extension.Node is { } node)
+                    StartMember(node, member);
+                return true;
+            default:
+                return base.AroundReceive(receive, message);
+        }
+    }
+
+    private void Open()
+    {
+        Become(Opening);
+        var extension = _extension;
+        _slowWorker.Tell(new SlowWorker.Run("opening the engines", () =>
+            {
+                var engines = extension.OpenEngines();
+                try
+                {
+                    var member = MetaGroup.AdmittedIn(engines);
+                    return new Opened(engines, StoresFile.Load(engines.Directory), member);
+                }
+                catch
+                {
+                    // If the engines stayed open, the next attempt would find the directory in use by this process.
+                    extension.CloseEnginesEventually();
+                    throw;
+                }
+            }));
+    }
+
+    private void Opening(object message)
+    {
+        switch (message)
+        {
+            case Opened opened:
+                _engines = opened.Engines;
+                if (opened.StoresFile.Damage is { } damage)
+                    _log.StoresFileDamaged(_settings.DataDirectory, damage);
+                foreach (var end in opened.Engines.LogDamages)
+                    _log.LogEndDamaged(end);
+                opened.Engines.Journal.Failed.PipeTo(Self, success: e => new EnginesFailed(opened.Engines, e));
+                opened.Engines.Data.Failed.PipeTo(Self, success: e => new EnginesFailed(opened.Engines, e));
+                opened.Engines.Data.Damaged.PipeTo(Self, success: found => new TableDamaged(found));
+                StartParts(opened);
+                break;
+            case JobFailed failed:
+                if (!DiskErrors.IsDamage(failed.Cause))
+                    _log.NodeOpenFailed(_settings.DataDirectory, failed.Cause);
+                _extension.WhyClosed = failed.Cause.Message;
+                _extension.ReportStartFailure(failed.Cause);
+                OpenLater(failed.Cause);
+                break;
+            case OpenNow:
+                Open();
+                break;
+            default:
+                Unhandled(message);
+                break;
+        }
+    }
+
+    private void OpenLater(Exception? failure)
+    {
+        if (DiskErrors.IsDamage(failure))
+        {
+            _log.NodeDamaged(_settings.DataDirectory, failure!);
+            Become(Damaged);
+            // A failed write says what is damaged, but not what to do.
+            _extension.ReportDamage(
+                failure is StorageException ? failure.Message : $"{failure!.Message}. {CorruptionException.Remedy}"
+            );
+            return;
+        }
+
+        Timers.StartSingleTimer("open", OpenNow.Instance, _settings.Store.EngineRestartBackoff);
+        Become(Opening);
+    }
+
+    /// <summary>
+    /// Does nothing until the process is started again: with damaged files the store's behaviour would be
+    /// unpredictable.
+    /// </summary>
+    private void Damaged(object message) => Unhandled(message);
+
+    private void StartParts(Opened opened)
+    {
+        Become(Serving);
+        _failure = null;
+        var group = MetaClient.Get(Context.System);
+        var node = new NodeState(
+            opened.Engines,
+            _extension.Snapshots,
+            opened.StoresFile,
+            _clock,
+            _extension.Counters,
+            _extension.Disk
+        )
+        {
+            Requests = new Admission(_settings.Gateway.MaxRequests, _settings.Gateway.MaxRequestsBytes),
+            RoutedRequests = new Admission(_settings.Gateway.MaxRoutedRequests),
+            RequestMonitor = _extension.RequestMonitor,
+            ResponseMemory = _extension.ResponseMemory,
+            ReportRemoval = _extension.ReportRemoval,
+            Identity = group.Identity,
+            StoreAcceptance = _settings.StoreEnabled ? Acceptance.Awaited : Acceptance.Given,
+        };
+        ClusterVersionGate.Get(Context.System).Raise(opened.Engines.ClusterVersion);
+        Start(VersionRecorder.Props(opened.Engines), "version");
+        Start(
+            DiskWatch.Props(
+                _settings.DataDirectory,
+                _settings.Disk,
+                _extension.FreeSpace,
+                opened.Engines,
+                _extension.Disk
+            ),
+            "disk"
+        );
+        Start(BacklogWatch.Props(node), "backlog");
+        Start(SpaceKeeper.Props(node, _settings.Disk, _extension.FreeSpace), "space");
+        if (opened.MemberId is { } admitted)
+            _member ??= new JoinAction.StartMember(admitted, FirstMembers: []);
+        if (_member is not null)
+            StartMember(node, _member);
+        else
+        {
+            node.Identity.SetCluster(opened.Engines.Ident?.ClusterId ?? 0);
+            node.Identity.SetMember(opened.Engines.MetaMembership, isRunning: false);
+        }
+
+        if (_settings.StoreEnabled)
+            Start(Store.Props(_settings, node, _extension.Address, _extension.Clients), "store");
+        node.Gateways = StartGateways(node);
+        Timers.StartPeriodicTimer("evidence", SaveEvidence.Instance, _evidenceInterval);
+        _extension.Node = node;
+        _extension.WhyClosed = null;
+        _extension.Engines = opened.Engines;
+    }
+
+    private void StartMember(NodeState node, JoinAction.StartMember member)
+    {
+        node.MemberAcceptance = Acceptance.Awaited;
+        node.MetaGroup = Start(MetaGroup.Props(_settings, node, member, _extension.Address), NodePaths.MetaName);
+    }
+
+    private RegionShards<IActorRef> StartGateways(NodeState node)
+    {
+        List<IActorRef> gateways = [Start(RequestGateway.Props(_settings, node, isFirst: true), "kv")];
+        for (var i = 2; i <= _settings.Gateway.Shards; i++)
+            gateways.Add(Start(RequestGateway.Props(_settings, node, isFirst: false), $"kv-{i}"));
+        if (_settings.StoreEnabled)
+            Receptionist.Offer(Context.System, gateways[0]);
+        return new(gateways);
+    }
+
+    private IActorRef Start(Props props, string name)
+    {
+        var part = Context.Watch(Context.ActorOf(props, name));
+        _parts.Add(part);
+        return part;
+    }
+
+    private Props PdProps() =>
+        Pd.Props(
+            _settings.Pd with
+            {
+                Config = _settings.Pd.Config with
+                {
+                    Address = _extension.Address,
+                    ClientUrl = _extension.Clients.PdUrl,
+                },
+                Gateway = _settings.Gateway,
+            },
+            PdRandom.Secure
+        );
+
+    private void Serving(object message)
+    {
+        switch (message)
+        {
+            case EnginesFailed failed when ReferenceEquals(failed.Engines, _engines):
+                _failure = failed.Cause;
+                StopParts(failed.Cause.Message);
+                break;
+            case Terminated terminated:
+                _parts.Remove(terminated.ActorRef);
+                StopParts(
+                    $"actor {terminated.ActorRef.Path.Name} has "
+                        + $"stopped{(_failure is null ? "" : $": {_failure.Message}")}"
+                );
+                break;
+            case SaveEvidence:
+                var extension = _extension;
+                var engines = _engines!;
+                _slowWorker.Tell(new SlowWorker.Run("saving the evidence of writes", () =>
+                    {
+                        extension.TrySave(engines.SaveEvidence);
+                        return Done.Instance;
+                    }));
+                break;
+            case EnginesFailed or Done:
+                break;
+            case TableDamaged table:
+                if (table != _loggedDamage)
+                    _log.TableDamaged(_settings.DataDirectory, table.Damage);
+                _loggedDamage = table;
+                break;
+            default:
+                Unhandled(message);
+                break;
+        }
+    }
+
+    private void StopParts(string why)
+    {
+        _log.EnginesClosing(_settings.DataDirectory, why);
+        _extension.WhyClosed = why;
+        Timers.Cancel("evidence");
+        _extension.Engines = null;
+        _extension.Node = null;
+        Become(Stopping);
+        foreach (var part in _parts)
+            Context.Stop(part);
+        if (_parts.Count == 0)
+            Close();
+    }
+
+    private void Stopping(object message)
+    {
+        if (message is not Terminated terminated)
+            return;
+        _parts.Remove(terminated.ActorRef);
+        if (_parts.Count == 0)
+            Close();
+    }
+
+    private void Close()
+    {
+        Become(Closing);
+        var extension = _extension;
+        var engines = _engines!;
+        var failure = _failure;
+        _slowWorker.Tell(new SlowWorker.Run("closing the engines", () =>
+            {
+                // Otherwise the node could vote again after a restart, as long as the node that knows better is away.
+                if (failure is StaleDirectoryException stale)
+                    extension.TrySave(() => engines.MarkStale(stale));
+                extension.CloseEngines();
+                return Closed.Instance;
+            }));
+    }
+
+    private void Closing(object message)
+    {
+        switch (message)
+        {
+            case Closed:
+                _engines = null;
+                OpenLater(_failure);
+                break;
+            case JobFailed failed:
+                _log.EnginesNotClosed(_settings.DataDirectory, failed.Cause);
+                Close();
+                break;
+        }
+    }
+}

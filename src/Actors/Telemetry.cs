@@ -1,7 +1,0 @@
-namespace TiKvActors.Actors;
-
-internal static class Telemetry
-{
-    /// <summary>The name of the meter that has all metrics of a node.</summary>
-    public const string MeterName = "TiKvActors";
-}

@@ -1,0 +1,81 @@
+using Google.Protobuf;
+using TiKvActors.Protocol;
+using TiKvActors.Protocol.Keys;
+using TiKvActors.Protocol.Kvrpcpb;
+using TiKvActors.Protocol.Routing;
+
+namespace TiKvActors.Client.Raw;
+
+// Operations on all keys in [start, end). They process the regions one after the other.
+internal sealed partial class RawClient
+{
+    public Task DeleteRangeAsync(TikvBytes start, TikvBytes end, CancellationToken cancellationToken = default) =>
+        Telemetry.ObserveAsync("raw.delete_range", async () =>
+        {
+            var operation = new Operation($"delete of range {Describe(start, end)}{PartialWriteNote}");
+            var call = await StartAsync(operation, CallKind.IdempotentWrite, cancellationToken).ConfigureAwait(false);
+            await ForEachRegionAsync<RawDeleteRangeResponse>(
+                    call,
+                    start,
+                    end,
+                    (from, to) => new RawDeleteRangeRequest { StartKey = from, EndKey = to },
+                    _ => { }
+                )
+                .ConfigureAwait(false);
+        });
+
+    public Task<RawChecksum> ChecksumAsync(
+        TikvBytes start,
+        TikvBytes end,
+        CancellationToken cancellationToken = default
+    ) => Telemetry.ObserveAsync("raw.checksum", async () =>
+        {
+            var total = new RawChecksum();
+            var operation = new Operation($"checksum of range {Describe(start, end)}");
+            var call = await StartAsync(operation, CallKind.Read, cancellationToken).ConfigureAwait(false);
+            await ForEachRegionAsync<RawChecksumResponse>(
+                    call,
+                    start,
+                    end,
+                    (from, to) =>
+                        new RawChecksumRequest
+                        {
+                            Algorithm = ChecksumAlgorithm.Crc64Xor,
+                            Ranges =
+                            {
+                                new Protocol.Kvrpcpb.KeyRange { StartKey = from, EndKey = to },
+                            },
+                        },
+                    part =>
+                        total = new RawChecksum(
+                            total.Crc64Xor ^ part.Checksum,
+                            total.TotalKeys + part.TotalKvs,
+                            total.TotalBytes + part.TotalBytes
+                        )
+                )
+                .ConfigureAwait(false);
+            return total;
+        });
+
+    private Task ForEachRegionAsync<TResponse>(
+        Call call,
+        TikvBytes start,
+        TikvBytes end,
+        Func<ByteString, ByteString, IRegionRequest> build,
+        Action<TResponse> take
+    )
+        where TResponse : class, IRegionResponse
+    {
+        Check(RequestLimits.CheckRange(start.Span, end.Span));
+        return Router.ForEachRegionAsync(
+            call,
+            Keys.ToRequestStart(start.Span),
+            Keys.ToRequestEnd(end.Span),
+            build,
+            take
+        );
+    }
+
+    private static string Describe(TikvBytes start, TikvBytes end) =>
+        $"[{KeyText.Brief(start.Span)}, {KeyText.Brief(end.Span)})";
+}

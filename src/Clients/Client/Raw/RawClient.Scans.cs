@@ -1,0 +1,100 @@
+using System.Runtime.CompilerServices;
+using TiKvActors.Client.Regions;
+using TiKvActors.Protocol.Kvrpcpb;
+using TiKvActors.Protocol.Routing;
+
+namespace TiKvActors.Client.Raw;
+
+internal sealed partial class RawClient
+{
+    public IAsyncEnumerable<Pair> ScanAsync(
+        TikvBytes start,
+        TikvBytes end,
+        ScanOptions? options = null,
+        CancellationToken cancellationToken = default
+    )
+    {
+        options ??= new ScanOptions();
+        options.Check(start.Span, end.Span);
+        return PagesAsync(new RawRange(start, end), options, cancellationToken);
+    }
+
+    public async Task<IReadOnlyList<IReadOnlyList<Pair>>> BatchScanAsync(
+        IReadOnlyList<RawRange> ranges,
+        int eachLimit,
+        ScanOptions? options = null,
+        CancellationToken cancellationToken = default
+    )
+    {
+        options = (options ?? new ScanOptions()) with { Limit = eachLimit };
+        var scans = ranges.Select(range => ScanAsync(range.Start, range.End, options, cancellationToken)).ToList();
+        var results = new IReadOnlyList<Pair>[ranges.Count];
+        var parallel = new ParallelOptions
+        {
+            MaxDegreeOfParallelism = cluster.Environment.Options.MaxParallelShares,
+            CancellationToken = cancellationToken,
+        };
+        await Parallel
+            .ForAsync(0, ranges.Count, parallel, async (i, _) =>
+                results[i] = await scans[i].ToListAsync(cancellationToken).ConfigureAwait(false)
+            )
+            .ConfigureAwait(false);
+        return results;
+    }
+
+    private async IAsyncEnumerable<Pair> PagesAsync(
+        RawRange range,
+        ScanOptions options,
+        [EnumeratorCancellation] CancellationToken cancellationToken
+    )
+    {
+        await StartAsync(new Operation("starting a scan"), CallKind.Read, cancellationToken).ConfigureAwait(false);
+        var cursor = new ScanCursor(
+            Keys.ToRequestStart(range.Start.Span),
+            Keys.ToRequestEnd(range.End.Span),
+            options.Reverse
+        );
+        var left = options.Limit ?? int.MaxValue;
+        var size = cluster.NewPageSize();
+        while (left > 0 && !cursor.IsDone)
+        {
+            var page = await Telemetry
+                .ObserveAsync("raw.scan", () => NextPageAsync(cursor, range, size, left, options, cancellationToken))
+                .ConfigureAwait(false);
+            foreach (var pair in page.Kvs)
+                yield return new Pair(Keys.ToUserKey(pair.Key).ToArray(), pair.Value.ToByteArray());
+            if (options.Limit is not null)
+                left -= page.Kvs.Count;
+        }
+    }
+
+    private async Task<RawScanResponse> NextPageAsync(
+        ScanCursor cursor,
+        RawRange range,
+        PageSize size,
+        int left,
+        ScanOptions options,
+        CancellationToken cancellationToken
+    )
+    {
+        var from = options.Reverse ? range.End : range.Start;
+        var call = cluster.Start(new Operation("scan from", from.Memory), CallKind.Read, cancellationToken);
+        while (true)
+        {
+            var region = await cursor.LocateAsync(Router, call).ConfigureAwait(false);
+            var limit = size.Next(left);
+            RawScanRequest Page() =>
+                cursor.NextPage(region, new RawScanRequest { Limit = limit, KeyOnly = options.KeysOnly });
+            if (await Router.TryAsync<RawScanResponse>(call, region, Page).ConfigureAwait(false) is not { } page)
+            {
+                if (call.FailedOnBusyStore)
+                    size.RecordRefusal();
+                continue;
+            }
+
+            size.RecordPage(page.Kvs);
+            cursor.Advance(region, page, limit);
+            return page;
+        }
+    }
+}

@@ -1,0 +1,35 @@
+using TiKvActors.Client.Cluster;
+using TiKvActors.Client.Diagnostics;
+using TiKvActors.Protocol.Keys;
+using TiKvActors.Protocol.Routing;
+
+namespace TiKvActors.Client.Raw;
+
+/// <inheritdoc cref="IRawClient"/>
+internal sealed partial class RawClient(ClusterConnection cluster) : IRawClient
+{
+    public ITikvSerializer Serializer => cluster.Environment.Options.Serializer;
+
+    private RegionRouter Router => cluster.Router;
+
+    private RawKeySpace Keys => cluster.Keys;
+
+    private ClientTelemetry Telemetry => cluster.Environment.Telemetry;
+
+    private ValueTask<Call> StartAsync(Operation operation, CallKind kind, CancellationToken cancellationToken) =>
+        cluster.StartAsync(operation, kind, cancellationToken);
+
+    private static void Check(string? complaint)
+    {
+        if (complaint is not null)
+            throw new InvalidRequestException(complaint);
+    }
+
+    /// <returns>The TTL in seconds, rounded up; 0 for keys that do not expire.</returns>
+    private static ulong TtlSeconds(TimeSpan? ttl)
+    {
+        long? seconds = ttl is null ? null : (long)Math.Ceiling(ttl.Value.TotalSeconds);
+        Check(Protocol.RequestLimits.CheckTtl(seconds));
+        return (ulong)(seconds ?? 0);
+    }
+}

@@ -1,0 +1,34 @@
+using System.Buffers.Text;
+using TiKvActors.Protocol;
+using TiKvActors.Protocol.Keys;
+
+namespace TiKvActors.Client.Reads;
+
+/// <summary>Writes and reads the token of a <see cref="Page{T}"/>: the scan's direction, and its last key.</summary>
+internal static class ContinuationToken
+{
+    public static string After(ReadOnlySpan<byte> lastKey, bool isReverse) =>
+        Base64Url.EncodeToString([DirectionOf(isReverse), .. lastKey]);
+
+    /// <summary>Returns the rest of a range. Tokens come from outside, so none may lead out of the range.</summary>
+    /// <exception cref="InvalidRequestException">The token is not one of this range and direction.</exception>
+    public static KeyRange RestOf(KeyRange range, bool isReverse, string token)
+    {
+        var bytes = Base64Url.IsValid(token) ? Base64Url.DecodeFromChars(token) : [];
+        if (bytes.Length < 2 || bytes[0] != DirectionOf(isReverse))
+            throw Invalid();
+        var lastKey = bytes[1..];
+        if (!RegionKeys.Contains(range.Start.Span, range.End.Span, lastKey))
+            throw Invalid();
+        if (isReverse)
+            return range with { End = lastKey };
+        // No key begins with one of the maximum length, and no bound may be longer.
+        var next = lastKey.Length < RequestLimits.MaxKeyBytes ? [.. lastKey, 0] : KeyRanges.EndOfPrefix(lastKey);
+        return next.Length > 0 ? range with { Start = next } : throw Invalid();
+    }
+
+    private static byte DirectionOf(bool isReverse) => isReverse ? (byte)'r' : (byte)'f';
+
+    private static InvalidRequestException Invalid() =>
+        new("the continuation token does not belong to a scan of this range in this direction");
+}

@@ -1,0 +1,271 @@
+using System.Runtime.CompilerServices;
+using Google.Protobuf.Collections;
+using TiKvActors.Client.Regions;
+using TiKvActors.Protocol.Kvrpcpb;
+using TiKvActors.Protocol.Routing;
+
+namespace TiKvActors.Client.Transactions;
+
+/// <inheritdoc cref="ISnapshot"/>
+internal sealed class Snapshot : ISnapshot
+{
+    /// <summary>The estimated size of a key in a request, in addition to its bytes.</summary>
+    private const int KeyOverheadBytes = 16;
+
+    private readonly TxnCluster _cluster;
+    private readonly SnapshotOptions _options;
+    private readonly PassedLocks _passed = new();
+    private ulong _timestamp;
+
+    /// <param name="timestamp">
+    /// The timestamp to read at. 0: the first read determines it and holds it in <see cref="SafePointKeeper"/>; the
+    /// transaction that owns the snapshot releases it.
+    /// </param>
+    internal Snapshot(TxnCluster cluster, ulong timestamp, SnapshotOptions? options = null)
+    {
+        _cluster = cluster;
+        _timestamp = timestamp;
+        _options = options ?? new SnapshotOptions();
+    }
+
+    /// <summary>True if the timestamp is from the application, so that PD may not have reached it.</summary>
+    internal bool ChecksTimestamp { get; init; }
+
+    public ulong Timestamp => Volatile.Read(ref _timestamp);
+
+    public ITikvSerializer Serializer => _cluster.Options.Serializer;
+
+    public void Dispose() => _cluster.SafePoints.End(Timestamp);
+
+    public Task<byte[]?> GetAsync(TikvBytes key, CancellationToken cancellationToken = default) =>
+        _cluster.Telemetry.ObserveAsync("txn.get", async () =>
+        {
+            var call = await _cluster
+                .StartReadAsync(new Operation("get of key", key.Memory), cancellationToken)
+                .ConfigureAwait(false);
+            var requestKey = _cluster.RequestKey(key);
+            await EnsureTimestampAsync(call).ConfigureAwait(false);
+            var replicas = ChooseReplicas();
+            while (true)
+            {
+                var response = await _cluster
+                    .Router.SendAsync<GetResponse>(
+                        call,
+                        requestKey,
+                        () =>
+                            new GetRequest
+                            {
+                                Context = NewContext(),
+                                Key = requestKey,
+                                Version = Timestamp,
+                            },
+                        replicas
+                    )
+                    .ConfigureAwait(false);
+                if (!await TryResolveLocksAsync(call, [response.Error]).ConfigureAwait(false))
+                    return response.NotFound ? null : response.Value.ToByteArray();
+            }
+        });
+
+    public Task<IReadOnlyList<byte[]?>> BatchGetAsync(
+        IReadOnlyList<TikvBytes> keys,
+        CancellationToken cancellationToken = default
+    ) =>
+        _cluster.Telemetry.ObserveAsync<IReadOnlyList<byte[]?>>(
+            "txn.batch_get",
+            async () =>
+            {
+                var call = await _cluster
+                    .StartReadAsync(new Operation("batch get of", Count: keys.Count), cancellationToken)
+                    .ConfigureAwait(false);
+                var items = keys.Select(
+                        (key, i) => new ShareItem(i, _cluster.RequestKey(key), key.Length + KeyOverheadBytes)
+                    )
+                    .ToList();
+                var values = new byte[]?[keys.Count];
+                await EnsureTimestampAsync(call).ConfigureAwait(false);
+                var replicas = ChooseReplicas();
+                await _cluster
+                    .Shares.RunAsync(
+                        call,
+                        items,
+                        async (part, region, share) =>
+                        {
+                            var response = await _cluster
+                                .Router.TryAsync<BatchGetResponse>(
+                                    part,
+                                    region,
+                                    () =>
+                                        new BatchGetRequest
+                                        {
+                                            Context = NewContext(),
+                                            Keys = { share.Select(i => i.RequestKey) },
+                                            Version = Timestamp,
+                                        },
+                                    replicas
+                                )
+                                .ConfigureAwait(false);
+                            if (response is null)
+                                return share;
+                            if (
+                                await TryResolveLocksAsync(
+                                        part,
+                                        [response.Error, .. response.Pairs.Select(p => p.Error)]
+                                    )
+                                    .ConfigureAwait(false)
+                            )
+                                return share;
+                            ShareItem.TakeValues(share, response.Pairs, values);
+                            return [];
+                        },
+                        hasLargeAnswers: true
+                    )
+                    .ConfigureAwait(false);
+                return values;
+            },
+            keys?.Count ?? throw new ArgumentNullException(nameof(keys))
+        );
+
+    public IAsyncEnumerable<Pair> ScanAsync(
+        TikvBytes start,
+        TikvBytes end,
+        ScanOptions? options = null,
+        CancellationToken cancellationToken = default
+    )
+    {
+        options ??= new ScanOptions();
+        options.Check(start.Span, end.Span);
+        return PagesAsync(start, end, options, options.Limit ?? int.MaxValue, cancellationToken);
+    }
+
+    /// <summary>Sets the snapshot's timestamp to the present time, unless it has one already.</summary>
+    /// <returns>The timestamp of the snapshot.</returns>
+    internal async ValueTask<ulong> EnsureTimestampAsync(Call call)
+    {
+        if (ChecksTimestamp)
+            await _cluster.CheckIssuedAsync(Timestamp, call).ConfigureAwait(false);
+        if (Timestamp != 0)
+            return Timestamp;
+        var now = await _cluster.TimestampAsync(call).ConfigureAwait(false);
+        if (Interlocked.CompareExchange(ref _timestamp, now, 0) == 0)
+            _cluster.SafePoints.Hold(now);
+        return Timestamp;
+    }
+
+    /// <param name="expected">
+    /// The number of pairs that the caller will probably read; it determines the page size.
+    /// </param>
+    internal async IAsyncEnumerable<Pair> PagesAsync(
+        TikvBytes start,
+        TikvBytes end,
+        ScanOptions options,
+        int expected,
+        [EnumeratorCancellation] CancellationToken cancellationToken
+    )
+    {
+        var first = await _cluster
+            .StartReadAsync(new Operation("starting a scan"), cancellationToken)
+            .ConfigureAwait(false);
+        await EnsureTimestampAsync(first).ConfigureAwait(false);
+        // Keep the versions until the enumeration ends, however long the caller takes.
+        _cluster.SafePoints.Hold(Timestamp);
+        try
+        {
+            var cursor = new ScanCursor(
+                _cluster.Keys.ToRequestStart(start.Span),
+                _cluster.Keys.ToRequestEnd(end.Span),
+                options.Reverse
+            );
+            var left = options.Limit ?? long.MaxValue;
+            var size = _cluster.NewPageSize();
+            while (left > 0 && !cursor.IsDone)
+            {
+                var call = _cluster.Start(
+                    new Operation("scan from", (options.Reverse ? end : start).Memory),
+                    CallKind.Read,
+                    cancellationToken
+                );
+                var page = _cluster.Telemetry.ObserveAsync("txn.scan", () =>
+                    NextPageAsync(call, cursor, size, Math.Min(left, expected), options)
+                );
+                foreach (var pair in await page.ConfigureAwait(false))
+                {
+                    yield return new Pair(_cluster.Keys.ToUserKey(pair.Key).ToArray(), pair.Value.ToByteArray());
+                    left--;
+                }
+            }
+        }
+        finally
+        {
+            _cluster.SafePoints.Release(Timestamp);
+        }
+    }
+
+    private async Task<RepeatedField<KvPair>> NextPageAsync(
+        Call call,
+        ScanCursor cursor,
+        PageSize size,
+        long left,
+        ScanOptions options
+    )
+    {
+        var replicas = ChooseReplicas();
+        while (true)
+        {
+            var region = await cursor.LocateAsync(_cluster.Router, call).ConfigureAwait(false);
+            var limit = size.Next(left);
+            var page = await _cluster
+                .Router.TryAsync<ScanResponse>(
+                    call,
+                    region,
+                    () =>
+                        cursor.NextPage(
+                            region,
+                            new ScanRequest
+                            {
+                                Context = NewContext(),
+                                Limit = limit,
+                                KeyOnly = options.KeysOnly,
+                                Version = Timestamp,
+                            }
+                        ),
+                    replicas
+                )
+                .ConfigureAwait(false);
+            if (page is null && call.FailedOnBusyStore)
+                size.RecordRefusal();
+            if (
+                page is null
+                || await TryResolveLocksAsync(call, [page.Error, .. page.Pairs.Select(p => p.Error)])
+                    .ConfigureAwait(false)
+            )
+                continue;
+            size.RecordPage(page.Pairs);
+            cursor.Advance(region, page, limit);
+            return page.Pairs;
+        }
+    }
+
+    /// <returns>True if there were locks: the request must be sent again, with a new context.</returns>
+    private async Task<bool> TryResolveLocksAsync(Call call, IEnumerable<KeyError?> errors)
+    {
+        var locks = KeyErrors.LocksIn(errors, call, _cluster.Keys);
+        if (locks.Count == 0)
+            return false;
+        await _cluster.Locks.ResolveForReadAsync(call, locks, Timestamp, _passed).ConfigureAwait(false);
+        return true;
+    }
+
+    private ReplicaChoice? ChooseReplicas() =>
+        _options is { ReplicaRead: ReplicaRead.Leader, StaleRead: false }
+            ? null
+            : new(_options, _cluster.Options.Site, _cluster.NextRandom);
+
+    private Context NewContext()
+    {
+        _cluster.SafePoints.Read(Timestamp);
+        var context = _cluster.Router.NewContext();
+        _passed.AddTo(context);
+        return context;
+    }
+}

@@ -1,0 +1,91 @@
+using TiKvActors.Protocol;
+using TiKvActors.Protocol.Errors;
+using TiKvActors.Protocol.Kvrpcpb;
+using Privilege = TiKvActors.Protocol.Grant.Types.Privilege;
+
+namespace TiKvActors.Cluster.Access;
+
+/// <summary>One version of the policy, in a form for quick answers. Immutable.</summary>
+public sealed class AccessRules
+{
+    private readonly HashSet<(string User, Permission Permission)> _granted = [];
+    private readonly Dictionary<uint, KeyspaceLimit> _limits = [];
+    private readonly HashSet<string> _readers = [];
+    private readonly Dictionary<uint, string> _keyspaceNames = new() { [0] = "DEFAULT" };
+
+    public AccessRules(AccessPolicy policy)
+    {
+        Policy = policy;
+        foreach (var grant in policy.Grants)
+        {
+            _granted.UnionWith(PermissionsOf(grant).Select(permission => (grant.User, permission)));
+            if (grant.Keyspace.Length == 0)
+                continue;
+            _readers.Add(grant.User);
+            _keyspaceNames[grant.KeyspaceId] = grant.Keyspace;
+        }
+
+        foreach (var limit in policy.Limits)
+            _limits[limit.KeyspaceId] = limit;
+    }
+
+    /// <summary>The rules of a cluster in which access control is off, and no keyspace has a limit.</summary>
+    public static AccessRules Open { get; } = new(new AccessPolicy());
+
+    public AccessPolicy Policy { get; }
+
+    /// <summary>False in API mode v1, where the keyspace DEFAULT stands for all keys.</summary>
+    public bool HasKeyspaces => Policy.ApiVersion == APIVersion.V2;
+
+    public bool HasLimits => _limits.Count > 0;
+
+    public KeyspaceLimit? LimitOf(uint keyspace) => _limits.GetValueOrDefault(keyspace);
+
+    public bool HasGrants(string user) => _granted.Contains((user, new Permission(Level.User)));
+
+    public bool ReadsSomeKeyspace(string user) => _readers.Contains(user);
+
+    /// <summary>Returns whether grants decide what the caller may do.</summary>
+    public bool ApplyTo(Caller caller) => Policy.IsEnabled && caller.Kind == CallerKind.User;
+
+    public bool Allow(Caller caller, Level level) => Allow(caller, new Permission(level));
+
+    public bool Allow(Caller caller, Permission permission) =>
+        !ApplyTo(caller)
+        || permission.Level switch
+        {
+            Level.Anyone => true,
+            Level.Node => false,
+            _ => _granted.Contains((caller.Name, permission))
+                || _granted.Contains((caller.Name, new Permission(Level.Admin))),
+        };
+
+    /// <returns>The error for the caller; null if it may make the call.</returns>
+    public string? Authorize(Caller caller, Permission permission) =>
+        Allow(caller, permission)
+            ? null
+            : PermissionDenied.Text(
+                permission.Level switch
+                {
+                    _ when !HasGrants(caller.Name) => $"{caller.Title} has no grants",
+                    Level.Read => $"{caller.Title} may not read {NameOf(permission.Keyspace)}",
+                    Level.Write => $"{caller.Title} may not write to {NameOf(permission.Keyspace)}",
+                    Level.Monitor => $"{caller.Title} lacks the grant monitor",
+                    Level.Admin => $"{caller.Title} lacks the grant admin",
+                    _ => "only nodes may make this call",
+                }
+            );
+
+    private string NameOf(uint keyspace) =>
+        _keyspaceNames.TryGetValue(keyspace, out var name) ? $"keyspace {name}" : $"the keyspace with id {keyspace}";
+
+    private static IEnumerable<Permission> PermissionsOf(Grant grant) =>
+        grant.Privilege switch
+        {
+            Privilege.Read => [new(Level.User), new(Level.Read, grant.KeyspaceId)],
+            Privilege.Write => [new(Level.User), new(Level.Read, grant.KeyspaceId), new(Level.Write, grant.KeyspaceId)],
+            Privilege.Monitor => [new(Level.User), new(Level.Monitor)],
+            Privilege.Admin => [new(Level.User), new(Level.Admin)],
+            _ => [],
+        };
+}

@@ -1,0 +1,176 @@
+using System.Collections.Frozen;
+using TiKvActors.Protocol;
+using TiKvActors.Protocol.Etcdserverpb;
+
+namespace TiKvActors.Cluster.Access;
+
+/// <summary>The level of access that a call needs, and whether the audit log records the call as a change.</summary>
+public readonly record struct CallRule(Level Level, bool IsAudited = false);
+
+/// <summary>
+/// The rules for gRPC methods. Requests to regions are not listed here, but in <see cref="StoreRequest"/>.
+/// </summary>
+public static class CallRules
+{
+    private const string Pd = "pdpb.PD";
+    private const string Administration = "tikvactors.Administration";
+    private const string Keyspace = "keyspacepb.Keyspace";
+    private const string ResourceManager = "resource_manager.ResourceManager";
+
+    private static readonly CallRule _user = new(Level.User);
+    private static readonly CallRule _monitor = new(Level.Monitor);
+    private static readonly CallRule _change = new(Level.Admin, IsAudited: true);
+
+    /// <summary>The rule for calls that change nothing, or that programs such as TiDB make all the time.</summary>
+    private static readonly CallRule _admin = new(Level.Admin);
+
+    private static readonly FrozenDictionary<string, CallRule> _all = (
+        (IEnumerable<KeyValuePair<string, CallRule>>)
+            [
+                // Each request in these streams is checked by itself.
+                .. Rules(new(Level.Anyone), "tikvpb.Tikv", "BatchCommands"),
+                .. Rules(new(Level.Anyone), "cdcpb.ChangeData", "EventFeed", "EventFeedV2"),
+                // What every client needs: timestamps, routing, its keyspace and the safe point. UserBarriers confines
+                // the calls for barriers.
+                .. Rules(
+                    _user,
+                    Pd,
+                    "GetClusterInfo",
+                    "GetMembers",
+                    "Tso",
+                    "GetMinTS",
+                    "IsBootstrapped",
+                    "GetClusterConfig",
+                    "GetStore",
+                    "GetAllStores",
+                    "GetRegion",
+                    "GetPrevRegion",
+                    "GetRegionByID",
+                    "QueryRegion",
+                    "ScanRegions",
+                    "BatchScanRegions",
+                    "GetGCSafePoint",
+                    "GetGCState",
+                    "SetGCBarrier",
+                    "DeleteGCBarrier",
+                    "UpdateServiceGCSafePoint",
+                    "GetExternalTimestamp",
+                    "LoadGlobalConfig",
+                    "WatchGlobalConfig"
+                ),
+                .. Rules(_user, Keyspace, "LoadKeyspace", "GetAllKeyspaces"),
+                .. Rules(_user, Administration, "GetClusterIdentity", "GetTimeline"),
+                .. Rules(_user, "tikvpb.Tikv", "GetStoreSafeTS"),
+                .. Rules(_user, "etcdserverpb.Cluster", "MemberList"),
+                .. Rules(_user, "meta_storagepb.MetaStorage", "Get", "Watch"),
+                .. Rules(_user, ResourceManager, "ListResourceGroups", "GetResourceGroup", "AcquireTokenBuckets"),
+                .. Rules(_monitor, Pd, "GetOperator", "GetAllKeyspacesGCStates"),
+                .. Rules(
+                    _monitor,
+                    Administration,
+                    "GetStoreStatus",
+                    "ListRegions",
+                    "CheckRegions",
+                    "ExplainRegion",
+                    "ListOperators",
+                    "ListSchedulers",
+                    "GetSettings",
+                    "ListPlacementRules",
+                    "ListImports",
+                    "ListBackupSchedules",
+                    "ListFeeds",
+                    "GetAccess",
+                    "GetStoreStatistics",
+                    "GetClusterState",
+                    "CheckSafeToStop",
+                    "GetClusterReport",
+                    "GetHeatMap"
+                ),
+                .. Rules(_change, "tikvactors.BackupWorker", "ProbeLocation"),
+                // PieceAudit records these calls.
+                .. Rules(_admin, "tikvactors.BackupWorker", "RunPiece"),
+                .. Rules(_admin, Pd, "AllocID"),
+                .. Rules(_admin, Administration, "VerifyRegion", "AdvanceImport"),
+                .. Rules(_admin, "tikvpb.Tikv", "CheckLeader"),
+                .. Rules(
+                    _admin,
+                    "import_sstpb.ImportSST",
+                    "SwitchMode",
+                    "Write",
+                    "Ingest",
+                    "MultiIngest",
+                    "DuplicateDetect"
+                ),
+                .. Rules(_admin, "etcdserverpb.KV", "Range", "Put", "DeleteRange", "Txn", "Compact"),
+                .. Rules(
+                    _admin,
+                    "etcdserverpb.Lease",
+                    "LeaseGrant",
+                    "LeaseRevoke",
+                    "LeaseKeepAlive",
+                    "LeaseTimeToLive",
+                    "LeaseLeases"
+                ),
+                .. Rules(_admin, "etcdserverpb.Watch", "Watch"),
+                .. Rules(_admin, ResourceManager, "AddResourceGroup", "ModifyResourceGroup", "DeleteResourceGroup"),
+                .. Rules(
+                    _change,
+                    Pd,
+                    "ScatterRegion",
+                    "SplitRegions",
+                    "SplitAndScatterRegions",
+                    "UpdateGCSafePoint",
+                    "AdvanceTxnSafePoint",
+                    "AdvanceGCSafePoint"
+                ),
+                .. Rules(_change, Keyspace, "UpdateKeyspaceState"),
+                .. Rules(
+                    _change,
+                    Administration,
+                    "RemoveStore",
+                    "CancelStoreRemoval",
+                    "RecoverRegions",
+                    "SetReplicas",
+                    "CreateKeyspace",
+                    "ReplaceReplicas",
+                    "AddOperator",
+                    "CancelOperator",
+                    "ChangeScheduler",
+                    "ChangeSetting",
+                    "ChangePlacementRule",
+                    "BeginImport",
+                    "EndImport",
+                    "RaiseTimestamps",
+                    "AddBackupSchedule",
+                    "ChangeBackupSchedule",
+                    "CreateFeed",
+                    "ChangeFeed",
+                    "ChangeAccess",
+                    "CompactStore",
+                    "ChangeMembers",
+                    "ChangeCluster",
+                    "HoldClusterVersion",
+                    "SetLogLevel"
+                ),
+            ]
+    ).ToFrozenDictionary();
+
+    /// <param name="method">The path of the call, such as <c>/pdpb.PD/Tso</c>.</param>
+    /// <param name="request">Null for a stream.</param>
+    /// <returns>A rule that admits only nodes if the method is not classified.</returns>
+    public static CallRule Of(string method, object? request) =>
+        request switch
+        {
+            MetaMembersRequest { List: not null } => _monitor,
+            GetTimelineRequest { Marks: true } => _admin,
+            RangeRequest range when SavedSafePoint.IsReadBy(range) => _user,
+            PutRequest put when SavedSafePoint.IsWrittenBy(put) => _change,
+            _ => _all.GetValueOrDefault(method),
+        };
+
+    private static IEnumerable<KeyValuePair<string, CallRule>> Rules(
+        CallRule rule,
+        string service,
+        params string[] methods
+    ) => methods.Select(method => KeyValuePair.Create($"/{service}/{method}", rule));
+}

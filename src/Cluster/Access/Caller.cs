@@ -1,0 +1,42 @@
+using System.Net;
+
+namespace TiKvActors.Cluster.Access;
+
+/// <summary>What the certificate of a connection proves.</summary>
+public enum CallerKind
+{
+    /// <summary>A certificate for clients only. Its grants decide.</summary>
+    User,
+
+    /// <summary>
+    /// A certificate that the actor protocol accepts. That port has no access control, so the caller is trusted on all.
+    /// </summary>
+    Node,
+
+    /// <summary>The node has no TLS, so the caller could use the actor protocol, too.</summary>
+    Anonymous,
+}
+
+/// <summary>The sender of a call.</summary>
+/// <param name="Name">The common name of its certificate; empty if there is none.</param>
+/// <param name="Address">Null for a caller in the node's process.</param>
+public sealed record Caller(CallerKind Kind, string Name, IPAddress? Address = null)
+{
+    /// <summary>The kind and the name, such as "user shop".</summary>
+    public string Title =>
+        Kind switch
+        {
+            CallerKind.User => Name.Length > 0 ? $"user {Name}" : "a certificate without exactly one common name",
+            CallerKind.Node => $"node {Name}".TrimEnd(),
+            _ => "a client without a certificate",
+        };
+
+    public override string ToString()
+    {
+        if (Address is null)
+            return Title;
+        if (Kind == CallerKind.Anonymous)
+            return $"{Address}";
+        return $"{Title} at {Address}";
+    }
+}

@@ -1,0 +1,84 @@
+using Google.Protobuf;
+using TiKvActors.Protocol.Keys;
+
+namespace TiKvActors.Cluster.Access;
+
+/// <summary>Finds the one keyspace that has all keys and ranges of a request. Not thread-safe.</summary>
+/// <param name="hasKeyspaces">False in API mode v1, where the keyspace DEFAULT stands for all keys.</param>
+public sealed class KeyspaceFinder(bool hasKeyspaces, KeyspaceKeys keyspaces = default)
+{
+    private uint? _first;
+    private bool _isOutside;
+
+    /// <summary>Null if there are no keys, if they are in several keyspaces, or if one of them is in none.</summary>
+    public uint? Keyspace
+    {
+        get
+        {
+            if (!hasKeyspaces)
+                return KeyspaceId.Default.Value;
+            if (_isOutside)
+                return null;
+            return _first;
+        }
+    }
+
+    public bool HasNoKeys => _first is null && !_isOutside;
+
+    /// <summary>Returns the keyspace that has a whole range of region keys; null if there is none.</summary>
+    public static uint? OfRegionKeys(ByteString start, ByteString end, bool hasKeyspaces, KeyspaceKeys keyspaces)
+    {
+        if (!hasKeyspaces)
+            return KeyspaceId.Default.Value;
+        try
+        {
+            var first = RegionKeys.ToTxnKey(start);
+            var last = RegionKeys.ToTxnKey(end);
+            // A store takes a bound with further bytes behind its encoding for no bound.
+            return RegionKeys.FromTxnKey(first) == start && RegionKeys.FromTxnKey(last) == end
+                ? new KeyspaceFinder(hasKeyspaces, keyspaces).Range(first, last).Keyspace
+                : null;
+        }
+        catch (FormatException)
+        {
+            return null;
+        }
+    }
+
+    public KeyspaceFinder Key(ByteString key)
+    {
+        var id = keyspaces.IdOf(key.Span)?.Value;
+        _first ??= id;
+        if (id is null || id != _first)
+            _isOutside = true;
+        return this;
+    }
+
+    public KeyspaceFinder Keys(IEnumerable<ByteString> keys)
+    {
+        foreach (var key in keys)
+            Key(key);
+        return this;
+    }
+
+    /// <summary>
+    /// Adds the range [start, end). The end has the prefix of the start, or is where the next keyspace begins.
+    /// </summary>
+    public KeyspaceFinder Range(ByteString start, ByteString end)
+    {
+        if (Key(start)._isOutside || end.Span.StartsWith(start.Span[..KeyspaceKeys.PrefixBytes]))
+            return this;
+        // Clients write the beginning of the next keyspace with or without zeros at its end.
+        var next = keyspaces.EndOf(start.Span);
+        _isOutside |= !next.StartsWith(end.Span) || next.AsSpan(end.Length).ContainsAnyExcept((byte)0);
+        return this;
+    }
+
+    /// <param name="isReverse">True if each start is the exclusive upper bound, and each end the lower one.</param>
+    public KeyspaceFinder Ranges(IEnumerable<(ByteString Start, ByteString End)> ranges, bool isReverse = false)
+    {
+        foreach (var (start, end) in ranges)
+            Range(isReverse ? end : start, isReverse ? start : end);
+        return this;
+    }
+}

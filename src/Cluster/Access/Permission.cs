@@ -1,0 +1,28 @@
+namespace TiKvActors.Cluster.Access;
+
+/// <summary>Which callers may make a call.</summary>
+public enum Level
+{
+    /// <summary>Only nodes. This is the default, so it applies to every call that has not been classified.</summary>
+    Node,
+
+    Admin,
+
+    Monitor,
+
+    /// <summary>Users who may write to the keyspace.</summary>
+    Write,
+
+    /// <summary>Users who may read the keyspace.</summary>
+    Read,
+
+    /// <summary>Users with any grant.</summary>
+    User,
+
+    /// <summary>Every caller with a trusted certificate.</summary>
+    Anyone,
+}
+
+/// <summary>What a call needs of its caller.</summary>
+/// <param name="Keyspace">The id of the keyspace, for <see cref="Level.Read"/> and <see cref="Level.Write"/>.</param>
+public readonly record struct Permission(Level Level, uint Keyspace = 0);

@@ -1,0 +1,19 @@
+using TiKvActors.Protocol;
+
+namespace TiKvActors.Cluster.Access;
+
+/// <summary>Tracks how long ago PD confirmed a node's policy. Thread-safe.</summary>
+public sealed class PolicyAge(TimeSpan limit)
+{
+    private volatile Confirmation? _last;
+
+    /// <param name="age">How long before <paramref name="now"/> PD confirmed the policy.</param>
+    public void Confirm(LeaseTime now, TimeSpan age = default) => _last = new Confirmation(now, age);
+
+    public TimeSpan At(LeaseTime now) => _last is { } last ? last.Age + now.Since(last.NotedAt) : limit;
+
+    /// <summary>Returns whether the policy is too old to go by. One that was never confirmed is.</summary>
+    public bool IsStale(LeaseTime now) => At(now) >= limit;
+
+    private sealed record Confirmation(LeaseTime NotedAt, TimeSpan Age);
+}

@@ -1,0 +1,35 @@
+using TiKvActors.Protocol;
+using TiKvActors.Protocol.Errors;
+using TiKvActors.Protocol.Kvrpcpb;
+
+namespace TiKvActors.Cluster.Access;
+
+/// <summary>What becomes of a request to a region. By default it goes on to the store.</summary>
+/// <param name="Answer">The response that the client gets instead.</param>
+/// <param name="Denial">The error, if the caller lacks a grant.</param>
+public readonly record struct Verdict(IRegionResponse? Answer, string? Denial = null)
+{
+    private static readonly TimeSpan _backoff = TimeSpan.FromMilliseconds(50);
+
+    /// <summary>Returns an error after which clients don't retry.</summary>
+    public static Verdict Deny(IRegionRequest request, string denial)
+    {
+        var response = TikvResponses.ResponseTo(request).WithError(denial);
+        // Raw scans and batch gets have no field for an error, and client-go takes a pair with an error for an absent
+        // key.
+        if (response is IPairsResponse and not IKeyErrorResponse)
+            response.RegionError = RegionErrors.Other(denial);
+        return new(response, denial);
+    }
+
+    /// <summary>Returns an error after which clients wait, and try again.</summary>
+    public static Verdict Busy(IRegionRequest request, string reason) =>
+        Retry(request, RegionErrors.ServerIsBusy(reason, _backoff));
+
+    public static Verdict Retry(IRegionRequest request, Protocol.Errorpb.Error error)
+    {
+        var response = TikvResponses.ResponseTo(request);
+        response.RegionError = error;
+        return new(response);
+    }
+}

@@ -1,0 +1,111 @@
+using TiKvActors.Protocol;
+using static TiKvActors.Cluster.Diagnosis.Wording;
+using Severity = TiKvActors.Protocol.Finding.Types.Severity;
+
+namespace TiKvActors.Cluster.Diagnosis;
+
+/// <summary>Checks that the nodes, PD and the meta group answer.</summary>
+internal static class AvailabilityChecks
+{
+    public static IEnumerable<Finding> Run(ClusterReport report, Outage outage)
+    {
+        if (outage.HasNodes)
+            yield return Describe(outage, isPdAway: report.PdError.Length > 0);
+        if (outage is { HasNodes: true, HasLostPdNode: true })
+            yield break;
+        if (outage.PdLacksMajority)
+        {
+            yield return Found(
+                Severity.Critical,
+                Checks.Pd,
+                "PD has no majority, because most of its nodes run without their data",
+                "give them their directories back. If the data is lost for good, recover PD "
+                    + "(docs/operating/recovery.md#recover-pd-after-most-pd-nodes-are-lost)"
+            );
+        }
+        else if (report.PdError.Length > 0)
+        {
+            yield return Found(
+                Severity.Critical,
+                Checks.Pd,
+                $"PD does not serve ({report.PdError}), so clients can't connect or begin transactions",
+                "PD needs a few seconds to start or to move to another node. "
+                    + "If this lasts longer, read the logs of the PD nodes"
+            );
+        }
+        else if (report.Meta is null && report.Cluster.Members.Count > 0)
+        {
+            yield return Found(
+                Severity.Warning,
+                Checks.Pd,
+                "the meta group, which stores PD's state, does not answer",
+                "an election takes a few seconds. If this lasts longer, check the disks and the logs of the PD nodes"
+            );
+        }
+    }
+
+    /// <summary>Returns one finding for all nodes that are out of service, with all that follows from it.</summary>
+    private static Finding Describe(Outage outage, bool isPdAway)
+    {
+        var causes = new List<string>();
+        if (outage.Absent.Count > 0)
+            causes.Add($"{Nodes(outage.Absent)} {(outage.Absent.Count == 1 ? "does" : "do")} not answer");
+        if (outage.Silent.Count > 0)
+            causes.Add($"PD gets no heartbeats from {Nodes(outage.Silent)}");
+
+        var broken = new List<string>();
+        var endangered = new List<string>();
+        var related = new List<string>();
+        if (outage.PdLacksMajority || (isPdAway && outage.HasLostPdNode))
+        {
+            broken.Add(
+                outage.PdLacksMajority ? "PD has no majority" : "PD does not serve until another node has taken over"
+            );
+            related.Add(Checks.Pd);
+        }
+
+        if (outage.RegionsWithoutMajority > 0)
+            broken.Add($"{RegionsHave(outage.RegionsWithoutMajority)} no majority");
+        if (outage.IsPdAtRisk)
+            endangered.Add("PD");
+        if (outage.RegionsAtRisk > 0)
+            endangered.Add(Count(outage.RegionsAtRisk, "region"));
+        if (outage.RegionsWithLostVoter > 0)
+            related.Add(Checks.Regions);
+        if (outage.RegionsWithLostVoter > 0 || outage.HasLostPdNode)
+            related.Add(Checks.Redundancy);
+
+        var effect = "";
+        if (broken.Count > 0)
+            effect = $", so {List(broken)}";
+        else if (endangered.Count > 0)
+            effect = $", so one more failure could stop {List(endangered)}";
+        var finding = Found(
+            broken.Count > 0 ? Severity.Critical : Severity.Warning,
+            Checks.Nodes,
+            List(causes) + effect,
+            Remedy(outage)
+        );
+        finding.RelatedChecks.AddRange(related);
+        return finding.Quoting(outage.Silent.SelectMany(n => n.Problems));
+    }
+
+    private static string Remedy(Outage outage)
+    {
+        var isOne = outage.Absent.Count + outage.Silent.Count == 1;
+        var first =
+            outage.Absent.Count == 0
+                ? $"read the {(isOne ? "node's log" : "nodes' logs")}, and check the network"
+                : $"start the {(isOne ? "node" : "nodes")} again, or check the network";
+        var (what, section) = outage switch
+        {
+            { PdLacksMajority: true } => ("recover PD", "recovery.md#recover-pd-after-most-pd-nodes-are-lost"),
+            { RegionsWithoutMajority: > 0 } => (
+                "recover the regions",
+                "recovery.md#recover-regions-that-lost-their-majority"
+            ),
+            _ => (isOne ? "replace the node" : "replace the nodes", "nodes.md#replace-a-dead-node"),
+        };
+        return $"{first}. If the data is lost for good, {what} (docs/operating/{section})";
+    }
+}

@@ -1,0 +1,43 @@
+using TiKvActors.Protocol;
+
+namespace TiKvActors.Cluster.Diagnosis;
+
+/// <summary>
+/// Checks a report of the cluster. One cause gives one finding: a node that is away has no further findings for PD and
+/// for regions, and nodes that fail the same check share one.
+/// </summary>
+public static class ClusterDiagnosis
+{
+    /// <summary>Fills the report's findings and its lists of checks.</summary>
+    public static void AddFindings(ClusterReport report, ClusterLayout layout)
+    {
+        var outage = new Outage(report, layout);
+        var answered = report.Nodes.Where(n => n.Error.Length == 0).ToList();
+        var inspected = answered.FindAll(n => !outage.Explains(n));
+        Finding?[] findings =
+        [
+            .. AvailabilityChecks.Run(report, outage),
+            .. RegionChecks.Run(report, outage),
+            .. RedundancyChecks.Run(report, layout, outage),
+            .. ResourceChecks.Run(inspected),
+            .. KeyspaceChecks.Run(report),
+            AgreementChecks.Clocks(answered),
+            AgreementChecks.Timestamps(report.Timeline?.Lead ?? 0),
+            AgreementChecks.Versions(answered, report.PdError.Length == 0 ? report.Cluster?.Versions : null),
+            .. AgreementChecks.Settings(answered),
+            .. BackupChecks.Run(report),
+        ];
+        report.Findings.AddRange(findings.OfType<Finding>().OrderByDescending(f => f.Severity));
+        report.Survival.AddRange(SurvivalCheck.Run(report, layout, outage));
+        report.Checks.AddRange(Checks.All);
+        if (report.PdError.Length > 0)
+            report.SkippedChecks.AddRange([Checks.Regions, Checks.Redundancy, Checks.Backups]);
+        // A check that has not seen every node can find a problem, but can't rule one out.
+        if (inspected.Count < report.Nodes.Count)
+            report.SkippedChecks.AddRange([Checks.Disks, Checks.Descriptors, Checks.Memory]);
+        if (answered.Count < report.Nodes.Count)
+            report.SkippedChecks.AddRange([Checks.Clocks, Checks.Versions, Checks.Settings]);
+        else if (answered.TrueForAll(n => n.Settings.Count == 0))
+            report.SkippedChecks.Add(Checks.Settings);
+    }
+}

@@ -1,0 +1,22 @@
+using TiKvActors.Protocol;
+using static TiKvActors.Cluster.Diagnosis.Wording;
+using Severity = TiKvActors.Protocol.Finding.Types.Severity;
+
+namespace TiKvActors.Cluster.Diagnosis;
+
+/// <summary>Checks that keyspaces have room below their size limits.</summary>
+internal static class KeyspaceChecks
+{
+    public static IEnumerable<Finding> Run(ClusterReport report) =>
+        from limit in report.Limits?.Policy.Limits ?? []
+        let size = report.Limits!.Sizes.GetValueOrDefault(limit.KeyspaceId)
+        where limit.MaxBytes > 0 && size >= limit.MaxBytes / 10 * 9
+        select Found(
+            Severity.Warning,
+            Checks.Disks,
+            size >= limit.MaxBytes
+                ? $"keyspace {limit.Keyspace} has reached its size limit, and refuses writes that add data"
+                : $"keyspace {limit.Keyspace} has used nine tenths of its size limit",
+            $"delete keys, or raise the limit with tkv ctl keyspace limit {limit.Keyspace} --size SIZE"
+        );
+}

@@ -1,0 +1,109 @@
+using TiKvActors.Protocol;
+using static TiKvActors.Cluster.Diagnosis.Wording;
+using Severity = TiKvActors.Protocol.Finding.Types.Severity;
+
+namespace TiKvActors.Cluster.Diagnosis;
+
+/// <summary>Checks what one more failure would break, apart from what follows from nodes that are away.</summary>
+internal static class RedundancyChecks
+{
+    private const int SafeReplicas = 3;
+
+    /// <summary>
+    /// Phrases of those warnings of PD that the checks find by themselves, in the figures of the report.
+    /// </summary>
+    private static readonly string[] _knownWarnings =
+    [
+        "fewer replicas than they should",
+        "each region has only",
+        "is stored on a single node",
+        "has a damaged file",
+    ];
+
+    public static IEnumerable<Finding> Run(ClusterReport report, ClusterLayout layout, Outage outage)
+    {
+        if (report.Replication is not { } replication)
+            yield break;
+        var problems = report.Regions.Problems;
+        var missing = problems.FirstOrDefault(p => p.Problem == RegionProblem.MissingPeer);
+        var incomplete = Math.Max(replication.Incomplete, missing?.Regions ?? 0);
+        if (incomplete > 0)
+        {
+            yield return Found(
+                    Severity.Warning,
+                    Checks.Redundancy,
+                    $"{RegionsHave(incomplete)} too few replicas",
+                    "PD adds them as soon as there are stores that can take them"
+                )
+                .Quoting(replication.WaitsFor);
+        }
+        else if (outage is { HasNodes: false, RegionsAtRisk: > 0 })
+        {
+            yield return Found(
+                Severity.Warning,
+                Checks.Redundancy,
+                $"a store was destroyed, so one more failure could stop {Count(outage.RegionsAtRisk, "region")}",
+                "stop no node until PD has replaced the lost replicas"
+            );
+        }
+
+        foreach (var member in outage.MissingMembers.Where(m => outage.Silent.All(n => n.Address != m.Address)))
+        {
+            yield return Found(
+                Severity.Warning,
+                Checks.Redundancy,
+                $"the node at {member.Address} does not run member {member.Id} of the meta group, so PD lacks a voter",
+                "if its directory was lost, a node with the role pd replaces the member by itself. "
+                    + "Stop no other node until then"
+            );
+        }
+
+        if (!outage.HasNodes && TooSmall(report, layout) is { } small)
+            yield return small;
+
+        // PD has a warning for each region with different or damaged replicas. The check of the regions counts them.
+        var hasSuspects = problems.Any(p => p.Problem is RegionProblem.InconsistentPeer or RegionProblem.DamagedPeer);
+        var others = replication
+            .Warnings.Where(w =>
+                !Array.Exists(_knownWarnings, known => w.Contains(known, StringComparison.Ordinal))
+                && !(hasSuspects && w.Contains("region", StringComparison.Ordinal))
+            )
+            .ToList();
+        if (others.Count > 0)
+            yield return Found(Severity.Warning, Checks.Pd, $"PD has {Count((ulong)others.Count, "warning")}", "")
+                .Quoting(others);
+    }
+
+    /// <summary>Returns a finding if the cluster was set up so that it can't lose a node.</summary>
+    private static Finding? TooSmall(ClusterReport report, ClusterLayout layout)
+    {
+        var replicas = report.Replication.Replicas;
+        var stores = report.Stores.Count(s => s.Condition != StoreCondition.Removing);
+        var lacks = new List<string>();
+        var steps = new List<string>();
+        if (replicas < SafeReplicas)
+        {
+            lacks.Add($"each region has only {Count(replicas, "replica")}");
+            steps.Add(
+                $"{(stores < SafeReplicas ? $"run {SafeReplicas} stores and " : "")}raise the number of replicas to "
+                    + $"{SafeReplicas}"
+            );
+        }
+
+        if (layout.PdNodes.Count is > 0 and < SafeReplicas)
+        {
+            lacks.Add($"PD has only {Count((ulong)layout.PdNodes.Count, "node")}");
+            steps.Add($"give PD {SafeReplicas} nodes");
+        }
+
+        // It is probably a mistake if the stores are there, and the replicas are not.
+        return lacks.Count == 0
+            ? null
+            : Found(
+                replicas < SafeReplicas && stores >= SafeReplicas ? Severity.Warning : Severity.Note,
+                Checks.Redundancy,
+                $"{List(lacks)}, so the failure of one node could stop the cluster",
+                $"to survive that, {string.Join(", then ", steps)} (docs/operating/nodes.md#add-a-node)"
+            );
+    }
+}

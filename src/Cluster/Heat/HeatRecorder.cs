@@ -1,0 +1,134 @@
+using Google.Protobuf;
+using TiKvActors.Protocol;
+using TiKvActors.Protocol.Keys;
+
+namespace TiKvActors.Cluster.Heat;
+
+/// <summary>
+/// Records the load and size of the regions that one store leads, in about 4 MiB at most. Records end at multiples of
+/// <see cref="IntervalMillis"/> of the wall clock, so those of all stores line up. Single-threaded.
+/// </summary>
+public sealed class HeatRecorder
+{
+    public const long IntervalMillis = 10_000;
+
+    /// <summary>Longer borders are cut off, so that a record has room for some ranges whatever the keys are.</summary>
+    public const int MaxKeyBytes = 256;
+
+    private const int MaxBordersBytes = 128 << 10;
+
+    /// <summary>A timer may fire a little before the wall clock reaches the end of an interval.</summary>
+    private const long EarlyMillis = 500;
+
+    private readonly Dictionary<HeatMetric, HeatSeries> _series = Enum.GetValues<HeatMetric>()
+        .ToDictionary(m => m, _ => new HeatSeries());
+    private ByteString _borders = ByteString.Empty;
+    private ByteString _sizes = ByteString.Empty;
+    private int _layoutHash;
+    private long _recordedUntil;
+
+    /// <summary>Returns the time until the next call of <see cref="Record"/>.</summary>
+    public static TimeSpan UntilNextRecord(long nowMillis) =>
+        TimeSpan.FromMilliseconds(EndAt(nowMillis) + IntervalMillis - nowMillis);
+
+    /// <param name="readings">In any order. Ranges overlap if a region has split or merged since the last call.</param>
+    public void Record(long nowMillis, IReadOnlyList<RegionReading> readings)
+    {
+        var to = EndAt(nowMillis);
+        var from = _recordedUntil > 0 && _recordedUntil < to ? _recordedUntil : to - IntervalMillis;
+        _recordedUntil = to;
+        // An idle store sorts nothing, however many regions it leads.
+        var layout = new Lazy<Layout>(() => new Layout(readings));
+        var hash = HashLayout(readings);
+        if (hash != _layoutHash)
+        {
+            _layoutHash = hash;
+            _borders = layout.Value.Borders.EncodeWithin(MaxBordersBytes);
+            _sizes = layout.Value.Encode(HeatMetric.StoredBytes, 1);
+        }
+
+        foreach (var (metric, series) in _series)
+        {
+            ByteString ranges;
+            if (metric == HeatMetric.StoredBytes)
+                ranges = _sizes;
+            else if (readings.Any(r => r[metric] > 0))
+                ranges = layout.Value.Encode(metric, 1000.0 / (to - from));
+            else
+                ranges = ByteString.Empty;
+            series.Add(from, to, ranges, () => layout.Value.Borders);
+        }
+    }
+
+    public HeatRecordsResponse Answer(HeatRecordsRequest request) =>
+        new()
+        {
+            Records =
+            {
+                _series
+                    .GetValueOrDefault(request.Metric)
+                    ?.Records.Where(r =>
+                        r.ToMillis > request.FromMillis && (request.ToMillis == 0 || r.FromMillis < request.ToMillis)
+                    )
+                    ?? [],
+            },
+            Borders = _borders,
+            RecordedUntilMillis = _recordedUntil,
+        };
+
+    private static long EndAt(long nowMillis) => (nowMillis + EarlyMillis) / IntervalMillis * IntervalMillis;
+
+    private static int HashLayout(IReadOnlyList<RegionReading> readings)
+    {
+        var hash = new HashCode();
+        foreach (var reading in readings)
+        {
+            hash.Add(reading.StoredBytes);
+            hash.AddBytes(Shorten(reading.StartKey).Span);
+            hash.AddBytes(Shorten(reading.EndKey).Span);
+        }
+
+        return hash.ToHashCode();
+    }
+
+    private static ByteString Shorten(ByteString key) =>
+        key.Length <= MaxKeyBytes ? key : UnsafeByteOperations.UnsafeWrap(key.Memory[..MaxKeyBytes]);
+
+    /// <summary>The borders of some readings, and the place of each reading among them.</summary>
+    private sealed class Layout
+    {
+        private readonly IReadOnlyList<RegionReading> _readings;
+        private readonly (int From, int To)[] _places;
+
+        public Layout(IReadOnlyList<RegionReading> readings)
+        {
+            _readings = readings;
+            var ranges = readings.Select(RangeOf).ToList();
+            Borders = KeyBorders.Of(ranges.Select(r => r.Start).Concat(ranges.Select(r => r.End)));
+            _places = [.. ranges.Select(r => (Borders.IndexOf(r.Start), Borders.IndexAfter(r.End)))];
+        }
+
+        public KeyBorders Borders { get; }
+
+        public ByteString Encode(HeatMetric metric, double weight)
+        {
+            var sums = new RangeSums(Borders.Count);
+            sums.Add(
+                _places.Select((p, i) => new RangeValue(p.From, p.To, _readings[i][metric])).Where(r => r.Value > 0),
+                weight
+            );
+            return new KeyProfile(Borders, sums.TakeInto(new double[Borders.Count])).EncodeWithin(
+                HeatSeries.MaxRecordBytes
+            );
+        }
+
+        private static (ByteString Start, ByteString End) RangeOf(RegionReading reading)
+        {
+            var start = Shorten(reading.StartKey);
+            var end = Shorten(reading.EndKey);
+            return start == end
+                ? (start, UnsafeByteOperations.UnsafeWrap(KeyRanges.EndOfPrefix(start.Span)))
+                : (start, end);
+        }
+    }
+}

@@ -1,0 +1,29 @@
+namespace TiKvActors.Cluster.Membership;
+
+/// <summary>The intervals and timeouts of cluster formation.</summary>
+public sealed record FormationSettings
+{
+    /// <summary>The time between two rounds of a node that isn't Up.</summary>
+    public TimeSpan RetryInterval { get; init; } = TimeSpan.FromMilliseconds(100);
+
+    /// <summary>The time between two rounds of a member.</summary>
+    public TimeSpan CheckInterval { get; init; } = TimeSpan.FromSeconds(5);
+
+    /// <summary>How long a round waits for responses. If reading the record takes longer, it starts over.</summary>
+    public TimeSpan AnswerTimeout { get; } = TimeSpan.FromSeconds(3);
+
+    /// <summary>How long a node tries to join through one member before it tries another.</summary>
+    public TimeSpan JoinTimeout { get; } = TimeSpan.FromSeconds(5);
+
+    /// <summary>
+    /// How long a system may count itself as a member although the voters don't confirm it. Then it has to restart.
+    /// Must be well above the time that gossip needs to reach all members.
+    /// </summary>
+    public TimeSpan ForgottenTimeout { get; init; } = TimeSpan.FromSeconds(10);
+
+    /// <summary>
+    /// How long a system without a majority of the voters waits for a running voter that it has quarantined to restart.
+    /// Then it restarts itself. Must be above <see cref="AnswerTimeout"/>, the time between two attempts to connect.
+    /// </summary>
+    public TimeSpan QuarantineTimeout { get; } = TimeSpan.FromSeconds(5);
+}

@@ -1,0 +1,112 @@
+using System.Buffers;
+using TiKvActors.Coprocessor.Types;
+
+namespace TiKvActors.Coprocessor.Codecs;
+
+/// <summary>
+/// Collects a column of a result as TiDB holds it in memory. Unlike datums, chunks keep the hidden digits of partial
+/// sums.
+/// <code>
+/// rows(4)  nulls(4)  [a bit for each row with a value, if there are nulls]  [offsets(8), if values differ in size]  values
+/// </code>
+/// </summary>
+internal sealed class ChunkColumn(SqlType type)
+{
+    /// <summary>The size of each value; 0 if they differ.</summary>
+    private readonly int _width = type.IsHybrid
+        ? 0
+        : type.Kind switch
+        {
+            Kind.Real when type.Code == ColumnType.Float => sizeof(float),
+            Kind.Int or Kind.Real or Kind.Time or Kind.Duration => sizeof(long),
+            Kind.Decimal => DecimalCodec.MemoryBytes,
+            _ => 0,
+        };
+
+    private readonly ArrayBufferWriter<byte> _values = new();
+    private readonly ArrayBufferWriter<byte> _ends = new();
+    private readonly List<byte> _hasValue = [];
+    private int _rows;
+    private int _nulls;
+
+    /// <summary>Writes a value that is not NULL.</summary>
+    public static void WriteValue(ArrayBufferWriter<byte> output, Datum value, SqlType type)
+    {
+        switch (type.Kind)
+        {
+            case Kind.Int when type.IsHybrid:
+                if (type.Code != ColumnType.Bit)
+                    output.WriteLittleEndian(value.Bits);
+                output.Write(type.StringOf(value.Bits));
+                break;
+            case Kind.Int:
+                output.WriteLittleEndian(value.Bits);
+                break;
+            case Kind.Real when type.Code == ColumnType.Float:
+                output.WriteLittleEndian(BitConverter.SingleToInt32Bits((float)value.Real));
+                break;
+            case Kind.Real:
+                output.WriteLittleEndian(BitConverter.DoubleToInt64Bits(value.Real));
+                break;
+            case Kind.Decimal:
+                DecimalCodec.WriteMemory(output, value.Decimal);
+                break;
+            case Kind.Time:
+                output.WriteLittleEndian(value.Time.Bits);
+                break;
+            case Kind.Duration:
+                output.WriteLittleEndian(value.Duration.Nanoseconds);
+                break;
+            case Kind.Json:
+                output.WriteByte((byte)value.Json.Type);
+                output.Write(value.Json.Data.Span);
+                break;
+            case Kind.Vector:
+                output.WriteLittleEndian(value.Bytes.Length / sizeof(float));
+                output.Write(value.Bytes);
+                break;
+            default:
+                output.Write(value.Bytes);
+                break;
+        }
+    }
+
+    /// <returns>The number of bytes added.</returns>
+    public int Add(Datum value)
+    {
+        var before = _values.WrittenCount + _ends.WrittenCount;
+        if (_rows % 8 == 0)
+            _hasValue.Add(0);
+        if (value.IsNull)
+        {
+            _nulls++;
+            _values.WriteZeros(_width);
+        }
+        else
+        {
+            _hasValue[^1] |= (byte)(1 << _rows % 8);
+            WriteValue(_values, value, type);
+        }
+
+        _rows++;
+        if (_width == 0)
+            _ends.WriteLittleEndian((long)_values.WrittenCount);
+        return _values.WrittenCount + _ends.WrittenCount - before;
+    }
+
+    /// <summary>Writes the column, and empties it.</summary>
+    public void MoveTo(ArrayBufferWriter<byte> output)
+    {
+        output.WriteLittleEndian(_rows);
+        output.WriteLittleEndian(_nulls);
+        output.Write(_nulls > 0 ? _hasValue.ToArray() : []);
+        output.WriteZeros(_width == 0 ? sizeof(long) : 0);
+        output.Write(_ends.WrittenSpan);
+        output.Write(_values.WrittenSpan);
+        _rows = 0;
+        _nulls = 0;
+        _hasValue.Clear();
+        _ends.ResetWrittenCount();
+        _values.ResetWrittenCount();
+    }
+}

@@ -1,0 +1,44 @@
+using TiKvActors.Coprocessor.Expressions;
+using TiKvActors.Coprocessor.Types;
+
+namespace TiKvActors.Coprocessor.Executors;
+
+/// <summary>Passes on the rows that meet all conditions.</summary>
+internal sealed class SelectionStage(SqlType[] types, Expression[] conditions, Session session) : Stage(types, session)
+{
+    /// <summary>Reads the columns that the conditions don't need; null if rows arrive complete.</summary>
+    public Action? CompleteRow { get; set; }
+
+    public override bool Add(Datum[] row)
+    {
+        foreach (var condition in conditions)
+        {
+            if (!ControlFlow.IsTrue(condition.Evaluate(row), Session))
+                return true;
+        }
+
+        CompleteRow?.Invoke();
+        return Produce(row);
+    }
+}
+
+/// <summary>Computes new columns from each row.</summary>
+internal sealed class ProjectionStage(Expression[] columns, Session session)
+    : Stage([.. columns.Select(column => column.Type)], session)
+{
+    private readonly Evaluator[] _columns = [.. columns.Select(column => column.As(column.Type.Kind, session))];
+    private readonly Datum[] _row = new Datum[columns.Length];
+
+    public override bool Add(Datum[] row)
+    {
+        for (var i = 0; i < _row.Length; i++)
+            _row[i] = _columns[i](row);
+        return Produce(_row);
+    }
+}
+
+/// <summary>Passes on the first rows.</summary>
+internal sealed class LimitStage(SqlType[] types, ulong limit, Session session) : Stage(types, session)
+{
+    public override bool Add(Datum[] row) => (ulong)ProducedRows < limit && Produce(row) && (ulong)ProducedRows < limit;
+}

@@ -1,0 +1,360 @@
+using System.Globalization;
+using TiKvActors.Coprocessor.Tipb;
+using TiKvActors.Coprocessor.Types;
+
+namespace TiKvActors.Coprocessor.Expressions;
+
+/// <summary>
+/// Converts values to a type, and fits them to its length, scale and sign. <see cref="TimeCasts"/> has the casts to
+/// dates and durations.
+/// </summary>
+internal sealed class Casts(Call call)
+{
+    private readonly SqlType _from = call[0].Type;
+    private readonly SqlType _to = call.Type;
+    private readonly Session _session = call.Session;
+
+    /// <summary>
+    /// True for a cast to the type of a UNION's column. If that has no sign, negative numbers become 0.
+    /// </summary>
+    private readonly bool _isInUnion = InUnionMetadata.Parser.ParseFrom(call.Metadata).InUnion;
+
+    private bool ClampsNegative => _isInUnion && _to.IsUnsigned;
+
+    public static void AddTo(Functions table)
+    {
+        Add([.. Functions.Numbers, Kind.String, Kind.Json], Kind.Int, cast => cast.AsInteger);
+        Add(Functions.Kinds, Kind.Real, cast => cast.AsReal);
+        Add(Functions.Kinds, Kind.Decimal, cast => cast.AsDecimal);
+        Add(Functions.Kinds, Kind.String, cast => cast.AsString);
+        Add(Functions.Kinds, Kind.Json, cast => cast.JsonConverter());
+        table.Add("CastVectorFloat32AsString", call => call.Map(Kind.Vector, new Casts(call).VectorAsString));
+
+        void Add(Kind[] sources, Kind target, Func<Casts, Func<Datum, Datum>> converter)
+        {
+            foreach (var source in sources)
+                table.Add($"Cast{source}As{target}", call => call.Map(source, converter(new Casts(call))));
+        }
+    }
+
+    public static double ToReal(Datum value, SqlType type, Session session) =>
+        value.Kind switch
+        {
+            Kind.Int => value.IsUnsigned ? (ulong)value.Bits : value.Bits,
+            Kind.Real => value.Real,
+            Kind.String => NumberText.ParseReal(value.ToString(), acceptsEmpty: true, session),
+            Kind.Json => JsonToReal(value.Json, session),
+            _ => DigitsOf(value, type).ToDouble(),
+        };
+
+    public static Datum ToText(Datum value, SqlType type) =>
+        value.Kind switch
+        {
+            Kind.Int when type.Code == ColumnType.Year && value.Bits == 0 => "0000",
+            // TiDB and TiKV write the hidden digits of a decimal, too. MySQL doesn't.
+            Kind.Int or Kind.Decimal or Kind.Time or Kind.Json => value.ToString(),
+            Kind.Real => type.Code == ColumnType.Float
+                ? NumberText.FormatPlain((float)value.Real)
+                : NumberText.FormatPlain(value.Real),
+            Kind.Duration => value.Duration.Format(type.Fsp),
+            _ => value,
+        };
+
+    private static SqlDecimal DigitsOf(Datum value, SqlType type) =>
+        value.Kind switch
+        {
+            Kind.Time => value.Time.ToNumber(),
+            Kind.Duration => value.Duration.ToNumber(type.Fsp),
+            _ => value.Decimal,
+        };
+
+    private static double JsonToReal(Json json, Session session)
+    {
+        switch (json.Type)
+        {
+            case JsonType.Integer or JsonType.Unsigned or JsonType.Double:
+                return json.Real;
+            case JsonType.String:
+                return NumberText.ParseReal(((Datum)json.Bytes).ToString(), acceptsEmpty: false, session);
+            case JsonType.Literal when json.Boolean is { } truth:
+                return truth ? 1 : 0;
+            default:
+                session.ReportTruncation("FLOAT", JsonText.Format(json));
+                return 0;
+        }
+    }
+
+    private Datum AsInteger(Datum value) =>
+        value.Kind switch
+        {
+            Kind.Int => ClampsNegative ? Math.Max(0, value.Bits) : value.Bits,
+            Kind.Real => ClampsNegative && value.Real < 0 ? 0 : RealAsInteger(value),
+            // As unsigned, a negative decimal is 0 in TiDB and TiKV. In MySQL it wraps around.
+            Kind.Decimal => ClampsNegative && value.Decimal.Sign < 0
+                ? 0
+                : Clamp(Int128.CreateSaturating(value.Decimal.Round(0).IntegerPart), _to.IsUnsigned, "DECIMAL", value),
+            Kind.Json => JsonAsInteger(value.Json),
+            _ => TextAsInteger(value.ToString().Trim()),
+        };
+
+    private long JsonAsInteger(Json json)
+    {
+        switch (json.Type)
+        {
+            case JsonType.Integer when json.Bits < 0 && _to.IsUnsigned && _session.IsInsert:
+                return ClampJson(json.Bits, isUnsigned: true, json);
+            // TiDB clamps a large unsigned number for a signed target. In MySQL and TiKV it wraps around.
+            case JsonType.Integer or JsonType.Unsigned:
+                return json.Bits;
+            case JsonType.Double:
+                return RealAsInteger(json.Real);
+            case JsonType.String:
+                return JsonStringAsInteger(json);
+            case JsonType.Literal when json.Boolean is { } truth:
+                return truth ? 1 : 0;
+            default:
+                _session.ReportTruncation("INTEGER", JsonText.Format(json));
+                return 0;
+        }
+    }
+
+    /// <summary>TiDB and TiKV round a fraction here, unlike in other strings. MySQL cuts it off.</summary>
+    private long JsonStringAsInteger(Json json)
+    {
+        var text = ((Datum)json.Bytes).ToString();
+        var prefix = NumberText.PrefixOf(text.Trim());
+        if (prefix.Length == 0 || prefix.Length < text.Trim().Length)
+            _session.ReportTruncation("DOUBLE", text);
+        var number = NumberText.ParseDecimal(prefix, out var problem);
+        var rounded = Int128.CreateSaturating(number.Round(0).IntegerPart);
+        if (problem is SqlError.OutOfRange or SqlError.BadNumber)
+            rounded = prefix.StartsWith('-') ? Int128.MinValue : Int128.MaxValue;
+        return ClampJson(rounded, isUnsigned: !text.StartsWith('-'), json);
+    }
+
+    private long ClampJson(Int128 value, bool isUnsigned, Json original)
+    {
+        var clamped = Arithmetic.Clamp(value, isUnsigned);
+        if (clamped != value)
+            _session.ReportTruncation("BIGINT", JsonText.Format(original), SqlError.OutOfRange);
+        return (long)clamped;
+    }
+
+    private long RealAsInteger(Datum value)
+    {
+        var rounded = Int128.CreateSaturating(Math.Round(value.Real));
+        var clamped = Arithmetic.Clamp(rounded, _to.IsUnsigned);
+        // As a double, the largest signed integer is 2^63.
+        if (clamped != rounded && rounded != -(Int128)long.MinValue)
+            _session.ReportTruncation(SqlError.OutOfRange, $"constant {value} overflows bigint");
+        return rounded < 0 && !_session.IsInsert ? long.CreateSaturating(rounded) : (long)clamped;
+    }
+
+    private long TextAsInteger(string text)
+    {
+        var isNegative = text is ['-', _, ..];
+        if (isNegative && ClampsNegative)
+            return 0;
+        var value = NumberText.ParseInteger(text, out var isWhole);
+        if (Arithmetic.Clamp(value, !isNegative) != value)
+            return Clamp(value, !isNegative, "INTEGER", text);
+        if (!isWhole)
+            _session.ReportTruncation("INTEGER", text);
+        if (isNegative && _to.IsUnsigned)
+            _session.Warn(
+                SqlError.CastNegativeAsUnsigned,
+                "Cast to unsigned converted negative integer to it's positive complement"
+            );
+        if (value > long.MaxValue && !_to.IsUnsigned)
+            _session.Warn(
+                SqlError.CastAsSignedOverflow,
+                "Cast to signed converted positive out-of-range integer to its negative complement"
+            );
+        return (long)value;
+    }
+
+    private long Clamp(Int128 value, bool isUnsigned, string type, Datum original)
+    {
+        var clamped = Arithmetic.Clamp(value, isUnsigned);
+        if (clamped != value)
+            _session.ReportOverflow(type, original.ToString(), target: "BIGINT");
+        return (long)clamped;
+    }
+
+    /// <summary>Reads the bits of an integer without a sign if the target has none.</summary>
+    private Datum WithTargetSign(Datum value) =>
+        ClampsNegative && value.Integer < 0 ? 0 : value.WithSign(value.IsUnsigned || _to.IsUnsigned);
+
+    private Datum AsReal(Datum value)
+    {
+        var real = ToReal(value.Kind == Kind.Int ? WithTargetSign(value) : value, _from, _session);
+        if (ClampsNegative && real < 0 && value.Kind is not (Kind.Duration or Kind.Json))
+            return 0.0;
+        // TiDB and TiKV fit only a parsed number to the type. MySQL fits all.
+        if (value.Kind != Kind.String)
+            return real;
+        var limit = _to.Code == ColumnType.Float ? float.MaxValue : double.MaxValue;
+        if (_to is { Length: >= 0, Scale: >= 0 })
+        {
+            var unit = PowerOfTen(_to.Scale);
+            real = double.IsFinite(real * unit) ? Math.Round(real * unit) / unit : real;
+            limit = Math.Min(limit, PowerOfTen(_to.Length - _to.Scale) - 1 / unit);
+        }
+
+        return Math.Abs(real) > limit || (_to.IsUnsigned && real < 0)
+            ? throw SqlException.OutOfRange("DOUBLE", $"{(Datum)real}")
+            : real;
+
+        static double PowerOfTen(int exponent) =>
+            double.Parse(FormattableString.Invariant($"1e{exponent}"), CultureInfo.InvariantCulture);
+    }
+
+    private Datum AsDecimal(Datum value)
+    {
+        var number = value.Kind switch
+        {
+            Kind.Int => SqlDecimal.Of(WithTargetSign(value).Integer),
+            Kind.Real when _isInUnion && value.Real < 0 => SqlDecimal.Zero,
+            Kind.Real or Kind.String => ParseDecimal(value),
+            Kind.Json => JsonAsDecimal(value.Json),
+            _ => DigitsOf(value, _from),
+        };
+        if (_to is { Length: >= 0, Scale: >= 0 })
+            number = Fit(ClampsNegative && number.Sign < 0 ? SqlDecimal.Zero : number);
+        return _to.IsUnsigned && number.Sign < 0 ? SqlDecimal.Zero with { DisplayScale = number.DisplayScale } : number;
+    }
+
+    private SqlDecimal JsonAsDecimal(Json json)
+    {
+        var text = json.Type switch
+        {
+            JsonType.String => Utf8Text.TrimAscii(((Datum)json.Bytes).ToString()),
+            JsonType.Double => ((Datum)json.Real).ToString(),
+            JsonType.Literal when json.Boolean is { } truth => truth ? "1" : "0",
+            // Only the text of an integer is a number.
+            _ => JsonText.Format(json),
+        };
+        var number = NumberText.ParseDecimal(text, out var problem);
+        // Unlike for other strings, TiDB has another code if it has found a number.
+        if (problem == SqlError.TruncatedWrongValue && NumberText.PrefixOf(text).Length > 0)
+            _session.ReportTruncation(SqlError.DataTruncated, $"Data truncated in '{Session.Quote(text)}'");
+        else if (problem is { } code)
+            _session.ReportTruncation("DECIMAL", text, code);
+        return number;
+    }
+
+    private SqlDecimal ParseDecimal(Datum value)
+    {
+        var text = Utf8Text.TrimAscii(value.ToString());
+        var number = NumberText.ParseDecimal(text, out var problem);
+        if (value.Kind == Kind.Real && problem == SqlError.OutOfRange)
+            _session.ReportOverflow("DECIMAL", text, target: "DECIMAL");
+        else if (value.Kind == Kind.String && problem is { } code)
+            _session.ReportTruncation("DECIMAL", text, code);
+        return number;
+    }
+
+    private SqlDecimal Fit(SqlDecimal number)
+    {
+        if (_to.Length < _to.Scale)
+            throw new SqlException(
+                SqlError.ScaleAbovePrecision,
+                "For float(M,D), double(M,D) or decimal(M,D), M must be >= D"
+            );
+        var rounded = number.Scale == _to.Scale ? number : number.Round(_to.Scale);
+        if (rounded.IntegerDigits > _to.Length - _to.Scale)
+        {
+            _session.ReportTruncation(
+                SqlError.OutOfRange,
+                $"DECIMAL value is out of range in '({_to.Length}, {_to.Scale})'"
+            );
+            return SqlDecimal.Limit(number.Sign, _to.Length - _to.Scale, _to.Scale);
+        }
+
+        // MySQL rounds silently. TiKV warns unless the result is zero.
+        if (number.Scale > _to.Scale && rounded.Sign != 0 && rounded.CompareTo(number) != 0)
+            _session.Warn(SqlError.TruncatedWrongValue, $"Truncated incorrect DECIMAL value: '{number}'");
+        return rounded;
+    }
+
+    private Datum AsString(Datum value)
+    {
+        var text = ToText(value, _from).Memory;
+        _session.Spend(text.Length);
+        if (_to.Length >= 0 && text.Length > _to.Length)
+            return Cut(text);
+        // TiDB and TiKV don't pad JSON. MySQL does.
+        return _to is { Code: ColumnType.Char, IsBinary: true } && text.Length < _to.Length && value.Kind != Kind.Json
+            ? Resize(text.Span, _to.Length)
+            : text;
+    }
+
+    private Datum VectorAsString(Datum value)
+    {
+        Datum text = VectorFunctions.Format(value, _session);
+        return _to.Length >= 0 && text.Bytes.Length > _to.Length ? Cut(text.Memory) : text;
+    }
+
+    private ReadOnlyMemory<byte> Cut(ReadOnlyMemory<byte> text)
+    {
+        var countsBytes = _to.IsBinary || _to.Code is >= ColumnType.TinyBlob and <= ColumnType.Blob;
+        var end = countsBytes ? _to.Length : Utf8Text.OffsetOf(text.Span, _to.Length);
+        while (countsBytes && !_to.IsBinary && end > 0 && text.Span[end] >> 6 == 0b10)
+            end--;
+        if (end == text.Length)
+            return text;
+        var sizes = $"field len {_to.Length}, data len {(countsBytes ? text.Length : Utf8Text.Count(text.Span))}";
+        if (
+            _to.IsBinary
+            || _to.Code is not (ColumnType.Char or ColumnType.VarChar)
+            || text.Span[end..].ContainsAnyExcept(" \t\n\r"u8)
+        )
+            _session.ReportTruncation(SqlError.DataTooLong, $"Data Too Long, {sizes}");
+        else if (_to.Code == ColumnType.VarChar)
+            _session.Warn(SqlError.DataTruncated, $"Data truncated, {sizes}");
+        return text[..end];
+    }
+
+    /// <summary>Cuts a binary string, or pads it with zeros.</summary>
+    private byte[] Resize(ReadOnlySpan<byte> bytes, int length)
+    {
+        _session.Spend(length);
+        var resized = bytes.ToArray();
+        Array.Resize(ref resized, length);
+        return resized;
+    }
+
+    /// <summary>TiDB can't send a JSON constant, so it sends a cast of another one.</summary>
+    private Func<Datum, Datum> JsonConverter()
+    {
+        var convert = call.Parser(0, AsJson);
+        return value => convert(value);
+    }
+
+    private Json AsJson(Datum value) =>
+        value.Kind switch
+        {
+            Kind.Int when _from.IsBoolean => Json.Of(value.Bits != 0),
+            Kind.Int => Json.Of(
+                _from.IsUnsigned || _from.Code == ColumnType.Year ? JsonType.Unsigned : JsonType.Integer,
+                value.Bits
+            ),
+            Kind.Real or Kind.Decimal => Json.Of(ToReal(value, _from, _session)),
+            Kind.String when _from is { IsBinary: true, IsHybrid: false } => Json.OfString(
+                _from is { Code: ColumnType.Char, Length: > 0 } ? Resize(value.Bytes, _from.Length) : value.Bytes,
+                _from.Code
+            ),
+            Kind.String => _to.ParsesJson ? JsonText.Parse(value.Memory, _session) : Json.OfString(value.Bytes),
+            Kind.Time => Json.Of(
+                value.Time.Type switch
+                {
+                    ColumnType.Date => JsonType.Date,
+                    ColumnType.DateTime => JsonType.DateTime,
+                    _ => JsonType.Timestamp,
+                },
+                (long)value.Time.As(ColumnType.DateTime, fsp: 0).Bits
+            ),
+            Kind.Duration => Json.Of(JsonType.Duration, value.Duration.Nanoseconds),
+            _ => value.Json,
+        };
+}

@@ -1,0 +1,119 @@
+using System.Buffers;
+using System.Text;
+using TiKvActors.Coprocessor.Tipb;
+using TiKvActors.Coprocessor.Types;
+
+namespace TiKvActors.Coprocessor.Expressions;
+
+/// <summary>
+/// The conversions that TiDB inserts where a text is used as bytes, or bytes as a text. It keeps all texts as they are,
+/// except that those in GBK are kept as UTF-8.
+/// </summary>
+internal static class CharsetConversions
+{
+    /// <summary>The number of bytes that an error quotes.</summary>
+    private const int QuotedBytes = 6;
+
+    /// <summary>The characters of GBK by their codes.</summary>
+    private static readonly Lazy<Dictionary<int, Rune>> _gbkCharacters = new(ListGbkCharacters);
+
+    public static void AddTo(Functions table)
+    {
+        table.Add("ToBinary", ToBinary);
+        table.Add("FromBinary", FromBinary);
+    }
+
+    private static Evaluator ToBinary(Call call)
+    {
+        // TiDB needs no conversion for its other character sets.
+        if (call[0].Type.Charset != "gbk")
+            throw RefusalException.Unsupported($"a conversion from the character set '{call[0].Type.Charset}'");
+        return call.Map(Kind.String, text =>
+        {
+            call.Session.Spend(2L * text.Bytes.Length);
+            return EncodeGbk(text.Bytes);
+        });
+    }
+
+    private static Evaluator FromBinary(Call call)
+    {
+        var charset = call.Type.Charset;
+        Func<Datum, Datum> decodeOrNull = charset switch
+        {
+            "utf8" or "utf8mb4" => bytes => System.Text.Unicode.Utf8.IsValid(bytes.Bytes) ? bytes : Datum.Null,
+            "ascii" => bytes => Ascii.IsValid(bytes.Bytes) ? bytes : Datum.Null,
+            "latin1" => bytes => bytes,
+            "gbk" => bytes => DecodeGbk(bytes.Bytes),
+            _ => throw RefusalException.Unsupported($"a conversion to the character set '{charset}'"),
+        };
+        return call.Map(Kind.String, bytes =>
+        {
+            call.Session.Spend(2L * bytes.Bytes.Length);
+            var text = decodeOrNull(bytes);
+            if (!text.IsNull)
+                return text;
+            // A cast of invalid bytes gives a warning in TiDB and MySQL, and an error in TiKV. TiDB doesn't send its SQL
+            // mode, so the store does what TiDB does in the default mode.
+            var message = $"Cannot convert string '{Quote(bytes.Bytes)}' from binary to {charset}";
+            if (call.Caller != ScalarFuncSig.CastStringAsString)
+                throw new SqlException(SqlError.CannotConvertString, message);
+            call.Session.Warn(SqlError.CannotConvertString, message);
+            return Datum.Null;
+        });
+    }
+
+    private static string Quote(ReadOnlySpan<byte> bytes)
+    {
+        var text = new StringBuilder();
+        foreach (var next in bytes[..Math.Min(bytes.Length, QuotedBytes)])
+            text.Append(Ascii.IsValid(next) ? $"{(char)next}" : $@"\x{next:X}");
+        return bytes.Length > QuotedBytes ? $"{text}..." : $"{text}";
+    }
+
+    private static ReadOnlyMemory<byte> EncodeGbk(ReadOnlySpan<byte> text)
+    {
+        var output = new ArrayBufferWriter<byte>();
+        while (!text.IsEmpty)
+        {
+            var before = text;
+            var code = Gbk.CodeOf(Utf8Text.Take(ref text))
+                ?? throw new SqlException(
+                    SqlError.InvalidCharacter,
+                    $"Invalid gbk character string: '{Convert.ToHexString(before[..^text.Length])}'"
+                );
+            output.WriteBigEndian(code, bytes: code > byte.MaxValue ? 2 : 1);
+        }
+
+        return output.WrittenMemory;
+    }
+
+    /// <returns>NULL if the bytes are not GBK.</returns>
+    private static Datum DecodeGbk(ReadOnlySpan<byte> bytes)
+    {
+        var output = new ArrayBufferWriter<byte>();
+        while (!bytes.IsEmpty)
+        {
+            var length = Ascii.IsValid(bytes[0]) || bytes.Length == 1 ? 1 : 2;
+            var code = length == 1 ? bytes[0] : bytes[0] << 8 | bytes[1];
+            if (!_gbkCharacters.Value.TryGetValue(code, out var character))
+                return Datum.Null;
+            output.Advance(character.EncodeToUtf8(output.GetSpan(character.Utf8SequenceLength)));
+            bytes = bytes[length..];
+        }
+
+        return output.WrittenMemory;
+    }
+
+    private static Dictionary<int, Rune> ListGbkCharacters()
+    {
+        // TiDB reads these two codes, but never writes them.
+        var characters = new Dictionary<int, Rune> { [0xA2E3] = new('€'), [0xA3A0] = new('\u3000') };
+        for (var character = 0; character <= char.MaxValue; character++)
+        {
+            if (Gbk.CodeOf(character) is { } code)
+                characters.Add(code, new Rune(character));
+        }
+
+        return characters;
+    }
+}

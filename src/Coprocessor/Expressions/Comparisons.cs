@@ -1,0 +1,104 @@
+using TiKvActors.Coprocessor.Types;
+
+namespace TiKvActors.Coprocessor.Expressions;
+
+/// <summary>The comparison operators, <c>IN</c>, <c>IS NULL</c> and <c>FIELD</c>.</summary>
+internal static class Comparisons
+{
+    public static void AddTo(Functions table)
+    {
+        foreach (var kind in Functions.Kinds.Append(Kind.Vector))
+        {
+            var name = kind == Kind.Vector ? "VectorFloat32" : $"{kind}";
+            table.Add($"LT{name}", call => Compare(call, kind, less: true));
+            table.Add($"LE{name}", call => Compare(call, kind, less: true, equal: true));
+            table.Add($"EQ{name}", call => Compare(call, kind, equal: true));
+            table.Add($"NE{name}", call => Compare(call, kind, less: true, greater: true));
+            table.Add($"GE{name}", call => Compare(call, kind, equal: true, greater: true));
+            table.Add($"GT{name}", call => Compare(call, kind, greater: true));
+            table.Add($"NullEQ{name}", call => NullSafeEqual(call, kind));
+            if (kind != Kind.Vector)
+                table.Add($"In{name}", call => In(call, kind));
+            // TiDB casts JSON to a string for this test.
+            if (kind != Kind.Json)
+                table.Add($"{name}IsNull", call => IsNull(call.Argument(0, kind)));
+        }
+
+        table.Add("FieldInt", call => Field(call, Kind.Int, (a, b) => a.Bits.CompareTo(b.Bits)));
+        table.Add("FieldReal", call => Field(call, Kind.Real, OrderOf(call, Kind.Real)));
+        table.Add("FieldString", call => Field(call, Kind.String, OrderOf(call, Kind.String)));
+        table.Add("Strcmp", call =>
+        {
+            var order = OrderOf(call, Kind.String);
+            return call.Map(Kind.String, Kind.String, (a, b) => Math.Sign(order(a, b)));
+        });
+    }
+
+    private static Comparison<Datum> OrderOf(Call call, Kind kind) => Datum.OrderOf(kind, call.Type.CollationId);
+
+    private static Evaluator IsNull(Evaluator argument) => row => argument(row).IsNull;
+
+    private static Evaluator Compare(Call call, Kind kind, bool less = false, bool equal = false, bool greater = false)
+    {
+        var order = OrderOf(call, kind);
+        return call.Map(kind, kind, (a, b) => order(a, b) switch
+            {
+                < 0 => less,
+                0 => equal,
+                > 0 => greater,
+            });
+    }
+
+    private static Evaluator NullSafeEqual(Call call, Kind kind)
+    {
+        var left = call.Argument(0, kind);
+        var right = call.Argument(1, kind);
+        var order = OrderOf(call, kind);
+        return row =>
+        {
+            var a = left(row);
+            var b = right(row);
+            return a.IsNull || b.IsNull ? a.IsNull == b.IsNull : order(a, b) == 0;
+        };
+    }
+
+    private static Evaluator In(Call call, Kind kind)
+    {
+        var subject = call.Argument(0, kind);
+        var order = OrderOf(call, kind);
+        // Lists can have thousands of constants, so those are sorted.
+        var byConstancy = call
+            .Arguments.Skip(1)
+            .ToLookup(item => item.Constant is { IsNull: false }, item => item.As(kind, call.Session));
+        var constants = new SortedSet<Datum>(Comparer<Datum>.Create(order));
+        foreach (var constant in byConstancy[true])
+            constants.Add(constant([]));
+        var others = byConstancy[false].ToArray();
+        return row =>
+        {
+            var value = subject(row);
+            var isFound = !value.IsNull && constants.Contains(value);
+            var isUnknown = value.IsNull;
+            foreach (var other in others)
+            {
+                var item = other(row);
+                isUnknown |= item.IsNull;
+                isFound |= !value.IsNull && !item.IsNull && order(value, item) == 0;
+            }
+
+            return isUnknown && !isFound ? Datum.Null : isFound;
+        };
+    }
+
+    private static Evaluator Field(Call call, Kind kind, Comparison<Datum> order)
+    {
+        var subject = call.Argument(0, kind);
+        var items = call.Rest(1, kind);
+        return row =>
+        {
+            var value = subject(row);
+            var values = Array.ConvertAll(items, item => item(row));
+            return 1 + Array.FindIndex(values, item => !value.IsNull && !item.IsNull && order(value, item) == 0);
+        };
+    }
+}

@@ -1,0 +1,119 @@
+using TiKvActors.Coprocessor.Codecs;
+using TiKvActors.Coprocessor.Tipb;
+using TiKvActors.Coprocessor.Types;
+
+namespace TiKvActors.Coprocessor.Expressions;
+
+/// <summary>Computes a value from the columns of a row.</summary>
+/// <exception cref="SqlException">The statement fails.</exception>
+internal delegate Datum Evaluator(Datum[] row);
+
+/// <summary>
+/// An expression of a plan, compiled into a closure. The integers that it returns have a sign as its type says.
+/// </summary>
+/// <param name="Constant">The value, if the expression is a constant.</param>
+internal sealed record Expression(SqlType Type, Evaluator Evaluate, Datum? Constant = null)
+{
+    public bool IsColumn { get; init; }
+
+    /// <param name="columns">The number of columns in a row.</param>
+    /// <param name="caller">The function that has the expression as an argument.</param>
+    /// <exception cref="RefusalException">
+    /// The expression is malformed, or has a function that is not implemented.
+    /// </exception>
+    public static Expression Compile(Expr? expr, int columns, Session session, ScalarFuncSig? caller = null)
+    {
+        var type = SqlType.Of(expr?.FieldType);
+        var isUnsigned = type.IsUnsigned;
+        switch (expr!.Tp)
+        {
+            case ExprType.ColumnRef:
+                var index = new ByteReader(expr.Val.Memory).ReadSortable();
+                return index < 0 || index >= columns
+                    ? throw RefusalException.Malformed($"there is no column {index}")
+                    : new(type, row => row[index].InZoneOf(session).WithSign(isUnsigned)) { IsColumn = true };
+            case ExprType.ScalarFunc:
+                var compile = Functions.Find(expr.Sig);
+                Expression[] arguments = [.. expr.Children.Select(c => Compile(c, columns, session, expr.Sig))];
+                var evaluate = compile(new Call(type, arguments, session, expr.Val) { Caller = caller });
+                return new(type, type.Kind == Kind.Int ? row => evaluate(row).WithSign(isUnsigned) : evaluate);
+            default:
+                var value = ReadConstant(expr, type).InZoneOf(session).WithSign(isUnsigned);
+                return new(type, _ => value, value);
+        }
+    }
+
+    /// <summary>
+    /// Returns an evaluator for a kind of value. TiDB adds the necessary casts, but not for hybrids and constants.
+    /// </summary>
+    public Evaluator As(Kind kind, Session session)
+    {
+        if (kind == Kind.String && Type.IsHybrid)
+        {
+            return row =>
+            {
+                var value = Evaluate(row);
+                return value.Kind == Kind.Int ? Type.StringOf(value.Bits) : value;
+            };
+        }
+        if (Constant is not { IsNull: false } constant || constant.Kind == kind)
+            return Evaluate;
+        // A literal such as 0x41 is a string, or the number with these bytes.
+        if (constant.Kind == Kind.String && (Type.IsBinary || Type.IsHybrid))
+            constant = NumberOf(constant, session);
+        constant = (kind, constant.Kind) switch
+        {
+            (Kind.Int, Kind.Int) => constant.WithSign(Type.IsUnsigned),
+            (Kind.Real, _) => Casts.ToReal(constant, Type, session),
+            (Kind.Decimal, Kind.Int) => SqlDecimal.Of(constant.Integer),
+            (Kind.String, _) => Casts.ToText(constant, Type),
+            _ => constant,
+        };
+        return _ => constant;
+    }
+
+    private static Datum NumberOf(Datum literal, Session session)
+    {
+        var bytes = literal.Bytes.TrimStart((byte)0);
+        if (bytes.Length > sizeof(long))
+            session.ReportTruncation("BINARY", $"0x{Convert.ToHexStringLower(bytes)}");
+        return Datum.OfInteger(
+            bytes.Length > sizeof(long) ? -1 : bytes.ToArray().Aggregate(0L, (bits, next) => bits << 8 | next),
+            true
+        );
+    }
+
+    private static Datum ReadConstant(Expr expr, SqlType type)
+    {
+        var reader = new ByteReader(expr.Val.Memory);
+        return expr.Tp switch
+        {
+            ExprType.Null => Datum.Null,
+            ExprType.Int64 => reader.ReadSortable(),
+            ExprType.Uint64 or ExprType.MysqlEnum => reader.ReadBigEndian(),
+            ExprType.Float32 or ExprType.Float64 => DatumCodec.ReadContent(ref reader, Kind.Real),
+            ExprType.String or ExprType.Bytes or ExprType.MysqlBit => reader.Rest,
+            ExprType.MysqlDecimal => AsWritten(DecimalCodec.Read(ref reader), type),
+            ExprType.MysqlDuration => new SqlDuration(reader.ReadSortable()),
+            ExprType.MysqlTime when type.Code == ColumnType.Timestamp => Datum.OfUtcTime(
+                SqlTime.Unpack(reader.ReadBigEndian(), type)
+            ),
+            ExprType.MysqlTime => SqlTime.Unpack(reader.ReadBigEndian(), type),
+            ExprType.TiDbvectorFloat32 => DatumCodec.ReadContent(ref reader, Kind.Vector),
+            _ => throw RefusalException.Unsupported($"expressions of type {expr.Tp}"),
+        };
+    }
+
+    /// <summary>
+    /// Restores what the encoding of a decimal drops. The 0 of 0.5 counts as a digit when a product runs out of room.
+    /// </summary>
+    private static SqlDecimal AsWritten(SqlDecimal number, SqlType type)
+    {
+        number = number with { Width = Math.Max(number.Width, number.FractionWords < SqlDecimal.MaxWords ? 1 : 0) };
+        if (number.Scale < type.Scale)
+            return number.Round(type.Scale);
+        if (type.Scale < 0)
+            return number;
+        return number with { DisplayScale = type.Scale };
+    }
+}

@@ -1,0 +1,224 @@
+using System.Buffers;
+using System.Buffers.Binary;
+using System.IO.Hashing;
+using System.Security.Cryptography;
+using System.Text;
+using TiKvActors.Coprocessor.Types;
+
+namespace TiKvActors.Coprocessor.Expressions;
+
+/// <summary>The functions of strings. Signatures that end in UTF8 count characters, their twins count bytes.</summary>
+internal static class StringFunctions
+{
+    public static void AddTo(Functions table)
+    {
+        table.Add("LikeSig", Like);
+        table.Add("Length", Kind.String, s => s.Bytes.Length);
+        table.Add("BitLength", Kind.String, s => 8L * s.Bytes.Length);
+        table.Add("ASCII", Kind.String, s => s.Bytes is [var first, ..] ? first : 0L);
+        table.Add("LTrim", Kind.String, s => s.Memory.TrimStart((byte)' '));
+        table.Add("RTrim", Kind.String, s => s.Memory.TrimEnd((byte)' '));
+        table.Add("Upper", Kind.String, s => s);
+        table.Add("Lower", Kind.String, s => s);
+        table.Add("UpperUTF8", call => ChangeCase(call, ToUpper));
+        table.Add("LowerUTF8", call => ChangeCase(call, ToLower));
+        table.Add("Concat", call => Concat(call.Rest(0, Kind.String), separator: null, call.Session));
+        table.Add("ConcatWS", call => Concat(call.Rest(1, Kind.String), call.Argument(0, Kind.String), call.Session));
+        table.Add("Replace", call =>
+            call.Map(Kind.String, Kind.String, Kind.String, (s, from, to) =>
+                Replace(s.Bytes, from.Bytes, to.Bytes, call.Session)
+            )
+        );
+        table.Add("Elt", Elt);
+        table.Add("Space", call => call.Map(Kind.Int, count => Space(count.Bits, call.Session)));
+        table.Add("UncompressedLength", call => call.Map(Kind.String, s => UncompressedLength(s.Bytes, call.Session)));
+        table.Add("UUID", call => _ => call.Session.Uuids.Next());
+        table.Add("HexIntArg", Kind.Int, n => $"{n.Bits:X}");
+        table.Add("HexStrArg", call => ReadAll(call, s => Convert.ToHexString(s.Bytes)));
+        table.Add("CRC32", call => ReadAll(call, s => (long)Crc32.HashToUInt32(s.Bytes)));
+        table.Add("MD5", call => ReadAll(call, s => Convert.ToHexStringLower(MD5.HashData(s.Bytes))));
+        table.Add("SHA1", call => ReadAll(call, s => Convert.ToHexStringLower(SHA1.HashData(s.Bytes))));
+        foreach (var (suffix, isText) in new[] { ("", false), ("UTF8", true) })
+        {
+            table.Add($"CharLength{suffix}", Kind.String, s => LengthOf(s, isText));
+            table.Add($"Reverse{suffix}", call => ReadAll(call, s => Reverse(s, isText)));
+            table.Add($"Right{suffix}", call =>
+                call.Map(Kind.String, Kind.Int, (s, count) =>
+                    Substring(s, isText, -Math.Clamp(count.Bits, 0, LengthOf(s, isText)))
+                )
+            );
+            table.Add($"Substring2Args{suffix}", call =>
+                call.Map(Kind.String, Kind.Int, (s, from) => Substring(s, isText, from.Bits))
+            );
+            table.Add($"Substring3Args{suffix}", call =>
+                call.Map(Kind.String, Kind.Int, Kind.Int, (s, from, count) =>
+                    Substring(s, isText, from.Bits, count.Bits)
+                )
+            );
+        }
+    }
+
+    /// <summary>Applies a function whose work grows with the length of its argument.</summary>
+    private static Evaluator ReadAll(Call call, Func<Datum, Datum> function) => call.Map(Kind.String, text =>
+        {
+            call.Session.Spend(2L * text.Bytes.Length);
+            return function(text);
+        });
+
+    private static Evaluator Like(Call call)
+    {
+        var collation = Collation.Of(call.Type.CollationId);
+        var escape = call[2].Constant?.Bits ?? throw RefusalException.Malformed("the escape character is no constant");
+        var parse = call.Parser(1, pattern => new LikePattern(pattern.Bytes, (byte)escape, collation));
+        return call.Map(Kind.String, Kind.String, (text, pattern) => parse(pattern).Matches(text.Bytes, call.Session));
+    }
+
+    private static Evaluator ChangeCase(Call call, Func<Rune, Rune> change)
+    {
+        var isGbk = Collation.IsGbk(call[0].Type.CollationId);
+        return ReadAll(call, text => Utf8Text.Map(text.Bytes, ChangeOld));
+
+        Rune ChangeOld(Rune rune)
+        {
+            if (isGbk && Gbk.HasOneCase(rune))
+                return rune;
+            var other = change(rune);
+            return IsNew(rune) || IsNew(other) ? rune : other;
+        }
+    }
+
+    // .NET's invariant culture leaves out the mappings from other letters to ASCII.
+    private static Rune ToUpper(Rune rune) =>
+        rune.Value switch
+        {
+            'ı' => new('I'),
+            'ſ' => new('S'),
+            _ => Rune.ToUpperInvariant(rune),
+        };
+
+    private static Rune ToLower(Rune rune) => rune.Value == 'İ' ? new('i') : Rune.ToLowerInvariant(rune);
+
+    /// <summary>
+    /// Returns whether a letter is newer than TiDB's tables, which are of Unicode 15. MySQL's are older still.
+    /// </summary>
+    private static bool IsNew(Rune rune) =>
+        rune.Value
+            is 0x1C89
+                or (>= 0xA7CB and <= 0xA7CF)
+                or 0xA7D2
+                or 0xA7D4
+                or 0xA7DA
+                or 0xA7DC
+                or (>= 0x10D50 and <= 0x10D65)
+                or (>= 0x16EA0 and <= 0x16EB8);
+
+    /// <param name="separator">With a separator, NULL is skipped. Without one, it makes the result NULL.</param>
+    private static Evaluator Concat(Evaluator[] parts, Evaluator? separator, Session session) =>
+        row =>
+        {
+            var between = separator?.Invoke(row) ?? "";
+            var output = new ArrayBufferWriter<byte>();
+            var count = 0;
+            foreach (var part in parts)
+            {
+                if (part(row) is not { IsNull: false } text || between.IsNull)
+                    continue;
+                session.Spend(between.Bytes.Length + text.Bytes.Length);
+                if (count > 0)
+                    output.Write(between.Bytes);
+                count++;
+                output.Write(text.Bytes);
+            }
+
+            return between.IsNull || (separator is null && count < parts.Length) ? Datum.Null : output.WrittenMemory;
+        };
+
+    private static Datum Replace(
+        ReadOnlySpan<byte> text,
+        ReadOnlySpan<byte> from,
+        ReadOnlySpan<byte> to,
+        Session session
+    )
+    {
+        session.Spend(text.Length + (long)text.Count(from) * to.Length);
+        var output = new ArrayBufferWriter<byte>();
+        for (; !from.IsEmpty && text.IndexOf(from) is >= 0 and var found; text = text[(found + from.Length)..])
+        {
+            output.Write(text[..found]);
+            output.Write(to);
+        }
+
+        output.Write(text);
+        return output.WrittenMemory;
+    }
+
+    private static Evaluator Elt(Call call)
+    {
+        var position = call.Argument(0, Kind.Int);
+        var items = call.Rest(1, Kind.String);
+        return row =>
+            position(row) is { IsNull: false, Bits: > 0 and var n } && n <= items.Length
+                ? items[n - 1](row)
+                : Datum.Null;
+    }
+
+    private static Datum Space(long count, Session session)
+    {
+        // TiDB doesn't send max_allowed_packet, so this is its default.
+        const int MaxPacketBytes = 64 << 20;
+        const int MaxSpaces = 16 << 20;
+        if (count > MaxPacketBytes)
+            session.ReportTruncation(
+                SqlError.PacketTooLarge,
+                $"Result of space() was larger than max_allowed_packet ({MaxPacketBytes}) - truncated"
+            );
+        if (count > MaxSpaces)
+            return Datum.Null;
+        var length = (int)Math.Max(count, 0);
+        session.Spend(length);
+        var spaces = new byte[length];
+        Array.Fill(spaces, (byte)' ');
+        return spaces;
+    }
+
+    /// <summary>
+    /// Reads the length that <c>COMPRESS</c> writes before its data. MySQL ignores the two highest bits.
+    /// </summary>
+    private static long UncompressedLength(ReadOnlySpan<byte> compressed, Session session)
+    {
+        if (compressed.Length > sizeof(uint))
+            return BinaryPrimitives.ReadUInt32LittleEndian(compressed);
+        if (!compressed.IsEmpty)
+            session.Warn(SqlError.CorruptCompressedData, "ZLIB: Input data corrupted");
+        return 0;
+    }
+
+    private static int LengthOf(Datum value, bool isText) => isText ? Utf8Text.Count(value.Bytes) : value.Bytes.Length;
+
+    private static byte[] Reverse(Datum value, bool isText)
+    {
+        var rest = isText ? Utf8Text.Repair(value.Memory).Span : value.Bytes;
+        var reversed = new byte[rest.Length];
+        for (int size; !rest.IsEmpty; rest = rest[size..])
+        {
+            size = isText ? Utf8Text.OffsetOf(rest, 1) : 1;
+            rest[..size].CopyTo(reversed.AsSpan(rest.Length - size));
+        }
+
+        return reversed;
+    }
+
+    /// <param name="position">Counts from 1, or from the end if it is negative.</param>
+    /// <param name="count">TiDB and TiKV read an unsigned count of 2^63 or more as negative. MySQL doesn't.</param>
+    private static Datum Substring(Datum value, bool isText, long position, long count = int.MaxValue)
+    {
+        var length = LengthOf(value, isText);
+        var start = position < 0 ? length + position : position - 1;
+        if (start < 0 || start >= length || count <= 0)
+            return "";
+        var end = start + Math.Min(count, length - start);
+        return isText
+            ? Utf8Text.Repair(value.Memory[Utf8Text.OffsetOf(value.Bytes, start)..Utf8Text.OffsetOf(value.Bytes, end)])
+            : value.Memory[(int)start..(int)end];
+    }
+}

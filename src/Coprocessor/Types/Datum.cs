@@ -1,0 +1,165 @@
+using System.Globalization;
+using System.Runtime.InteropServices;
+using System.Text;
+
+namespace TiKvActors.Coprocessor.Types;
+
+/// <summary>The kinds of values that expressions compute with. Signatures are named after them.</summary>
+internal enum Kind : byte
+{
+    Null,
+    Int,
+    Real,
+    Decimal,
+    String,
+    Time,
+    Duration,
+    Json,
+    Vector,
+
+    /// <summary>
+    /// A timestamp as it is stored. Expressions see it as a <see cref="Time"/> in the session's zone.
+    /// </summary>
+    UtcTime,
+}
+
+/// <summary>One SQL value. Reading it as another kind than it has throws a <see cref="RefusalException"/>.</summary>
+internal readonly struct Datum
+{
+    private readonly object? _reference;
+
+    /// <summary>The value itself or, for a part of an array, its offset and length.</summary>
+    private readonly long _bits;
+
+    private Datum(Kind kind, long bits, object? reference = null, bool isUnsigned = false)
+    {
+        Kind = kind;
+        _bits = bits;
+        _reference = reference;
+        IsUnsigned = isUnsigned;
+    }
+
+    public static Datum Null => default;
+
+    public Kind Kind { get; }
+
+    public bool IsUnsigned { get; }
+
+    public bool IsNull => Kind == Kind.Null;
+
+    /// <summary>The 64 bits of an integer, whether it has a sign or not.</summary>
+    public long Bits => BitsOf(Kind.Int);
+
+    public Int128 Integer => IsUnsigned ? (ulong)Bits : Bits;
+
+    public double Real => BitConverter.Int64BitsToDouble(BitsOf(Kind.Real));
+
+    public SqlDecimal Decimal => _reference as SqlDecimal ?? throw IsNot(Kind.Decimal);
+
+    /// <summary>The bytes of a string, or the floats of a vector.</summary>
+    public ReadOnlyMemory<byte> Memory =>
+        new(_reference as byte[] ?? throw IsNot(Kind.String), (int)(_bits >> 32), (int)_bits);
+
+    public ReadOnlySpan<byte> Bytes =>
+        new(_reference as byte[] ?? throw IsNot(Kind.String), (int)(_bits >> 32), (int)_bits);
+
+    public SqlTime Time => new((ulong)BitsOf(Kind.Time));
+
+    public SqlTime UtcTime => new((ulong)BitsOf(Kind.UtcTime));
+
+    public SqlDuration Duration => new(BitsOf(Kind.Duration));
+
+    public Json Json => _reference as Json ?? throw IsNot(Kind.Json);
+
+    /// <summary>About the memory that the result of <see cref="Detach"/> takes.</summary>
+    public int Size =>
+        _reference switch
+        {
+            null => 24,
+            byte[] => 48 + (int)_bits,
+            Json json => 128 + json.Data.Length,
+            _ => 128,
+        };
+
+    public static implicit operator Datum(long value) => new(Kind.Int, value);
+
+    public static implicit operator Datum(bool value) => new(Kind.Int, value ? 1 : 0);
+
+    public static implicit operator Datum(double value) => new(Kind.Real, BitConverter.DoubleToInt64Bits(value));
+
+    public static implicit operator Datum(SqlDecimal value) => new(Kind.Decimal, 0, value);
+
+    public static implicit operator Datum(byte[] value) => new(Kind.String, value.Length, value);
+
+    public static implicit operator Datum(ReadOnlyMemory<byte> value) => OfMemory(Kind.String, value);
+
+    public static implicit operator Datum(string value) => Encoding.UTF8.GetBytes(value);
+
+    public static implicit operator Datum(SqlTime value) => new(Kind.Time, (long)value.Bits);
+
+    public static implicit operator Datum(SqlDuration value) => new(Kind.Duration, value.Nanoseconds);
+
+    public static implicit operator Datum(Json? value) => value is null ? Null : new(Kind.Json, 0, value);
+
+    public static Datum OfInteger(long bits, bool isUnsigned) => new(Kind.Int, bits, null, isUnsigned);
+
+    public static Datum OfUtcTime(SqlTime value) => new(Kind.UtcTime, (long)value.Bits);
+
+    public static Datum OfVector(ReadOnlyMemory<byte> floats) => OfMemory(Kind.Vector, floats);
+
+    /// <summary>Returns the order of values of one kind. It doesn't accept NULL.</summary>
+    public static Comparison<Datum> OrderOf(Kind kind, int collationId) =>
+        kind switch
+        {
+            Kind.Int => (a, b) => a.Integer.CompareTo(b.Integer),
+            Kind.Real => (a, b) => a.Real.CompareTo(b.Real),
+            Kind.Decimal => (a, b) => a.Decimal.CompareTo(b.Decimal),
+            Kind.String => OrderOf(Collation.Of(collationId)),
+            Kind.Time => (a, b) => a.Time.CompareTo(b.Time),
+            Kind.Duration => (a, b) => a.Duration.Nanoseconds.CompareTo(b.Duration.Nanoseconds),
+            Kind.Json => (a, b) => a.Json.CompareTo(b.Json),
+            _ => (a, b) =>
+                MemoryMarshal.Cast<byte, float>(a.Bytes).SequenceCompareTo(MemoryMarshal.Cast<byte, float>(b.Bytes)),
+        };
+
+    private static Comparison<Datum> OrderOf(Collation collation) => (a, b) => collation.Compare(a.Bytes, b.Bytes);
+
+    /// <summary>Reads the bits of an integer with or without a sign. Other values stay as they are.</summary>
+    public Datum WithSign(bool isUnsigned) => new(Kind, _bits, _reference, isUnsigned);
+
+    /// <summary>Converts a stored timestamp to the session's time zone. Other values stay as they are.</summary>
+    public Datum InZoneOf(Session session) => Kind == Kind.UtcTime ? UtcTime.FromUtc(session.Zone) : this;
+
+    /// <summary>Returns a copy that doesn't refer to the bytes of the scanned row, and so can be kept.</summary>
+    public Datum Detach() =>
+        _reference switch
+        {
+            byte[] => OfMemory(Kind, Bytes.ToArray()),
+            Json json => new Json(json.Type, json.Data.ToArray()),
+            _ => this,
+        };
+
+    /// <summary>Returns the value for a message.</summary>
+    public override string ToString() =>
+        Kind switch
+        {
+            Kind.Int => Integer.ToString(CultureInfo.InvariantCulture),
+            Kind.Real => Real.ToString(CultureInfo.InvariantCulture),
+            Kind.Decimal => Decimal.ToString(),
+            Kind.String => Encoding.UTF8.GetString(Bytes),
+            Kind.Time => Time.ToString(),
+            Kind.Json => JsonText.Format(Json),
+            _ => Kind.ToString(),
+        };
+
+    private static Datum OfMemory(Kind kind, ReadOnlyMemory<byte> value)
+    {
+        var part = MemoryMarshal.TryGetArray(value, out var segment) ? segment : value.ToArray();
+        return new Datum(kind, (long)part.Offset << 32 | (uint)part.Count, part.Array);
+    }
+
+    private long BitsOf(Kind kind) => Kind == kind ? _bits : throw IsNot(kind);
+
+    private RefusalException IsNot(Kind kind) =>
+        RefusalException.Malformed($"a value of kind {Kind} is used as {kind}");
+}

@@ -1,0 +1,37 @@
+using Microsoft.Extensions.Hosting;
+
+namespace TiKvActors.Hosting.Applications;
+
+/// <summary>
+/// Starts the node before all services of the host, and stops it after them, in whatever order they were added.
+/// </summary>
+internal sealed class NodeHostedService(TikvService node) : IHostedLifecycleService, IDisposable, IAsyncDisposable
+{
+    public TikvService Node => node;
+
+    public Task StartingAsync(CancellationToken cancellationToken) => node.StartAsync().WaitAsync(cancellationToken);
+
+    /// <summary>
+    /// Starts the node on a host that knows no <see cref="IHostedLifecycleService"/>. Disposal stops it there.
+    /// </summary>
+    public Task StartAsync(CancellationToken cancellationToken) => StartingAsync(cancellationToken);
+
+    public Task StartedAsync(CancellationToken cancellationToken) => Task.CompletedTask;
+
+    public Task StoppingAsync(CancellationToken cancellationToken) => Task.CompletedTask;
+
+    public Task StopAsync(CancellationToken cancellationToken) => Task.CompletedTask;
+
+    public async Task StoppedAsync(CancellationToken cancellationToken)
+    {
+        using var impatience = cancellationToken.Register(node.EndStopWait);
+        // Leaving takes longer if the other nodes stop, too. That is no failure, and disposal waits for the rest.
+        await node.StopAsync().WaitAsync(cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+    }
+
+    public ValueTask DisposeAsync() => new(node.StopAsync());
+
+#pragma warning disable VSTHRD002 // The caller can't await, and the node stops on the thread pool.
+    public void Dispose() => node.StopAsync().GetAwaiter().GetResult();
+#pragma warning restore VSTHRD002
+}

@@ -1,0 +1,20 @@
+using Akka.Actor;
+using Google.Protobuf;
+using TiKvActors.Actors.Nodes;
+using TiKvActors.Cluster.Access;
+using TiKvActors.Protocol.Keys;
+
+namespace TiKvActors.Node.Access;
+
+/// <summary>The store of the node's current actor system.</summary>
+internal sealed class GuardedStore(Func<ActorSystem> system) : IGuardedStore
+{
+    public long? PdTime => Tikv.Get(system()).PdTime;
+
+    public KeyspaceKeys Keyspaces => Tikv.Get(system()).Keyspaces;
+
+    public Protocol.Metapb.Region? FindRegion(ulong regionId) => Tikv.Get(system()).FindRegion(regionId);
+
+    public void ResolveLocks(ByteString start, ByteString end, IReadOnlySet<ulong> startTimestamps) =>
+        Tikv.Get(system()).ResolveLocks(start, end, startTimestamps);
+}

@@ -1,0 +1,34 @@
+using TiKvActors.Node.Access;
+using TiKvActors.Node.Grpc.Services;
+using TiKvActors.Node.Web;
+using TiKvActors.Storage.Resources;
+
+namespace TiKvActors.Node.Grpc;
+
+/// <summary>The settings of one gRPC port.</summary>
+internal sealed record GrpcSettings(string Host, int Port)
+{
+    /// <summary>The longest request in bytes, before it is inflated and after.</summary>
+    public int MaxReceiveBytes { get; init; } = int.MaxValue;
+
+    /// <summary>The memory for requests that have partly arrived. The ports of a node share it.</summary>
+    public MemoryQuota ReceiveMemory { get; init; } = new(long.MaxValue);
+
+    /// <summary>Whether answers are compressed for clients that accept it.</summary>
+    public bool CompressesResponses { get; init; }
+
+    /// <summary>How long an HTTP/2 connection may be silent before the server sends a ping.</summary>
+    public TimeSpan KeepAliveTime { get; init; } = TimeSpan.FromSeconds(10);
+
+    /// <summary>The certificates of the port; null for plaintext.</summary>
+    public TlsSettings? Tls { get; init; }
+
+    /// <summary>Keeps other web sites from the port's HTTP endpoints.</summary>
+    internal BrowserGuard Browsers { get; init; } = new([]);
+
+    /// <summary>The access control of the node; null for a port that only the node's own process can reach.</summary>
+    internal NodeAccess? Access { get; init; }
+
+    /// <summary>Limits the large unary requests to regions; null for no limit.</summary>
+    internal LargeMessages? LargeCalls { get; init; }
+}

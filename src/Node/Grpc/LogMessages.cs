@@ -1,0 +1,14 @@
+using Akka.Event;
+
+namespace TiKvActors.Node.Grpc;
+
+/// <summary>The log events of the ports for clients, with stable ids: TKA90x.</summary>
+internal static class LogMessages
+{
+    public static void PortFailed(this ILoggingAdapter log, string problem, Exception? cause) =>
+        log.Error(
+            cause,
+            "TKA901 Error at a port for clients: {Reason}",
+            cause is null ? problem : $"{problem}: {cause.Message}"
+        );
+}

@@ -1,0 +1,100 @@
+using Grpc.Core;
+using TiKvActors.Backup;
+using TiKvActors.Backup.Cluster;
+using TiKvActors.Backup.Format;
+using TiKvActors.Backup.Jobs;
+using TiKvActors.Client;
+using TiKvActors.Node.Access;
+using TiKvActors.Placement.Backups;
+using TiKvActors.Protocol;
+
+namespace TiKvActors.Node.Grpc.Services;
+
+/// <summary>
+/// Serves <c>tikvactors.BackupWorker</c>. It accepts the locations and keys that a backup schedule may have, and uses
+/// the node's own credentials.
+/// </summary>
+internal sealed class BackupWorkerService(NodeActors actors, Lazy<TikvClient> client, PieceAudit audit)
+    : BackupWorker.BackupWorkerBase
+{
+    private readonly PieceMemory _memory = new(actors.Node.Settings.Budget.BackupBytes);
+
+    public override Task<WorkerOffer> ProbeLocation(LocationProbe request, ServerCallContext context) =>
+        UseAsync(request.Backup, async (files, _) =>
+        {
+            await files.ReadRowsAsync(request.File.ToFile(), context.CancellationToken);
+            var written = request.Writes ? await files.WriteProbeAsync(context.CancellationToken) : null;
+            return new WorkerOffer
+            {
+                Written = written?.ToMessage(),
+                Cores = Environment.ProcessorCount,
+                MemoryBytes = _memory.LimitBytes,
+            };
+        });
+
+    public override async Task RunPiece(
+        IAsyncStreamReader<PieceOrder> requestStream,
+        IServerStreamWriter<PieceReport> responseStream,
+        ServerCallContext context
+    )
+    {
+        var cancellation = context.CancellationToken;
+        var order = await ReadAsync(cancellation);
+        var last = await UseAsync(order.Backup, RunAsync);
+        await responseStream.WriteAsync(last, CancellationToken.None);
+        // The job ends its stream first, so that its last write cannot fail.
+        await requestStream.MoveNext(cancellation);
+
+        async Task<PieceReport> RunAsync(BackupFiles files, ulong storeId)
+        {
+            audit.Record(Callers.Of(context.GetHttpContext()), order);
+            using var memory = await _memory.TakeAsync(order, KeepAliveAsync, cancellation);
+            return await BulkClient.RunAsync(
+                client.Value,
+                cluster =>
+                    new PieceRunner(cluster, files, storeId, order, ReportAsync, TimeProvider.System).RunAsync(
+                        cancellation
+                    ),
+                cancellation
+            );
+        }
+
+        Task KeepAliveAsync() => ReportAsync(new PieceReport(), cancellation);
+
+        async Task ReportAsync(PieceReport report, CancellationToken token)
+        {
+            await responseStream.WriteAsync(report, CancellationToken.None);
+            await ReadAsync(token);
+            // This may be a socket's I/O thread, which must not work on rows.
+            await Task.Yield();
+        }
+
+        async Task<PieceOrder> ReadAsync(CancellationToken token)
+        {
+            var hasOrder = await requestStream.MoveNext(token);
+            return hasOrder ? requestStream.Current : throw RpcErrors.Of(StatusCode.Cancelled, "the job has ended");
+        }
+    }
+
+    /// <param name="use">Receives the backup's files and the store's id.</param>
+    private async Task<T> UseAsync<T>(BackupAddress? backup, Func<BackupFiles, ulong, Task<T>> use)
+    {
+        backup ??= new BackupAddress();
+        if (BackupValidation.WhyInvalid(backup) is { } invalid)
+            throw RpcErrors.Of(StatusCode.InvalidArgument, invalid);
+        if (actors.Node.Engines?.Ident is not { } store || store.ClusterId != backup.ClusterId)
+            throw RpcErrors.Of(StatusCode.FailedPrecondition, $"this node has no store of cluster {backup.ClusterId}");
+        // Reading the key blocks, so it must leave the socket's I/O thread.
+        await Task.Yield();
+        try
+        {
+            using var location = BackupLocation.Open(backup.Location);
+            var key = BackupKey.FromSource(backup.KeyFile, backup.KeyVariable);
+            return await use(location.FilesOf(backup.Name, key), store.StoreId);
+        }
+        catch (TikvException e)
+        {
+            throw RpcErrors.Of(StatusCode.FailedPrecondition, e.Message);
+        }
+    }
+}

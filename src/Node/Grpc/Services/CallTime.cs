@@ -1,0 +1,18 @@
+using Grpc.Core;
+
+namespace TiKvActors.Node.Grpc.Services;
+
+/// <summary>How long a caller waits for its answer.</summary>
+/// <param name="Left">The time left, never negative. Null if the caller has set no deadline.</param>
+internal readonly record struct CallTime(TimeSpan? Left, CancellationToken Cancellation)
+{
+    public static CallTime Of(ServerCallContext call) =>
+        new(
+            call.Deadline == DateTime.MaxValue
+                ? null
+                : TimeSpan.FromTicks(Math.Max(0, (call.Deadline - DateTime.UtcNow).Ticks)),
+            call.CancellationToken
+        );
+
+    public CallTime AtMost(TimeSpan limit) => Left < limit ? this : this with { Left = limit };
+}

@@ -1,0 +1,59 @@
+using Grpc.Core;
+using TiKvActors.Protocol;
+using TiKvActors.Protocol.Etcdserverpb;
+
+namespace TiKvActors.Node.Grpc.Services;
+
+/// <summary>Serves <c>etcdserverpb.Lease</c>.</summary>
+internal sealed class EtcdLeaseService(EtcdCalls calls) : Lease.LeaseBase
+{
+    public override async Task<LeaseGrantResponse> LeaseGrant(LeaseGrantRequest request, ServerCallContext context)
+    {
+        var answer = await calls.AskAsync(new EtcdRequest { Grant = request }, context.CancellationToken);
+        return new LeaseGrantResponse(answer.Grant) { Header = answer.Header };
+    }
+
+    public override async Task<LeaseRevokeResponse> LeaseRevoke(
+        LeaseRevokeRequest request,
+        ServerCallContext context
+    ) =>
+        new()
+        {
+            Header = (await calls.AskAsync(new EtcdRequest { Revoke = request }, context.CancellationToken)).Header,
+        };
+
+    /// <summary>
+    /// A client renews all its leases on one stream, and repeats unanswered renewals. If they waited for each other, a
+    /// slow PD would fall further and further behind.
+    /// </summary>
+    public override Task LeaseKeepAlive(
+        IAsyncStreamReader<LeaseKeepAliveRequest> requestStream,
+        IServerStreamWriter<LeaseKeepAliveResponse> responseStream,
+        ServerCallContext context
+    )
+    {
+        var cancellation = context.CancellationToken;
+        return Duplex.AnswerAllAsync(requestStream, responseStream, context, RenewAsync);
+
+        async Task<LeaseKeepAliveResponse> RenewAsync(LeaseKeepAliveRequest request)
+        {
+            var answer = await calls.AskAsync(new EtcdRequest { KeepAlive = request }, cancellation);
+            return new LeaseKeepAliveResponse(answer.KeepAlive) { Header = answer.Header };
+        }
+    }
+
+    public override async Task<LeaseTimeToLiveResponse> LeaseTimeToLive(
+        LeaseTimeToLiveRequest request,
+        ServerCallContext context
+    )
+    {
+        var answer = await calls.AskAsync(new EtcdRequest { TimeToLive = request }, context.CancellationToken);
+        return new LeaseTimeToLiveResponse(answer.TimeToLive) { Header = answer.Header };
+    }
+
+    public override async Task<LeaseLeasesResponse> LeaseLeases(LeaseLeasesRequest request, ServerCallContext context)
+    {
+        var answer = await calls.AskAsync(new EtcdRequest { Leases = request }, context.CancellationToken);
+        return new LeaseLeasesResponse(answer.Leases) { Header = answer.Header };
+    }
+}

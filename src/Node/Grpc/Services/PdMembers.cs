@@ -1,0 +1,54 @@
+using Grpc.Core;
+using TiKvActors.Protocol.Pdpb;
+
+namespace TiKvActors.Node.Grpc.Services;
+
+/// <summary>
+/// Finds the nodes that can run PD and the one that runs it now, with the addresses of their gRPC ports.
+/// </summary>
+internal sealed class PdMembers(NodeActors actors)
+{
+    /// <summary>The timeout of health checks: clients ask every second, and wait for one second.</summary>
+    private static readonly TimeSpan _healthTimeout = TimeSpan.FromMilliseconds(500);
+
+    /// <summary>Asks PD for its members. The request also tells PD where clients reach this node's port.</summary>
+    /// <exception cref="RpcException">UNAVAILABLE: PD does not serve.</exception>
+    public async Task<GetMembersResponse> AskAsync(CallTime time)
+    {
+        var self = Self();
+        var response = await actors.AskPdAsync<GetMembersResponse>(new GetMembersRequest { From = self }, time);
+        if (response.Header.Error is { } error)
+            throw RpcErrors.Unavailable(error.Message);
+        if (self is null || response.Leader.ClientUrls.Count > 0)
+            return response;
+
+        // PD's node has no port for clients, but this node's port serves PD's clients as well.
+        var leader = new Member(response.Leader) { ClientUrls = { self.ClientUrls } };
+        return new GetMembersResponse
+        {
+            Header = response.Header,
+            Members = { response.Members.Select(m => m.MemberId == leader.MemberId ? leader : m) },
+            Leader = leader,
+        };
+    }
+
+    /// <summary>Whether PD answers this node, wherever PD runs.</summary>
+    public async Task<bool> AreServedAsync(CancellationToken cancellation)
+    {
+        try
+        {
+            await AskAsync(new CallTime(_healthTimeout, cancellation));
+            return true;
+        }
+        catch (RpcException)
+        {
+            return false;
+        }
+    }
+
+    /// <returns>Null if this node doesn't serve PD's calls.</returns>
+    private Member? Self() =>
+        actors.Node is { KeepsData: true, Clients.PdUrl: { Length: > 0 } url } node
+            ? new Member { PeerUrls = { Member.PeerUrlOf(node.Address) }, ClientUrls = { url } }
+            : null;
+}

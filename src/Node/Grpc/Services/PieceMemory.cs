@@ -1,0 +1,64 @@
+using System.Threading.RateLimiting;
+using TiKvActors.Backup;
+using TiKvActors.Backup.Cluster;
+using TiKvActors.Backup.Jobs;
+using TiKvActors.Protocol;
+
+namespace TiKvActors.Node.Grpc.Services;
+
+/// <summary>
+/// The memory that the pieces of all backups and restores share on a node. Pieces get it in the order of their arrival.
+/// Thread-safe.
+/// </summary>
+/// <param name="limitBytes">The total size of the pieces that run. A larger piece runs alone.</param>
+internal sealed class PieceMemory(long limitBytes)
+{
+    /// <summary>The limiter counts in 32 bits, also for its queue.</summary>
+    private const int PermitBytes = 1 << 20;
+
+    private readonly ConcurrencyLimiter _limiter = new(
+        new ConcurrencyLimiterOptions
+        {
+            PermitLimit = PermitsFor(limitBytes),
+            QueueLimit = int.MaxValue,
+            QueueProcessingOrder = QueueProcessingOrder.OldestFirst,
+        }
+    );
+
+    public long LimitBytes => limitBytes;
+
+    /// <summary>Waits until there is room for a piece.</summary>
+    /// <param name="keepAlive">Called at intervals meanwhile, so that the piece's job keeps waiting.</param>
+    /// <returns>The memory, to be disposed of when the piece has ended.</returns>
+    public async Task<IDisposable> TakeAsync(PieceOrder order, Func<Task> keepAlive, CancellationToken cancellation)
+    {
+        var permits = PermitsFor(Math.Min(BytesOf(order), limitBytes));
+        RateLimitLease? lease = null;
+        try
+        {
+            await Concurrently.KeepAliveAsync(
+                async stop => lease = await _limiter.AcquireAsync(permits, stop),
+                PieceRunner.KeepAliveInterval,
+                keepAlive,
+                cancellation
+            );
+            return lease!;
+        }
+        catch
+        {
+            lease?.Dispose();
+            throw;
+        }
+    }
+
+    private static long BytesOf(PieceOrder order)
+    {
+        if (order.Restore is { } restore)
+            return restore.Parts.Sum(part => part.File?.RowBytes ?? 0);
+        if (order.Check is { } file)
+            return file.RowBytes + file.StoredBytes;
+        return StoreWorker.MinPieceBytes;
+    }
+
+    private static int PermitsFor(long bytes) => (int)Math.Clamp(bytes / PermitBytes, 1, int.MaxValue);
+}

@@ -1,0 +1,129 @@
+using TiKvActors.Actors.Backups;
+using TiKvActors.Backup;
+using TiKvActors.Backup.Cluster;
+using TiKvActors.Backup.Logs;
+using TiKvActors.Client;
+using TiKvActors.Placement.Backups;
+using TiKvActors.Protocol;
+
+namespace TiKvActors.Node.Lifecycle;
+
+/// <summary>
+/// Calls the backup library for PD. Each call opens what it needs, so an idle node has no client and doesn't load the
+/// library, and each attempt reads the key and the credentials again. Thread-safe.
+/// </summary>
+internal sealed class NodeBackupClient(Func<TikvClient> createClient) : IBackupClient
+{
+    public async Task<IReadOnlyList<StoredBackup>> ListAsync(string location, CancellationToken cancellationToken)
+    {
+        using var opened = BackupLocation.Open(location);
+        var all = await opened.ListAsync(cancellationToken).ConfigureAwait(false);
+        return [.. all.Select(Describe)];
+    }
+
+    public async Task<IReadOnlyList<string>> FindDivergedAsync(string location, CancellationToken cancellationToken)
+    {
+        using var opened = BackupLocation.Open(location);
+        var all = await opened.ListAsync(cancellationToken).ConfigureAwait(false);
+        var client = createClient();
+        await using (client.ConfigureAwait(false))
+        {
+            var clock = await client.GetClockAsync(cancellationToken).ConfigureAwait(false);
+            return await opened
+                .FindDivergedAsync(all, client.Admin.ClusterId, clock.Timeline, cancellationToken)
+                .ConfigureAwait(false);
+        }
+    }
+
+    public async Task<LocationChecked> CheckAsync(CheckLocation order, CancellationToken cancellationToken)
+    {
+        using var opened = BackupLocation.Open(order.Location);
+        var folders = await opened.ListFoldersAsync(cancellationToken).ConfigureAwait(false);
+        if (order.KnownFolders is { } known && folders.SequenceEqual(known))
+            return new LocationChecked(order.Location, folders, Status: null);
+        var all = await opened.ListAsync(cancellationToken).ConfigureAwait(false);
+        var diverged = await opened
+            .FindDivergedAsync(all, order.ClusterId, order.Timeline, cancellationToken)
+            .ConfigureAwait(false);
+        var good = all.Where(b => b.State == BackupState.Complete).Select(b => b.Name).Except(diverged);
+        var status = new BackupLocationStatus
+        {
+            Location = order.Location,
+            Diverged = { diverged },
+            Missing = { order.Expected.Except(good) },
+        };
+        return new LocationChecked(order.Location, folders, status);
+    }
+
+    public async Task<StoredBackup> CreateAsync(
+        BackupScheduleSpec spec,
+        string name,
+        Action<BackupRunProgress> report,
+        CancellationToken cancellationToken
+    )
+    {
+        var options = new BackupOptions
+        {
+            Name = name,
+            Keyspace = spec.Keyspace.Length > 0 ? spec.Keyspace : null,
+            Key = BackupKey.FromSource(spec.KeyFile, spec.KeyVariable),
+            BytesPerSecond = spec.HasBytesPerSecond ? spec.BytesPerSecond : null,
+            Progress = new ProgressRelay(report),
+        };
+        using var location = BackupLocation.Open(spec.Location);
+        var client = createClient();
+        await using (client.ConfigureAwait(false))
+            return Describe(
+                await client.Backups.CreateAsync(location, options, cancellationToken).ConfigureAwait(false)
+            );
+    }
+
+    public async Task DeleteAsync(string location, string name, CancellationToken cancellationToken)
+    {
+        using var opened = BackupLocation.Open(location);
+        await opened.DeleteAsync(name, cancellationToken).ConfigureAwait(false);
+    }
+
+    public async Task RunFeedAsync(FeedRecord feed, Action<FeedProgress> report, CancellationToken cancellationToken)
+    {
+        var key = BackupKey.FromSource(feed.Spec.KeyFile, feed.Spec.KeyVariable);
+        using var location = BackupLocation.Open(feed.Spec.Location);
+        var client = createClient();
+        await using (client.ConfigureAwait(false))
+            await new LogJob(new BulkClient(client), location, feed, key, report)
+                .RunAsync(cancellationToken)
+                .ConfigureAwait(false);
+    }
+
+    public async Task FinishImportAsync(Import import, CancellationToken cancellationToken)
+    {
+        var client = createClient();
+        await using (client.ConfigureAwait(false))
+            await client.Imports.FinishAsync(import, cancellationToken).ConfigureAwait(false);
+    }
+
+    private static StoredBackup Describe(BackupInfo backup) =>
+        new(
+            backup.Name,
+            backup.State == BackupState.Complete,
+            backup.Keys,
+            backup.Bytes,
+            backup.StoredBytes,
+            IsDamaged: backup.State == BackupState.Damaged,
+            OmitsImports: backup.OmittedImports.Count > 0
+        );
+
+    /// <summary>Passes reports on in their order, which <see cref="Progress{T}"/> would not keep.</summary>
+    private sealed class ProgressRelay(Action<BackupRunProgress> report) : IProgress<TransferProgress>
+    {
+        public void Report(TransferProgress value) =>
+            report(
+                new BackupRunProgress
+                {
+                    Keys = value.Keys,
+                    Bytes = value.Bytes,
+                    TotalBytes = value.TotalBytes,
+                }
+            );
+    }
+}

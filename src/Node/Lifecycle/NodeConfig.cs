@@ -1,0 +1,57 @@
+using Akka.Actor.Setup;
+using Akka.Configuration;
+using Akka.Serialization;
+using TiKvActors.Actors.Diagnostics;
+using TiKvActors.Actors.Nodes;
+using TiKvActors.Actors.Serialization;
+using TiKvActors.Node.Grpc;
+
+namespace TiKvActors.Node.Lifecycle;
+
+/// <summary>What a node's actor system is created from, and the settings of its ports for clients.</summary>
+internal sealed record NodeConfig(Config Hocon, IReadOnlyList<Setup> Setups, ClientPortSettings Ports)
+{
+    public const string OneSerializationSetup =
+        "Akka keeps only one SerializationSetup: "
+        + "list all types in one TikvHyperion.Allow, and other serializers in HOCON";
+
+    private static readonly Config _withTls = ConfigurationFactory.ParseString(
+        "akka.remote.dot-netty.tcp.enable-ssl = on"
+    );
+
+    /// <summary>Adds what TLS, the ports for clients and the node's reports need.</summary>
+    /// <exception cref="ConfigurationException">
+    /// A setting is out of range, or a port would have no TLS where it needs it.
+    /// </exception>
+    public static async Task<NodeConfig> CreateAsync(Config config, IEnumerable<Setup> setups)
+    {
+        try
+        {
+            return Create(await NodeNames.WithAddressFamilyAsync(config).ConfigureAwait(false), setups);
+        }
+        catch (Exception e) when (e is ArgumentException or FormatException)
+        {
+            throw new ConfigurationException(e.Message, e);
+        }
+    }
+
+    private static NodeConfig Create(Config config, IEnumerable<Setup> setups)
+    {
+        if (setups.OfType<SerializationSetup>().Count() > 1)
+            throw new ConfigurationException(OneSerializationSetup);
+        var grpc = ClientPortSettings.From(config);
+        if (grpc.Common.Tls is { } tls)
+        {
+            config = _withTls.WithFallback(config);
+            setups = setups.Concat(tls.ForActors());
+        }
+        else if (grpc.Enabled)
+            PortSecurity.CheckPlaintext(config, grpc.Common.Host, "the ports for clients (tikv.grpc)");
+        var origins = (setups.OfType<SettingOrigins>().LastOrDefault() ?? SettingOrigins.OfApplication)
+            .WithDefaults(NodeOptions.Defaults)
+            .WithDefaults(_withTls)
+            .WithDefaults(JsonLogger.AkkaConfig);
+        setups = [.. setups.Where(setup => setup is not SettingOrigins), origins, new NodeRecords()];
+        return new NodeConfig(config, grpc.Enabled ? [.. setups, grpc.Advertised] : [.. setups], grpc);
+    }
+}

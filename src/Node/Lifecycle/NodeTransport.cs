@@ -1,0 +1,135 @@
+using Google.Protobuf;
+using Grpc.Core;
+using TiKvActors.Client;
+using TiKvActors.Client.Transport;
+using TiKvActors.Node.Grpc;
+using TiKvActors.Node.Grpc.Services;
+using TiKvActors.Protocol.Kvrpcpb;
+using TiKvActors.Protocol.Routing;
+
+namespace TiKvActors.Node.Lifecycle;
+
+/// <summary>
+/// The transport of a client in a node's process. Requests for the node's own store go straight to its actors; all
+/// others go by gRPC. The client may be older than the node, so its only endpoint is a placeholder for a PD port that
+/// the node finds. Thread-safe.
+/// </summary>
+/// <param name="ports">Returns the node's ports; null until they are open.</param>
+internal sealed class NodeTransport(TikvClientOptions options, Func<ClientPorts?> ports) : ITransport
+{
+    private const string Placeholder = "embedded-node:2379";
+
+    private readonly GrpcTransport _network = new(options);
+    private readonly PendingLimit _pending = new(options.MaxPendingRequests);
+    private readonly CancellationTokenSource _closed = new();
+    private volatile string? _pd;
+    private volatile string? _failedPd;
+
+    public ICallerQueue Callers => _network.Callers;
+
+    public FeedConnections Feeds => _network.Feeds;
+
+    /// <summary>Creates a client that connects at its first call.</summary>
+    /// <exception cref="InvalidRequestException">An option is out of its range.</exception>
+    public static TikvClient CreateClient(
+        TikvClientOptions options,
+        ClientPortSettings settings,
+        Func<ClientPorts?> ports
+    ) =>
+        new(
+            options with
+            {
+                Endpoints = Placeholder,
+                Tls = options.Tls ?? settings.Common.Tls.ForClients(),
+            },
+            given => new NodeTransport(given, ports)
+        );
+
+    public Task<IRegionResponse> SendAsync(
+        string address,
+        IRegionRequest request,
+        Delivery delivery,
+        CallAttempt attempt
+    ) =>
+        !_closed.IsCancellationRequested && ports()?.LocalStore is { } store && store.Address == address
+            ? SendLocallyAsync(store, request, delivery, attempt)
+            : _network.SendAsync(address, request, delivery, attempt);
+
+    public async Task<IMessage> AskAsync(string address, IMessage request, Delivery delivery, CallAttempt attempt)
+    {
+        if (address != Placeholder)
+            return await _network.AskAsync(address, request, delivery, attempt).ConfigureAwait(false);
+        var pd = _pd ??= await FindPdAsync(attempt).ConfigureAwait(false);
+        try
+        {
+            return await _network.AskAsync(pd, request, delivery, attempt).ConfigureAwait(false);
+        }
+        catch (Exception e) when (e is NodeUnreachableException or OperationCanceledException)
+        {
+            _failedPd = pd;
+            _pd = null;
+            throw;
+        }
+    }
+
+    public async ValueTask DisposeAsync()
+    {
+        await _closed.CancelAsync().ConfigureAwait(false);
+        await _network.DisposeAsync().ConfigureAwait(false);
+    }
+
+    private async Task<IRegionResponse> SendLocallyAsync(
+        LocalStore store,
+        IRegionRequest request,
+        Delivery delivery,
+        CallAttempt attempt
+    )
+    {
+        if (!_pending.TryEnter())
+        {
+            var why = $"{options.MaxPendingRequests} requests are already waiting for this store";
+            throw new NodeUnreachableException(store.Address, why, isBusy: true);
+        }
+
+        try
+        {
+            using var end = CancellationTokenSource.CreateLinkedTokenSource(attempt.Token, _closed.Token);
+            return await store
+                .SendAsync(request, attempt.Timeout, delivery.TryMarkSent, end.Token)
+                .ConfigureAwait(false);
+        }
+        catch (OperationCanceledException) when (_closed.IsCancellationRequested)
+        {
+            throw new NodeUnreachableException(store.Address, "the client was closed");
+        }
+        catch (RpcException e)
+        {
+            throw new NodeUnreachableException(store.Address, e.Status.Detail)
+            {
+                Status = e.StatusCode,
+                WasConnected = true,
+            };
+        }
+        finally
+        {
+            _pending.Leave();
+        }
+    }
+
+    /// <summary>
+    /// Returns the first of the PD ports that the node knows, or the one after the port that failed last.
+    /// </summary>
+    private async Task<string> FindPdAsync(CallAttempt attempt)
+    {
+        var node = ports() ?? throw Unavailable("the node is still starting");
+        List<string> all = [.. await node.FindPdAsync(attempt.Timeout, attempt.Token).ConfigureAwait(false)];
+        return all.Count > 0
+            ? all[(all.IndexOf(_failedPd ?? "") + 1) % all.Count]
+            : throw Unavailable(
+                "PD does not answer this node, or no PD node has ports for gRPC clients (tikv.grpc.enabled)"
+            );
+    }
+
+    private static NodeUnreachableException Unavailable(string why) =>
+        new(Placeholder, why) { Status = StatusCode.Unavailable };
+}

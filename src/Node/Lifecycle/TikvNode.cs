@@ -1,0 +1,361 @@
+using Akka;
+using Akka.Actor;
+using Akka.Actor.Setup;
+using Akka.Configuration;
+using TiKvActors.Actors.Backups;
+using TiKvActors.Actors.Nodes;
+using TiKvActors.Client;
+using TiKvActors.Cluster.Membership;
+using TiKvActors.Node.Access;
+using TiKvActors.Node.Grpc;
+using TiKvActors.Node.Sessions;
+using TiKvActors.Node.Watches;
+using TiKvActors.Node.Web;
+using TiKvActors.Storage;
+
+namespace TiKvActors.Node.Lifecycle;
+
+/// <summary>
+/// Starts, runs and stops a node, which combines what TiKV splits into tikv-server and pd-server. <c>tkv server</c>,
+/// the playground and applications all use this class. Its methods appear in the order in which they run. Thread-safe.
+/// </summary>
+/// <remarks>
+/// A node is an actor system plus its ports for clients. Akka never readmits an actor system that the cluster has
+/// removed, for example during a long pause. The node then replaces its actor system, and its ports stay open.
+/// </remarks>
+internal sealed class TikvNode : IAsyncDisposable
+{
+    /// <summary>The upper limit of the time that users may allow for <see cref="WaitUntilSafeToStopAsync"/>.</summary>
+    public static readonly TimeSpan MaxStopWait = TimeSpan.FromDays(1);
+
+    private static readonly TimeSpan _readinessInterval = TimeSpan.FromMilliseconds(100);
+    private static readonly TimeSpan _stopCheckInterval = TimeSpan.FromSeconds(1);
+
+    /// <summary>How long a restart with another role waits until it is safe.</summary>
+    private static readonly TimeSpan _roleChangeWait = TimeSpan.FromSeconds(30);
+
+    private readonly NodeConfig _config;
+    private readonly Func<Task>? _restarted;
+    private readonly ReadinessCheck _readiness = new();
+    private readonly CancellationTokenSource _stop = new();
+
+    /// <summary>Null if the actor system belongs to an application, so that the node can't replace it.</summary>
+    private readonly ActorSystemFactory? _factory;
+
+    private volatile ActorSystem _system;
+    private volatile ClientPorts? _ports;
+    private bool _handsOver = true;
+
+    private TikvNode(ActorSystem system, NodeConfig config, ActorSystemFactory? factory, Func<Task>? restarted)
+    {
+        _system = system;
+        _config = config;
+        _factory = factory;
+        _restarted = restarted;
+        var directory = config.Hocon.GetString("tikv.data-directory", "");
+        Access = new NodeAccess(() => _system, directory, hasTls: Tls is not null, config.Ports.MaxGrantStaleness);
+    }
+
+    /// <summary>Raised before a failure restarts the actor system. Handlers may run on any thread.</summary>
+    public event Action<RestartReason>? Restarting;
+
+    /// <summary>The current actor system.</summary>
+    public ActorSystem System => _system;
+
+    /// <summary>The ports for clients; null if <c>tikv.grpc.enabled</c> is off.</summary>
+    public ClientPorts? Ports => _ports;
+
+    /// <summary>The access control of all ports.</summary>
+    public NodeAccess Access { get; }
+
+    /// <summary>The certificates of all ports; null without TLS.</summary>
+    public TlsSettings? Tls => _config.Ports.Common.Tls;
+
+    /// <summary>
+    /// Completes when the node has stopped for good: after <see cref="StopAsync"/>, or because an administrator has
+    /// made it leave the cluster, or has decommissioned its store.
+    /// </summary>
+    /// <exception cref="StorageException">
+    /// The store's files are corrupt, the store was removed by force, the directory belongs to another cluster, the
+    /// program is too old or too new for the cluster, or the process must be restarted.
+    /// </exception>
+    public Task Ended { get; private set; } = Task.CompletedTask;
+
+    /// <summary>Starts a node. Its host names must resolve: see <see cref="NodeNames"/>.</summary>
+    /// <param name="hocon">The result of <see cref="NodeOptions.ToConfig"/>.</param>
+    /// <param name="restarted">Runs after each restart of the actor system. If it fails, the node ends.</param>
+    /// <returns>The node, once its engines and ports are open. It may not have joined its cluster yet.</returns>
+    /// <exception cref="StorageException">The data directory cannot be used.</exception>
+    /// <exception cref="ConfigurationException">A setting is invalid, or a port lacks the TLS it needs.</exception>
+    /// <exception cref="IOException">A port can't be opened, or its certificates can't be read.</exception>
+    public static async Task<TikvNode> StartAsync(
+        Config hocon,
+        IEnumerable<Setup>? setups = null,
+        Func<Task>? restarted = null
+    )
+    {
+        // Step 1: check the settings, and create the actor system. That opens the port for other nodes.
+        var config = await NodeConfig.CreateAsync(hocon, setups ?? []).ConfigureAwait(false);
+        var factory = new ActorSystemFactory(config);
+        var system = factory.Create();
+        try
+        {
+            return await new TikvNode(system, config, factory, restarted).OpenAsync().ConfigureAwait(false);
+        }
+        catch
+        {
+            await system.Terminate().ConfigureAwait(false);
+            throw;
+        }
+    }
+
+    /// <summary>
+    /// Starts a node in an actor system that an application has created from <paramref name="config"/>. Where another
+    /// node would restart, this one ends with an <see cref="InvalidOperationException"/>.
+    /// </summary>
+    public static Task<TikvNode> StartInAsync(ActorSystem system, NodeConfig config) =>
+        new TikvNode(system, config, factory: null, restarted: null).OpenAsync();
+
+    private async Task<TikvNode> OpenAsync()
+    {
+        try
+        {
+            // Step 2: start the actors, and wait until they have locked the data directory and opened RocksDB.
+            var actors = StartActors();
+            if (actors.KeepsData)
+                await actors.Started.ConfigureAwait(false);
+
+            // Step 3: keep the grants up to date. They are cached in the directory, so this must follow the lock.
+            StartAccessControl();
+
+            // Step 4: open the gRPC and HTTP ports of PD and the store. At first they respond with UNAVAILABLE.
+            if (_config.Ports.Enabled)
+                await OpenPortsAsync().ConfigureAwait(false);
+        }
+        catch (Exception e) when (e is ArgumentException or FormatException)
+        {
+            throw new ConfigurationException(e.Message, e);
+        }
+
+        Ended = RunAsync();
+        return this;
+    }
+
+    /// <summary>
+    /// Starts the actors below <c>/user/tikv</c>, which do the rest in the background. The store starts a peer for each
+    /// region on its disk. The node joins its cluster, or bootstraps one together with the other nodes of its join list
+    /// (<see cref="ClusterJoin"/>). PD starts on one node as a cluster singleton, and loads its state from the meta
+    /// group, a Raft group that takes the place of etcd. Then the store registers with PD.
+    /// </summary>
+    private TikvExtension StartActors()
+    {
+        if (_config.Ports.Enabled)
+            NodeBackups.Get(_system).Client = new NodeBackupClient(CreateClient);
+        var actors = Tikv.Get(_system);
+
+        // Applications can run transactions and watches by actor messages. The node executes them with its own client.
+        ConnectSessions();
+        var sessions = SessionSettings.Read(_system.Settings.Config);
+        actors.AddActor(WatchEndpoint.Props(CreateClient, sessions.MaxResponseBytes), WatchEndpoint.Name);
+
+        // By this phase of a shutdown, leaders and PD have moved to other nodes, so clients no longer need the ports.
+        CoordinatedShutdown
+            .Get(_system)
+            .AddTask(CoordinatedShutdown.PhaseClusterExitingDone, "tikv-ports", ClosePortsIfStoppingAsync);
+        return actors;
+    }
+
+    private void StartAccessControl() => Tikv.Get(_system).AddActor(AccessKeeper.Props(Access), AccessKeeper.Name);
+
+    private async Task OpenPortsAsync()
+    {
+        // Building the web servers takes most of a second. On the thread pool, that would delay the actors that form
+        // the cluster.
+        var opening = Task.Factory.StartNew(
+            () => ClientPorts.StartAsync(() => _system, _config.Ports, Access, CreateClient),
+            CancellationToken.None,
+            TaskCreationOptions.LongRunning,
+            TaskScheduler.Default
+        );
+        _ports = await opening.Unwrap().ConfigureAwait(false);
+        ConnectSessions();
+    }
+
+    /// <summary>Starts the transaction sessions. They refuse requests until the ports are open.</summary>
+    private void ConnectSessions() =>
+        SessionsExtension.Get(_system).CreateClient = _ports is null ? null : CreateClient;
+
+    private TikvClient CreateClient() => CreateClient(keyspace: null);
+
+    private TikvClient CreateClient(string? keyspace) =>
+        _config.Ports.Enabled
+            ? NodeTransport.CreateClient(new TikvClientOptions { Keyspace = keyspace }, _config.Ports, () => _ports)
+            : throw new InvalidRequestException("this node has no ports for gRPC clients (tikv.grpc.enabled)");
+
+    /// <summary>
+    /// Waits until the node has joined its cluster, PD has registered its store, its replicas have caught up, and its
+    /// ports serve clients.
+    /// </summary>
+    /// <param name="report">Receives the result of each check.</param>
+    /// <returns>False if the node has ended first.</returns>
+    public async Task<bool> WaitUntilReadyAsync(Action<NodeReadiness>? report, CancellationToken cancellation)
+    {
+        while (!Ended.IsCompleted)
+        {
+            var readiness = await CheckReadinessAsync().ConfigureAwait(false);
+            report?.Invoke(readiness);
+            if (readiness.IsReady)
+                return true;
+            await Task.Delay(_readinessInterval, cancellation).ConfigureAwait(false);
+        }
+
+        return false;
+    }
+
+    /// <inheritdoc cref="ReadinessCheck.RunAsync"/>
+    public Task<NodeReadiness> CheckReadinessAsync() => _readiness.RunAsync(_system, _ports);
+
+    private async Task RunAsync()
+    {
+        try
+        {
+            while (await WaitForEndOrRestartAsync().ConfigureAwait(false) is { } reason)
+            {
+                if (!await TryRestartAsync(reason).ConfigureAwait(false))
+                    break;
+            }
+        }
+        finally
+        {
+            await _system.Terminate().ConfigureAwait(false);
+            await ClosePortsAsync().ConfigureAwait(false);
+            await Access.DisposeAsync().ConfigureAwait(false);
+        }
+    }
+
+    /// <returns>The reason for a restart; null if the actor system has terminated for good.</returns>
+    private async Task<RestartReason?> WaitForEndOrRestartAsync()
+    {
+        var actors = Tikv.Get(_system);
+        var stop = Task.Delay(Timeout.Infinite, _stop.Token);
+        var restart = actors.Membership.RestartNeeded;
+        Task<string>[] failures = [actors.Damaged, actors.Broken, actors.Membership.Refused];
+        var first = await Task.WhenAny([stop, .. failures, actors.Removed, restart, _system.WhenTerminated])
+            .ConfigureAwait(false);
+        if (restart.IsCompletedSuccessfully && first != stop)
+            return await restart.ConfigureAwait(false);
+
+        actors.HandsOver = _handsOver;
+        await _system.Terminate().ConfigureAwait(false);
+        if (first is Task<string> failure)
+            throw new StorageException(await failure.ConfigureAwait(false));
+        if (first == actors.Removed && await actors.Removed.ConfigureAwait(false) is { IsPlanned: false } removal)
+            throw new StorageException(removal.Reason);
+        // Report a failure of Akka, so that a service manager restarts the process.
+        if (first != stop && CoordinatedShutdown.Get(_system).ShutdownReason is { ExitCode: not 0 } reason)
+            throw new IOException($"Akka has terminated the actor system ({reason.GetType().Name}). The log says why");
+        return null;
+    }
+
+    /// <returns>False if the node was stopped meanwhile.</returns>
+    private async Task<bool> TryRestartAsync(RestartReason reason)
+    {
+        if (_factory is null)
+        {
+            throw new InvalidOperationException(
+                $"this actor system cannot be a member of the cluster any more: {reason.Why}. "
+                    + "Start the application again to rejoin"
+            );
+        }
+
+        if (ActorSystemFactory.ChangesRole(reason))
+        {
+            using var limit = CancellationTokenSource.CreateLinkedTokenSource(_stop.Token);
+            limit.CancelAfter(_roleChangeWait);
+            await WaitUntilSafeToStopAsync(report: null, limit.Token).ConfigureAwait(false);
+        }
+        else
+        {
+            Restarting?.Invoke(reason);
+        }
+
+        try
+        {
+            // A new actor system can't listen until its host name resolves. Meanwhile the old one keeps serving.
+            await NodeNames.WaitAsync(_config.Hocon, _system.Log.NameAwaited, _stop.Token).ConfigureAwait(false);
+        }
+        catch (OperationCanceledException) when (_stop.IsCancellationRequested)
+        {
+            return false;
+        }
+
+        await _system.Terminate().ConfigureAwait(false);
+        if (_stop.IsCancellationRequested)
+            return false;
+        _system = _factory.Create(reason);
+        StartActors();
+        StartAccessControl();
+        if (_restarted is not null)
+            await _restarted().ConfigureAwait(false);
+        return true;
+    }
+
+    /// <summary>Waits until every region, and the meta group, would keep a quorum without this node.</summary>
+    /// <param name="report">Receives the reason for the wait whenever it changes.</param>
+    /// <param name="giveUp">Ends the wait. It needs a limit, because the other nodes may have stopped for good.</param>
+    /// <returns>Null if the node may stop; otherwise why the cluster still needs it.</returns>
+    public async Task<string?> WaitUntilSafeToStopAsync(Action<string>? report, CancellationToken giveUp)
+    {
+        var reason = "the other nodes have not said whether they can spare it";
+        try
+        {
+            while (!Ended.IsCompleted)
+            {
+                var reasons = await Tikv.Get(_system).TryReserveStopAsync().WaitAsync(giveUp).ConfigureAwait(false);
+                if (reasons.Count == 0)
+                    break;
+                var reported = reason;
+                reason = string.Join("; ", reasons);
+                if (reason != reported)
+                    report?.Invoke(reason);
+                // The jitter separates nodes that were told to stop at the same time.
+                await Task.Delay(_stopCheckInterval * (0.5 + Random.Shared.NextDouble()), giveUp).ConfigureAwait(false);
+            }
+
+            return null;
+        }
+        catch (OperationCanceledException) when (giveUp.IsCancellationRequested)
+        {
+            return reason;
+        }
+    }
+
+    /// <summary>
+    /// Stops the node through Akka's coordinated shutdown: transfers its leaders to other nodes, leaves the cluster,
+    /// closes the ports, stops the actors, and closes RocksDB.
+    /// </summary>
+    /// <param name="handsOver">False if the whole cluster stops. The node then doesn't transfer its leaders.</param>
+    /// <returns><see cref="Ended"/>.</returns>
+    public Task StopAsync(bool handsOver = true)
+    {
+        _handsOver = handsOver;
+        _stop.Cancel();
+        return Ended;
+    }
+
+    /// <summary>Stops the node, but doesn't throw the exception of <see cref="Ended"/>.</summary>
+    public async ValueTask DisposeAsync()
+    {
+        await _stop.CancelAsync().ConfigureAwait(false);
+        await Task.WhenAny(Ended).ConfigureAwait(false);
+    }
+
+    private async Task<Done> ClosePortsIfStoppingAsync()
+    {
+        if (_stop.IsCancellationRequested)
+            await ClosePortsAsync().ConfigureAwait(false);
+        return Done.Instance;
+    }
+
+    private ValueTask ClosePortsAsync() => _ports?.DisposeAsync() ?? ValueTask.CompletedTask;
+}

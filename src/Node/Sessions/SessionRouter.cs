@@ -1,0 +1,131 @@
+using Akka.Actor;
+using TiKvActors.Protocol;
+using Kind = TiKvActors.Protocol.TxnSessionError.Types.Kind;
+
+namespace TiKvActors.Node.Sessions;
+
+/// <summary>
+/// The endpoint <c>/user/tikv/txn</c>. Gives new sessions their names, and forwards requests to the nodes on which the
+/// sessions run. Answers questions about the outcome of a transaction itself, because they need no session.
+/// </summary>
+/// <param name="region">The shard region of the sessions.</param>
+internal sealed class SessionRouter(SessionHost host, IActorRef region) : UntypedActor
+{
+    /// <summary>The maximum number of concurrent lookups of transaction outcomes and placement keys.</summary>
+    private const int MaxLookups = 1000;
+
+    private sealed record Answered(IActorRef Caller, object Response);
+
+    /// <param name="Begin">The request, with the name of the new session.</param>
+    private sealed record Placed(IActorRef Caller, TxnBeginRequest Begin);
+
+    private int _questions;
+
+    public static Props Props(SessionHost host, IActorRef region) =>
+        Akka.Actor.Props.Create(() => new SessionRouter(host, region));
+
+    protected override void OnReceive(object message)
+    {
+        switch (message)
+        {
+            case TxnBeginRequest begin:
+                Begin(begin.Clone());
+                break;
+            case ITxnSessionRequest request when SessionIds.ShardOf(request.Session) is null:
+                Refuse(
+                    request,
+                    $"\"{request.Session}\" is not the name of a session: "
+                        + "use the name in the response to TxnBeginRequest"
+                );
+                break;
+            case ITxnSessionRequest:
+                region.Forward(message);
+                break;
+            case TxnOutcomeRequest when _questions >= MaxLookups:
+                Sender.Tell(new TxnOutcomeResponse { Error = Busy });
+                break;
+            case TxnOutcomeRequest outcome:
+                _questions++;
+                FindOutcome(outcome, Sender);
+                break;
+            case Answered answered:
+                _questions--;
+                answered.Caller.Tell(answered.Response);
+                break;
+            case Placed placed:
+                _questions--;
+                region.Tell(placed.Begin, placed.Caller);
+                break;
+            default:
+                Unhandled(message);
+                break;
+        }
+    }
+
+    private static TxnSessionError Busy =>
+        SessionErrors.Of(
+            Kind.ServerIsBusy,
+            "this node is already looking up too many transactions and keys: try again later"
+        );
+
+    private void Begin(TxnBeginRequest begin)
+    {
+        if (begin.Id.Length == 0)
+            begin.Id = Guid.NewGuid().ToString("n");
+        begin.PassedOn = 0;
+        if (begin.Id.Length > SessionIds.MaxIdLength)
+            Refuse(
+                begin,
+                $"the id of the session has {begin.Id.Length} characters, the limit is {SessionIds.MaxIdLength}"
+            );
+        else if (begin.PlacementKey.IsEmpty || host.IsLeaving)
+        {
+            begin.Session = SessionIds.OnAnyNode(begin.Id);
+            region.Forward(begin);
+        }
+        else if (_questions >= MaxLookups)
+            Sender.Tell(new TxnBeginResponse { Error = Busy });
+        else
+        {
+            _questions++;
+            var caller = Sender;
+            PlaceAsync(begin)
+                .PipeTo(
+                    Self,
+                    success: placed => new Placed(caller, placed),
+                    failure: e => new Answered(caller, new TxnBeginResponse { Error = SessionErrors.Of(e) })
+                );
+        }
+    }
+
+    private async Task<TxnBeginRequest> PlaceAsync(TxnBeginRequest begin)
+    {
+        var client = host.GetTransactions();
+        var start = await client.FindRegionStartAsync(begin.PlacementKey.Memory).ConfigureAwait(false);
+        begin.Session = SessionIds.Near(start.Span, begin.Id);
+        return begin;
+    }
+
+    private void FindOutcome(TxnOutcomeRequest asked, IActorRef caller)
+    {
+        FindAsync()
+            .PipeTo(
+                Self,
+                success: committed => new Answered(caller, new TxnOutcomeResponse { CommitTimestamp = committed ?? 0 }),
+                failure: e => new Answered(caller, new TxnOutcomeResponse { Error = SessionErrors.Of(e) })
+            );
+
+        async Task<ulong?> FindAsync()
+        {
+            var client = host.GetTransactions();
+            return await client.FindOutcomeAsync(asked.StartTimestamp, asked.PrimaryKey.Memory).ConfigureAwait(false);
+        }
+    }
+
+    private void Refuse(ITxnSessionRequest request, string why)
+    {
+        var response = request.NewResponse();
+        response.Error = SessionErrors.Of(Kind.Invalid, why);
+        Sender.Tell(response);
+    }
+}

@@ -1,0 +1,153 @@
+using System.Net.Security;
+using System.Security.Authentication;
+using System.Security.Cryptography;
+using System.Security.Cryptography.X509Certificates;
+using TiKvActors.Actors.Tls;
+using TiKvActors.Protocol.Common;
+
+namespace TiKvActors.Node.Web;
+
+/// <summary>
+/// Reads the certificates for TLS handshakes from files that may be replaced while the server runs. Thread-safe.
+/// </summary>
+internal sealed class TlsFiles
+{
+    private const string ClientAuthOid = "1.3.6.1.5.5.7.3.2";
+    private static readonly TimeSpan _readInterval = TimeSpan.FromSeconds(1);
+
+    private readonly TlsSettings _settings;
+    private readonly Action<string, Exception?> _report;
+    private readonly TimeProvider _time;
+    private readonly Lock _lock = new();
+    private Contents? _contents;
+    private NodeCertificates _loaded;
+    private long _readAt;
+
+    /// <param name="report">
+    /// Called, on any thread, when changed files cannot be used. The former certificates stay in use.
+    /// </param>
+    /// <exception cref="IOException">The files cannot be used.</exception>
+    public TlsFiles(TlsSettings settings, Action<string, Exception?> report, TimeProvider time)
+    {
+        _settings = settings;
+        _report = report;
+        _time = time;
+        try
+        {
+            _contents = Read(settings);
+            _loaded = Load(_contents);
+        }
+        catch (Exception e) when (IsFileError(e))
+        {
+            throw new IOException(Describe(settings, e), e);
+        }
+
+        _readAt = _time.GetTimestamp();
+    }
+
+    /// <summary>
+    /// Returns the options of one handshake. They reflect changes of the files after a second at most.
+    /// </summary>
+    /// <param name="accepted">
+    /// Gets the client's certificate if it is trusted, and whether the actor protocol would accept it, too.
+    /// </param>
+    public SslServerAuthenticationOptions ForHandshake(Action<X509Certificate2, PeerCertificate, bool> accepted)
+    {
+        var loaded = ReloadIfChanged();
+        return new SslServerAuthenticationOptions
+        {
+            ServerCertificateContext = loaded.Own,
+            ClientCertificateRequired = loaded.ClientPolicy is not null,
+            CertificateChainPolicy = loaded.ClientPolicy,
+            RemoteCertificateValidationCallback = loaded.ClientPolicy is null
+                ? null
+                : (_, shown, sent, errors) =>
+                {
+                    if (errors != SslPolicyErrors.None || shown is not X509Certificate2 certificate)
+                        return false;
+                    var peer = new PeerCertificate(certificate, sent);
+                    accepted(certificate, peer, peer.WhyNotOfNode(loaded) is null);
+                    return true;
+                },
+            // With a resumed session, the client's certificate would not be checked against authorities that have
+            // changed.
+            AllowTlsResume = false,
+            EnabledSslProtocols = SslProtocols.Tls12 | SslProtocols.Tls13,
+        };
+    }
+
+    /// <summary>Returns the certificates in force. The result is the same object until the files change.</summary>
+    public NodeCertificates ReloadIfChanged()
+    {
+        lock (_lock)
+        {
+            if (_time.GetElapsedTime(_readAt) < _readInterval)
+                return _loaded;
+            _readAt = _time.GetTimestamp();
+            try
+            {
+                var contents = Read(_settings);
+                if (contents != _contents)
+                    _loaded = Load(contents);
+                _contents = contents;
+            }
+            catch (Exception e) when (IsFileError(e))
+            {
+                _contents = null;
+                var problem = $"{Describe(_settings, e)}; the former certificates stay in use";
+                if (problem != _loaded.RenewalProblem)
+                {
+                    _loaded = _loaded with { RenewalProblem = problem };
+                    _report(problem, e);
+                }
+            }
+
+            return _loaded;
+        }
+    }
+
+    private static Contents Read(TlsSettings settings) =>
+        new(
+            File.ReadAllText(settings.CertificateFile),
+            File.ReadAllText(settings.KeyFile),
+            settings.ClientAuthorityFile is { } file ? File.ReadAllText(file) : null
+        );
+
+    private static NodeCertificates Load(Contents contents)
+    {
+        var certificate = PemCertificate.WithKey(contents.Certificate, contents.Key);
+        var context = SslStreamCertificateContext.Create(certificate, ChainOf(contents), offline: true);
+        return new NodeCertificates(context, contents.ClientAuthority is { } pem ? ClientPolicy(pem) : null);
+    }
+
+    private static X509Certificate2Collection ChainOf(Contents contents)
+    {
+        var chain = new X509Certificate2Collection();
+        chain.ImportFromPem(contents.Certificate);
+        return chain;
+    }
+
+    private static X509ChainPolicy ClientPolicy(string pem)
+    {
+        var policy = new X509ChainPolicy
+        {
+            TrustMode = X509ChainTrustMode.CustomRootTrust,
+            RevocationMode = X509RevocationMode.NoCheck,
+            DisableCertificateDownloads = true,
+        };
+        policy.CustomTrustStore.ImportFromPem(pem);
+        policy.ApplicationPolicy.Add(new Oid(ClientAuthOid));
+        return policy.CustomTrustStore.Count > 0
+            ? policy
+            : throw new CryptographicException("the authority file contains no certificate");
+    }
+
+    private static bool IsFileError(Exception e) =>
+        e is IOException or UnauthorizedAccessException or CryptographicException or ArgumentException;
+
+    private static string Describe(TlsSettings settings, Exception e) =>
+        $"cannot use TLS with certificate {settings.CertificateFile}, key {settings.KeyFile}"
+        + $"{(settings.ClientAuthorityFile is { } file ? $", authorities {file}" : "")}: {e.Message}";
+
+    private sealed record Contents(string Certificate, string Key, string? ClientAuthority);
+}

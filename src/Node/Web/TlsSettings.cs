@@ -1,0 +1,42 @@
+using Akka.Actor.Setup;
+using Akka.Configuration;
+using TiKvActors.Actors.Tls;
+
+namespace TiKvActors.Node.Web;
+
+/// <summary>The certificate files, in PEM. They are read again after a change.</summary>
+/// <param name="CertificateFile">The server's certificate, followed by those of the intermediate authorities.</param>
+/// <param name="KeyFile">The certificate's private key, not encrypted.</param>
+/// <param name="ClientAuthorityFile">
+/// The authorities that may sign clients' certificates. Null: clients need no certificate.
+/// </param>
+internal sealed record TlsSettings(string CertificateFile, string KeyFile, string? ClientAuthorityFile)
+{
+    /// <summary>Returns the setups that make an actor system use the files for its actor protocol, too.</summary>
+    /// <exception cref="IOException">The files cannot be used.</exception>
+    public IReadOnlyList<Setup> ForActors()
+    {
+        // No log exists yet. The node reports a RenewalProblem among its warnings instead.
+        var files = new TlsFiles(this, report: (_, _) => { }, TimeProvider.System);
+        var tls = new ActorTls(files.ReloadIfChanged);
+        return [tls, tls.ForAkka];
+    }
+
+    private static readonly string[] _keys = ["certificate-file", "key-file", "authority-file"];
+
+    /// <summary>Reads <c>tikv.tls</c>, which secures all ports of a node.</summary>
+    /// <returns>Null if TLS is not configured.</returns>
+    /// <exception cref="ConfigurationException">Some of the files are set, but not all.</exception>
+    public static TlsSettings? From(Config system)
+    {
+        var files = _keys.ToDictionary(key => key, key => system.GetString($"tikv.tls.{key}", ""));
+        var missing = _keys.Where(key => files[key].Length == 0).ToList();
+        if (missing.Count == _keys.Length)
+            return null;
+        return missing.Count == 0
+            ? new TlsSettings(files["certificate-file"], files["key-file"], files["authority-file"])
+            : throw new ConfigurationException(
+                $"tikv.tls.{missing[0]} is not set: TLS needs {string.Join(", ", _keys)}"
+            );
+    }
+}

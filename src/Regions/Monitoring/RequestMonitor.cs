@@ -1,0 +1,158 @@
+using System.Diagnostics;
+using Google.Protobuf;
+using TiKvActors.Protocol;
+using TiKvActors.Protocol.Kvrpcpb;
+
+namespace TiKvActors.Regions.Monitoring;
+
+/// <param name="SlowThreshold">Requests that take longer go into the slow log.</param>
+/// <param name="TraceSampleRatio">
+/// The fraction of the requests without a trace context for which a trace begins, from 0 to 1.
+/// </param>
+public sealed record RequestMonitorSettings(TimeSpan SlowThreshold, double TraceSampleRatio);
+
+/// <summary>Counts, times and traces the requests of one node, and keeps the slow ones. Thread-safe.</summary>
+public sealed class RequestMonitor : IDisposable
+{
+    private const int MaxKeyBytes = 256;
+
+    private readonly RequestMonitorSettings _settings;
+    private readonly double _slowSeconds;
+    private readonly SlowLog _slowLog;
+    private readonly RecentLatencies _reads = new();
+    private readonly RecentLatencies _writes = new();
+    private readonly RecentLatencies _coprocessor = new();
+    private ulong _coprocessorKeys;
+    private long _errors;
+
+    /// <param name="node">host:port of the node.</param>
+    /// <param name="logSlow">See <see cref="SlowLog"/>. Called on any thread.</param>
+    public RequestMonitor(
+        string node,
+        RequestMonitorSettings settings,
+        TimeProvider time,
+        Action<SlowRequest, int> logSlow
+    )
+    {
+        Node = node;
+        _settings = settings;
+        Time = time;
+        _slowSeconds = settings.SlowThreshold.TotalSeconds;
+        _slowLog = new SlowLog(time, logSlow);
+        Metrics = new RequestMetrics(node);
+    }
+
+    internal string Node { get; }
+
+    public TimeProvider Time { get; }
+
+    internal RequestMetrics Metrics { get; }
+
+    /// <summary>
+    /// Sets the sample's reads, writes, errors and their 99th percentiles to those of the requests that were answered
+    /// since the previous call. The percentiles are at most 7% too high.
+    /// </summary>
+    public void TakeSample(NodeSample sample)
+    {
+        sample.Errors = (ulong)Interlocked.Exchange(ref _errors, 0);
+        (sample.Reads, sample.ReadP99Micros) = _reads.Take();
+        (sample.Writes, sample.WriteP99Micros) = _writes.Take();
+        (sample.CoprocessorRequests, sample.CoprocessorP99Micros) = _coprocessor.Take();
+        sample.CoprocessorKeys = Interlocked.Exchange(ref _coprocessorKeys, 0);
+    }
+
+    /// <summary>Returns the latest slow requests, newest first. The caller must not change them.</summary>
+    public IReadOnlyList<SlowRequest> SlowRequests() => _slowLog.Latest();
+
+    /// <summary>Stops publishing the node's counters.</summary>
+    public void Dispose() => Metrics.Dispose();
+
+    /// <summary>Begins to watch a request. <see cref="End"/> has to follow when it is answered.</summary>
+    /// <param name="arrivedAt">A timestamp of <see cref="Time"/>.</param>
+    /// <returns>Null if the request is not watched: it is the cluster's own, or is not about data.</returns>
+    public WatchedRequest? Begin(IRegionRequest request, long arrivedAt)
+    {
+        if (request.Context?.Sender == RequestSender.Node || RequestKind.Of(request) is not { } kind)
+            return null;
+        var trace = RequestTrace.IsEnabled ? StartTrace(kind, request.Context, arrivedAt) : null;
+        return new WatchedRequest(request, kind, new RequestTimeline(Time, arrivedAt, trace));
+    }
+
+    public void End(WatchedRequest watched, IMessage response)
+    {
+        var (request, kind, timeline) = watched;
+        timeline.End();
+        var result = RequestResult.Of(response);
+        var seconds = timeline.Seconds;
+        // A routed request counts on the node that routes it, but only its parts pass the stages of a region.
+        if (request.Context?.Sender != RequestSender.RoutedPart)
+        {
+            (kind.IsWrite ? _writes : _reads).Add(seconds);
+            if (result.IsFailure)
+                Interlocked.Increment(ref _errors);
+            Metrics.AddRequest(kind, result, seconds);
+        }
+
+        if (response is Protocol.Coprocessorpb.Response { ExecDetailsV2: var cost })
+        {
+            _coprocessor.Add(seconds);
+            Interlocked.Add(ref _coprocessorKeys, cost?.ScanDetailV2.TotalVersions ?? 0);
+        }
+
+        Metrics.AddStages(kind, timeline);
+        timeline.Trace?.End(TimeSpan.FromSeconds(seconds), result);
+        if (seconds > _slowSeconds)
+            _slowLog.Add(Describe(watched, result));
+    }
+
+    private RequestTrace? StartTrace(RequestKind kind, Context? context, long arrivedAt)
+    {
+        var parent = default(ActivityContext);
+        // W3C's rule for a malformed context is to ignore it.
+        var isSampled =
+            context is { TraceParent.Length: > 0 }
+            && ActivityContext.TryParse(context.TraceParent, traceState: null, isRemote: true, out parent)
+                ? parent.TraceFlags.HasFlag(ActivityTraceFlags.Recorded)
+                : context?.Sender != RequestSender.RoutedPart
+                    && Random.Shared.NextDouble() < _settings.TraceSampleRatio;
+        return isSampled
+            ? RequestTrace.Start(
+                kind.Name,
+                parent,
+                Time.GetUtcNow() - Time.GetElapsedTime(arrivedAt),
+                Node,
+                context?.RegionId ?? 0
+            )
+            : null;
+    }
+
+    private SlowRequest Describe(WatchedRequest watched, RequestResult result)
+    {
+        var (request, kind, timeline) = watched;
+        var (key, startTs) = kind.SubjectOf(request);
+        var slow = new SlowRequest
+        {
+            EndMillis = Time.GetUtcNow().ToUnixTimeMilliseconds(),
+            Kind = kind.Name,
+            RegionId = request.Context?.RegionId ?? 0,
+            // A copy, because the key may share its memory with the whole message.
+            Key = key is null ? ByteString.Empty : ByteString.CopyFrom(key.Span[..Math.Min(key.Length, MaxKeyBytes)]),
+            StartTs = startTs,
+            Micros = ToMicros(timeline.Seconds),
+            Result = result.Name,
+            TraceId = timeline.Trace?.TraceId ?? "",
+        };
+        for (var stage = RequestStage.Queue; stage <= RequestStage.Apply; stage++)
+        {
+            if (timeline.HasPassed(stage))
+                slow.Stages.Add(new StageTime { Stage = stage.Name(), Micros = ToMicros(timeline.SecondsIn(stage)) });
+        }
+
+        return slow;
+    }
+
+    private static ulong ToMicros(double seconds) => (ulong)Math.Round(seconds * 1e6);
+}
+
+/// <summary>A request between <see cref="RequestMonitor.Begin"/> and <see cref="RequestMonitor.End"/>.</summary>
+public readonly record struct WatchedRequest(IRegionRequest Request, RequestKind Kind, RequestTimeline Timeline);

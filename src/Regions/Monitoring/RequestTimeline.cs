@@ -1,0 +1,90 @@
+using System.Runtime.CompilerServices;
+
+namespace TiKvActors.Regions.Monitoring;
+
+/// <summary>
+/// Measures how long one request stays in each stage. The request is in exactly one stage at a time, so the stages add
+/// up to its duration. Nothing may be decided from a timeline, because it reads the clock; the simulation's requests
+/// have none. Only the thread that has the request may use it.
+/// </summary>
+public sealed class RequestTimeline
+{
+    [InlineArray(RequestStages.Count)]
+    private struct StageSums
+    {
+        private float _first;
+    }
+
+    private readonly TimeProvider _time;
+    private readonly long _startedAt;
+    private long _enteredAt;
+    private int _passed = 1 << (int)RequestStage.Queue;
+    private volatile bool _hasEnded;
+
+    /// <summary>
+    /// The time in each stage, in units of the clock's timestamps. Floats keep the object small, and are exact enough.
+    /// </summary>
+    private StageSums _sums;
+
+    /// <param name="startedAt">The timestamp of <paramref name="time"/> at which the request entered the queue.</param>
+    public RequestTimeline(TimeProvider time, long startedAt, RequestTrace? trace = null)
+    {
+        _time = time;
+        _startedAt = startedAt;
+        _enteredAt = startedAt;
+        Trace = trace;
+    }
+
+    public RequestStage Stage { get; private set; }
+
+    /// <summary>Null unless the request is traced.</summary>
+    public RequestTrace? Trace { get; }
+
+    /// <summary>The index of the request's latest Raft entry; 0 if it has none.</summary>
+    public ulong EntryIndex { get; private set; }
+
+    /// <summary>True once the request is answered. Thread-safe.</summary>
+    public bool HasEnded => _hasEnded;
+
+    /// <summary>The time from the start to the last change of the stage, or to the end.</summary>
+    public double Seconds => (double)(_enteredAt - _startedAt) / _time.TimestampFrequency;
+
+    /// <summary>
+    /// Ends the current stage, and begins another one. The times of a stage that is entered repeatedly are added up.
+    /// </summary>
+    public void Enter(RequestStage stage)
+    {
+        if (stage == Stage)
+            return;
+        Leave();
+        Stage = stage;
+        _passed |= 1 << (int)stage;
+    }
+
+    /// <summary>
+    /// Notes that the request's writes are in an entry of the leader's log, which is not being persisted yet.
+    /// </summary>
+    public void EnterLog(ulong index)
+    {
+        EntryIndex = index;
+        Enter(RequestStage.Propose);
+    }
+
+    public void End()
+    {
+        Leave();
+        _hasEnded = true;
+    }
+
+    public bool HasPassed(RequestStage stage) => (_passed & (1 << (int)stage)) != 0;
+
+    public double SecondsIn(RequestStage stage) => (double)_sums[(int)stage] / _time.TimestampFrequency;
+
+    private void Leave()
+    {
+        var now = _time.GetTimestamp();
+        _sums[(int)Stage] += now - _enteredAt;
+        Trace?.AddStage(Stage, _time.GetElapsedTime(_startedAt, now));
+        _enteredAt = now;
+    }
+}
