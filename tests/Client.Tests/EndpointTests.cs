@@ -1,4 +1,4 @@
-using TiKvActors.Client.Configuration;
+using TiKvActors.Client.Transport;
 
 namespace TiKvActors.Client.Tests;
 

@@ -46,7 +46,7 @@ public class DependencyTests
         "ActorProtocol Actors Backup Client Cluster Placement Regions Storage WebConsole",
         "Akka Grpc OpenTelemetry"
     )]
-    [InlineData("Hosting", "Actors Akka Client Cluster Node", "Akka Hyperion")]
+    [InlineData("Hosting", "Actors Akka Client Cluster Node Storage", "Akka Hyperion")]
     public void Project_uses_only_the_allowed_assemblies(string project, string projects, string packages)
     {
         var allowedProjects = $"Protocol {projects}".Split().Select(name => $"TiKvActors.{name}");

@@ -3,7 +3,7 @@ using System.Globalization;
 using System.Text.Json;
 using System.Text.RegularExpressions;
 using TiKvActors.Client;
-using TiKvActors.Client.Configuration;
+using TiKvActors.Client.Transport;
 using TiKvActors.Host.Playground;
 using TiKvActors.Host.Tests.Bundles;
 using TiKvActors.Protocol;

@@ -1,6 +1,6 @@
 using Google.Protobuf;
 using TiKvActors.Client.Cluster;
-using TiKvActors.Client.Configuration;
+using TiKvActors.Client.Transport;
 using TiKvActors.Protocol.Pdpb;
 using TiKvActors.Protocol.Routing;
 

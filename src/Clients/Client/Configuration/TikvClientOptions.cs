@@ -2,6 +2,7 @@ using System.Globalization;
 using System.Runtime.CompilerServices;
 using Microsoft.Extensions.Logging;
 using TiKvActors.Client.Configuration;
+using TiKvActors.Client.Transport;
 using TiKvActors.Protocol.Keys;
 
 namespace TiKvActors.Client;

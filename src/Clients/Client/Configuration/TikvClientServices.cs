@@ -3,8 +3,8 @@ using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Options;
+using TiKvActors.Client.Cluster;
 using TiKvActors.Client.Configuration;
-using TiKvActors.Client.Diagnostics;
 using TiKvActors.Client.Transport;
 
 namespace TiKvActors.Client;

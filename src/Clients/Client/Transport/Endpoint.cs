@@ -1,6 +1,6 @@
 using TiKvActors.Protocol;
 
-namespace TiKvActors.Client.Configuration;
+namespace TiKvActors.Client.Transport;
 
 /// <summary>The host and port of a server.</summary>
 internal readonly record struct Endpoint(string Host, int Port)

@@ -1,6 +1,6 @@
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 
-namespace TiKvActors.Client.Diagnostics;
+namespace TiKvActors.Client.Cluster;
 
 /// <summary>
 /// Checks that the client can connect and that PD issues timestamps. It doesn't check that every region has a leader.
