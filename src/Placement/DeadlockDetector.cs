@@ -25,15 +25,15 @@ internal sealed class DeadlockDetector(TimeSpan lifetime)
 
     public int Waits => _byTxn.Values.Sum(w => w.Count);
 
-    /// <param name="keyspaces">
-    /// If given, keeps each cycle within one keyspace. Otherwise a client that borrows the timestamps of another
+    /// <param name="hasKeyspaces">
+    /// If true, keeps each cycle within one keyspace. Otherwise a client that borrows the timestamps of another
     /// keyspace's transactions could abort them, and would learn their keys from the cycle.
     /// </param>
     public IEnumerable<ClosedCycle> Report(
         IEnumerable<WaitForEntry> ended,
         IEnumerable<WaitForEntry> waits,
         TimeSpan now,
-        KeyspaceKeys? keyspaces = null
+        bool hasKeyspaces = false
     )
     {
         Sweep(now);
@@ -45,7 +45,7 @@ internal sealed class DeadlockDetector(TimeSpan lifetime)
             Remove(entry);
             Add(new Wait(entry, now));
             _owners[entry.Key] = new Owner(entry.WaitForTxn, now);
-            while (FindCycle(entry.Key, keyspaces) is { } cycle)
+            while (FindCycle(entry.Key, hasKeyspaces) is { } cycle)
             {
                 cycles.Add(cycle);
                 // The transaction whose wait closes the cycle is aborted, so it no longer waits.
@@ -57,7 +57,7 @@ internal sealed class DeadlockDetector(TimeSpan lifetime)
     }
 
     /// <returns>A cycle that contains a wait for this key; null if there is none.</returns>
-    private ClosedCycle? FindCycle(ByteString key, KeyspaceKeys? keyspaces)
+    private ClosedCycle? FindCycle(ByteString key, bool hasKeyspaces)
     {
         var owner = _owners[key].Txn;
         var cameBy = new Dictionary<ulong, WaitForEntry?> { [owner] = null };
@@ -66,7 +66,7 @@ internal sealed class DeadlockDetector(TimeSpan lifetime)
         {
             foreach (var (entry, _) in _byTxn.GetValueOrDefault(txn) ?? [])
             {
-                if (keyspaces?.IdOf(entry.Key.Span) != keyspaces?.IdOf(key.Span))
+                if (hasKeyspaces && KeyspaceKeys.IdOf(entry.Key.Span) != KeyspaceKeys.IdOf(key.Span))
                     continue;
                 var wait = new WaitForEntry(entry) { WaitForTxn = _owners[entry.Key].Txn };
                 if (entry.Key.Equals(key))

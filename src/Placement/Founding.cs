@@ -12,12 +12,7 @@ public static class Founding
     /// </param>
     public static IReadOnlyList<IMessage> New(PdConfig config, ulong clusterId, uint version = ClusterVersions.First)
     {
-        var identity = new ClusterIdentityDecided
-        {
-            ClusterId = clusterId,
-            ApiVersion = ModeOf(config),
-            KeyspaceIdWidth = config.KeyspaceIdWidth,
-        };
+        var identity = new ClusterIdentityDecided { ClusterId = clusterId, ApiVersion = ModeOf(config) };
         return version == ClusterVersions.First
             ? [identity]
             : [identity, new ClusterVersionChanged { Version = version }];

@@ -16,9 +16,6 @@ public sealed record PdConfig(int InitialStores, APIVersion? ApiVersion, uint Id
     /// <summary>The number of replicas that regions get as stores arrive; 0 if they keep theirs.</summary>
     public uint MaxReplicas { get; init; }
 
-    /// <summary>The width of keyspace ids that a new cluster gets.</summary>
-    public KeyspaceIdWidth KeyspaceIdWidth { get; init; }
-
     /// <summary>The URL of this node's PD port for clients; empty if it has none.</summary>
     public string ClientUrl { get; init; } = "";
 

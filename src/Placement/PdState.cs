@@ -247,12 +247,7 @@ public sealed class PdState
         var deadlocks = new DeadlockDetector(TimeSpan.FromSeconds(3));
         On<ReportLockWaitsRequest, ReportLockWaitsResponse>(Needs.ClusterId, (request, call) =>
             call.Response.Cycles.AddRange(
-                deadlocks.Report(
-                    request.Ended,
-                    request.Waits,
-                    call.Now,
-                    ApiVersion == APIVersion.V2 ? _cluster.Keyspaces : null
-                )
+                deadlocks.Report(request.Ended, request.Waits, call.Now, hasKeyspaces: ApiVersion == APIVersion.V2)
             )
         );
     }
@@ -520,7 +515,6 @@ public sealed class PdState
         {
             case ClusterIdentityDecided identity:
                 _cluster.Identity = identity;
-                _keyspaces.ForgetAbove(_cluster.Keyspaces.Reserved.MaxId);
                 break;
             case ClusterBootstrapped bootstrapped:
                 _cluster.FirstRegion = bootstrapped.FirstRegion;

@@ -5,9 +5,8 @@ namespace TiKvActors.Protocol;
 public static class StoreProtocol
 {
     /// <summary>
-    /// The version of the protocol between stores. Messages of another version are refused. Stores of version 1 know no
-    /// cluster version, so they would accept entries that they can't apply. Those of version 2 have other rules for
-    /// leases. New features don't change this number: see <see cref="ClusterVersions"/>.
+    /// The version of the protocol between stores. Messages of another version are refused. New features don't
+    /// change this number: see <see cref="ClusterVersions"/>.
     /// </summary>
     public const uint Version = 4;
 

@@ -6,7 +6,7 @@ namespace TiKvActors.Protocol;
 /// A durable place in a cluster's history. A cluster that has the mark has everything that was read before it was made.
 /// </summary>
 [EditorBrowsable(EditorBrowsableState.Never)]
-public sealed record TimelineMark(ulong Era, ulong Number);
+public readonly record struct TimelineMark(ulong Era, ulong Number);
 
 /// <summary>
 /// Says what belongs to a cluster's history, and converts timestamps and times of day (docs/internals/timeline.md).
@@ -30,11 +30,8 @@ public sealed partial class Timeline
     /// <summary>
     /// Returns whether a mark is from this history. The newest era may have got marks since the timeline was read.
     /// </summary>
-    /// <param name="mark">Null if an earlier build has recorded only the timestamp.</param>
-    public bool Has(TimelineMark? mark, ulong timestamp) =>
-        mark is null
-            ? !Skips(timestamp)
-            : Eras.Any(era => era.Id == mark.Era && (mark.Number <= era.Marks || era.Id == Eras[^1].Id));
+    public bool Has(TimelineMark mark) =>
+        Eras.Any(era => era.Id == mark.Era && (mark.Number <= era.Marks || era.Id == Eras[^1].Id));
 
     /// <summary>Returns whether a timestamp is older than the eras that are kept, and can't be judged.</summary>
     public bool HasForgotten(ulong timestamp) => Eras.Count >= MaxEras && timestamp < Eras[0].PreviousEnd;
@@ -48,8 +45,7 @@ public sealed partial class Timeline
     /// <summary>
     /// Returns why the cluster may lack what was read at a timestamp before a mark was made; null if it has it.
     /// </summary>
-    public string? WhyLost(TimelineMark? mark, ulong timestamp) =>
-        Has(mark, timestamp) ? WhyLost(mark?.Era ?? 0, timestamp) : SetBack;
+    public string? WhyLost(TimelineMark mark, ulong timestamp) => Has(mark) ? WhyLost(mark.Era, timestamp) : SetBack;
 
     /// <summary>Returns why the cluster may lack what was read up to a timestamp; null if nothing says so.</summary>
     /// <param name="eraId">The era in which it was read; 0 if that is not known.</param>

@@ -36,9 +36,6 @@ public sealed record RequestScope(IResponder Responder, APIVersion Mode, int Max
     private long _allowedBytes = UnreservedBytes;
     private bool _isMemoryShort;
 
-    /// <summary>The keys of keyspaces, if the cluster has any.</summary>
-    public KeyspaceKeys Keyspaces { get; init; }
-
     /// <summary>The size and the number of rows of the response; 0 until it is sent.</summary>
     public (int Bytes, int Rows) Sent { get; private set; }
 

@@ -21,13 +21,6 @@ internal sealed class DirectoryInUseException(string directory, string holder, E
         cause
     );
 
-/// <summary>Thrown when a newer version of the program wrote the directory.</summary>
-internal sealed class NewerFormatException(string directory, uint found, uint known)
-    : StorageException(
-        $"data directory {directory} has format version {found}, this program knows versions up to {known}: "
-            + "use the program that wrote it, or a newer one"
-    );
-
 /// <summary>Thrown when the program is too old or too new for the cluster version of the directory.</summary>
 internal sealed class UnsupportedVersionException(string message) : StorageException(message);
 

@@ -11,7 +11,17 @@ namespace TiKvActors.Backup.Tests;
 internal static class Samples
 {
     public static Summary Summary { get; } =
-        new(ClusterId: ulong.MaxValue, TikvApiVersion.V2, "the cluster", 10, EndTimestamp: 99);
+        new(ClusterId: ulong.MaxValue, TikvApiVersion.V2, "the cluster", 10, EndTimestamp: 99)
+        {
+            Mark = new TimelineMark(1, 1),
+            Timeline = new Timeline
+            {
+                Eras =
+                {
+                    new Era { Id = 1, Marks = 1 },
+                },
+            },
+        };
 
     public static ByteString Bytes(string text) => ByteString.CopyFromUtf8(text);
 

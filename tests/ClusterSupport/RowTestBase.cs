@@ -108,7 +108,7 @@ public abstract class RowTestBase
         var startTs = await client.Admin.GetTimestampAsync();
         var context = new Context
         {
-            ApiVersion = KeyspaceKeys.Narrow.IdOf(primary.Span) is null ? APIVersion.V1 : APIVersion.V2,
+            ApiVersion = KeyspaceKeys.IdOf(primary.Span) is null ? APIVersion.V1 : APIVersion.V2,
         };
         Mutation[] mutations =
         [

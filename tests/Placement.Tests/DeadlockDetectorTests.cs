@@ -27,19 +27,14 @@ public sealed class DeadlockDetectorTests
         Assert.Equal(
             cycles,
             _detector
-                .Report(
-                    [],
-                    [Wait(1, 2, "x\0\0A-victim"), Wait(2, 1, "x\0\0B-attacker")],
-                    TimeSpan.Zero,
-                    hasKeyspaces ? KeyspaceKeys.Narrow : null
-                )
+                .Report([], [Wait(1, 2, "x\0\0A-victim"), Wait(2, 1, "x\0\0B-attacker")], TimeSpan.Zero, hasKeyspaces)
                 .Count()
         );
 
     [Fact]
     public void Cycle_is_found_among_keys_outside_of_keyspaces() =>
         Assert.Single(
-            _detector.Report([], [Wait(1, 2, "result"), Wait(2, 1, "x1")], TimeSpan.Zero, KeyspaceKeys.Narrow)
+            _detector.Report([], [Wait(1, 2, "result"), Wait(2, 1, "x1")], TimeSpan.Zero, hasKeyspaces: true)
         );
 
     [Fact]

@@ -92,52 +92,15 @@ public sealed class KeyspacesTests
     }
 
     [Fact]
-    public void Ids_become_narrow_once_no_store_of_an_earlier_build_has_a_wide_one()
+    public void Creation_fails_when_all_ids_are_in_use()
     {
-        RestoreEarlierCluster();
-
-        Assert.Equal(KeyspaceIdWidth.Undecided, Register(1, KeyspaceIdWidth.Undecided).KeyspaceIdWidth);
-        Assert.Equal(KeyspaceIdWidth.Undecided, Register(1, KeyspaceIdWidth.Undecided).KeyspaceIdWidth);
-        Assert.Equal(KeyspaceIdWidth.Narrow, Register(2, KeyspaceIdWidth.Undecided).KeyspaceIdWidth);
+        var snapshot = _pd.ToSnapshot().Clone();
+        snapshot.Keyspaces.Add(new KeyspaceMeta { Id = 65_533, Name = "high" });
+        _pd.Restore(snapshot);
 
         Assert.Equal(65_534u, Create("last").Keyspace.Id);
         Assert.Contains("all 65535 keyspace ids are in use", Create("more").Header.Error.Message);
-        Assert.Equal(["65533 low Enabled", "65534 last Enabled"], List(from: 1));
-        Assert.Contains("the cluster has narrow ones", Register(2, KeyspaceIdWidth.Wide).Header.Error.Message);
     }
-
-    [Fact]
-    public void Ids_stay_wide_if_one_store_of_an_earlier_build_has_a_wide_one()
-    {
-        RestoreEarlierCluster();
-        Register(1, KeyspaceIdWidth.Undecided);
-
-        Assert.Equal(KeyspaceIdWidth.Wide, Register(2, KeyspaceIdWidth.Wide).KeyspaceIdWidth);
-
-        Assert.Equal(KeyspaceIdWidth.Wide, Register(1, KeyspaceIdWidth.Undecided).KeyspaceIdWidth);
-        Assert.Equal(65_537u, Create("more").Keyspace.Id);
-        Assert.Equal(KeyspaceIdWidth.Wide, Identity().KeyspaceIdWidth);
-        Assert.Equal(KeyspaceIdWidth.Wide, _pd.ToSnapshot().Identity.KeyspaceIdWidth);
-    }
-
-    private void RestoreEarlierCluster()
-    {
-        Register(2, KeyspaceIdWidth.Narrow);
-        var snapshot = _pd.ToSnapshot().Clone();
-        snapshot.Identity.ClearKeyspaceIdWidth();
-        snapshot.Keyspaces.Add(new KeyspaceMeta { Id = 65_533, Name = "low" });
-        snapshot.Keyspaces.Add(new KeyspaceMeta { Id = 65_536, Name = "high" });
-        _pd.Restore(snapshot);
-    }
-
-    private PutStoreResponse Register(ulong storeId, KeyspaceIdWidth width) =>
-        Ask<PutStoreResponse>(
-            new PutStoreRequest
-            {
-                Store = new Store { Id = storeId, Address = $"host:{storeId}" },
-                KeyspaceIdWidth = width,
-            }
-        );
 
     [Fact]
     public void First_write_in_API_mode_V1_decides_the_kind_of_keys()

@@ -83,11 +83,11 @@ public sealed class StoreRegistryTests
     {
         Register(1, "a:1");
         Register(2, "b:1");
-        Assert.Null(Register(1, "c:1").Error);
+        Assert.Null(Move(1, "c:1").Error);
         Restart(throughSnapshot);
         Assert.Equal("c:1", Status(1).Store.Address);
         Assert.Null(Register(3, "a:1").Error);
-        var refused = Register(1, "b:1").Error;
+        var refused = Move(1, "b:1").Error;
         Assert.Equal(ErrorType.DuplicatedEntry, refused.Type);
         Assert.Contains("belongs to store 2, this is store 1", refused.Message);
         Assert.Equal("c:1", Status(1).Store.Address);
@@ -250,7 +250,7 @@ public sealed class StoreRegistryTests
         Heartbeat(1);
         Heartbeat(2);
         Assert.Null(Remove(3).Error);
-        Assert.Contains("tkv ctl store remove 3 --force", Register(2, "host:3").Error.Message);
+        Assert.Contains("tkv ctl store remove 3 --force", Move(2, "host:3").Error.Message);
         Assert.Null(Remove(3, destroyed: true).Error);
         Assert.Null(Register(4, "host:3").Error);
         Assert.Equal(ErrorType.StoreTombstone, Register(3).Error.Type);
@@ -551,6 +551,14 @@ public sealed class StoreRegistryTests
     /// <param name="process">The incarnation of the store, which identifies its process.</param>
     private ResponseHeader Register(ulong id, string address, ulong process) =>
         Ask<PutStoreResponse>(Registration(id, address, process)).Header;
+
+    /// <summary>Registers a store at a new address, and again after PD has waited for the old one.</summary>
+    private ResponseHeader Move(ulong id, string address)
+    {
+        Register(id, address);
+        _now += TimeSpan.FromSeconds(3);
+        return Register(id, address);
+    }
 
     private static PutStoreRequest Registration(ulong id, string address, ulong process) =>
         new()

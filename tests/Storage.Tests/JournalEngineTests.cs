@@ -113,26 +113,6 @@ public sealed class JournalEngineTests : IDisposable
     }
 
     [Fact]
-    public async Task Leftover_head_of_a_purged_id_does_not_hide_events_of_the_next_id()
-    {
-        _store.Close();
-        using (var raft = OpenRaft())
-        using (var batch = new WriteBatch())
-        {
-            batch.Put(Keys.Head(1), JournalRecords.Encode(new JournalHead(2, 2)));
-            raft.Write(batch);
-        }
-        _store.Reopen();
-        await Append("a", 1, 2, 3);
-        for (var i = 0; i < 2; i++)
-        {
-            Assert.Equal([1, 2, 3], Numbers("a"));
-            Assert.Equal(3, _store.Engines.Journal.ReadHighestSequenceNr("a"));
-            _store.Reopen();
-        }
-    }
-
-    [Fact]
     public async Task Every_acknowledged_batch_was_synced_by_RocksDB()
     {
         var journal = _store.Engines.Journal;

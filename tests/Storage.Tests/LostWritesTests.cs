@@ -149,7 +149,7 @@ public sealed class LostWritesTests : IDisposable
     }
 
     /// <summary>
-    /// A power failure can leave anything in the files of the marks, and directories of earlier builds have none.
+    /// A power failure can leave anything in the files of the marks, or lose them.
     /// </summary>
     [Theory]
     [InlineData(-1)]

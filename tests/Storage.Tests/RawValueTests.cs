@@ -50,9 +50,13 @@ public class RawValueTests
         );
 
     [Fact]
-    public void A_value_expires_at_its_second_and_not_before()
+    public void A_value_expires_after_its_last_millisecond()
     {
-        var value = RawValue.Decode(APIVersion.V2, "k"u8, RawValue.Encode(APIVersion.V2, "v"u8, 100));
+        var value = RawValue.Decode(
+            APIVersion.V2,
+            "k"u8,
+            RawValue.Encode(APIVersion.V2, "v"u8, RawValue.ExpiryAt(99_999))
+        );
         Assert.False(value.IsExpiredAt(99_999));
         Assert.Equal(1ul, value.TtlAt(99_000));
         Assert.True(value.IsExpiredAt(100_000));

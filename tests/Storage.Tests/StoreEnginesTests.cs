@@ -61,7 +61,7 @@ public sealed class StoreEnginesTests : IDisposable
         foreach (var directory in directories)
             Assert.Equal(mode, File.GetUnixFileMode(directory));
 
-        // An earlier version created the directory with this mode.
+        // A copy of the directory may have this mode.
         File.SetUnixFileMode(directories[1], mode | UnixFileMode.OtherRead | UnixFileMode.OtherExecute);
         _store.Reopen();
         Assert.Equal(mode, File.GetUnixFileMode(directories[1]));
@@ -110,11 +110,11 @@ public sealed class StoreEnginesTests : IDisposable
         _store.Reopen().SetIdent(Ident());
         _store.Close();
         WriteIdentityFile(new StoreIdentity { FormatVersion = StoreEngines.FormatVersion + 1, Ident = Ident() });
-        var error = Assert.Throws<NewerFormatException>(() => _store.Reopen());
+        var error = Assert.Throws<StorageException>(() => _store.Reopen());
         Assert.Contains($"format version {StoreEngines.FormatVersion + 1}", error.Message);
         Assert.Contains($"up to {StoreEngines.FormatVersion}", error.Message);
 
-        WriteIdentityFile(new StoreIdentity { FormatVersion = 1, Ident = Ident() });
+        WriteIdentityFile(new StoreIdentity { FormatVersion = StoreEngines.FormatVersion, Ident = Ident() });
         _store.Reopen();
     }
 
@@ -133,97 +133,40 @@ public sealed class StoreEnginesTests : IDisposable
         _store.Engines.SetIdent(Ident());
         _store.Engines.SetKeyKind(KeyKind.Raw);
         _store.Close();
-        var before = Contents();
+        var before = TemporaryDirectory.HashFiles(_store.Directory);
 
         _store.Options = new StoreEnginesOptions { Program = new ProgramVersion("other", oldest, newest) };
         var error = Assert.Throws<UnsupportedVersionException>(() => _store.Reopen());
         Assert.Contains($"{reason}: directory {_store.Directory} has cluster version 2", error.Message);
-        Assert.Equal(before, Contents());
+        Assert.Equal(before, TemporaryDirectory.HashFiles(_store.Directory));
         _store.Options = writer;
         Assert.Equal(2u, _store.Reopen().ClusterVersion);
-
-        List<string> Contents() =>
-            [
-                .. Directory
-                    .GetFiles(_store.Directory, "*", SearchOption.AllDirectories)
-                    .Order()
-                    .Select(file =>
-                        $"{file} "
-                        + $"{Convert.ToHexString(System.Security.Cryptography.SHA256.HashData(File.ReadAllBytes(file)))}"
-                    ),
-            ];
-    }
-
-    [Fact]
-    public void Directory_without_a_cluster_version_has_the_first_one_and_gets_a_format_that_earlier_programs_refuse()
-    {
-        _store.Reopen().SetIdent(Ident());
-        _store.Close();
-        WriteIdentityFile(
-            new StoreIdentity
-            {
-                FormatVersion = 2,
-                Ident = Ident(),
-                KeyKind = KeyKind.Raw,
-            }
-        );
-        _store.Options = new StoreEnginesOptions { Program = new ProgramVersion("later", 2, 3) };
-        Assert.Contains("too new", Assert.Throws<UnsupportedVersionException>(() => _store.Reopen()).Message);
-
-        _store.Options = new StoreEnginesOptions { Program = new ProgramVersion("first", 1, 1) };
-        _store.Reopen();
-        Assert.Equal(
-            new StoreIdentity
-            {
-                FormatVersion = StoreEngines.FormatVersion,
-                KeyspaceIdWidth = KeyspaceIdWidth.Undecided,
-                Ident = Ident(),
-                KeyKind = KeyKind.Raw,
-                ClusterVersion = 1,
-            },
-            StoreDirectory.ReadIdentity(_store.Directory)
-        );
     }
 
     [Theory]
-    [InlineData(APIVersion.V2, ColumnFamily.Default, "r\u0001\0\0k", true)]
-    [InlineData(APIVersion.V2, ColumnFamily.Write, "x\u00ff\u00ff\u00ffk", true)]
-    [InlineData(APIVersion.V2, ColumnFamily.Lock, "x\u0001\0\0k", true)]
-    [InlineData(APIVersion.V2, ColumnFamily.Default, "r\0\u00ff\u00ffk", false)]
-    [InlineData(APIVersion.V2, ColumnFamily.Write, "s", false)]
-    [InlineData(APIVersion.V2, ColumnFamily.Write, "y", false)]
-    [InlineData(APIVersion.V1, ColumnFamily.Write, "result", false)]
-    public void Directory_of_format_3_keeps_wide_keyspace_ids_if_it_has_rows_with_one(
-        APIVersion mode,
-        ColumnFamily family,
-        string key,
-        bool isWide
-    )
+    [InlineData("0801", "format version 1")]
+    [InlineData("0804", "format version 4")]
+    [InlineData("08052801", "wide keyspace ids")]
+    [InlineData("08052802", "wide keyspace ids")]
+    public void Directory_of_an_unreleased_build_is_refused_and_stays_untouched(string identity, string reason)
     {
-        var ident = new StoreIdent(Ident()) { ApiVersion = mode };
-        _store.Reopen().SetIdent(ident);
-        using (var batch = _store.Engines.Data.NewBatch())
-        {
-            batch.Put(family, Memcomparable.Encode(Encoding.Latin1.GetBytes(key)), [0]);
-            _store.Engines.Data.Write(batch);
-        }
+        Directory.CreateDirectory(_store.Directory);
+        File.WriteAllBytes(Path.Combine(_store.Directory, "identity"), Convert.FromHexString(identity));
+        var before = TemporaryDirectory.HashFiles(_store.Directory);
 
-        // Only older formats are searched.
-        Assert.Equal(KeyspaceKeys.Narrow, _store.Reopen().Keyspaces);
-        _store.Close();
-        WriteIdentityFile(
-            new StoreIdentity
-            {
-                FormatVersion = 3,
-                Ident = ident,
-                ClusterVersion = 1,
-            }
-        );
+        var error = Assert.Throws<StorageException>(() => _store.Reopen());
 
-        var otherwise = mode == APIVersion.V2 ? KeyspaceIdWidth.Undecided : KeyspaceIdWidth.Narrow;
-        Assert.Equal(isWide ? KeyspaceIdWidth.Wide : otherwise, _store.Reopen().Keyspaces.Width);
-        _store.Reopen().DecideKeyspaceIds(KeyspaceIdWidth.Narrow);
-        Assert.Equal(isWide ? KeyspaceKeys.Wide : KeyspaceKeys.Narrow, _store.Reopen().Keyspaces);
+        Assert.Contains($"{_store.Directory} was created by an unreleased build with {reason}", error.Message);
+        Assert.Equal(before, TemporaryDirectory.HashFiles(_store.Directory));
+    }
+
+    [Fact]
+    public void Directory_that_an_unreleased_build_has_migrated_is_refused()
+    {
+        _store.Reopen().SetIdent(Ident());
+        _store.Engines.Data.WriteIdentity(new StoreIdentity { FormatVersion = 3, Ident = Ident() });
+
+        Assert.Contains("format version 3", Assert.Throws<StorageException>(() => _store.Reopen()).Message);
     }
 
     [Fact]

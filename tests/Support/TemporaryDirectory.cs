@@ -1,3 +1,5 @@
+using System.Security.Cryptography;
+
 namespace TiKvActors.Support;
 
 /// <summary>A temporary directory that is deleted on disposal.</summary>
@@ -19,6 +21,14 @@ internal sealed class TemporaryDirectory : IDisposable
             System.IO.File.Copy(file, copy);
         }
     }
+
+    /// <summary>Returns the path and the hash of each file below a directory.</summary>
+    public static List<string> HashFiles(string directory) =>
+        Directory
+            .GetFiles(directory, "*", SearchOption.AllDirectories)
+            .Order()
+            .Select(file => $"{file} {Convert.ToHexString(SHA256.HashData(System.IO.File.ReadAllBytes(file)))}")
+            .ToList();
 
     public void Dispose() => _directory.Delete(recursive: true);
 }

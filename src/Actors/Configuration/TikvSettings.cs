@@ -124,7 +124,6 @@ public sealed partial record TikvSettings
                     SplitBytes = ReadSplit(region).Bytes,
                     SplitRows = ReadSplit(region).Rows,
                     MaxReplicas = (uint)pd.Count("max-replicas"),
-                    KeyspaceIdWidth = pd.Switch("wide-keyspace-ids") ? KeyspaceIdWidth.Wide : KeyspaceIdWidth.Narrow,
                     SplitsKeyspaces = pd.Switch("split-keyspaces"),
                     Gc = config.Switch("gc.enabled")
                         ? new GcPolicy(config.PositiveTime("gc.life-time"), config.PositiveTime("gc.run-interval"))

@@ -257,10 +257,7 @@ internal sealed class RequestGateway : UntypedActor
             responder = new AdmittedResponder(responder, _routed);
         }
 
-        var scope = new RequestScope(responder, services.ApiVersion, MaxResponseBytes(context), _events)
-        {
-            Keyspaces = services.Keyspaces,
-        };
+        var scope = new RequestScope(responder, services.ApiVersion, MaxResponseBytes(context), _events);
         if (context is { ClusterId: not 0 } && context.ClusterId != services.ClusterId)
         {
             // A store of the client's cluster may have had this address. The error makes the client try other replicas.
@@ -409,7 +406,7 @@ internal sealed class RequestGateway : UntypedActor
         bool repeatsWrites
     )
     {
-        if (RequestFactory.Check(message, scope.Mode, scope.Keyspaces) is { } refusal)
+        if (RequestFactory.Check(message, scope.Mode) is { } refusal)
         {
             scope.Responder.Respond(scope.Fail(message, refusal));
             return;

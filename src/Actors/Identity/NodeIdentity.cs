@@ -33,7 +33,7 @@ internal sealed class NodeIdentity
     /// <param name="isRunning">False if the member was never admitted, and does not ask for admission.</param>
     public void SetMember(MetaMembership? membership, bool isRunning)
     {
-        var groupId = isRunning ? MetaAdmission.GroupIdOf(membership!) : 0;
+        var groupId = isRunning ? membership!.GroupId : 0;
         lock (_gate)
         {
             _node = _node with

@@ -111,13 +111,10 @@ internal sealed partial class MetaGroup : PeerSupervisor
         OpenServices(clusterId: 0, _self, APIVersion.V2, new StoreCounters(), ActorRefs.Nobody);
         var engines = _node.Engines;
         var self = _self;
-        var address = _address;
-        _slowWorker.Tell(
-            new SlowWorker.Run("reading the state of the meta group's member", () => Load(engines, self, address))
-        );
+        _slowWorker.Tell(new SlowWorker.Run("reading the state of the meta group's member", () => Load(engines, self)));
     }
 
-    private static Loaded Load(StoreEngines engines, ulong self, string address)
+    private static Loaded Load(StoreEngines engines, ulong self)
     {
         if (engines.MetaMembership is { } earlier && earlier.MemberId != self)
             Destroy(engines, earlier.MemberId);
@@ -126,14 +123,6 @@ internal sealed partial class MetaGroup : PeerSupervisor
         if (engines.MetaMembership is not { } membership || membership.MemberId != self)
         {
             membership = new MetaMembership { MemberId = self, Token = MetaAdmission.NewToken() };
-            engines.SetMetaMembership(membership);
-        }
-
-        if (membership is { First.Count: 0, Added: false } && state is not (null or { State: PeerState.Tombstone }))
-        {
-            // The directory is from a version that could not change the configuration, so the current configuration is
-            // the first one.
-            membership.First.Add(state.Region.Peers.Select(p => new MetaMember { Id = p.Id, Address = address }));
             engines.SetMetaMembership(membership);
         }
 
@@ -190,7 +179,7 @@ internal sealed partial class MetaGroup : PeerSupervisor
     /// <summary>Publishes which meta group this directory belongs to, if it has been admitted.</summary>
     private void Identify() => _client.Identity.SetMember(_admission.Membership, isRunning: true);
 
-    protected override ulong GroupId => MetaAdmission.GroupIdOf(_admission.Membership);
+    protected override ulong GroupId => _admission.Membership.GroupId;
 
     private ulong ClusterId => _client.Identity.Current?.ClusterId ?? 0;
 

@@ -233,9 +233,6 @@ public sealed class TikvExtension : IExtension
     /// </summary>
     public long? PdTime => Node?.PdTime.Milliseconds;
 
-    /// <summary>The keys of keyspaces, as far as the store knows.</summary>
-    public KeyspaceKeys Keyspaces => Node?.Services?.Keyspaces ?? KeyspaceKeys.Narrow;
-
     /// <summary>Warns if the node's certificate expires soon, or other nodes refuse it; else null.</summary>
     public string? CertificateWarning => ActorTls.FindOwnProblem(_system) ?? CertificateExpiry.OfNode(_system);
 

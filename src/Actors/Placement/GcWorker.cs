@@ -133,7 +133,7 @@ internal sealed class GcWorker : UntypedActor, IWithTimers
         );
         if (identity.Header.Error is { } error)
             throw new RegionCallException(error.Message);
-        var locks = new OldLocks(regions, identity.ApiVersion, new KeyspaceKeys(identity.KeyspaceIdWidth));
+        var locks = new OldLocks(regions, identity.ApiVersion);
         return await locks.ResolveAllAsync(safePoint, lockless);
     }
 

@@ -29,8 +29,6 @@ internal sealed record StoreServices
 
     public required APIVersion ApiVersion { get; init; }
 
-    public KeyspaceKeys Keyspaces => Engines.Keyspaces;
-
     /// <summary>Whether a cluster in API mode v1 has raw or transactional keys, as far as this store knows.</summary>
     public KeyKind KeyKind
     {
@@ -52,7 +50,7 @@ internal sealed record StoreServices
 
     /// <summary>Returns whether a region key is transactional. Otherwise it is raw.</summary>
     public bool IsTransactional(ReadOnlySpan<byte> regionKey) =>
-        ApiVersion == APIVersion.V2 ? !Keyspaces.IsRawRow(regionKey) : KeyKind == KeyKind.Transactional;
+        ApiVersion == APIVersion.V2 ? !KeyspaceKeys.IsRawRow(regionKey) : KeyKind == KeyKind.Transactional;
 
     public required TikvSettings Settings { get; init; }
 

@@ -11,7 +11,7 @@ namespace TiKvActors.Actors.Routing;
 /// decides. Every step may be repeated, and several instances may work at the same time.
 /// </summary>
 /// <param name="mode">The cluster's API mode.</param>
-internal sealed class OldLocks(IRegionCaller regions, APIVersion mode, KeyspaceKeys keyspaces = default) : ILockRequests
+internal sealed class OldLocks(IRegionCaller regions, APIVersion mode) : ILockRequests
 {
     private const uint LocksPerPage = 256;
 
@@ -117,7 +117,7 @@ internal sealed class OldLocks(IRegionCaller regions, APIVersion mode, KeyspaceK
     /// Returns the context of requests for a key: in mode v2, only keys of keyspaces are accessed with V2.
     /// </summary>
     private Context ContextFor(ByteString txnKey) =>
-        ContextOf(mode == APIVersion.V2 && keyspaces.Contains(txnKey.Span) ? APIVersion.V2 : APIVersion.V1);
+        ContextOf(mode == APIVersion.V2 && KeyspaceKeys.Contains(txnKey.Span) ? APIVersion.V2 : APIVersion.V1);
 
     private static Context ContextOf(APIVersion version) =>
         new() { ApiVersion = version, MaxResponseBytes = MaxPageBytes };

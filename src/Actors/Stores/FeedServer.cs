@@ -67,8 +67,6 @@ internal sealed class FeedServer : UntypedActor, IWithTimers, IFeedHost
 
     APIVersion IFeedHost.Mode => _services.ApiVersion;
 
-    KeyspaceKeys IFeedHost.Keyspaces => _services.Keyspaces;
-
     KeyKind IFeedHost.KeyKind =>
         _services.ApiVersion switch
         {

@@ -137,10 +137,7 @@ internal sealed class GarbageCollector : UntypedActor, IWithTimers
         var request = walk.NextPage();
         var command = new CollectGarbage(request, request.StartKey, _schedule.PageRecords);
         var responder = new PageResponder(Self, walk, now);
-        var scope = new RequestScope(responder, _services.ApiVersion, int.MaxValue, new RegionLog(_log))
-        {
-            Keyspaces = _services.Keyspaces,
-        };
+        var scope = new RequestScope(responder, _services.ApiVersion, int.MaxValue, new RegionLog(_log));
         peer.Tell(
             new PeerMessage.SubmitInternal(context =>
             {

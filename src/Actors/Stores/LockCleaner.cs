@@ -261,9 +261,6 @@ internal sealed class LockCleaner : UntypedActor, IWithTimers
         if (issued.Header.Error is { } error)
             throw new RegionCallException($"PD did not issue a timestamp: {error.Message}");
         var now = TimestampLayout.Compose(issued.Timestamp.Physical, issued.Timestamp.Logical);
-        return await new OldLocks(_regions, _services.ApiVersion, _services.Keyspaces).ResolveAsync(
-            abandoned,
-            (ulong)now
-        );
+        return await new OldLocks(_regions, _services.ApiVersion).ResolveAsync(abandoned, (ulong)now);
     }
 }

@@ -164,7 +164,7 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
             storeId,
             NewSnapshotRate()
         );
-        _hashes = new ReplicaHashes(engines.Data, mode, clock, () => engines.Keyspaces);
+        _hashes = new ReplicaHashes(engines.Data, mode, clock);
         var hasher = Context.ActorOf(SlowWorker.Props().WithDispatcher(slow), "hasher");
         var changes = new ChangeTap(engines.Data, _settings.Feeds.MemoryBytes);
         var appliers = Enumerable

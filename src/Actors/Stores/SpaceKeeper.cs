@@ -218,9 +218,7 @@ internal sealed class SpaceKeeper : UntypedActor, IWithTimers, IReclaimerHost
     RegionChanges IReclaimerHost.Changes => _node.Counters.Changes;
 
     ExpiryRule IReclaimerHost.Expiry =>
-        _node.Services is { } services
-            ? new ExpiryRule(services.ApiVersion, _node.PdTime.DropExpiredBefore, services.Keyspaces)
-            : default;
+        _node.Services is { } services ? new ExpiryRule(services.ApiVersion, _node.PdTime.DropExpiredBefore) : default;
 
     long IReclaimerHost.ReserveBytes => _settings.ReserveBytes;
 

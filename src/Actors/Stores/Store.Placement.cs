@@ -40,13 +40,10 @@ internal sealed partial class Store
 
     private sealed record IdentWritten(StoreIdent Ident);
 
-    private sealed record KeyspaceIdsRecorded;
-
     private sealed record FirstPeerWritten(ulong RegionId, PeerStart? Start);
 
     private ulong _clusterId;
     private APIVersion _apiVersion;
-    private KeyspaceIdWidth _keyspaceIdWidth;
     private bool _isRegistered;
     private bool _isBootstrapped;
     private RegionReports _reports = null!;
@@ -90,7 +87,6 @@ internal sealed partial class Store
             case GetClusterIdentityResponse { Header: { Error: null, ClusterId: not 0 } } identity when _clusterId == 0:
                 _clusterId = identity.Header.ClusterId;
                 _apiVersion = identity.ApiVersion;
-                _keyspaceIdWidth = identity.KeyspaceIdWidth;
                 Self.Tell(Ask.Instance);
                 break;
             case AllocIDResponse { Header.Error: null } allocated:
@@ -104,10 +100,9 @@ internal sealed partial class Store
                     ApiVersion = _apiVersion,
                 };
                 var engines = _node.Engines;
-                var width = _keyspaceIdWidth;
                 _slowWorker.Tell(new SlowWorker.Run("writing the store's identity", () =>
                     {
-                        engines.SetIdent(ident, width);
+                        engines.SetIdent(ident);
                         return new IdentWritten(ident);
                     }));
                 break;
@@ -227,8 +222,6 @@ internal sealed partial class Store
                 // After the loss of other sites, a recovery tells from this file how old the replicas here are.
                 if (_services.Topology.HasRemoteStores)
                     _node.StoresFile.Write(_node.KnownStores, _slowWorker, Self, _log);
-                if (_services.Keyspaces.Width == KeyspaceIdWidth.Undecided)
-                    Register();
                 if (MustLearnKeyKind)
                     _pd.Tell(new GetClusterIdentityRequest { Header = new RequestHeader() }, Self);
                 AskForSafePoints();
@@ -286,11 +279,6 @@ internal sealed partial class Store
                         + "To move the store, stop the other process first"
                 );
                 return true;
-            case PutStoreResponse { HasKeyspaceIdWidth: true, Header.Error: { } error }:
-                End($"{error.Message}. Remove the store, and start the node with an empty directory");
-                return true;
-            case KeyspaceIdsRecorded:
-                return true;
             case PutStoreResponse response:
                 OnRegistered(response);
                 return true;
@@ -339,22 +327,9 @@ internal sealed partial class Store
                 Header = PdHeader(),
                 Store = Describe(),
                 Incarnation = Incarnation,
-                KeyspaceIdWidth = _services.Keyspaces.Width,
             },
             Self
         );
-
-    private void LearnKeyspaceIds(KeyspaceIdWidth width)
-    {
-        if (width == _services.Keyspaces.Width)
-            return;
-        var engines = _services.Engines;
-        _slowWorker.Tell(new SlowWorker.Run("recording the width of keyspace ids", () =>
-            {
-                engines.DecideKeyspaceIds(width);
-                return new KeyspaceIdsRecorded();
-            }));
-    }
 
     private Protocol.Metapb.Store Describe() =>
         new()
@@ -400,7 +375,6 @@ internal sealed partial class Store
             return;
         }
 
-        LearnKeyspaceIds(response.KeyspaceIdWidth);
         if (!_isRegistered)
         {
             _log.StoreRegistered(_services.StoreId, _services.ClusterId, _address);

@@ -76,7 +76,7 @@ public sealed class BackupInfo
     /// <inheritdoc cref="Format.Summary.PendingImports"/>
     internal IReadOnlyList<ulong> PendingImports { get; init; } = [];
 
-    internal TimelineMark? Mark { get; init; }
+    internal TimelineMark Mark { get; init; }
 
     internal Timeline? Timeline { get; init; }
 

@@ -5,29 +5,26 @@ namespace TiKvActors.Backup;
 
 /// <summary>The place in a cluster's history at which a backup or a part of a log was written.</summary>
 /// <param name="Name">The name of the backup or the log.</param>
-/// <param name="Mark">Null if an earlier build has written it.</param>
-/// <param name="Timeline">Null in that case, too, and for a backup that has just begun.</param>
+/// <param name="Timeline">Null for a backup that has just begun.</param>
 internal sealed record HistoryPoint(
     string Name,
     ulong ClusterId,
     ulong Timestamp,
-    TimelineMark? Mark,
+    TimelineMark Mark,
     Timeline? Timeline
 )
 {
     /// <param name="current">The timeline of the running cluster.</param>
     public bool IsOutside(ulong clusterId, Timeline current) =>
-        ClusterId == clusterId && !current.Has(Mark, Timestamp) && !current.HasForgotten(Timestamp);
+        ClusterId == clusterId && !current.Has(Mark) && !current.HasForgotten(Timestamp);
 
     /// <summary>Returns whether the history up to this point has the other point.</summary>
     public bool Follows(HistoryPoint other)
     {
         if (Timeline is null)
             return false;
-        if (other.Mark is not { } mark)
-            return !Timeline.Skips(other.Timestamp);
-        var era = Timeline.Eras.FirstOrDefault(era => era.Id == mark.Era);
-        return era is null ? Timeline.HasForgotten(other.Timestamp) : mark.Number <= era.Marks;
+        var era = Timeline.Eras.FirstOrDefault(era => era.Id == other.Mark.Era);
+        return era is null ? Timeline.HasForgotten(other.Timestamp) : other.Mark.Number <= era.Marks;
     }
 }
 

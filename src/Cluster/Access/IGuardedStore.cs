@@ -10,8 +10,6 @@ public interface IGuardedStore
     /// <summary>PD's time in milliseconds since 1970 UTC; null if the store has not heard from PD.</summary>
     long? PdTime { get; }
 
-    KeyspaceKeys Keyspaces { get; }
-
     /// <returns>Null if the store has no replica of the region.</returns>
     Region? FindRegion(ulong regionId);
 

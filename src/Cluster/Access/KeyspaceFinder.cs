@@ -5,7 +5,7 @@ namespace TiKvActors.Cluster.Access;
 
 /// <summary>Finds the one keyspace that has all keys and ranges of a request. Not thread-safe.</summary>
 /// <param name="hasKeyspaces">False in API mode v1, where the keyspace DEFAULT stands for all keys.</param>
-public sealed class KeyspaceFinder(bool hasKeyspaces, KeyspaceKeys keyspaces = default)
+public sealed class KeyspaceFinder(bool hasKeyspaces)
 {
     private uint? _first;
     private bool _isOutside;
@@ -26,7 +26,7 @@ public sealed class KeyspaceFinder(bool hasKeyspaces, KeyspaceKeys keyspaces = d
     public bool HasNoKeys => _first is null && !_isOutside;
 
     /// <summary>Returns the keyspace that has a whole range of region keys; null if there is none.</summary>
-    public static uint? OfRegionKeys(ByteString start, ByteString end, bool hasKeyspaces, KeyspaceKeys keyspaces)
+    public static uint? OfRegionKeys(ByteString start, ByteString end, bool hasKeyspaces)
     {
         if (!hasKeyspaces)
             return KeyspaceId.Default.Value;
@@ -36,7 +36,7 @@ public sealed class KeyspaceFinder(bool hasKeyspaces, KeyspaceKeys keyspaces = d
             var last = RegionKeys.ToTxnKey(end);
             // A store takes a bound with further bytes behind its encoding for no bound.
             return RegionKeys.FromTxnKey(first) == start && RegionKeys.FromTxnKey(last) == end
-                ? new KeyspaceFinder(hasKeyspaces, keyspaces).Range(first, last).Keyspace
+                ? new KeyspaceFinder(hasKeyspaces).Range(first, last).Keyspace
                 : null;
         }
         catch (FormatException)
@@ -47,7 +47,7 @@ public sealed class KeyspaceFinder(bool hasKeyspaces, KeyspaceKeys keyspaces = d
 
     public KeyspaceFinder Key(ByteString key)
     {
-        var id = keyspaces.IdOf(key.Span)?.Value;
+        var id = KeyspaceKeys.IdOf(key.Span)?.Value;
         _first ??= id;
         if (id is null || id != _first)
             _isOutside = true;
@@ -69,7 +69,7 @@ public sealed class KeyspaceFinder(bool hasKeyspaces, KeyspaceKeys keyspaces = d
         if (Key(start)._isOutside || end.Span.StartsWith(start.Span[..KeyspaceKeys.PrefixBytes]))
             return this;
         // Clients write the beginning of the next keyspace with or without zeros at its end.
-        var next = keyspaces.EndOf(start.Span);
+        var next = KeyspaceKeys.EndOf(start.Span);
         _isOutside |= !next.StartsWith(end.Span) || next.AsSpan(end.Length).ContainsAnyExcept((byte)0);
         return this;
     }

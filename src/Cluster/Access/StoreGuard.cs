@@ -24,7 +24,7 @@ public sealed class StoreGuard(IGuardedStore store)
     {
         if (!rules.ApplyTo(caller) && !rules.HasLimits)
             return default;
-        var (level, keys) = StoreRequest.Of(request, rules.HasKeyspaces, store.Keyspaces);
+        var (level, keys) = StoreRequest.Of(request, rules.HasKeyspaces);
         if (rules.Authorize(caller, new Permission(keys is null ? level : Level.User)) is { } denial)
             return Verdict.Deny(request, denial);
         if (keys?.Keyspace is { } keyspace)
@@ -50,10 +50,7 @@ public sealed class StoreGuard(IGuardedStore store)
             || region.RegionEpoch.Version != context.RegionEpoch?.Version
         )
             return Verdict.Retry(request, RegionErrors.RegionNotFound(context.RegionId));
-        if (
-            KeyspaceFinder.OfRegionKeys(region.StartKey, region.EndKey, rules.HasKeyspaces, store.Keyspaces) is
-            { } keyspace
-        )
+        if (KeyspaceFinder.OfRegionKeys(region.StartKey, region.EndKey, rules.HasKeyspaces) is { } keyspace)
             return CheckIn(rules, caller, request, new Permission(level, keyspace), now);
         return Verdict.Busy(
             request,

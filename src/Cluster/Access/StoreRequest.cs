@@ -13,11 +13,11 @@ namespace TiKvActors.Cluster.Access;
 public readonly record struct StoreRequest(Level Level, KeyspaceFinder? Keys = null)
 {
     /// <returns>A level that admits only nodes if the request is not classified.</returns>
-    public static StoreRequest Of(IRegionRequest request, bool hasKeyspaces, KeyspaceKeys keyspaces = default)
+    public static StoreRequest Of(IRegionRequest request, bool hasKeyspaces)
     {
         // All keys of a plain request are in the keyspace DEFAULT, whatever they begin with.
         var hasPrefixes = hasKeyspaces && !PlainRequests.IsPlain(request, APIVersion.V2);
-        var keys = new KeyspaceFinder(hasPrefixes, keyspaces);
+        var keys = new KeyspaceFinder(hasPrefixes);
         return request switch
         {
             RawGetRequest m => Read(keys.Key(m.Key)),

@@ -45,22 +45,13 @@ public sealed class MetaAdmission
     /// Returns an id that distinguishes the meta group from all others, even from one whose members have the same ids
     /// and addresses. All members compute the same id.
     /// </summary>
-    /// <returns>
-    /// The id; 0 if the directory belongs to no member, or to one added by an earlier version, which didn't store the
-    /// id.
-    /// </returns>
-    public static ulong GroupIdOf(MetaMembership membership)
+    private ulong ComputeGroupId()
     {
-        if (membership.GroupId != 0 || membership.First.Count == 0)
-            return membership.GroupId;
         using var hash = IncrementalHash.CreateHash(HashAlgorithmName.SHA256);
         Span<byte> id = stackalloc byte[sizeof(ulong)];
-        foreach (var founder in membership.First.Select(m => m.Id).Order())
+        foreach (var founder in _members.Select(m => m.Id).Order())
         {
-            var token =
-                founder == membership.MemberId
-                    ? membership.Token
-                    : membership.Recorded.FirstOrDefault(t => t.MemberId == founder)?.Token_;
+            var token = founder == _self ? Membership.Token : TokenOf(founder);
             if (token is null)
                 return 0;
             BinaryPrimitives.WriteUInt64BigEndian(id, founder);
@@ -81,7 +72,7 @@ public sealed class MetaAdmission
     public bool IsSupersededBy(MetaGroupSuperseded notice, ulong clusterId) =>
         clusterId != 0
         && notice.ClusterId == clusterId
-        && notice.GroupId != GroupIdOf(Membership)
+        && notice.GroupId != Membership.GroupId
         && _self < notice.FounderId;
 
     /// <summary>
@@ -89,7 +80,7 @@ public sealed class MetaAdmission
     /// gives way.
     /// </summary>
     public bool GivesWayTo(MetaGroupSuperseded notice) =>
-        notice.GroupId == GroupIdOf(Membership)
+        notice.GroupId == Membership.GroupId
         && _self < notice.FounderId
         && Membership.Superseded.Any(m => m.Id == notice.FounderId);
 
@@ -139,7 +130,7 @@ public sealed class MetaAdmission
             Refused = admission.Refused ?? "",
             Waits = admission.Waits ?? "",
             Added = admission is { Refused: null, Waits: null },
-            GroupId = GroupIdOf(Membership),
+            GroupId = Membership.GroupId,
         };
 
     /// <param name="table">The newest known table of members; null if there is none.</param>
@@ -187,7 +178,7 @@ public sealed class MetaAdmission
         Membership = new MetaMembership(Membership);
         Membership.First.Clear();
         Membership.First.Add(_members);
-        Membership.GroupId = GroupIdOf(Membership);
+        Membership.GroupId = ComputeGroupId();
         return Membership;
     }
 

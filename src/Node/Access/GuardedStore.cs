@@ -11,8 +11,6 @@ internal sealed class GuardedStore(Func<ActorSystem> system) : IGuardedStore
 {
     public long? PdTime => Tikv.Get(system()).PdTime;
 
-    public KeyspaceKeys Keyspaces => Tikv.Get(system()).Keyspaces;
-
     public Protocol.Metapb.Region? FindRegion(ulong regionId) => Tikv.Get(system()).FindRegion(regionId);
 
     public void ResolveLocks(ByteString start, ByteString end, IReadOnlySet<ulong> startTimestamps) =>

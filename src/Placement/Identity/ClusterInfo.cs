@@ -33,9 +33,6 @@ public sealed class ClusterInfo(
 
     public APIVersion ApiVersion => Identity?.ApiVersion ?? initialMode;
 
-    public KeyspaceKeys Keyspaces =>
-        new(Identity is { HasKeyspaceIdWidth: true } ? Identity.KeyspaceIdWidth : KeyspaceIdWidth.Undecided);
-
     /// <summary>The number of stores that have to register before the first region is created.</summary>
     public int InitialStores => initialStores;
 
@@ -61,7 +58,6 @@ public sealed class ClusterInfo(
         answer.ApiVersion = ApiVersion;
         answer.Bootstrapped = IsBootstrapped;
         answer.KeyKind = KeyKind;
-        answer.KeyspaceIdWidth = Keyspaces.Width;
         answer.LeaderUrl = clientUrl;
         answer.SplitBytes = splitBytes;
         answer.SplitRows = splitRows;

@@ -19,11 +19,6 @@ public sealed class TimelineTable(Incarnations incarnations)
     /// <summary>A smaller change of the clock is taken for the difference between two good clocks.</summary>
     private const long MinStepMillis = 2_000;
 
-    /// <summary>
-    /// How far a window of an earlier build, which has no time of day, may have been ahead of a good clock.
-    /// </summary>
-    private const long OldWindowMillis = 10_000;
-
     /// <summary>The spans that the next window of timestamps makes durable.</summary>
     private readonly List<ClockSpan> _unsaved = [];
 
@@ -98,9 +93,6 @@ public sealed class TimelineTable(Incarnations incarnations)
 
     public void Apply(TimestampWindowExtended window)
     {
-        // An earlier build has written the event.
-        if (window.Time == 0)
-            return;
         Saved.LastTime = window.Time;
         var era = Saved.Eras[^1];
         era.SureUntil = window.NextTimestamp;
@@ -135,8 +127,8 @@ public sealed class TimelineTable(Incarnations incarnations)
         );
     }
 
-    private long TimeOfLastWindow() =>
-        Saved.LastTime != 0 ? Saved.LastTime : incarnations.TimestampWindowEnd - OldWindowMillis;
+    /// <summary>After a reset that has lost the timeline, only the end of the window is known.</summary>
+    private long TimeOfLastWindow() => Saved.LastTime != 0 ? Saved.LastTime : incarnations.TimestampWindowEnd;
 
     private void BeginEra(Era era)
     {

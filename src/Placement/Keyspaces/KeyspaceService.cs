@@ -2,6 +2,7 @@ using TiKvActors.Placement.Identity;
 using TiKvActors.Placement.Requests;
 using TiKvActors.Placement.Tables;
 using TiKvActors.Protocol;
+using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Keyspacepb;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Pdpb;
@@ -48,9 +49,9 @@ internal sealed class KeyspaceService(ClusterInfo cluster, KeyspaceTable keyspac
         {
             call.Fail(ErrorType.DuplicatedEntry, $"keyspace {existing.Name} exists already, with id {existing.Id}");
         }
-        else if (keyspaces.New(request.Name, call.Wall / 1000, cluster.Keyspaces.MaxId) is not { } created)
+        else if (keyspaces.New(request.Name, call.Wall / 1000) is not { } created)
         {
-            call.Fail(ErrorType.Unknown, $"all {cluster.Keyspaces.MaxId} keyspace ids are in use");
+            call.Fail(ErrorType.Unknown, $"all {KeyspaceKeys.MaxId} keyspace ids are in use");
         }
         else
         {

@@ -31,9 +31,7 @@ internal sealed class StoreProcesses(TimeSpan timeout)
     private readonly Dictionary<string, ulong> _lastStoreAt = [];
 
     /// <param name="registered">The store as PD has registered it; null if PD doesn't know it.</param>
-    /// <param name="incarnation">
-    /// A different number for each process; 0 if the store runs an earlier version, which is accepted without a check.
-    /// </param>
+    /// <param name="incarnation">A different number for each process.</param>
     /// <param name="lastSeenAt">
     /// The last sign of life from the registered process; null if there was none since PD started.
     /// </param>
@@ -51,7 +49,7 @@ internal sealed class StoreProcesses(TimeSpan timeout)
     )
     {
         _lastStoreAt[address] = storeId;
-        if (registered is null || registered.Address == address || incarnation == 0)
+        if (registered is null || registered.Address == address)
             return Accept(storeId);
         if (!_claims.TryGetValue((storeId, incarnation), out var since))
             _claims[(storeId, incarnation)] = since = now;

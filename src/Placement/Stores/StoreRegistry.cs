@@ -27,7 +27,6 @@ internal sealed class StoreRegistry(
     private static readonly TimeSpan _moveTime = TimeSpan.FromSeconds(3);
 
     private readonly StoreProcesses _processes = new(_moveTime);
-    private readonly KeyspaceIdDecision _keyspaceIds = new(cluster, stores);
 
     /// <summary>
     /// Stores that have left their registered address but can't register at their new one yet. Other stores may take
@@ -72,11 +71,7 @@ internal sealed class StoreRegistry(
         var known = stores.Find(store.Id);
         if (known is not null && StoreTable.IsGone(known))
             FailRemoved(call, known);
-        else if (
-            IsOnlyProcess(store, known, request.Incarnation, call)
-            && IsAddressFree(store, known, call)
-            && _keyspaceIds.Admit(request, call)
-        )
+        else if (IsOnlyProcess(store, known, request.Incarnation, call) && IsAddressFree(store, known, call))
             Register(store, known, call);
     }
 

@@ -56,16 +56,6 @@ public sealed class KeyspaceTable
         _sortedBounds = null;
     }
 
-    /// <summary>Forgets the keyspaces of an earlier build whose ids are no longer allowed. They have no keys.</summary>
-    public void ForgetAbove(uint maxId)
-    {
-        var kept = All.Where(keyspace => keyspace.Id <= maxId).ToList();
-        _byId.Clear();
-        _byName.Clear();
-        _bounds.Clear();
-        kept.ForEach(Put);
-    }
-
     /// <summary>
     /// Returns whether the raw or the transactional keys of a keyspace begin or end at this region key.
     /// </summary>
@@ -101,11 +91,11 @@ public sealed class KeyspaceTable
 
     /// <param name="unixSeconds">The current time.</param>
     /// <returns>Null if all ids are in use.</returns>
-    public KeyspaceMeta? New(string name, long unixSeconds, uint maxId)
+    public KeyspaceMeta? New(string name, long unixSeconds)
     {
         var id = _byId.Keys.Last() + 1;
         // The highest id stays unused: TiKV's clients would end its ranges beyond the keys of keyspaces.
-        return id >= maxId
+        return id >= KeyspaceKeys.MaxId
             ? null
             : new()
             {

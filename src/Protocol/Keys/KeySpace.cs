@@ -26,9 +26,7 @@ public abstract class KeySpace
         Keyspace = keyspace;
         _prefix = apiVersion == APIVersion.V2 ? PrefixOf(mode, keyspace.Value) : [];
         _first = ByteString.CopyFrom(_prefix);
-        // The narrowest width that has the id gives an end that is right in all clusters.
-        var keyspaces = keyspace.Value <= KeyspaceKeys.Narrow.MaxId ? KeyspaceKeys.Narrow : KeyspaceKeys.Wide;
-        _end = apiVersion == APIVersion.V2 ? ByteString.CopyFrom(keyspaces.EndOf(_prefix)) : ByteString.Empty;
+        _end = apiVersion == APIVersion.V2 ? ByteString.CopyFrom(KeyspaceKeys.EndOf(_prefix)) : ByteString.Empty;
     }
 
     public APIVersion ApiVersion { get; }

@@ -4,7 +4,7 @@ namespace TiKvActors.Protocol.Keys;
 [EditorBrowsable(EditorBrowsableState.Never)]
 public readonly record struct KeyspaceId
 {
-    /// <summary>The highest id that three bytes can hold. See also <see cref="KeyspaceKeys.MaxId"/>.</summary>
+    /// <summary>The highest id in a TiKV cluster. Our own clusters stop at <see cref="KeyspaceKeys.MaxId"/>.</summary>
     public const uint MaxValue = 0xFF_FFFF;
 
     /// <summary>The keyspace named DEFAULT, which exists from the start.</summary>

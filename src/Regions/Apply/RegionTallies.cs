@@ -13,18 +13,7 @@ public static class RegionTallies
     /// <summary>More versions than any region has.</summary>
     private const long MaxVersions = 1L << 40;
 
-    /// <summary>Returns a state's tally. Earlier builds wrote none, so any of their rows may be garbage.</summary>
-    public static RegionTally Of(RaftApplyState? state)
-    {
-        var index = state?.AppliedIndex ?? 0;
-        return state?.Tally
-            ?? new RegionTally
-            {
-                CountedSince = index,
-                Versions = MaxVersions,
-                VersionIndex = index,
-            };
-    }
+    public static RegionTally Of(RaftApplyState? state) => state?.Tally ?? new RegionTally();
 
     internal static void AddRows(this RegionTally tally, RangeSize stored, long deletedRows)
     {

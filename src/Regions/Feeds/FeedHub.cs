@@ -156,7 +156,7 @@ public sealed class FeedHub(IFeedHost host, ChangeTap tap, StreamTotals totals, 
         feed = _feeds[regionId];
         if (version != feed.Region.RegionEpoch.Version)
             return FeedErrors.EpochNotMatch(feed.Region);
-        if (SubscribedRange.Clip(request, feed.Region, host.Mode, host.Keyspaces) is not var (start, end))
+        if (SubscribedRange.Clip(request, feed.Region, host.Mode) is not var (start, end))
             return new Error { Refusal = $"the range has no keys of the requested kind in region {regionId}" };
 
         if (window.Starting is null)

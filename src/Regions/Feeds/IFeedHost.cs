@@ -13,8 +13,6 @@ public interface IFeedHost
 
     APIVersion Mode { get; }
 
-    KeyspaceKeys Keyspaces { get; }
-
     /// <summary>The only kind of keys that the cluster has. Unknown if it may have both.</summary>
     KeyKind KeyKind { get; }
 

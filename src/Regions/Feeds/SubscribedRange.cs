@@ -23,12 +23,7 @@ internal static class SubscribedRange
     /// Returns the part of the request's range that is in the region and has keys of the right kind; null if there is
     /// none.
     /// </summary>
-    public static (ByteString Start, ByteString End)? Clip(
-        ChangeDataRequest request,
-        Region region,
-        APIVersion mode,
-        KeyspaceKeys keyspaces
-    )
+    public static (ByteString Start, ByteString End)? Clip(ChangeDataRequest request, Region region, APIVersion mode)
     {
         var isRaw = request.KvApi == ChangeDataRequest.Types.KvAPI.RawKv;
         var start = region.StartKey;
@@ -41,8 +36,8 @@ internal static class SubscribedRange
         }
         if (isRaw && mode == APIVersion.V2)
         {
-            start = KeyRanges.MaxStart(start, RegionKeys.FromTxnKey(keyspaces.Raw.Start));
-            end = KeyRanges.MinEnd(end, RegionKeys.FromTxnKey(keyspaces.Raw.End));
+            start = KeyRanges.MaxStart(start, RegionKeys.FromTxnKey(KeyspaceKeys.Raw.Start));
+            end = KeyRanges.MinEnd(end, RegionKeys.FromTxnKey(KeyspaceKeys.Raw.End));
         }
         return end.IsEmpty || KeyRanges.Compare(start, end) < 0 ? (start, end) : null;
     }

@@ -30,12 +30,7 @@ public sealed class PdTime(MonotonicClock clock)
 
     private long Now => (long)clock.Now.TotalMilliseconds;
 
-    /// <param name="milliseconds">0 has no effect: PD of an earlier version does not report its time.</param>
-    public void Learn(long milliseconds)
-    {
-        if (milliseconds != 0)
-            Volatile.Write(ref _offset, milliseconds - Now);
-    }
+    public void Learn(long milliseconds) => Volatile.Write(ref _offset, milliseconds - Now);
 
     /// <param name="seconds">
     /// The time that the clocks of most stores have reached, since 1970 UTC; 0 if PD doesn't know it.

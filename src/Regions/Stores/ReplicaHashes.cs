@@ -17,13 +17,7 @@ namespace TiKvActors.Regions.Stores;
 /// Hashes the replicas of a store for verifications. The applier only pins the rows, and another thread reads them.
 /// Thread-safe. See "Verifying replicas" in docs/internals/architecture.md.
 /// </summary>
-/// <param name="keyspaces">Returns the keys of keyspaces. Null: their ids are narrow.</param>
-public sealed class ReplicaHashes(
-    IDataEngine engine,
-    APIVersion mode,
-    MonotonicClock clock,
-    Func<KeyspaceKeys>? keyspaces = null
-) : IDisposable
+public sealed class ReplicaHashes(IDataEngine engine, APIVersion mode, MonotonicClock clock) : IDisposable
 {
     /// <summary>
     /// The maximum number of replicas that wait to be hashed. Each keeps write buffers and table files alive.
@@ -124,11 +118,7 @@ public sealed class ReplicaHashes(
     {
         var hash = new XxHash3();
         var result = new ReplicaHash();
-        var expiry = new ExpiryRule(
-            mode,
-            Before: (long)wanted.Command.ExpiredAt * 1000,
-            keyspaces?.Invoke() ?? KeyspaceKeys.Narrow
-        );
+        var expiry = new ExpiryRule(mode, Before: (long)wanted.Command.ExpiredAt * 1000);
         Append(hash, wanted.Region.StartKey.Span);
         Append(hash, wanted.Region.EndKey.Span);
         Append(hash, wanted.Region.RegionEpoch.ToByteArray());

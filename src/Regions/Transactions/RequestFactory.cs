@@ -52,7 +52,7 @@ public sealed class RequestFactory(
     private sealed record Handler(
         Type Message,
         KeyKind Keys,
-        Func<IRegionRequest, APIVersion, KeyspaceKeys, string?> Check,
+        Func<IRegionRequest, APIVersion, string?> Check,
         Func<IRegionRequest, Arrival, (RegionRequest? Request, string? Refusal)> Create
     );
 
@@ -183,7 +183,7 @@ public sealed class RequestFactory(
                 ),
                 Of<ReadIndexRequest>(
                     KeyKind.Unknown,
-                    (_, _, _) => null,
+                    (_, _) => null,
                     (m, at) => new ReadIndex(m, at.Deadline, at.Scope)
                 ),
                 Of<ExportRowsRequest>(KeyKind.Unknown, ExportRows.Check, (m, at) =>
@@ -192,15 +192,13 @@ public sealed class RequestFactory(
                 Of<Protocol.ImportSstpb.DuplicateDetectRequest>(KeyKind.Transactional, FindDuplicates.Check, (m, at) =>
                     new FindDuplicates(m, at.Deadline, at.Scope)
                 ),
-                Of<FenceRegionRequest>(
-                    KeyKind.Unknown,
-                    (m, mode, _) => FenceRegion.Check(m, mode),
-                    (m, at) => new FenceRegion(m, at.Deadline, at.Scope)
+                Of<FenceRegionRequest>(KeyKind.Unknown, FenceRegion.Check, (m, at) =>
+                    new FenceRegion(m, at.Deadline, at.Scope)
                 ),
                 new(
                     typeof(ImportRowsRequest),
                     KeyKind.Unknown,
-                    (m, mode, _) => ImportRows.Check((ImportRowsRequest)m, mode),
+                    (m, mode) => ImportRows.Check((ImportRowsRequest)m, mode),
                     (m, at) => ImportRows.Create((ImportRowsRequest)m, at.Deadline, at.Scope)
                 ),
             ]
@@ -208,14 +206,14 @@ public sealed class RequestFactory(
 
     private static Handler Of<T>(
         KeyKind keys,
-        Func<T, APIVersion, KeyspaceKeys, string?> check,
+        Func<T, APIVersion, string?> check,
         Func<T, Arrival, RegionRequest> create
     )
         where T : IRegionRequest =>
         new(
             typeof(T),
             keys,
-            (message, mode, keyspaces) => check((T)message, mode, keyspaces),
+            (message, mode) => check((T)message, mode),
             (message, at) => (create((T)message, at), null)
         );
 
@@ -223,8 +221,7 @@ public sealed class RequestFactory(
         where T : IRegionRequest =>
         Of(
             KeyKind.Raw,
-            (message, mode, keyspaces) =>
-                RawKeys.CheckMode(message.Context, mode) ?? check(message, new RawKeys(mode, keyspaces)),
+            (message, mode) => RawKeys.CheckMode(message.Context, mode) ?? check(message, new RawKeys(mode)),
             create
         );
 
@@ -232,9 +229,9 @@ public sealed class RequestFactory(
         where T : IRegionRequest =>
         Of(
             KeyKind.Transactional,
-            (message, mode, keyspaces) =>
+            (message, mode) =>
             {
-                var keys = new TxnKeys(message.Context, mode, keyspaces);
+                var keys = new TxnKeys(message.Context, mode);
                 return keys.CheckMode() ?? check(message, keys);
             },
             create
@@ -245,7 +242,7 @@ public sealed class RequestFactory(
         new(
             message,
             KeyKind.Transactional,
-            (m, mode, keyspaces) => CheckCommand(m, new TxnKeys(m.Context, mode, keyspaces)),
+            (m, mode) => CheckCommand(m, new TxnKeys(m.Context, mode)),
             (m, at) =>
             {
                 var (command, refusal) = TxnCommands.Create(m, KeysOf(m, at).CheckEntry);
@@ -269,7 +266,7 @@ public sealed class RequestFactory(
         RequestScope scope
     )
     {
-        if (Check(message, scope.Mode, scope.Keyspaces) is { } refusal)
+        if (Check(message, scope.Mode) is { } refusal)
             return (null, refusal);
         var at = new Arrival(deadline, scope, clock.UnixMilliseconds, random, pins);
         var (request, why) = _all[message.GetType()].Create(message, at);
@@ -279,9 +276,9 @@ public sealed class RequestFactory(
     }
 
     /// <returns>The reason why the request is invalid, independently of its region; null if it is valid.</returns>
-    public static string? Check(IRegionRequest message, APIVersion mode, KeyspaceKeys keyspaces = default) =>
+    public static string? Check(IRegionRequest message, APIVersion mode) =>
         _all.TryGetValue(message.GetType(), out var served)
-            ? served.Check(message, mode, keyspaces)
+            ? served.Check(message, mode)
             // The request is part of the protocol, but regions do not implement it yet.
             : $"{message.Descriptor.Name} is not supported";
 
@@ -324,7 +321,7 @@ public sealed class RequestFactory(
     private static RawWrite Write(IRegionRequest message, IMessage success, Arrival at, Request[] mutations) =>
         new(message, success, at.Deadline, at.Scope, mutations);
 
-    private static TxnKeys KeysOf(IRegionRequest message, Arrival at) => new(message.Context, at.Scope);
+    private static TxnKeys KeysOf(IRegionRequest message, Arrival at) => new(message.Context, at.Scope.Mode);
 
     /// <summary>If the range also contains data of another API version, that data is kept.</summary>
     private static EraseRange Erase(IRegionRequest message, ByteString start, ByteString end, Arrival at) =>
@@ -401,17 +398,17 @@ public sealed class RequestFactory(
     }
 
     /// <summary>Checks a split request, which may name raw or transactional keys.</summary>
-    private static string? CheckSplit(SplitRegionRequest request, APIVersion mode, KeyspaceKeys keyspaces)
+    private static string? CheckSplit(SplitRegionRequest request, APIVersion mode)
     {
         var refusal = request.IsRawKv
             ? RawKeys.CheckMode(request.Context, mode)
-            : new TxnKeys(request.Context, mode, keyspaces).CheckMode();
+            : new TxnKeys(request.Context, mode).CheckMode();
         if (refusal is not null)
             return refusal;
         var keys = request.AllKeys;
         if (keys.Count == 0)
             return "a split needs at least one key";
-        var raw = new RawKeys(mode, keyspaces);
+        var raw = new RawKeys(mode);
         return First(keys, k => request.IsRawKv ? raw.CheckKey(k) : RequestLimits.CheckKey(k.Span));
     }
 

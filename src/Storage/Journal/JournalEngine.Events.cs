@@ -159,9 +159,6 @@ public sealed partial class JournalEngine
         if (_numbers.TryGetValue(persistenceId, out var number))
             return number;
         number = ++_lastNumber;
-        // Delete an old head: earlier versions could leave the head of a purged id behind, and after reopening, the
-        // largest number is given out again if its id was purged.
-        batch.Delete(Keys.Head(number));
         _heads[number] = default;
         batch.Put(Keys.PersistenceId(persistenceId), JournalRecords.EncodeNumber(number));
         return _numbers[persistenceId] = number;

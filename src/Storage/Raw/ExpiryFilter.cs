@@ -8,14 +8,14 @@ namespace TiKvActors.Storage.Raw;
 /// <summary>Says which stored rows are raw values that may be dropped. The default drops none.</summary>
 /// <param name="Mode">The API mode of the cluster.</param>
 /// <param name="Before">Values that had expired at this time may be dropped. In milliseconds since 1970 UTC.</param>
-public readonly record struct ExpiryRule(APIVersion Mode, long Before, KeyspaceKeys Keyspaces = default)
+public readonly record struct ExpiryRule(APIVersion Mode, long Before)
 {
     /// <summary>
     /// Returns <see cref="RawValue.LivesUntil"/> of a row. Rows that are no raw values never expire, nor do those that
     /// can't be decoded.
     /// </summary>
     public long LivesUntil(ReadOnlySpan<byte> regionKey, ReadOnlySpan<byte> stored) =>
-        (Mode != APIVersion.V2 || Keyspaces.IsRawRow(regionKey)) && RawValue.TryDecode(Mode, stored, out var value)
+        (Mode != APIVersion.V2 || KeyspaceKeys.IsRawRow(regionKey)) && RawValue.TryDecode(Mode, stored, out var value)
             ? value.LivesUntil
             : long.MaxValue;
 

@@ -11,9 +11,8 @@ namespace TiKvActors.Storage.Raw;
 /// V1TTL   value  expiry(8, big-endian; 0 = never)
 /// V2      value  [expiry(8, big-endian)]  flags(1): bit 0 an expiry precedes, bit 1 deleted
 /// </code>
-/// If the highest bit of the expiry is set, the other bits are the last millisecond of the value's life. Otherwise they
-/// are the first second after it, as TiKV and earlier versions store it. Both count from 1970 UTC. TiKV's V2 keys also
-/// end with a timestamp. Ours don't, because a new value replaces the old one in place.
+/// An expiry is the last millisecond of the value's life since 1970 UTC, with the highest bit set. TiKV stores seconds,
+/// and its V2 keys end with a timestamp. Ours don't, because a new value replaces the old one in place.
 /// </summary>
 public readonly ref struct RawValue
 {
@@ -41,13 +40,7 @@ public readonly ref struct RawValue
     /// <summary>
     /// The last millisecond of the value's life, since 1970 UTC; <see cref="long.MaxValue"/> if it never expires.
     /// </summary>
-    public long LivesUntil =>
-        ExpiresAt switch
-        {
-            >= InMilliseconds => (long)(ExpiresAt - InMilliseconds),
-            0 or > long.MaxValue / 1000 => long.MaxValue,
-            _ => ((long)ExpiresAt * 1000) - 1,
-        };
+    public long LivesUntil => ExpiresAt == 0 ? long.MaxValue : (long)(ExpiresAt & ~InMilliseconds);
 
     /// <summary>Returns the expiry to store for a value that is written now.</summary>
     /// <param name="ttlSeconds">The time to live; 0 if the value never expires.</param>

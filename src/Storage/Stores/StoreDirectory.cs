@@ -59,7 +59,8 @@ internal sealed class StoreDirectory : IDisposable
     public static StoreDirectory Lock(string path)
     {
         path = Path.GetFullPath(path);
-        if (!File.Exists(Path.Combine(path, IdentityName)))
+        // Reading the identity refuses an unsupported directory before anything is written to it.
+        if (ReadIdentity(path) is null)
             DurableFile.CreateDirectory(path);
         var file = Path.Combine(path, "LOCK");
         FileStream held;
@@ -101,12 +102,32 @@ internal sealed class StoreDirectory : IDisposable
         try
         {
             var identity = StoreIdentity.Parser.Parse(bytes);
-            return identity.FormatVersion > 0 ? identity : throw new CorruptionException(file, "no format version");
+            if (identity.FormatVersion == 0)
+                throw new CorruptionException(file, "no format version");
+            CheckFormat(root, identity);
+            return identity;
         }
         catch (InvalidDataException e)
         {
             throw new CorruptionException(file, e.Message);
         }
+    }
+
+    /// <exception cref="StorageException">This program does not support the directory's format.</exception>
+    public static void CheckFormat(string root, StoreIdentity identity)
+    {
+        if (identity.FormatVersion > StoreEngines.FormatVersion)
+            throw new StorageException(
+                $"data directory {root} has format version {identity.FormatVersion}, this program knows versions "
+                    + $"up to {StoreEngines.FormatVersion}: use the program that wrote it, or a newer one"
+            );
+        if (identity.FormatVersion == StoreEngines.FormatVersion && !identity.HasWideKeyspaceIds)
+            return;
+        var format = identity.HasWideKeyspaceIds ? "wide keyspace ids" : $"format version {identity.FormatVersion}";
+        throw new StorageException(
+            $"data directory {root} was created by an unreleased build with {format}, which this program does not "
+                + "support: export the keys with the build that last used it, and import them into a new cluster"
+        );
     }
 
     /// <summary>Returns the membership in the meta group; null if the directory doesn't belong to a member.</summary>

@@ -16,10 +16,8 @@ namespace TiKvActors.Storage.Stores;
 public sealed class StoreEngines : IDisposable
 {
     /// <summary>
-    /// The format version of directories that this program writes. It can also read all lower versions. Since version 2
-    /// the identity may say which keys the store has, raw or transactional. Since version 3 it has a
-    /// <see cref="ClusterVersion"/>, which covers the changes of formats after the first release. Since version 4
-    /// keyspace ids are narrow, and since version 5 the identity may say otherwise.
+    /// The format version of the directories that this program reads and writes. Changes of formats after the first
+    /// release raise the <see cref="ClusterVersion"/> instead.
     /// </summary>
     public const uint FormatVersion = 5;
 
@@ -141,7 +139,6 @@ public sealed class StoreEngines : IDisposable
     public static MetaMembership? PeekMetaMembership(string path) => StoreDirectory.ReadMeta(path);
 
     /// <exception cref="DirectoryInUseException"/>
-    /// <exception cref="NewerFormatException"/>
     /// <exception cref="UnsupportedVersionException"/>
     /// <exception cref="IdentityMismatchException"/>
     /// <exception cref="CorruptionException"/>
@@ -165,10 +162,7 @@ public sealed class StoreEngines : IDisposable
             // acknowledged from now on.
             DurableFile.SyncDirectory(directory.Root);
             engines.CheckCopies();
-            if (identity is { FormatVersion: < 4, Ident.ApiVersion: APIVersion.V2 })
-                engines.FindKeyspaceIdWidth();
-            // From now on programs that know only earlier formats refuse the directory.
-            engines.RaiseClusterVersion(Math.Max(ClusterVersionOf(identity), options.Program.Assumed));
+            engines.RaiseClusterVersion(options.Program.Assumed);
             engines.RecordSupport();
             return engines;
         }
@@ -184,7 +178,7 @@ public sealed class StoreEngines : IDisposable
     /// Assigns the directory to a store, durably. Calling it again with the same identity changes nothing.
     /// </summary>
     /// <exception cref="IdentityMismatchException">The directory already belongs to another store.</exception>
-    public void SetIdent(StoreIdent ident, KeyspaceIdWidth width = KeyspaceIdWidth.Narrow)
+    public void SetIdent(StoreIdent ident)
     {
         if (ident.ClusterId == 0 || ident.StoreId == 0)
             throw new ArgumentException(
@@ -204,7 +198,7 @@ public sealed class StoreEngines : IDisposable
             }
             // Write the copies in the engines first: once the identity file names a store, both engines must agree with
             // it.
-            var identity = new StoreIdentity(_identity) { Ident = ident.Clone(), KeyspaceIdWidth = width };
+            var identity = new StoreIdentity(_identity) { Ident = ident.Clone() };
             Data.WriteIdentity(identity);
             Journal.WriteIdentity(identity);
             _directory.WriteIdentity(identity);
@@ -243,22 +237,6 @@ public sealed class StoreEngines : IDisposable
         }
     }
 
-    /// <summary>The keys of keyspaces, as far as the store knows. Never blocks.</summary>
-    public KeyspaceKeys Keyspaces => new(_identity.KeyspaceIdWidth);
-
-    /// <summary>Stores the width that PD has decided, unless the store knows one; durable on return.</summary>
-    public void DecideKeyspaceIds(KeyspaceIdWidth width)
-    {
-        lock (_identityGate)
-        {
-            if (_identity.KeyspaceIdWidth != KeyspaceIdWidth.Undecided)
-                return;
-            var identity = new StoreIdentity(_identity) { KeyspaceIdWidth = width };
-            _directory.WriteIdentity(identity);
-            _identity = identity;
-        }
-    }
-
     /// <summary>
     /// The cluster version that a program must support to open the directory; 0 if none is known yet.
     /// </summary>
@@ -271,19 +249,15 @@ public sealed class StoreEngines : IDisposable
         }
     }
 
-    /// <summary>Stores a higher cluster version, and this program's format version; durable on return.</summary>
+    /// <summary>Stores a higher cluster version; durable on return.</summary>
     /// <exception cref="IOException"/>
     public void RaiseClusterVersion(uint version)
     {
         lock (_identityGate)
         {
-            var identity = new StoreIdentity(_identity)
-            {
-                FormatVersion = FormatVersion,
-                ClusterVersion = Math.Max(version, _identity.ClusterVersion),
-            };
-            if (identity.Equals(_identity))
+            if (version <= _identity.ClusterVersion)
                 return;
+            var identity = new StoreIdentity(_identity) { ClusterVersion = version };
             _directory.WriteIdentity(identity);
             _identity = identity;
         }
@@ -364,9 +338,6 @@ public sealed class StoreEngines : IDisposable
         _directory.Dispose();
     }
 
-    private static uint ClusterVersionOf(StoreIdentity identity) =>
-        identity is { FormatVersion: < 3, ClusterVersion: 0 } ? ClusterVersions.First : identity.ClusterVersion;
-
     private static StoreIdentity ReadOrCreateIdentity(StoreDirectory directory, ProgramVersion program)
     {
         string[] engines = [directory.Data, directory.Raft];
@@ -381,11 +352,9 @@ public sealed class StoreEngines : IDisposable
             identity = new StoreIdentity { FormatVersion = FormatVersion, ClusterVersion = program.Assumed };
             directory.WriteIdentity(identity);
         }
-        if (identity.FormatVersion > FormatVersion)
-            throw new NewerFormatException(directory.Root, identity.FormatVersion, FormatVersion);
         if (
-            ClusterVersionOf(identity) is > 0 and var version
-            && program.WhyUnsupported(version, $"directory {directory.Root}") is { } why
+            identity.ClusterVersion > 0
+            && program.WhyUnsupported(identity.ClusterVersion, $"directory {directory.Root}") is { } why
         )
             throw new UnsupportedVersionException(why);
         // RocksDB would create a new database instead, and delete the files that it doesn't know.
@@ -440,33 +409,9 @@ public sealed class StoreEngines : IDisposable
                 );
             if (!found.Equals(ident))
                 throw new IdentityMismatchException(engine, "store", Describe(found), Describe(ident));
+            // The copy keeps the format in which the store was created, even if the identity file was upgraded.
+            StoreDirectory.CheckFormat(Directory, copy);
         }
-    }
-
-    // Earlier formats allowed wide ids. If this store has no key with one, another store may. The result is written
-    // together with the new format version.
-    private void FindKeyspaceIdWidth()
-    {
-        var width = HasWideKeyspaceIds() ? KeyspaceIdWidth.Wide : KeyspaceIdWidth.Undecided;
-        _identity = new StoreIdentity(_identity) { KeyspaceIdWidth = width };
-    }
-
-    private bool HasWideKeyspaceIds()
-    {
-        using var snapshot = Data.NewSnapshot();
-        foreach (var start in new[] { KeyspaceKeys.Narrow.Raw.End, KeyspaceKeys.Narrow.Transactional.End })
-        {
-            var nextLetter = KeyRanges.EndOfPrefix(start.Span[..1]);
-            foreach (var family in ColumnFamilies.OfData)
-            {
-                using var cursor = snapshot.OpenCursor(family, start.Span, nextLetter, fillCache: false);
-                cursor.SeekToFirst();
-                if (cursor.Valid)
-                    return true;
-            }
-        }
-
-        return false;
     }
 
     private static string Describe(StoreIdent ident) =>

@@ -94,7 +94,7 @@ public sealed class Staging
     public IReadOnlyList<TableFile> Check(StagingId folder)
     {
         var files = ReadList(folder);
-        foreach (var file in files.Where(file => file.HasHash))
+        foreach (var file in files)
         {
             if (Disk.LengthOf(folder, file.Name) != file.Size || HashOf(folder, file.Name, file.Size) != file.Hash)
                 throw Damaged(folder, file.Name);
@@ -148,8 +148,6 @@ public sealed class Staging
     {
         var bytes = new byte[LengthOf(folder, ListName)];
         Disk.Read(folder, ListName, 0, bytes);
-        if (bytes is [1])
-            return ListFilesOfVersion1(folder);
         if (bytes.Length < ListHeaderBytes || bytes[0] != ListVersion)
             throw Damaged(folder, ListName);
         var list = bytes.AsSpan(ListHeaderBytes);
@@ -157,16 +155,6 @@ public sealed class Staging
             throw Damaged(folder, ListName);
         return [.. TableFileList.Parser.ParseFrom(list).Files];
     }
-
-    /// <summary>Version 1 has no list, and a file for each column family with rows.</summary>
-    private List<TableFile> ListFilesOfVersion1(StagingId folder) =>
-        [
-            .. ColumnFamilies
-                .Of(folder.RegionId)
-                .Select(ColumnFamilies.NameOf)
-                .Select(cf => new TableFile { Name = $"{cf}.sst", Cf = cf })
-                .Where(file => Disk.LengthOf(folder, file.Name) is not null),
-        ];
 
     private static ColumnFamily FamilyOf(StagingId folder, TableFile file) =>
         ColumnFamilies.Of(folder.RegionId).First(family => ColumnFamilies.NameOf(family) == file.Cf);

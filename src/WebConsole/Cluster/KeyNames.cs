@@ -25,12 +25,7 @@ internal sealed record UserKey(string? Keyspace, KeyKind Kind, byte[] Key)
 /// Converts between the keys of applications and those of requests and regions (see <see cref="KeySpace"/>). Immutable.
 /// </summary>
 /// <param name="kind">The only kind of keys in a cluster without keyspaces.</param>
-internal sealed class KeyNames(
-    APIVersion mode,
-    KeyKind kind,
-    IReadOnlyList<KeyspaceInfo> keyspaces,
-    KeyspaceKeys prefixes = default
-)
+internal sealed class KeyNames(APIVersion mode, KeyKind kind, IReadOnlyList<KeyspaceInfo> keyspaces)
 {
     /// <summary>Shows keys as they are stored, for as long as PD has not said what the cluster is like.</summary>
     public static KeyNames Unknown { get; } = new(APIVersion.V1, KeyKind.Unknown, []);
@@ -75,11 +70,11 @@ internal sealed class KeyNames(
 
     public UserKey OfRequestKey(ReadOnlySpan<byte> key)
     {
-        if (!HasKeyspaces || prefixes.IdOf(key) is not { } id)
+        if (!HasKeyspaces || KeyspaceKeys.IdOf(key) is not { } id)
             return new UserKey(null, Kinds[0], key.ToArray());
         return new UserKey(
             keyspaces.FirstOrDefault(k => k.Id == id.Value)?.Name ?? id.ToString(),
-            prefixes.IsRaw(key) ? KeyKind.Raw : KeyKind.Transactional,
+            KeyspaceKeys.IsRaw(key) ? KeyKind.Raw : KeyKind.Transactional,
             key[KeyspaceKeys.PrefixBytes..].ToArray()
         );
     }

@@ -99,7 +99,7 @@ public sealed class Visit : IAsyncDisposable
                 ? (await AskPdAsync(admin => admin.Keyspaces.ListAsync(Cancellation))).Value
                 : [];
         if (keyspaces is not null)
-            _cache.Keys = new KeyNames(identity.ApiVersion, identity.KeyKind, keyspaces, new(identity.KeyspaceIdWidth));
+            _cache.Keys = new KeyNames(identity.ApiVersion, identity.KeyKind, keyspaces);
     }
 
     /// <summary>Makes a call that needs PD, unless the report has already found PD away.</summary>

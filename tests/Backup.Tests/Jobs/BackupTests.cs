@@ -69,44 +69,26 @@ public sealed class BackupTests(SharedPlayground cluster) : BackupTestBase
     }
 
     /// <summary>
-    /// With <c>TKV_WRITE_GOLDEN=1</c>, writes the backups that don't exist yet. The others must never change.
+    /// Commit 79e6a0a8 wrote the golden backups, which must never change. The plain one is of a whole cluster. Each has
+    /// a raw key that has expired since, and one with a TTL of 99 years.
     /// </summary>
     [Theory]
     [InlineData("v1-plain")]
     [InlineData("v1-encrypted")]
     public async Task Golden_backup_is_restored(string name)
     {
-        using var golden = BackupLocation.Open(Path.Combine(Checkout.Root, "tests/Backup.Tests/golden"));
+        using var golden = OpenGolden("full");
         var key = name.EndsWith("encrypted", StringComparison.Ordinal)
             ? new BackupKey("the key of the golden backups..."u8)
             : null;
         var lifeTime = TimeSpan.FromDays(99 * 365);
-        if (
-            Environment.GetEnvironmentVariable("TKV_WRITE_GOLDEN") == "1"
-            && !Directory.Exists(Path.Combine($"{golden}", name))
-        )
-        {
-            var (keyspace, source) = await cluster.CreateKeyspaceAsync();
-            await FillAsync(source);
-            await source.Raw.PutAsync(Rows[0].Key, Rows[0].Value, lifeTime);
-            await source.Raw.PutAsync("expired", "soon", TimeSpan.FromSeconds(10));
-            await source.Backups.CreateAsync(
-                golden,
-                new()
-                {
-                    Name = name,
-                    Keyspace = keyspace,
-                    Key = key,
-                }
-            );
-            await Eventually.TrueAsync(async () => await source.Raw.GetAsync("expired") is null, "the key expires");
-        }
 
         var (backup, _) = await cluster.Client.Backups.RestoreAsync(
             golden,
             new()
             {
                 Name = name,
+                Keyspace = "shop",
                 IntoKeyspace = name,
                 Key = key,
             }
@@ -118,6 +100,37 @@ public sealed class BackupTests(SharedPlayground cluster) : BackupTestBase
         var expiry = DateTimeOffset.UtcNow + (await client.Raw.GetTtlAsync(Rows[0].Key))!.Value.Remaining!.Value;
         Assert.InRange(expiry - lifeTime, backup.Time.AddMinutes(-1), backup.Time.AddMinutes(1));
         Assert.Equal(new RawTtl(null), await client.Raw.GetTtlAsync(Rows[1].Key));
+    }
+
+    [Fact]
+    public async Task Golden_log_is_restored()
+    {
+        using var golden = OpenGolden("log");
+
+        await cluster.RunAsync(0, "restore", $"{golden}", "--to", "latest", "--into", "golden-log");
+
+        var client = await cluster.OpenAsync("golden-log");
+        Assert.Equal([("ada", "70"), ("zoe", "130")], await ScanTransactionalAsync(client));
+    }
+
+    [Theory]
+    [InlineData("no-mark")]
+    [InlineData("wide-ids")]
+    public async Task Backup_of_an_unsupported_build_is_refused_and_stays_untouched(string name)
+    {
+        using var golden = OpenGolden("unsupported");
+        TemporaryDirectory.Copy($"{golden}", $"{Location}");
+        var before = TemporaryDirectory.HashFiles($"{Location}");
+
+        var refusal = await Assert.ThrowsAsync<BackupUnreadableException>(() =>
+            cluster.Client.Backups.RestoreAsync(Location, new() { Name = name })
+        );
+        await Assert.ThrowsAsync<BackupUnreadableException>(() =>
+            cluster.Client.Backups.CreateAsync(Location, new() { Name = name })
+        );
+
+        Assert.Contains("was written by an unreleased build", refusal.Message);
+        Assert.Equal(before, TemporaryDirectory.HashFiles($"{Location}"));
     }
 
     [Fact]
@@ -362,6 +375,9 @@ public sealed class BackupTests(SharedPlayground cluster) : BackupTestBase
 
         await AssertRowsAsync(rows, await cluster.OpenAsync($"{name}-copy"));
     }
+
+    private static BackupLocation OpenGolden(string folder) =>
+        BackupLocation.Open(Path.Combine(Checkout.Root, "tests/Backup.Tests/golden", folder));
 
     private static async Task EraseAsync(TikvClient client, string keyspace)
     {

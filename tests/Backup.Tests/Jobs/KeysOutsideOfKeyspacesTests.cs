@@ -12,7 +12,7 @@ using static TiKvActors.Backup.Tests.Samples;
 namespace TiKvActors.Backup.Tests.Jobs;
 
 /// <summary>
-/// Keys of transactions without a keyspace that begin with the letters of keyspaces, which earlier builds reserved.
+/// Keys of transactions without a keyspace that begin with the letters of keyspaces.
 /// </summary>
 public sealed class KeysOutsideOfKeyspacesTests : BackupTestBase
 {
@@ -68,109 +68,12 @@ public sealed class KeysOutsideOfKeyspacesTests : BackupTestBase
         await AssertAllAsync(fromLog.Client, "logged");
     }
 
-    [Fact]
-    [Trait("Tier", "Full")]
-    public async Task Backup_of_an_earlier_build_is_restored_unless_it_has_rows_of_a_high_keyspace()
-    {
-        await using var cluster = await PlaygroundProcess.StartAsync(OneStore);
-        await PutAllAsync(cluster.Client, "own");
-        await WriteEarlierBackupAsync("high-raw", "r\u0001\0\0k", "x\0\0\u0009k");
-        await WriteEarlierBackupAsync("high-txn", "r\0\0\u0009k", "x\u0001\0\0k");
-        await WriteEarlierBackupAsync("low", "r\0\0\u0009k", "x\0\0\u0009k");
-
-        foreach (var name in new[] { "high-raw", "high-txn" })
-            Assert.Contains("an id above 65535", (await cluster.RunAsync(1, "restore", $"{Location}", name)).Error);
-        await cluster.RunAsync(0, "restore", $"{Location}", "low");
-
-        await cluster.RunAsync(0, "backup", "compare", $"{Location}", "low");
-        await AssertAllAsync(cluster.Client, "own");
-    }
-
-    [Fact]
-    [Trait("Tier", "Full")]
-    public async Task Cluster_with_wide_ids_restores_their_rows_but_no_keys_that_it_reserves()
-    {
-        await WriteEarlierBackupAsync("earlier", "r\u0001\0\0k", "x\u00ff\0\0k");
-        await using var narrow = await PlaygroundProcess.StartAsync(OneStore);
-        await PutAllAsync(narrow.Client, "harmless", ["a", "t", "z"]);
-        await narrow.Client.Backups.CreateAsync(Location, new() { Name = "harmless" });
-        await PutAllAsync(narrow.Client, "reserved");
-        await narrow.Client.Backups.CreateAsync(Location, new() { Name = "reserved" });
-        await using var wide = await PlaygroundProcess.StartAsync($"{OneStore} --set tikv.pd.wide-keyspace-ids=on");
-
-        Assert.Contains(
-            "wide-keyspace-ids = off",
-            (await wide.RunAsync(1, "restore", $"{Location}", "reserved")).Error
-        );
-        await wide.RunAsync(0, "restore", $"{Location}", "harmless");
-        await wide.RunAsync(0, "restore", $"{Location}", "earlier");
-
-        await wide.RunAsync(0, "backup", "compare", $"{Location}", "earlier");
-        Assert.Equal(LongValue("harmless"), await GetAsync(wide.Client, "t"));
-        Assert.Equal(5, (await wide.Client.Backups.CreateAsync(Location, new() { Name = "wide" })).Keys);
-        await using var empty = await PlaygroundProcess.StartAsync(OneStore);
-        Assert.Contains("wide-keyspace-ids = on", (await empty.RunAsync(1, "restore", $"{Location}", "wide")).Error);
-    }
-
-    [Fact]
-    public async Task Log_is_replayed_on_a_backup_of_an_earlier_build_that_has_no_part_for_its_keys()
-    {
-        var saved = new Content([], new Dictionary<string, string>(), [], [EmptySection("s", "x")]);
-        var rows = new ArrayBufferWriter<byte>();
-        foreach (var key in new[] { "result", "t", "x" })
-            LogRow.Write(rows, new KeyChange(ChangeKind.Put, key, "v") { CommitTimestamp = 15 });
-        using var changes = new LastChanges(after: 10, upTo: 20, Path.GetTempPath());
-        changes.Add(rows.WrittenSpan);
-        using var replayed = new ReplayedBackup(Location.FilesOf("full", null), 20, changes, Path.GetTempPath());
-
-        var sections = await replayed.ReplayAsync(
-            saved,
-            [TransactionalRange("r\u0001", "x\0")],
-            new TransferMeter(null, "replay", 0),
-            default
-        );
-
-        Assert.Equal(3, Assert.Single(sections).Sum().Keys);
-        Assert.Empty(sections[0].Gaps());
-
-        static Section EmptySection(string start, string end) =>
-            new(TransactionalRange(start, end), [new Part(Bytes(start), Bytes(end), null)]);
-    }
-
-    private static RowRange TransactionalRange(string start, string end) =>
-        Range(start, end) with
-        {
-            Kind = KeyKind.Transactional,
-        };
-
-    /// <summary>Writes a backup with two rows of keyspaces that were never created.</summary>
-    private async Task WriteEarlierBackupAsync(string name, string rawKey, string transactionalKey)
-    {
-        var files = Location.FilesOf(name, null);
-        Section[] sections =
-        [
-            await SectionAsync(Range("r\0\0\u0001", "s"), rawKey),
-            await SectionAsync(TransactionalRange("x\0\0\u0001", "y"), transactionalKey),
-        ];
-        var keyspace = new SavedKeyspace(0, "DEFAULT", default);
-        var content = new Content([keyspace], new Dictionary<string, string>(), [], sections);
-        await files.WriteManifestAsync(Samples.Summary, content, default);
-
-        async Task<Section> SectionAsync(RowRange range, string key)
-        {
-            var rows = new ArrayBufferWriter<byte>();
-            PackedRow.Write(rows, Bytes(key).Span, "value"u8, livesUntil: 0);
-            var file = await files.WriteRowsAsync(rows.WrittenMemory, RowSum.Of(rows.WrittenSpan), default);
-            return new Section(range, [new Part(range.Start, range.End, file)]);
-        }
-    }
-
     /// <summary>Returns a value for the family default, which ends like a raw value that expired in 1970.</summary>
     private static string LongValue(string text) => text.PadRight(300, '.') + "\0\0\0\0\0\0\0\u0005\u0001";
 
-    private static async Task PutAllAsync(TikvClient client, string text, string[]? keys = null)
+    private static async Task PutAllAsync(TikvClient client, string text)
     {
-        foreach (var key in (keys ?? _keys).Select(Bytes))
+        foreach (var key in _keys.Select(Bytes))
         {
             var startTs = await client.Admin.GetTimestampAsync();
             var prewrite = new PrewriteRequest

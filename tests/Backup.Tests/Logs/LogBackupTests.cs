@@ -65,7 +65,13 @@ public sealed class LogBackupTests(SharedPlayground cluster) : BackupTestBase
     {
         var (name, client) = await cluster.CreateKeyspaceAsync();
         var log = Location.LogOf("feed-1@log", key: null);
-        var own = Samples.Summary with { ClusterId = client.Admin.ClusterId };
+        var timeline = await new BulkClient(client).MarkAsync(default);
+        var own = Samples.Summary with
+        {
+            ClusterId = client.Admin.ClusterId,
+            Mark = timeline.LastMark,
+            Timeline = timeline,
+        };
         await Samples.WriteBackupAsync(Location, "feed-1.expired", summary: own);
         await Samples.WriteBackupAsync(Location, "feed-1.kept", summary: own with { Timestamp = 20 });
         await Samples.WriteBackupAsync(Location, "copy", summary: own with { Mark = new TimelineMark(2, 1) });

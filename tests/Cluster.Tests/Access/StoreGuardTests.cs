@@ -40,8 +40,6 @@ public sealed class StoreGuardTests : IGuardedStore
 
     public StoreGuardTests() => _guard = new StoreGuard(this);
 
-    KeyspaceKeys IGuardedStore.Keyspaces => KeyspaceKeys.Narrow;
-
     long? IGuardedStore.PdTime => 1_000_000;
 
     Region? IGuardedStore.FindRegion(ulong regionId) => regionId == _region.Id ? _region : null;
@@ -78,7 +76,7 @@ public sealed class StoreGuardTests : IGuardedStore
     {
         const uint Esu = 'e' << 16 | 's' << 8 | 'u';
         _policy.Grants[0].KeyspaceId = Esu;
-        _policy.Grants.Add(new Grant(_policy.Grants[0]) { KeyspaceId = Esu & KeyspaceKeys.Narrow.MaxId });
+        _policy.Grants.Add(new Grant(_policy.Grants[0]) { KeyspaceId = Esu & KeyspaceKeys.MaxId });
         _policy.Grants.Add(new Grant { User = "root", Privilege = Privilege.Admin });
         var key = ByteString.CopyFromUtf8("result");
         var request = new PrewriteRequest

@@ -55,7 +55,7 @@ public sealed class MetaAdmissionTests
                     Exchange(one, other);
             }
 
-            return Assert.Single(all.Select(m => MetaAdmission.GroupIdOf(m.Found())).Distinct());
+            return Assert.Single(all.Select(m => m.Found().GroupId).Distinct());
         }
     }
 

@@ -1,45 +1,26 @@
 using TiKvActors.Client;
-using TiKvActors.Client.Admin;
-using TiKvActors.Protocol;
 using Xunit.Abstractions;
 
 namespace TiKvActors.Faults.Upgrades;
 
-/// <summary>
-/// Checks that this version can start with data of an earlier one. golden/meta-group is the data directory of a killed
-/// <c>tkv server</c>, which was the only member of its meta group. It was written once, by
-/// <code>TKV_WRITE_GOLDEN=1 dotnet test tests/Faults -c Release --filter GoldenServerTests</code>
-/// Never write it again: a new format gets a directory of its own.
-/// </summary>
+/// <summary>Starts servers on the data directories that golden/README.md describes.</summary>
 public class GoldenServerTests(ITestOutputHelper print)
 {
-    private const ulong ClusterId = 1746488760223657167;
-    private const ulong LastTimestamp = 471221363340214272;
+    private const ulong ClusterId = 9217462153872319531;
+    private const ulong LastTimestamp = 471544556410896384;
 
     [Fact]
-    public async Task Server_starts_with_the_meta_group_of_an_earlier_version()
+    public async Task Server_recovers_from_a_golden_directory_with_a_snapshot_of_PD()
     {
-        if (Environment.GetEnvironmentVariable("TKV_WRITE_GOLDEN") == "1")
-            await WriteAsync();
-        using var root = new TemporaryDirectory();
-        Copy(Golden("meta-group"), root.File("node-0"));
+        using var root = CopyGolden("one-node");
         await using var cluster = new ServerCluster(1, print) { Root = root.Path };
         await cluster.StartAsync(0);
-        Assert.Equal("first", await cluster.RunAsync("raw", "get", "a"));
-        Assert.Equal("second", await cluster.RunAsync("raw", "get", "z"));
-
-        await using var tikv = await TikvClient.ConnectAsync(cluster.PdOf(0));
-        var admin = tikv.Admin;
+        await using var tikv = await TikvClient.ConnectAsync(cluster.Endpoints);
         Assert.Equal(ClusterId, tikv.Admin.ClusterId);
-        Assert.InRange(await admin.GetTimestampAsync(), LastTimestamp + 1, ulong.MaxValue);
-        Assert.Contains(await admin.Regions.ListAsync(), r => r.StartKey.SequenceEqual("m"u8.ToArray()));
-        Assert.Equal(cluster.StoreOf(0), Assert.Single(await admin.Stores.ListAsync()).Address);
-        Assert.Equal(KeyspaceState.Disabled, (await admin.Keyspaces.ListAsync()).Single(k => k.Name == "shop").State);
-        var safe = await admin.Gc.GetStateAsync();
-        Assert.Equal((10ul, 20ul), (safe.GcSafePoint, safe.TxnSafePoint));
-        Assert.Equal(("backup", 30ul), safe.Barriers.Select(b => (b.BarrierId, b.BarrierTs)).Single());
+        Assert.InRange(await tikv.Admin.GetTimestampAsync(), LastTimestamp + 1, ulong.MaxValue);
+        Assert.Equal(cluster.StoreOf(0), Assert.Single(await tikv.Admin.Stores.ListAsync()).Address);
+        await HasTheKeysAsync(cluster, tikv);
 
-        await cluster.RunAsync("raw", "put", "a", "new");
         await cluster[0].KillAsync();
         await cluster.StartAsync(0);
         Assert.Equal("new", await cluster.RunAsync("raw", "get", "a"));
@@ -47,28 +28,9 @@ public class GoldenServerTests(ITestOutputHelper print)
 
     [Fact]
     [Trait("Tier", "Full")]
-    public async Task Cluster_of_the_last_build_without_cluster_versions_starts_after_a_full_stop()
+    public async Task Golden_cluster_keeps_its_keys_grants_limits_and_hold()
     {
-        using var root = new TemporaryDirectory();
-        Copy(Golden("466d7af2"), root.Path);
-        await using var cluster = new ServerCluster(3, print) { Root = root.Path };
-        await cluster.StartAsync(0, 1, 2);
-        await using var tikv = await TikvClient.ConnectAsync(cluster.Endpoints);
-        await HasTheKeysAsync(cluster, tikv);
-        await Eventually.TrueAsync(
-            async () =>
-                (await tikv.Admin.Nodes.ListAsync()).Versions is { Version: ClusterVersions.Newest } versions
-                && versions.Nodes.Count(node => !node.IsSilent) == 3,
-            "all nodes have reported their version"
-        );
-    }
-
-    [Fact]
-    [Trait("Tier", "Full")]
-    public async Task Cluster_of_release_1_0_0_keeps_its_keys_grants_limits_and_hold()
-    {
-        using var root = new TemporaryDirectory();
-        Copy(Golden("1.0.0"), root.Path);
+        using var root = CopyGolden("three-nodes");
         await using var cluster = new ServerCluster(3, print) { Root = root.Path };
         await cluster.StartAsync(0, 1, 2);
         await using var tikv = await TikvClient.ConnectAsync(cluster.Endpoints);
@@ -79,6 +41,22 @@ public class GoldenServerTests(ITestOutputHelper print)
             async () => (await tikv.Admin.Nodes.ListAsync()).Versions is { Version: 1, IsHeld: true },
             "the version is still held"
         );
+    }
+
+    [Theory]
+    [InlineData("format-1", "format version 1")]
+    [InlineData("wide-ids", "wide keyspace ids")]
+    public async Task Server_refuses_an_unsupported_directory_and_leaves_it_untouched(string name, string reason)
+    {
+        using var root = CopyGolden(name);
+        var before = TemporaryDirectory.HashFiles(root.Path);
+        await using var cluster = new ServerCluster(1, print) { Root = root.Path };
+
+        var server = cluster.Launch(0);
+
+        Assert.Equal(1, await server.ExitAsync());
+        Assert.Contains($"was created by an unreleased build with {reason}", server.Output);
+        Assert.Equal(before, TemporaryDirectory.HashFiles(root.Path));
     }
 
     /// <summary>
@@ -105,44 +83,10 @@ public class GoldenServerTests(ITestOutputHelper print)
         await cluster.RunAsync("ctl", "region", "verify");
     }
 
-    private async Task WriteAsync()
+    private static TemporaryDirectory CopyGolden(string name)
     {
-        using var root = new TemporaryDirectory();
-        await using var cluster = new ServerCluster(1, print) { Root = root.Path };
-        await cluster.StartAsync(0);
-        await cluster.RunAsync("raw", "put", "a", "first");
-        await cluster.RunAsync("raw", "put", "z", "second");
-        await cluster.RunAsync("ctl", "region", "split", "m");
-        await using (var tikv = await TikvClient.ConnectAsync(cluster.PdOf(0)))
-        {
-            var admin = tikv.Admin;
-            var keyspace = await admin.Keyspaces.CreateAsync("shop");
-            await admin.Keyspaces.SetStateAsync(keyspace.Id, KeyspaceState.Disabled);
-            await admin.Gc.AdvanceTxnSafePointAsync(20);
-            await admin.Gc.AdvanceGcSafePointAsync(10);
-            await admin.Gc.SetBarrierAsync("backup", 30, ttl: null);
-            var last = await admin.GetTimestampAsync();
-            print.WriteLine($"cluster {tikv.Admin.ClusterId}, last timestamp {last}");
-        }
-
-        await cluster[0].KillAsync();
-        Copy(root.File("node-0"), Golden("meta-group"));
-    }
-
-    private static string Golden(string name) => Path.Combine(Checkout.Root, "tests/Faults/Upgrades/golden", name);
-
-    /// <summary>
-    /// Copies a directory without the files that only a running process needs, and those that RocksDB does not need.
-    /// </summary>
-    private static void Copy(string from, string to)
-    {
-        foreach (var file in Directory.GetFiles(from, "*", SearchOption.AllDirectories))
-        {
-            if (Path.GetFileName(file).Split('-', '.')[0] is "LOG" or "LOCK" or "OPTIONS" or "pid")
-                continue;
-            var copy = Path.Combine(to, Path.GetRelativePath(from, file));
-            Directory.CreateDirectory(Path.GetDirectoryName(copy)!);
-            File.Copy(file, copy);
-        }
+        var copy = new TemporaryDirectory();
+        TemporaryDirectory.Copy(Path.Combine(Checkout.Root, "tests/Faults/Upgrades/golden", name), copy.Path);
+        return copy;
     }
 }

@@ -19,30 +19,20 @@ public sealed class KeyspaceKeysTests
     [InlineData("result", null)]
     [InlineData("x1", null)]
     [InlineData("s\0\0\0", null)]
-    [InlineData("r", KeyKind.Raw, KeyspaceIdWidth.Wide)]
-    [InlineData("result", KeyKind.Raw, KeyspaceIdWidth.Wide)]
-    [InlineData("x\u00ff\u00ff\u00ffkey", KeyKind.Transactional, KeyspaceIdWidth.Wide)]
-    [InlineData("s\0\0\0", null, KeyspaceIdWidth.Wide)]
-    [InlineData("result", null, KeyspaceIdWidth.Undecided)]
-    public void Key_has_the_same_kind_in_requests_ranges_and_rows(
-        string text,
-        KeyKind? kind,
-        KeyspaceIdWidth width = KeyspaceIdWidth.Narrow
-    )
+    public void Key_has_the_same_kind_in_requests_ranges_and_rows(string text, KeyKind? kind)
     {
-        var keyspaces = new KeyspaceKeys(width);
         var key = Encoding.Latin1.GetBytes(text);
-        var raw = keyspaces.Raw;
-        var transactional = keyspaces.Transactional;
+        var raw = KeyspaceKeys.Raw;
+        var transactional = KeyspaceKeys.Transactional;
 
-        Assert.Equal(kind is not null, keyspaces.Contains(key));
-        Assert.Equal(kind == KeyKind.Raw, keyspaces.IsRaw(key));
+        Assert.Equal(kind is not null, KeyspaceKeys.Contains(key));
+        Assert.Equal(kind == KeyKind.Raw, KeyspaceKeys.IsRaw(key));
         Assert.Equal(kind == KeyKind.Raw, RegionKeys.Contains(raw.Start.Span, raw.End.Span, key));
         Assert.Equal(
             kind == KeyKind.Transactional,
             RegionKeys.Contains(transactional.Start.Span, transactional.End.Span, key)
         );
         // The encoding pads "r" with zeros.
-        Assert.Equal(kind == KeyKind.Raw, keyspaces.IsRawRow(Memcomparable.Encode(key)));
+        Assert.Equal(kind == KeyKind.Raw, KeyspaceKeys.IsRawRow(Memcomparable.Encode(key)));
     }
 }

@@ -20,7 +20,7 @@ public sealed class SubscribedRangeTests
         var regionKey = RegionKeys.FromTxnKey(ByteString.CopyFromUtf8(key));
         var row = MvccKeys.Versioned(regionKey.Span, timestamp: 7);
 
-        var (start, end) = SubscribedRange.Clip(request, new Region(), APIVersion.V2, KeyspaceKeys.Narrow)!.Value;
+        var (start, end) = SubscribedRange.Clip(request, new Region(), APIVersion.V2)!.Value;
 
         Assert.Equal(isCovered, RegionKeys.Contains(start.Span, end.Span, row));
     }

@@ -47,14 +47,6 @@ public sealed class GcScheduleTests
     }
 
     [Fact]
-    public void Region_of_an_earlier_build_is_read()
-    {
-        Lead(1, Large, versions: 0);
-        _states[1].Tally = null;
-        Assert.NotNull(Begin(20));
-    }
-
-    [Fact]
     public void Region_waits_until_its_size_is_known()
     {
         var leadership = Lead(1, rows: 100, versions: 1);

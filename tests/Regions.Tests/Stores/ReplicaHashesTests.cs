@@ -83,10 +83,21 @@ public sealed class ReplicaHashesTests : IDisposable
     [InlineData(APIVersion.V1Ttl)]
     public void Values_that_have_expired_at_the_time_of_the_entry_do_not_count(APIVersion mode)
     {
-        var live = (ColumnFamily.Default, RegionKeyOf("r\0b"), RawValue.Encode(mode, "v"u8, _now + 1000));
+        var live = (
+            ColumnFamily.Default,
+            RegionKeyOf("r\0b"),
+            RawValue.Encode(mode, "v"u8, RawValue.ExpiryAt((long)(_now + 1000) * 1000))
+        );
         Store(live);
         var dropped = Hash(mode);
-        Store((ColumnFamily.Default, RegionKeyOf("r\0a"), RawValue.Encode(mode, "v"u8, _now - 100)), live);
+        Store(
+            (
+                ColumnFamily.Default,
+                RegionKeyOf("r\0a"),
+                RawValue.Encode(mode, "v"u8, RawValue.ExpiryAt((long)(_now - 100) * 1000))
+            ),
+            live
+        );
         Assert.Equal(dropped, Hash(mode));
         Assert.Equal(1ul, dropped.Rows);
         Assert.Equal(0ul, Hash(mode, expiredAt: _now + 2000).Rows);

@@ -14,20 +14,17 @@ public sealed class RawKeysTests
     [InlineData(APIVersion.V2)]
     public void Range_bound_may_be_the_successor_of_a_key_of_maximum_length(APIVersion mode)
     {
-        Assert.Null(new RawKeys(mode, default).CheckKey(Key(mode, RequestLimits.MaxKeyBytes)));
-        Assert.Contains(
-            "max key size exceeded",
-            new RawKeys(mode, default).CheckKey(Key(mode, RequestLimits.MaxKeyBytes + 1))
-        );
+        Assert.Null(new RawKeys(mode).CheckKey(Key(mode, RequestLimits.MaxKeyBytes)));
+        Assert.Contains("max key size exceeded", new RawKeys(mode).CheckKey(Key(mode, RequestLimits.MaxKeyBytes + 1)));
         Assert.Null(
-            new RawKeys(mode, default).CheckRange(
+            new RawKeys(mode).CheckRange(
                 Key(mode, RequestLimits.MaxKeyBytes + 1),
                 Key(mode, RequestLimits.MaxKeyBytes + 1)
             )
         );
         Assert.Contains(
             "max key size exceeded",
-            new RawKeys(mode, default).CheckRange(
+            new RawKeys(mode).CheckRange(
                 Key(mode, RequestLimits.MaxKeyBytes + 2),
                 Key(mode, RequestLimits.MaxKeyBytes + 2)
             )

@@ -8,7 +8,7 @@ namespace TiKvActors.Regions.Tests.Transactions;
 public sealed class RawRangeTests
 {
     private static readonly ByteString _none = ByteString.Empty;
-    private static readonly ByteString _afterRaw = KeyspaceKeys.Narrow.Raw.End;
+    private static readonly ByteString _afterRaw = KeyspaceKeys.Raw.End;
 
     [Fact]
     public void V2_range_without_bounds_is_refused()
@@ -24,12 +24,9 @@ public sealed class RawRangeTests
         Assert.Contains("keyspace", Check(Key(0, "a"), Key(1, "a")));
         Assert.Contains("keyspace", Check(Key(0, ""), Key(2, "")));
         Assert.Contains("keyspace", Check(Key(0, "a"), _afterRaw));
-        Assert.Contains("keyspace", Check(Key(KeyspaceKeys.Narrow.MaxId - 1, "a"), _afterRaw));
+        Assert.Contains("keyspace", Check(Key(KeyspaceKeys.MaxId - 1, "a"), _afterRaw));
         Assert.Contains("keyspace", Check(_afterRaw, _afterRaw));
-        Assert.Contains(
-            "keyspace",
-            Check(Key(KeyspaceKeys.Narrow.MaxId, "a"), ByteString.CopyFrom([.. _afterRaw, 0, 0]))
-        );
+        Assert.Contains("keyspace", Check(Key(KeyspaceKeys.MaxId, "a"), ByteString.CopyFrom([.. _afterRaw, 0, 0])));
         Assert.Contains("keyspace", Check(Key(0, "a"), ByteString.CopyFromUtf8("x\0\0\0")));
         Assert.Contains("inverted", Check(Key(1, "a"), Key(0, "b")));
     }

@@ -48,31 +48,14 @@ public sealed class TxnKeysTests
     [InlineData(APIVersion.V1, "x1", null)]
     [InlineData(APIVersion.V1, "r\0", "use API V2 in the client, choose other keys, or use a cluster of API mode v1")]
     [InlineData(APIVersion.V1, "x\0\0\0a", "use API V2")]
+    [InlineData(APIVersion.V1, "x1234", null)]
+    [InlineData(APIVersion.V2, "x1234", "the highest id is 65535")]
     public void V2_cluster_separates_the_keys_of_V1_and_V2_requests(APIVersion request, string key, string? refusal) =>
         AssertRefused(refusal, Keys(request).CheckKey(ByteString.CopyFromUtf8(key)));
 
-    [Theory]
-    [InlineData(KeyspaceIdWidth.Narrow, null, "the highest id is 65535")]
-    [InlineData(KeyspaceIdWidth.Wide, "a cluster with wide keyspace ids", null)]
-    [InlineData(KeyspaceIdWidth.Undecided, "start all stores with this build", "the highest id is 65535")]
-    public void Key_that_depends_on_the_width_of_ids_has_at_most_one_meaning(
-        KeyspaceIdWidth width,
-        string? withoutKeyspace,
-        string? inKeyspace
-    )
-    {
-        AssertRefused(withoutKeyspace, Check(APIVersion.V1));
-        AssertRefused(inKeyspace, Check(APIVersion.V2));
-
-        string? Check(APIVersion version) =>
-            new TxnKeys(new Context { ApiVersion = version }, APIVersion.V2, new KeyspaceKeys(width)).CheckKey(
-                ByteString.CopyFromUtf8("x1234")
-            );
-    }
-
     [Fact]
     public void V1_cluster_accepts_every_transactional_key() =>
-        Assert.Null(new TxnKeys(null, APIVersion.V1, default).CheckKey(ByteString.CopyFromUtf8("r\0")));
+        Assert.Null(new TxnKeys(null, APIVersion.V1).CheckKey(ByteString.CopyFromUtf8("r\0")));
 
     [Theory]
     [InlineData("78000000", "78000001", true)]
@@ -102,7 +85,7 @@ public sealed class TxnKeysTests
         var start = RegionKeys.FromTxnKey(ByteString.CopyFromUtf8("a"));
         var end = RegionKeys.FromTxnKey(ByteString.CopyFromUtf8("b"));
         Assert.Equal([(start, end)], keys.PartsOf(start, end));
-        Assert.Equal([(start, end)], new TxnKeys(null, APIVersion.V1, default).PartsOf(start, end));
+        Assert.Equal([(start, end)], new TxnKeys(null, APIVersion.V1).PartsOf(start, end));
     }
 
     [Theory]
@@ -141,8 +124,7 @@ public sealed class TxnKeysTests
             Assert.Contains(expected, refusal);
     }
 
-    private static TxnKeys Keys(APIVersion request) =>
-        new(new Context { ApiVersion = request }, APIVersion.V2, default);
+    private static TxnKeys Keys(APIVersion request) => new(new Context { ApiVersion = request }, APIVersion.V2);
 
     private static string Text(ByteString regionKey) => RegionKeys.ToTxnKey(regionKey).ToStringUtf8();
 

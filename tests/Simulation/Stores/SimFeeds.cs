@@ -47,8 +47,6 @@ internal sealed class SimFeeds : IFeedHost
 
     public APIVersion Mode => APIVersion.V2;
 
-    public KeyspaceKeys Keyspaces => KeyspaceKeys.Narrow;
-
     public KeyKind KeyKind => KeyKind.Unknown;
 
     public IDataEngine Engine => _store.Engine;

@@ -43,8 +43,6 @@ internal sealed class BulkClient
 
     public APIVersion ApiVersion => Connection.Keys.ApiVersion;
 
-    public KeyspaceKeys Keyspaces => Connection.Keyspaces;
-
     /// <summary>
     /// Connects, and runs a job on the thread pool. So no job ever returns to its caller's synchronization context.
     /// </summary>

@@ -21,7 +21,7 @@ internal sealed record LogSegment(string File, Manifest Manifest)
     public bool IsBeforeImport(ulong commitTs) => To < commitTs || Manifest.Summary.PendingImports.Contains(commitTs);
 
     /// <summary>Returns whether the segment's changes are from the history of a timeline.</summary>
-    public bool IsIn(Timeline timeline) => timeline.Has(Manifest.Summary.Mark, To);
+    public bool IsIn(Timeline timeline) => timeline.Has(Manifest.Summary.Mark);
 
     public HistoryPoint PointIn(string log) =>
         new(log, Manifest.Summary.ClusterId, To, Manifest.Summary.Mark, Manifest.Summary.Timeline);
@@ -153,12 +153,8 @@ internal sealed partial class LogFiles(IBackupStorage storage, string name, Back
                 $"{storage.Describe($"{name}/{foreign.File}")} is of another cluster or keyspace than the rest of its "
                     + "log"
             );
-        // Logs of earlier builds have neither marks nor that file. A new log may have got it since the first read.
-        if (
-            end is null
-            && own.Exists(s => s.Manifest.Summary.Mark is not null)
-            && await storage.ReadAsync(EndPath, cancellation) is null
-        )
+        // A new log may have got its end file since the first read.
+        if (end is null && own.Count > 0 && await storage.ReadAsync(EndPath, cancellation) is null)
             problems.Add(
                 $"{storage.Describe(EndPath)} is missing, so the last segments of the log may be missing, too"
             );

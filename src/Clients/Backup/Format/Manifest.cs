@@ -38,16 +38,15 @@ internal sealed record Summary(
     /// <summary>The ids of all imports whose ranges a full backup has left out, also those of raw keys.</summary>
     public IReadOnlyList<ulong> OmittedImports { get; init; } = [];
 
-    /// <summary>A mark from after the last read. Null if an earlier build has written the manifest.</summary>
-    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
-    public TimelineMark? Mark { get; init; }
+    /// <summary>A mark from after the last read.</summary>
+    public TimelineMark Mark { get; init; }
 
     /// <summary>How far <see cref="Timestamp"/> was ahead of the time of day.</summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
     public long LeadMillis { get; init; }
 
     /// <summary>
-    /// The cluster's timeline when the manifest was written. Null if an earlier build has written it.
+    /// The cluster's timeline when the manifest was written. Null for a backup that has just begun.
     /// </summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
     public Timeline? Timeline { get; init; }

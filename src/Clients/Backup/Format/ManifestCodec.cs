@@ -70,14 +70,16 @@ internal static class ManifestCodec
     }
 
     /// <param name="name">The name of the file, for messages.</param>
-    /// <exception cref="BackupUnreadableException">The file is damaged, or of a newer format.</exception>
+    /// <exception cref="BackupUnreadableException">The file is damaged, or has an unsupported format.</exception>
     /// <exception cref="BackupException">The key is wrong.</exception>
     public static Manifest Decode(byte[] file, string name, BackupKey? key, string type = FullType)
     {
         try
         {
             using var document = JsonDocument.Parse(file);
-            return Decode(document.RootElement, name, key, type);
+            var manifest = Decode(document.RootElement, name, key, type);
+            CheckSupported(manifest, name);
+            return manifest;
         }
         catch (CryptographicException e)
         {
@@ -124,6 +126,20 @@ internal static class ManifestCodec
             return new Manifest(summary, Parse<Content>(contentJson), IsEncrypted: false);
         var decrypted = key?.Decrypt(content.GetBytesFromBase64(), associated: summaryJson);
         return new Manifest(summary, decrypted is null ? null : Parse<Content>(decrypted), IsEncrypted: true);
+    }
+
+    /// <summary>Refuses the manifests of unreleased builds, which have the same version number.</summary>
+    private static void CheckSupported(Manifest manifest, string name)
+    {
+        // With wide keyspace ids, the sections for keyspaces that were never created end at "s" and "y".
+        var hasWideIds =
+            manifest.Content is { Keyspaces.Count: > 0 } content
+            && content.Sections.Any(section => section.Range is { Keyspace: null, End.Span: [(byte)'s' or (byte)'y'] });
+        if (hasWideIds || manifest.Summary.Mark == default)
+            throw new BackupUnreadableException(
+                $"{name} was written by an unreleased build in a format that this program does not support: "
+                    + "restore it with that build, export the keys, and import them into a new cluster"
+            );
     }
 
     private static T Parse<T>(ReadOnlySpan<byte> json) =>

@@ -16,9 +16,6 @@ internal readonly record struct RegionSize(long Keys, long Bytes)
             () => new GetClusterIdentityRequest(),
             cancellation
         );
-        // An earlier build doesn't tell. Its regions then split by themselves.
-        if (identity.SplitBytes == 0)
-            return new RegionSize(long.MaxValue, long.MaxValue);
         return new RegionSize(identity.SplitRows * 3 / 7, identity.SplitBytes * 3 / 7);
     }
 }

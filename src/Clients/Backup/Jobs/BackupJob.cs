@@ -197,11 +197,6 @@ internal sealed class BackupJob(BulkClient cluster, BackupFiles files, BackupOpt
     /// <returns>Why it cannot be resumed; null if it can.</returns>
     private async Task<string?> FindObstacleAsync(Summary summary, Content content, CancellationToken cancellation)
     {
-        if (
-            !cluster.Keyspaces.IsWide
-            && content.Sections.Any(section => KeyspaceSections.CoversWideIds(content, section))
-        )
-            return "an earlier build has begun it";
         if (!await TrySetBarrierAsync(summary, content, cancellation))
             return "garbage collection has passed its timestamp";
         // A damaged file fails the probe, too, and that must not end the job.

@@ -3,6 +3,7 @@ using TiKvActors.Backup.Cluster;
 using TiKvActors.Backup.Format;
 using TiKvActors.Client;
 using TiKvActors.Protocol;
+using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
 
 namespace TiKvActors.Backup.Jobs;
@@ -105,8 +106,8 @@ internal static class BackupPlan
     /// </summary>
     private static IEnumerable<RowRange> OutsideOfKeyspaces(BulkClient cluster, SavedKeyspace last)
     {
-        var raw = cluster.Keyspaces.Raw;
-        var transactional = cluster.Keyspaces.Transactional;
+        var raw = KeyspaceKeys.Raw;
+        var transactional = KeyspaceKeys.Transactional;
         RowRange[] ranges =
         [
             Outside(KeyKind.Transactional, ByteString.Empty, raw.Start),

@@ -26,7 +26,7 @@ internal sealed class BackupProgress(BulkClient cluster, BackupFiles files, Summ
     private readonly HashSet<ulong> _pendingImports = [.. summary.PendingImports];
     private readonly HashSet<ulong> _omittedImports = [.. summary.OmittedImports];
     private TimeSpan _nextSave;
-    private TimelineMark? _mark = summary.Mark;
+    private TimelineMark _mark = summary.Mark;
 
     /// <summary>
     /// Records the unread ranges of an import that is writing as empty, which they are for clients. No read may run.

@@ -83,9 +83,6 @@ internal sealed class RestoreJob
     {
         var content = manifest.Content!;
         var job = new RestoreJob(cluster, files, options, manifest, content);
-        var sections = await KeyspaceSections.FitAsync(content, job._sections, cluster.Keyspaces, files, cancellation);
-        job._sections.Clear();
-        job._sections.AddRange(sections);
         foreach (
             var keyspace in content.Keyspaces.Count == 0 ? [] : await cluster.Admin.Keyspaces.ListAsync(cancellation)
         )

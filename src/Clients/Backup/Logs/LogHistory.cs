@@ -21,7 +21,7 @@ internal sealed record LogHistory(
 
     public IEnumerable<HistoryPoint> Points => Segments.Select(segment => segment.PointIn(BranchName));
 
-    /// <summary>The cluster's timeline at the end of the log. Empty if an earlier build has written the log.</summary>
+    /// <summary>The cluster's timeline at the end of the log. Empty if the log has no segments.</summary>
     public Timeline Timeline => Segments.MaxBy(segment => segment.To)?.Manifest.Summary.Timeline ?? new Timeline();
 
     /// <summary>The stretches of time without a gap in the log.</summary>
@@ -102,7 +102,7 @@ internal sealed record LogHistory(
         return ends.ConvertAll(end =>
             this with
             {
-                BranchName = $"{Name}:{end.Mark!.Era:x16}",
+                BranchName = $"{Name}:{end.Mark.Era:x16}",
                 Segments = [.. Segments.Where(segment => end.Follows(segment.PointIn(Name)))],
             }
         );
@@ -138,5 +138,5 @@ internal sealed record LogHistory(
         Segments
             .Where(segment => segment.To >= backup.Timestamp)
             .DefaultIfEmpty(Segments[^1])
-            .Any(segment => segment.Manifest.Summary.Timeline?.Has(backup.Mark, backup.Timestamp) ?? true);
+            .Any(segment => segment.Manifest.Summary.Timeline!.Has(backup.Mark));
 }

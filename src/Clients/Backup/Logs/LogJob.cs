@@ -7,6 +7,7 @@ using TiKvActors.Backup.Jobs;
 using TiKvActors.Client;
 using TiKvActors.Client.Watches;
 using TiKvActors.Protocol;
+using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
 
 namespace TiKvActors.Backup.Logs;
@@ -127,7 +128,7 @@ internal sealed class LogJob(
             space,
             none,
             cluster.ApiVersion == APIVersion.V2
-                ? [(none, cluster.Keyspaces.Raw.Start), (cluster.Keyspaces.Raw.End, none)]
+                ? [(none, KeyspaceKeys.Raw.Start), (KeyspaceKeys.Raw.End, none)]
                 : [(none, none)]
         );
     }

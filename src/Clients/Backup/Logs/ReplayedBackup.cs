@@ -112,11 +112,10 @@ internal sealed class ReplayedBackup(BackupFiles full, ulong timestamp, LastChan
 
     /// <summary>
     /// Divides a range at the borders of the full backup's parts. A later keyspace lies within a part of another
-    /// prefix. The backup of an earlier build has no parts for the keys that it reserved for keyspaces.
+    /// prefix.
     /// </summary>
-    private static IEnumerable<(RowRange Whole, Recipe Recipe)> Divide(Content saved, RowRange range)
-    {
-        var covered = (
+    private static IEnumerable<(RowRange Whole, Recipe Recipe)> Divide(Content saved, RowRange range) =>
+        (
             from section in saved.Sections
             where section.Range.Kind == KeyKind.Transactional
             from part in section.Parts
@@ -127,12 +126,9 @@ internal sealed class ReplayedBackup(BackupFiles full, ulong timestamp, LastChan
                 End = KeyRanges.MinEnd(range.End, part.End),
             }
             select (Whole: section.RangeOf(part), Recipe: new Recipe(shared, part.File, section.Range.Prefix))
-        ).ToList();
-        var gaps = range
-            .Outside(covered.Select(part => part.Whole))
-            .Select(gap => (Whole: gap, Recipe: new Recipe(gap, null, range.Prefix)));
-        return covered.Concat(gaps).OrderBy(part => part.Whole.Start, Comparer<ByteString>.Create(KeyRanges.Compare));
-    }
+        )
+            .OrderBy(part => part.Whole.Start, Comparer<ByteString>.Create(KeyRanges.Compare))
+            .DefaultIfEmpty((range, new Recipe(range, null, range.Prefix)));
 
     /// <returns>Null if no row is left.</returns>
     private async Task<DataFile?> AddAsync(Recipe recipe, ReadOnlyMemory<byte> changed, CancellationToken cancellation)

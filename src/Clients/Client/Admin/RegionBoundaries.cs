@@ -78,9 +78,9 @@ internal sealed class RegionBoundaries(ClusterConnection cluster)
         if (cluster.Keys.ApiVersion != APIVersion.V2 || region.StartKey.IsEmpty || region.EndKey.IsEmpty)
             return null;
         var first = RegionKeys.ToTxnKey(region.StartKey).Span;
-        if (cluster.Keyspaces.IdOf(first) is not { } id)
+        if (KeyspaceKeys.IdOf(first) is not { } id)
             return null;
-        KeySpace keys = cluster.Keyspaces.IsRaw(first)
+        KeySpace keys = KeyspaceKeys.IsRaw(first)
             ? new RawKeySpace(cluster.Keys.ApiVersion, id)
             : new TxnKeySpace(cluster.Keys.ApiVersion, id);
         return region.EndKey.Span.SequenceCompareTo(keys.ToRegionKey(keys.ToRequestEnd([])).Span) <= 0 ? keys : null;

@@ -52,9 +52,6 @@ internal sealed class ClusterConnection : IAsyncDisposable
     /// </summary>
     public KeyKind KeyKind => Cluster.KeyKind;
 
-    /// <summary>The keys of keyspaces, as far as the client knows. See <see cref="LearnKeyKindAsync"/>.</summary>
-    public KeyspaceKeys Keyspaces => Cluster.Keyspaces;
-
     /// <summary>Routes requests for raw keys.</summary>
     public RegionRouter Router => Cluster.Router;
 
@@ -120,20 +117,16 @@ internal sealed class ClusterConnection : IAsyncDisposable
 
     /// <summary>
     /// Asks PD whether a cluster of API mode v1 holds raw or transactional keys, unless the client already knows. The
-    /// cluster's first write decides that permanently. Does the same for the width of keyspace ids in mode v2.
+    /// cluster's first write decides that permanently.
     /// </summary>
     /// <exception cref="ConnectionFailedException">No endpoint answered in time.</exception>
     public async Task LearnKeyKindAsync(Call call)
     {
         await ConnectAsync(call).ConfigureAwait(false);
-        var isKnown =
-            Keys.ApiVersion == APIVersion.V2
-                ? Keyspaces.Width != KeyspaceIdWidth.Undecided
-                : KeyKind != KeyKind.Unknown;
-        if (isKnown)
+        if (Keys.ApiVersion == APIVersion.V2 || KeyKind != KeyKind.Unknown)
             return;
         var identity = await Pd.ConnectAsync(call).ConfigureAwait(false);
-        _parts = Cluster with { KeyKind = identity.KeyKind, Keyspaces = new KeyspaceKeys(identity.KeyspaceIdWidth) };
+        _parts = Cluster with { KeyKind = identity.KeyKind };
     }
 
     public Call Start(Operation operation, CallKind kind, CancellationToken cancellation) =>
@@ -215,7 +208,6 @@ internal sealed class ClusterConnection : IAsyncDisposable
             keys,
             txnKeys,
             identity.KeyKind,
-            new KeyspaceKeys(identity.KeyspaceIdWidth),
             new RegionRouter(keys, Pd, _transport, Environment),
             new RegionRouter(txnKeys, Pd, _transport, Environment)
         );
@@ -270,7 +262,6 @@ internal sealed class ClusterConnection : IAsyncDisposable
         RawKeySpace Keys,
         TxnKeySpace TxnKeys,
         KeyKind KeyKind,
-        KeyspaceKeys Keyspaces,
         RegionRouter Router,
         RegionRouter TxnRouter
     );

@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using Google.Protobuf;
+using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Routing;
 
@@ -145,7 +146,7 @@ internal sealed class LockResolver
         /// <summary>A backup also meets the locks of clients that use API V1 in a cluster of mode v2.</summary>
         private IRegionRequest InModeOf(ByteString key, IRegionRequest request)
         {
-            if (!cluster.Keyspaces.Contains(key.Span))
+            if (!KeyspaceKeys.Contains(key.Span))
                 request.Context ??= new Context { ApiVersion = APIVersion.V1 };
             return request;
         }

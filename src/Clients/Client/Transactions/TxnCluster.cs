@@ -27,8 +27,6 @@ internal sealed class TxnCluster
 
     public KeySpace Keys => _connection.TxnKeys;
 
-    public KeyspaceKeys Keyspaces => _connection.Keyspaces;
-
     public RegionRouter Router => _connection.TxnRouter;
 
     public RegionShares Shares => field ??= new RegionShares(Router, _connection.Environment);

@@ -18,7 +18,7 @@ internal sealed class ChangeDataService(NodeActors actors) : ChangeData.ChangeDa
         IServerStreamWriter<ChangeDataEvent> responseStream,
         ServerCallContext context
     ) =>
-        new Connection(actors.Feeds, StreamPermit.Of(context), actors.Keyspaces).RunAsync(
+        new Connection(actors.Feeds, StreamPermit.Of(context)).RunAsync(
             requestStream,
             responseStream,
             context.CancellationToken
@@ -39,7 +39,7 @@ internal sealed class ChangeDataService(NodeActors actors) : ChangeData.ChangeDa
             : EventFeed(requestStream, responseStream, context);
     }
 
-    private sealed class Connection(IActorRef feeds, StreamPermit? permit, KeyspaceKeys keyspaces) : IFeedClient
+    private sealed class Connection(IActorRef feeds, StreamPermit? permit) : IFeedClient
     {
         private const int MaxWaitingRequests = 64;
 
@@ -101,8 +101,7 @@ internal sealed class ChangeDataService(NodeActors actors) : ChangeData.ChangeDa
         private string? Authorize(ChangeDataRequest request) =>
             request is { WindowUpdate: null, Deregister: null, NotifyTxnStatus: null }
                 ? permit?.Require(rules =>
-                    KeyspaceFinder.OfRegionKeys(request.StartKey, request.EndKey, rules.HasKeyspaces, keyspaces)
-                        is { } keyspace
+                    KeyspaceFinder.OfRegionKeys(request.StartKey, request.EndKey, rules.HasKeyspaces) is { } keyspace
                         ? new Permission(Level.Read, keyspace)
                         : new Permission(Level.Admin)
                 )

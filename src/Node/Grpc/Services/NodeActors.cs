@@ -36,8 +36,6 @@ internal sealed class NodeActors(Func<ActorSystem> system)
     /// <exception cref="RpcException">UNAVAILABLE: the store is closed.</exception>
     public IActorRef Feeds => OfStore(Node.Feeds);
 
-    public KeyspaceKeys Keyspaces => Node.Keyspaces;
-
     /// <summary>Returns the gateway for a request, so that those for one region can travel on together.</summary>
     /// <exception cref="RpcException">UNAVAILABLE: the store is closed.</exception>
     public IActorRef GatewayFor(IRegionRequest request) => OfStore(Node.GatewayFor(request.Context?.RegionId ?? 0));

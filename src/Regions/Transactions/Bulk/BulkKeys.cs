@@ -27,20 +27,14 @@ internal static class BulkKeys
         ?? (space.Prefix.Length <= KeyspaceKeys.PrefixBytes ? null : "the prefix is longer than that of a keyspace");
 
     /// <summary>Checks that all keys of a range have the prefix, and are of the right kind.</summary>
-    public static string? CheckRange(
-        RowSpace space,
-        ByteString start,
-        ByteString end,
-        APIVersion mode,
-        KeyspaceKeys keyspaces
-    )
+    public static string? CheckRange(RowSpace space, ByteString start, ByteString end, APIVersion mode)
     {
         var isOfKind =
             mode != APIVersion.V2
             || (
                 space.Kind == KeyKind.Raw
-                    ? HasPrefix(start, end, keyspaces.Raw.Start)
-                    : !KeyRanges.Overlaps(start, end, keyspaces.Raw.Start, keyspaces.Raw.End)
+                    ? HasPrefix(start, end, KeyspaceKeys.Raw.Start)
+                    : !KeyRanges.Overlaps(start, end, KeyspaceKeys.Raw.Start, KeyspaceKeys.Raw.End)
             );
         return isOfKind && HasPrefix(start, end, space.Prefix) && (end.IsEmpty || KeyRanges.Compare(start, end) < 0)
             ? null

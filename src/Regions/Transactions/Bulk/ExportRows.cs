@@ -33,10 +33,10 @@ internal sealed class ExportRows(
 
     public override ulong ReadTs => request.Kind == KeyKind.Transactional ? request.Version : 0;
 
-    public static string? Check(ExportRowsRequest request, APIVersion mode, KeyspaceKeys keyspaces)
+    public static string? Check(ExportRowsRequest request, APIVersion mode)
     {
         var problem = BulkKeys.CheckSpace(request.Space, mode)
-            ?? BulkKeys.CheckRange(request.Space, request.StartKey, request.EndKey, mode, keyspaces);
+            ?? BulkKeys.CheckRange(request.Space, request.StartKey, request.EndKey, mode);
         if (problem is not null)
             return problem;
         if (request.Context?.StaleRead == true)

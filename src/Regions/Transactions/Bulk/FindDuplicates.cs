@@ -35,15 +35,9 @@ internal sealed class FindDuplicates(DuplicateDetectRequest request, TimeSpan de
 
     public override bool IsBackground => true;
 
-    public static string? Check(DuplicateDetectRequest request, APIVersion mode, KeyspaceKeys keyspaces) =>
+    public static string? Check(DuplicateDetectRequest request, APIVersion mode) =>
         BulkKeys.CheckKind(KeyKind.Transactional, mode)
-        ?? BulkKeys.CheckRange(
-            new() { Kind = KeyKind.Transactional },
-            request.StartKey,
-            request.EndKey,
-            mode,
-            keyspaces
-        );
+        ?? BulkKeys.CheckRange(new() { Kind = KeyKind.Transactional }, request.StartKey, request.EndKey, mode);
 
     public override Error? CheckKeys(Region region) => CheckKey(region, _start);
 

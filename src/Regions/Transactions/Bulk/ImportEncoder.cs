@@ -55,17 +55,13 @@ internal sealed class ImportEncoder(
 
     private string? CheckRow(ReadOnlySpan<byte> key, PackedRow row, KeyKind kind)
     {
-        var hasKeyspace = scope.Mode == APIVersion.V2 && scope.Keyspaces.Contains(key);
+        var hasKeyspace = scope.Mode == APIVersion.V2 && KeyspaceKeys.Contains(key);
         var userKey = hasKeyspace ? key[Math.Min(KeyspaceKeys.PrefixBytes, key.Length)..] : key;
         if (RequestLimits.CheckEntry(userKey, row.Value.Length) is { } refusal)
             return refusal;
-        if (scope.Mode == APIVersion.V2 && scope.Keyspaces.IsRaw(key) != (kind == KeyKind.Raw))
+        if (scope.Mode == APIVersion.V2 && KeyspaceKeys.IsRaw(key) != (kind == KeyKind.Raw))
             return $"invalid key mode: key {KeyText.Brief(key)} is not of the request's kind";
-        if (
-            scope.Mode == APIVersion.V2
-            && !hasKeyspace
-            && TxnKeys.CheckUnreserved(key, scope.Keyspaces) is { } reserved
-        )
+        if (scope.Mode == APIVersion.V2 && !hasKeyspace && TxnKeys.CheckUnreserved(key) is { } reserved)
             return reserved;
         return row.LivesUntil != 0 && (kind == KeyKind.Transactional || scope.Mode == APIVersion.V1)
             ? $"key {KeyText.Brief(key)} cannot expire: only raw keys in the API modes v1ttl and v2 can"

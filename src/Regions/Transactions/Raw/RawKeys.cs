@@ -10,7 +10,7 @@ namespace TiKvActors.Regions.Transactions.Raw;
 /// Checks raw requests before they go to a region: API mode, keys, sizes and TTL. Each check returns null if the
 /// request is valid. Otherwise it returns a sentence that names the input and the limit.
 /// </summary>
-internal readonly struct RawKeys(APIVersion mode, KeyspaceKeys keyspaces)
+internal readonly struct RawKeys(APIVersion mode)
 {
     // The maximum length of a range bound, without its prefix. It is one byte longer than a key, because a scan
     // continues from the successor of the last key that it found.
@@ -76,10 +76,11 @@ internal readonly struct RawKeys(APIVersion mode, KeyspaceKeys keyspaces)
                 + "in API mode v2 both bounds must begin with 'r' and the keyspace's three bytes";
         if (CheckPrefix(start) is { } refusal)
             return refusal;
-        if (end.Span.SequenceCompareTo(keyspaces.EndOf(start.Span)) <= 0)
+        if (end.Span.SequenceCompareTo(KeyspaceKeys.EndOf(start.Span)) <= 0)
             return null;
         return $"the range from {KeyText.Brief(start.Span)} to {KeyText.Brief(end.Span)} extends beyond keyspace "
-            + $"{keyspaces.IdOf(start.Span)}: in API mode v2 a range must not end after the start of the next keyspace";
+            + $"{KeyspaceKeys.IdOf(start.Span)}: in API mode v2 a range must not end "
+            + "after the start of the next keyspace";
     }
 
     private string? CheckBound(ByteString key) =>
@@ -118,10 +119,10 @@ internal readonly struct RawKeys(APIVersion mode, KeyspaceKeys keyspaces)
     }
 
     private string? CheckPrefix(ByteString key) =>
-        mode != APIVersion.V2 || keyspaces.HasPrefix(key.Span, RawKeySpace.RawPrefix)
+        mode != APIVersion.V2 || KeyspaceKeys.HasPrefix(key.Span, RawKeySpace.RawPrefix)
             ? null
             : $"invalid key mode: key {KeyText.Brief(key.Span)} does not begin with 'r' and the keyspace's three "
-                + $"bytes, as raw keys of API mode v2 do (the highest id is {keyspaces.MaxId})";
+                + $"bytes, as raw keys of API mode v2 do (the highest id is {KeyspaceKeys.MaxId})";
 
     private ReadOnlySpan<byte> UserKey(ByteString key) =>
         mode == APIVersion.V2 ? key.Span[KeyspaceKeys.PrefixBytes..] : key.Span;

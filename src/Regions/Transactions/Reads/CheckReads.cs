@@ -30,7 +30,7 @@ internal sealed class CheckReads : TxnRead
         : base(request, deadline, scope)
     {
         _request = request;
-        var keys = new TxnKeys(request.Context, scope);
+        var keys = new TxnKeys(request.Context, scope.Mode);
         foreach (var range in request.Ranges)
         {
             var isOneKey = KeyRanges.IsOneKey(range.StartKey, range.EndKey);

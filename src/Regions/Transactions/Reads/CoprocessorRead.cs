@@ -67,7 +67,7 @@ internal sealed class CoprocessorRead : SnapshotRead
         _request = request;
         _nonce = nonce;
         _keyspaceBytes = request.Context.ApiVersion == APIVersion.V2 ? KeyspaceKeys.PrefixBytes : 0;
-        var keys = new TxnKeys(request.Context, scope);
+        var keys = new TxnKeys(request.Context, scope.Mode);
         _ranges =
         [
             .. RangesOf(request)

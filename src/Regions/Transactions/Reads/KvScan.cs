@@ -22,7 +22,7 @@ internal sealed class KvScan(ScanRequest request, TimeSpan deadline, RequestScop
     private readonly ByteString _first = RegionKeys.FromTxnKey(request.StartKey);
     private readonly IReadOnlyList<(ByteString Start, ByteString End)> _parts = new TxnKeys(
         request.Context,
-        scope
+        scope.Mode
     ).PartsOf(
         RegionKeys.FromTxnKey(request.Reverse ? request.EndKey : request.StartKey),
         RegionKeys.FromTxnKey(request.Reverse ? request.StartKey : request.EndKey)

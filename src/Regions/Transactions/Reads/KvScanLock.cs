@@ -21,7 +21,7 @@ internal sealed class KvScanLock(ScanLockRequest request, TimeSpan deadline, Req
     private readonly ByteString _start = RegionKeys.FromTxnKey(request.StartKey);
     private readonly IReadOnlyList<(ByteString Start, ByteString End)> _parts = request.AllKeyspaces
         ? [(RegionKeys.FromTxnKey(request.StartKey), RegionKeys.FromTxnKey(request.EndKey))]
-        : new TxnKeys(request.Context, scope).PartsOf(
+        : new TxnKeys(request.Context, scope.Mode).PartsOf(
             RegionKeys.FromTxnKey(request.StartKey),
             RegionKeys.FromTxnKey(request.EndKey)
         );

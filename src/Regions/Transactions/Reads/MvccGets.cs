@@ -43,7 +43,7 @@ internal sealed class MvccGetByStartTs(MvccGetByStartTsRequest request, TimeSpan
 
     private readonly IReadOnlyList<(ByteString Start, ByteString End)> _parts = new TxnKeys(
         request.Context,
-        scope
+        scope.Mode
     ).PartsOf(ByteString.Empty, ByteString.Empty);
 
     public override bool IsScan => true;

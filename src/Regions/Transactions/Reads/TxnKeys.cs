@@ -14,24 +14,22 @@ namespace TiKvActors.Regions.Transactions.Reads;
 internal readonly struct TxnKeys
 {
     // The ranges that requests of V1 may use in a cluster of mode v2, in region keys.
-    private static readonly (ByteString Start, ByteString End)[] _besideNarrow = Beside(KeyspaceKeys.Narrow);
-    private static readonly (ByteString Start, ByteString End)[] _besideWide = Beside(KeyspaceKeys.Wide);
+    private static readonly (ByteString Start, ByteString End)[] _outsideOfKeyspaces =
+    [
+        RegionRangeOf(ByteString.Empty, KeyspaceKeys.Raw.Start),
+        RegionRangeOf(KeyspaceKeys.Raw.End, KeyspaceKeys.Transactional.Start),
+        RegionRangeOf(KeyspaceKeys.Transactional.End, ByteString.Empty),
+    ];
 
     private readonly APIVersion _cluster;
     private readonly APIVersion _request;
-    private readonly KeyspaceKeys _keyspaces;
 
     /// <param name="context">The context of the request. Null: the request uses the cluster's API mode.</param>
-    public TxnKeys(Context? context, APIVersion cluster, KeyspaceKeys keyspaces)
+    public TxnKeys(Context? context, APIVersion cluster)
     {
         _cluster = cluster;
         _request = context?.ApiVersion ?? cluster;
-        _keyspaces = keyspaces;
     }
-
-    /// <inheritdoc cref="TxnKeys(Context?, APIVersion, KeyspaceKeys)"/>
-    public TxnKeys(Context? context, RequestScope scope)
-        : this(context, scope.Mode, scope.Keyspaces) { }
 
     private bool HasKeyspacePrefix => _request == APIVersion.V2;
 
@@ -89,7 +87,7 @@ internal readonly struct TxnKeys
     /// <summary>Checks that a range of a request of V1 has no transactional keys of keyspaces.</summary>
     public string? CheckOutsideOfKeyspaces(ByteString start, ByteString end)
     {
-        var reserved = _keyspaces.Reserved.Transactional;
+        var reserved = KeyspaceKeys.Transactional;
         if (!IsV1InV2Cluster || !KeyRanges.Overlaps(start, end, reserved.Start, reserved.End))
             return null;
         return $"invalid key mode: the range from {KeyText.Brief(start.Span)} to {KeyText.Brief(end.Span)} includes "
@@ -106,7 +104,7 @@ internal readonly struct TxnKeys
         if (!IsV1InV2Cluster)
             return [(start, end)];
         var parts = new List<(ByteString, ByteString)>();
-        foreach (var own in _keyspaces.Reserved.IsWide ? _besideWide : _besideNarrow)
+        foreach (var own in _outsideOfKeyspaces)
         {
             if (KeyRanges.Overlaps(start, end, own.Start, own.End))
                 parts.Add((KeyRanges.MaxStart(start, own.Start), KeyRanges.MinEnd(end, own.End)));
@@ -119,45 +117,31 @@ internal readonly struct TxnKeys
     {
         if (HasKeyspacePrefix)
         {
-            return _keyspaces.HasPrefix(key.Span, TxnKeySpace.TxnPrefix)
+            return KeyspaceKeys.HasPrefix(key.Span, TxnKeySpace.TxnPrefix)
                 ? null
                 : $"invalid key mode: key {KeyText.Brief(key.Span)} does not begin with 'x' and the keyspace's three "
-                    + $"bytes, as transactional keys of API mode v2 do (the highest id is {_keyspaces.MaxId})";
+                    + $"bytes, as transactional keys of API mode v2 do (the highest id is {KeyspaceKeys.MaxId})";
         }
 
-        return IsV1InV2Cluster ? CheckUnreserved(key.Span, _keyspaces) : null;
+        return IsV1InV2Cluster ? CheckUnreserved(key.Span) : null;
     }
 
     /// <summary>Checks that a transaction without a keyspace may use a key in a cluster of mode v2.</summary>
-    public static string? CheckUnreserved(ReadOnlySpan<byte> key, KeyspaceKeys keyspaces)
+    public static string? CheckUnreserved(ReadOnlySpan<byte> key)
     {
-        if (!keyspaces.Reserved.Contains(key))
+        if (!KeyspaceKeys.Contains(key))
             return null;
-        var why = keyspaces.Width switch
-        {
-            KeyspaceIdWidth.Wide => ", which a cluster with wide keyspace ids reserves for keyspaces: "
-                + "use API V2 in the client, or choose other keys",
-            KeyspaceIdWidth.Undecided when !keyspaces.Contains(key) =>
-                ", which an earlier build reserved for keyspaces: start all stores with this build, or remove them",
-            _ => " and a zero byte, which API mode v2 reserves for keyspaces: "
-                + "use API V2 in the client, choose other keys, or use a cluster of API mode v1",
-        };
-        return $"invalid key mode: key {KeyText.Brief(key)} begins with 'r' or 'x'{why}";
+        return $"invalid key mode: key {KeyText.Brief(key)} begins with 'r' or 'x' and a zero byte, "
+            + "which API mode v2 reserves for keyspaces: "
+            + "use API V2 in the client, choose other keys, or use a cluster of API mode v1";
     }
 
     private bool IsWithinKeyspace(ByteString start, ByteString end) =>
-        _keyspaces.HasPrefix(start.Span, TxnKeySpace.TxnPrefix)
-        && RegionKeys.CompareEnds(end.Span, _keyspaces.EndOf(start.Span)) <= 0;
+        KeyspaceKeys.HasPrefix(start.Span, TxnKeySpace.TxnPrefix)
+        && RegionKeys.CompareEnds(end.Span, KeyspaceKeys.EndOf(start.Span)) <= 0;
 
     private ReadOnlySpan<byte> UserKey(ByteString key) =>
         HasKeyspacePrefix ? key.Span[KeyspaceKeys.PrefixBytes..] : key.Span;
-
-    private static (ByteString Start, ByteString End)[] Beside(KeyspaceKeys keyspaces) =>
-        [
-            RegionRangeOf(ByteString.Empty, keyspaces.Raw.Start),
-            RegionRangeOf(keyspaces.Raw.End, keyspaces.Transactional.Start),
-            RegionRangeOf(keyspaces.Transactional.End, ByteString.Empty),
-        ];
 
     private static (ByteString Start, ByteString End) RegionRangeOf(ByteString start, ByteString end) =>
         (RegionKeys.FromTxnKey(start), RegionKeys.FromTxnKey(end));

@@ -5,7 +5,7 @@ namespace TiKvActors.Persistence.Plugins;
 /// journal that was set back, the position may belong to another event, which has another stamp.
 /// </summary>
 /// <param name="Position">The offset within the index, from 1.</param>
-/// <param name="Stamp">Null for a plain position, as earlier builds have returned it.</param>
+/// <param name="Stamp">Null for a plain position, such as one that is counted from the end.</param>
 internal readonly record struct QueryOffset(long Position, uint? Stamp = null)
 {
     private const long Stamped = 1_000_000_000_000_000_000;
