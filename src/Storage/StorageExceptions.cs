@@ -14,25 +14,6 @@ public class StorageException : Exception
         : base(message, cause) { }
 }
 
-/// <summary>Thrown when another process, or another store in this process, has the directory open.</summary>
-internal sealed class DirectoryInUseException(string directory, string holder, Exception cause)
-    : StorageException(
-        $"data directory {directory} is in use{holder}: stop the process that uses it, or choose another directory",
-        cause
-    );
-
-/// <summary>Thrown when the program is too old or too new for the cluster version of the directory.</summary>
-internal sealed class UnsupportedVersionException(string message) : StorageException(message);
-
-/// <summary>
-/// Thrown when the directory belongs to another store, cluster or API mode than the one that opens it.
-/// </summary>
-internal sealed class IdentityMismatchException(string directory, string what, string found, string expected)
-    : StorageException(
-        $"data directory {directory} belongs to {what} {found}, but is opened for {what} {expected}: "
-            + $"use the directory of {what} {expected}, or an empty one"
-    );
-
 /// <summary>
 /// Thrown when a directory is intact, but the cluster has gone on without it: it lacks writes that it has acknowledged,
 /// or its meta group was replaced. The directory must never be used again.
@@ -65,14 +46,7 @@ public sealed class CorruptionException : StorageException
 }
 
 /// <summary>
-/// Reports that a write to the journal failed or timed out. It is unknown which of the pending writes are on disk. The
-/// journal accepts no more writes until the store has closed and reopened its engines.
+/// Reports that a write to the journal or the data engine failed or timed out, so it is unknown what is on disk. The
+/// engine accepts no more writes until the store has reopened it. The peers then recover from their Raft logs.
 /// </summary>
-public sealed class JournalFailedException(string message, Exception? cause) : Exception(message, cause);
-
-/// <summary>
-/// Reports that a write to the data engine failed or timed out. RocksDB accepts no more writes after a failed one, and
-/// it is unknown what is on disk. After the store has closed and reopened its engines, the peers apply the missing
-/// entries again from the Raft logs.
-/// </summary>
-public sealed class DataEngineFailedException(string message, Exception? cause) : Exception(message, cause);
+public sealed class EngineFailedException(string message, Exception? cause) : Exception(message, cause);

@@ -133,10 +133,10 @@ public class AdminApiTests
         var admin = await ConnectAsync(new TikvClientOptions { CallTimeout = TimeSpan.FromMilliseconds(300) });
         _cluster.OnKv = (address, _, _, _) => throw new NodeUnreachableException(address, "connection refused");
         var timeout = TimeSpan.FromSeconds(30);
-        await Assert.ThrowsAsync<RegionUnavailableException>(() =>
+        await Assert.ThrowsAsync<DeadlineExceededException>(() =>
             admin.Mvcc.ListOldestLocksAsync(1).WaitAsync(timeout)
         );
-        await Assert.ThrowsAsync<RegionUnavailableException>(() =>
+        await Assert.ThrowsAsync<DeadlineExceededException>(() =>
             admin.Mvcc.FindAsync(1).ToListAsync().AsTask().WaitAsync(timeout)
         );
     }

@@ -257,7 +257,7 @@ public class RawApiFailureTests
         await using var tikv = await _cluster.ConnectAsync(callTimeout: Soon);
         var client = tikv.Raw;
         _cluster.OnKv = (address, _, _, _) => throw new NodeUnreachableException(address, "connection refused");
-        var e = await Assert.ThrowsAsync<RegionUnavailableException>(() => client.CompareAndSwapAsync(K, null, K));
+        var e = await Assert.ThrowsAsync<DeadlineExceededException>(() => client.CompareAndSwapAsync(K, null, K));
         Assert.Contains("connection refused", e.Message);
         Assert.Contains("0.3 s", e.Message);
         Assert.Contains("majority", e.Message);
@@ -270,7 +270,7 @@ public class RawApiFailureTests
         var client = tikv.Raw;
         _cluster.OnKv = (_, request, _, _) =>
             Task.FromResult<IRegionResponse?>(FakeCluster.Failed(request, RegionErrors.NotLeader(1, null)));
-        var e = await Assert.ThrowsAsync<RegionUnavailableException>(() => client.PutAsync(K, K));
+        var e = await Assert.ThrowsAsync<DeadlineExceededException>(() => client.PutAsync(K, K));
         Assert.Contains("region 1 has no known leader", e.Message);
         Assert.Equal(3, _cluster.KvRequests.Select(r => r.Address).Distinct().Count());
     }
@@ -284,7 +284,7 @@ public class RawApiFailureTests
             address == "n2:2"
                 ? Task.FromResult<IRegionResponse?>(FakeCluster.Failed(request, RegionErrors.NotLeader(1, null)))
                 : throw new NodeUnreachableException(address, "connection refused");
-        var e = await Assert.ThrowsAsync<RegionUnavailableException>(() => client.GetAsync(K));
+        var e = await Assert.ThrowsAsync<DeadlineExceededException>(() => client.GetAsync(K));
         Assert.Contains(
             "region 1 has no quorum (of its 3 voters, store 1 did not answer: store 1 at n1:1: "
                 + "connection refused; store 2 answered: region 1 has no known leader; store 3 did not answer: "
@@ -308,7 +308,7 @@ public class RawApiFailureTests
                 await Task.Delay(Timeout.Infinite, attempt);
             return FakeCluster.Failed(request, RegionErrors.NotLeader(1, null));
         };
-        var e = await Assert.ThrowsAsync<RegionUnavailableException>(() => client.GetAsync(K));
+        var e = await Assert.ThrowsAsync<DeadlineExceededException>(() => client.GetAsync(K));
         Assert.Equal(2, asked);
         Assert.Contains("store 2 answered: region 1 has no known leader", e.Message);
     }
@@ -357,7 +357,7 @@ public class RawApiFailureTests
             Task.FromResult<IRegionResponse?>(
                 FakeCluster.Failed(request, RegionErrors.NotLeader(1, peers[address == "n1:1" ? 1 : 0]))
             );
-        await Assert.ThrowsAsync<RegionUnavailableException>(() => client.GetAsync(K));
+        await Assert.ThrowsAsync<DeadlineExceededException>(() => client.GetAsync(K));
         Assert.InRange(_cluster.KvRequests.Count, 2, 30);
     }
 
@@ -543,7 +543,7 @@ public class RawApiFailureTests
         var client = tikv.Raw;
         Assert.Contains(
             "1 of 3",
-            (await Assert.ThrowsAsync<ClusterNotReadyException>(() => client.GetAsync(K))).Message
+            (await Assert.ThrowsAsync<DeadlineExceededException>(() => client.GetAsync(K))).Message
         );
     }
 

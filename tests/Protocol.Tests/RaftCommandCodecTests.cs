@@ -18,12 +18,11 @@ public class RaftCommandCodecTests
     public void An_unknown_version_is_named() =>
         Assert.Contains(
             "version 2, this program knows version 1",
-            Assert.Throws<UnknownRaftCommandVersionException>(() => RaftCommandCodec.Decode([2, 0])).Message
+            Assert.Throws<InvalidDataException>(() => RaftCommandCodec.Decode([2, 0])).Message
         );
 
     [Fact]
-    public void Empty_data_is_refused() =>
-        Assert.Throws<UnknownRaftCommandVersionException>(() => RaftCommandCodec.Decode([]));
+    public void Empty_data_is_refused() => Assert.Throws<InvalidDataException>(() => RaftCommandCodec.Decode([]));
 
     [Theory]
     [InlineData("010A7F")]

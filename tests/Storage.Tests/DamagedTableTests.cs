@@ -64,7 +64,7 @@ public sealed class DamagedTableTests : IDisposable
     {
         Exception? failure = null;
         await Eventually.TrueAsync(
-            () => (failure = Record.Exception(AddFile)) is DataEngineFailedException,
+            () => (failure = Record.Exception(AddFile)) is EngineFailedException,
             "a write fails"
         );
         Assert.Contains("block checksum mismatch", failure!.Message, StringComparison.Ordinal);

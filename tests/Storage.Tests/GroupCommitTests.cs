@@ -51,10 +51,10 @@ public class GroupCommitTests
         foreach (var task in new[] { writing, waiting, settled })
             Assert.Contains(
                 "no space left",
-                (await Assert.ThrowsAsync<JournalFailedException>(() => task.WaitAsync(_timeout))).Message
+                (await Assert.ThrowsAsync<EngineFailedException>(() => task.WaitAsync(_timeout))).Message
             );
-        await Assert.ThrowsAsync<JournalFailedException>(() => disk.Submit("later"));
-        await Assert.ThrowsAsync<JournalFailedException>(() => disk.Commits.WhenDurable());
+        await Assert.ThrowsAsync<EngineFailedException>(() => disk.Submit("later"));
+        await Assert.ThrowsAsync<EngineFailedException>(() => disk.Commits.WhenDurable());
         Assert.IsType<IOException>((await disk.Failure.WaitAsync(_timeout)).InnerException);
         Assert.Empty(disk.BatchSizes);
     }
@@ -65,10 +65,10 @@ public class GroupCommitTests
         using var disk = new Disk(TimeSpan.FromMilliseconds(100));
         disk.Block();
         var stuck = disk.Submit("stuck");
-        var error = await Assert.ThrowsAsync<JournalFailedException>(() => stuck.WaitAsync(_timeout));
+        var error = await Assert.ThrowsAsync<EngineFailedException>(() => stuck.WaitAsync(_timeout));
         Assert.Contains("unknown", error.Message);
         Assert.Same(error, await disk.Failure.WaitAsync(_timeout));
-        await Assert.ThrowsAsync<JournalFailedException>(() => disk.Submit("later"));
+        await Assert.ThrowsAsync<EngineFailedException>(() => disk.Submit("later"));
         Assert.False(disk.Commits.Close(TimeSpan.FromMilliseconds(50)));
         // The write succeeds in the end, but its caller has already been told that it failed.
         disk.Release();
@@ -116,7 +116,7 @@ public class GroupCommitTests
     {
         private readonly ManualResetEventSlim _open = new(true);
         private readonly TaskCompletionSource _arrived = new(TaskCreationOptions.RunContinuationsAsynchronously);
-        private readonly TaskCompletionSource<JournalFailedException> _failure = new(
+        private readonly TaskCompletionSource<EngineFailedException> _failure = new(
             TaskCreationOptions.RunContinuationsAsynchronously
         );
         private volatile Exception? _error;
@@ -136,7 +136,7 @@ public class GroupCommitTests
 
         public Task Arrived => _arrived.Task.WaitAsync(_timeout);
 
-        public Task<JournalFailedException> Failure => _failure.Task;
+        public Task<EngineFailedException> Failure => _failure.Task;
 
         public Task Submit(string key) =>
             Commits.Submit(key, static (batch, k) => batch.Put(TestStore.Bytes(k), TestStore.Bytes(k)), 1, 1);

@@ -146,12 +146,12 @@ public sealed class JournalEngineTests : IDisposable
     {
         await Append("a", 1);
         _store.FailPoints.Set(FailPoints.JournalCommit, () => throw new IOException("no space left"));
-        await Assert.ThrowsAsync<JournalFailedException>(() => Append("a", 2));
+        await Assert.ThrowsAsync<EngineFailedException>(() => Append("a", 2));
         var failure = await _store.Engines.Journal.Failed.WaitAsync(TimeSpan.FromSeconds(20));
         Assert.Contains("no space left", failure.Message);
         _store.FailPoints.Clear(FailPoints.JournalCommit);
-        await Assert.ThrowsAsync<JournalFailedException>(() => Append("b", 1));
-        await Assert.ThrowsAsync<JournalFailedException>(() => _store.Engines.Journal.WhenDurable());
+        await Assert.ThrowsAsync<EngineFailedException>(() => Append("b", 1));
+        await Assert.ThrowsAsync<EngineFailedException>(() => _store.Engines.Journal.WhenDurable());
         _store.Reopen();
         Assert.Equal([1], Numbers("a"));
         await Append("a", 2);

@@ -82,7 +82,7 @@ public sealed class StoreEnginesTests : IDisposable
         _store.Reopen().SetIdent(Ident());
         _store.Close();
         _store.Options = _store.Options with { Expected = new ExpectedIdentity((ulong?)cluster, (ulong?)store, api) };
-        var error = Assert.Throws<IdentityMismatchException>(() => _store.Reopen());
+        var error = Assert.Throws<StorageException>(() => _store.Reopen());
         Assert.Contains(found, error.Message);
         Assert.Contains(expected, error.Message);
         Assert.Contains(_store.Directory, error.Message);
@@ -97,10 +97,7 @@ public sealed class StoreEnginesTests : IDisposable
         _store.Reopen().SetIdent(Ident());
         var other = Ident();
         other.StoreId = 9;
-        Assert.Contains(
-            "store 9",
-            Assert.Throws<IdentityMismatchException>(() => _store.Engines.SetIdent(other)).Message
-        );
+        Assert.Contains("store 9", Assert.Throws<StorageException>(() => _store.Engines.SetIdent(other)).Message);
         Assert.Equal(3ul, _store.Engines.Ident?.StoreId);
     }
 
@@ -136,7 +133,7 @@ public sealed class StoreEnginesTests : IDisposable
         var before = TemporaryDirectory.HashFiles(_store.Directory);
 
         _store.Options = new StoreEnginesOptions { Program = new ProgramVersion("other", oldest, newest) };
-        var error = Assert.Throws<UnsupportedVersionException>(() => _store.Reopen());
+        var error = Assert.Throws<StorageException>(() => _store.Reopen());
         Assert.Contains($"{reason}: directory {_store.Directory} has cluster version 2", error.Message);
         Assert.Equal(before, TemporaryDirectory.HashFiles(_store.Directory));
         _store.Options = writer;
@@ -178,7 +175,7 @@ public sealed class StoreEnginesTests : IDisposable
         var engines = _store.Reopen();
         Assert.Equal((KeyKind.Transactional, Ident()), (engines.KeyKind, engines.Ident));
         engines.SetKeyKind(KeyKind.Transactional);
-        Assert.Contains("raw", Assert.Throws<IdentityMismatchException>(() => engines.SetKeyKind(KeyKind.Raw)).Message);
+        Assert.Contains("raw", Assert.Throws<StorageException>(() => engines.SetKeyKind(KeyKind.Raw)).Message);
         Assert.Equal(KeyKind.Transactional, _store.Reopen().KeyKind);
     }
 
@@ -227,7 +224,7 @@ public sealed class StoreEnginesTests : IDisposable
         Directory.Delete(raft, true);
         Assert.Contains("is missing", Assert.Throws<CorruptionException>(() => _store.Reopen()).Message);
         Directory.Move(Path.Combine(other.Directory, "raft"), raft);
-        var error = Assert.Throws<IdentityMismatchException>(() => _store.Reopen());
+        var error = Assert.Throws<StorageException>(() => _store.Reopen());
         Assert.Contains("5 of cluster 77", error.Message);
         Assert.Contains("3 of cluster 77", error.Message);
     }
@@ -267,7 +264,7 @@ public sealed class StoreEnginesTests : IDisposable
     public void Directory_in_use_is_refused_with_the_process_that_uses_it()
     {
         _store.Reopen();
-        var error = Assert.Throws<DirectoryInUseException>(() => StoreEngines.Open(_store.Directory));
+        var error = Assert.Throws<StorageException>(() => StoreEngines.Open(_store.Directory));
         Assert.Contains(_store.Directory, error.Message);
         Assert.Contains($"by this process ({Environment.ProcessId})", error.Message);
         _store.Reopen();
@@ -284,7 +281,7 @@ public sealed class StoreEnginesTests : IDisposable
         var snapshot = engines.Data.NewSnapshot();
         var error = Assert.Throws<StorageException>(engines.Dispose);
         Assert.Contains("1 snapshots", error.Message);
-        Assert.Throws<DirectoryInUseException>(() => StoreEngines.Open(_store.Directory));
+        Assert.Throws<StorageException>(() => StoreEngines.Open(_store.Directory));
         Assert.Null(snapshot.Get(ColumnFamily.Default, "still readable"u8));
         snapshot.Dispose();
         engines.Dispose();

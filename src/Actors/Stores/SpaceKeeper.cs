@@ -205,7 +205,7 @@ internal sealed class SpaceKeeper : UntypedActor, IWithTimers, IReclaimerHost
         }
         catch (Exception e)
             when (DiskErrors.Is(e)
-                || e is StorageException or DataEngineFailedException or IOException or UnauthorizedAccessException
+                || e is StorageException or EngineFailedException or IOException or UnauthorizedAccessException
             )
         {
             _log.SpaceNotReturned(_node.Engines.Directory, e.Message);

@@ -30,16 +30,10 @@ public class ServerErrorException(string message) : TikvException(message)
 public sealed class PermissionDeniedException(string message) : ServerErrorException(message);
 
 /// <summary>
-/// The call did not finish within its timeout and had no effect. If a write may have had an effect, the client throws
-/// an <see cref="UndeterminedException"/> instead.
+/// The call did not finish within its timeout and had no effect, for example because a region had no leader. If a write
+/// may have had an effect, the client throws an <see cref="UndeterminedException"/> instead.
 /// </summary>
 public class DeadlineExceededException(string message, Exception? inner = null) : TikvException(message, inner);
-
-/// <summary>
-/// A region had no reachable leader until the call timed out, because too many of its replicas are unavailable.
-/// </summary>
-public sealed class RegionUnavailableException(string message, Exception? inner = null)
-    : DeadlineExceededException(message, inner);
 
 /// <summary>A store refused more work until the call timed out. Send fewer requests, or wait longer.</summary>
 public sealed class ServerIsBusyException(string message, Exception? inner = null)
@@ -57,10 +51,6 @@ public sealed class LockTimeoutException(string message, Exception? inner = null
 /// there. Writes work again as soon as there is space.
 /// </summary>
 public sealed class DiskFullException(string message, Exception? inner = null)
-    : DeadlineExceededException(message, inner);
-
-/// <summary>The cluster was still waiting for its initial stores when the call timed out.</summary>
-public sealed class ClusterNotReadyException(string message, Exception? inner = null)
     : DeadlineExceededException(message, inner);
 
 /// <summary>

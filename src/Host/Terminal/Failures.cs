@@ -22,7 +22,7 @@ internal static class Failures
             ConfigurationException e => (ExitCode.BadUsage, e.Message),
             UndeterminedException e => (ExitCode.Undetermined, $"outcome unknown: {e.Message}"),
             StorageException e => (ExitCode.Failed, e.Message),
-            JournalFailedException or DataEngineFailedException => (ExitCode.Failed, failure.Message),
+            EngineFailedException => (ExitCode.Failed, failure.Message),
             RocksDbException e => (ExitCode.Failed, $"{e.Message}. {DiskErrors.Remedy}"),
             BackupNotFoundException e => (ExitCode.NotFound, e.Message),
             TikvException e => (ExitCode.Failed, e.Message),

@@ -147,7 +147,7 @@ internal sealed class SessionTransaction(ITransaction transaction, string name, 
                 break;
             case (TxnCommitRequest commit, TxnCommitResponse committed):
                 if (commit.Writes != _writes)
-                    throw new TxnAbortedException(
+                    throw new TxnRetryableException(
                         $"the commit says that there were {commit.Writes} put, delete and lock requests, "
                             + $"but the session has carried out {_writes}: "
                             + "a request was lost, or the caller miscounted; the transaction is rolled back"

@@ -43,23 +43,18 @@ public static class RaftCommandCodec
             ? ImportedFiles.Parser.Parse(entry.Context.Span)
             : null;
 
-    /// <exception cref="UnknownRaftCommandVersionException">
-    /// A newer program wrote the command. The peer must stop, not skip it.
+    /// <exception cref="InvalidDataException">
+    /// The data is corrupt, or a newer program wrote the command. The peer must stop, not skip it.
     /// </exception>
-    /// <exception cref="InvalidDataException">The data is corrupt.</exception>
     public static RaftCmdRequest Decode(ReadOnlySpan<byte> data)
     {
-        if (data.IsEmpty || data[0] != Version)
-            throw new UnknownRaftCommandVersionException(data.IsEmpty ? null : data[0]);
+        if (data.IsEmpty)
+            throw new InvalidDataException("the Raft command is empty");
+        if (data[0] != Version)
+            throw new InvalidDataException(
+                $"unknown Raft command version {data[0]}, this program knows version {Version}: "
+                    + "a newer program may have used the data directory"
+            );
         return RaftCmdRequest.Parser.Parse(data[1..]);
     }
 }
-
-/// <summary>Thrown for a command with a version that this program doesn't know.</summary>
-/// <param name="version">Null if there is no version byte.</param>
-internal sealed class UnknownRaftCommandVersionException(byte? version)
-    : Exception(
-        "unknown Raft command version "
-            + $"{version?.ToString(System.Globalization.CultureInfo.InvariantCulture) ?? "(none)"}, this program "
-            + $"knows version {RaftCommandCodec.Version}: a newer program may have used the data directory"
-    );

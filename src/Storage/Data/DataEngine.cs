@@ -23,10 +23,10 @@ public sealed partial class DataEngine : IDataEngine
     private readonly Lock _syncGate = new();
     private readonly CallWatch _watch;
     private readonly DamageRecord _damage;
-    private readonly TaskCompletionSource<DataEngineFailedException> _failed = new(
+    private readonly TaskCompletionSource<EngineFailedException> _failed = new(
         TaskCreationOptions.RunContinuationsAsynchronously
     );
-    private DataEngineFailedException? _failure;
+    private EngineFailedException? _failure;
     private volatile bool _isClosed;
     private long _writes;
     private long _syncedWrites;
@@ -77,7 +77,7 @@ public sealed partial class DataEngine : IDataEngine
             Native.Instance.rocksdb_disable_manual_compaction(_db.Handle);
         _watch = new CallWatch(options.Settings.DataWriteTimeout, options.Time, age =>
             Fail(
-                new DataEngineFailedException(
+                new EngineFailedException(
                     $"a write to the data engine {path} has taken {age.TotalSeconds:0.#} s "
                         + $"(limit {options.Settings.DataWriteTimeout.TotalSeconds:0.#} s): the disk may hang",
                     null
@@ -118,7 +118,7 @@ public sealed partial class DataEngine : IDataEngine
     /// Completes with the first write that fails or times out. From then on every write fails. The store has to close
     /// and reopen its engines and recover every peer.
     /// </summary>
-    public Task<DataEngineFailedException> Failed => _failed.Task;
+    public Task<EngineFailedException> Failed => _failed.Task;
 
     /// <summary>
     /// Completes with a description when a table file is found to be damaged, or at once if that was before the engine
@@ -153,7 +153,7 @@ public sealed partial class DataEngine : IDataEngine
     /// <see cref="Sync"/>.
     /// </summary>
     /// <exception cref="RocksDbException">The disk failed. The peer must stop.</exception>
-    /// <exception cref="DataEngineFailedException">An earlier write failed.</exception>
+    /// <exception cref="EngineFailedException">An earlier write failed.</exception>
     public void Write(DataBatch batch) =>
         Change(() =>
         {
@@ -172,7 +172,7 @@ public sealed partial class DataEngine : IDataEngine
     /// <exception cref="RocksDbException">
     /// The disk failed, and it is unknown what is durable. The peer must stop.
     /// </exception>
-    /// <exception cref="DataEngineFailedException">An earlier write failed.</exception>
+    /// <exception cref="EngineFailedException">An earlier write failed.</exception>
     public void Sync() =>
         Change(() =>
         {
@@ -325,7 +325,7 @@ public sealed partial class DataEngine : IDataEngine
         }
     }
 
-    private void Fail(DataEngineFailedException failure)
+    private void Fail(EngineFailedException failure)
     {
         if (Interlocked.CompareExchange(ref _failure, failure, null) is null)
             _failed.TrySetResult(failure);
@@ -338,7 +338,7 @@ public sealed partial class DataEngine : IDataEngine
         try
         {
             if (Volatile.Read(ref _failure) is { } failure)
-                throw new DataEngineFailedException(failure.Message, failure);
+                throw new EngineFailedException(failure.Message, failure);
             change();
         }
         catch (RocksDbException e) when (_damage.IsAboutTable(e) && !_damage.ExistedAtOpen)
@@ -347,7 +347,7 @@ public sealed partial class DataEngine : IDataEngine
             // failure has no cause that would count as damage: that would end the store, and blame the replica that
             // happens to write.
             _damage.Add(e, stopCompactions: () => { });
-            var failure = new DataEngineFailedException(
+            var failure = new EngineFailedException(
                 $"a compaction of the data engine {_path} failed: {e.Message}",
                 null
             );
@@ -356,7 +356,7 @@ public sealed partial class DataEngine : IDataEngine
         }
         catch (RocksDbException e)
         {
-            Fail(new DataEngineFailedException($"a write to the data engine {_path} failed: {e.Message}", e));
+            Fail(new EngineFailedException($"a write to the data engine {_path} failed: {e.Message}", e));
             throw;
         }
         finally

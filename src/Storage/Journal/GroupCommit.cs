@@ -20,7 +20,7 @@ internal sealed class GroupCommit : IDisposable
     private static readonly TimeSpan _maxExcusedTime = TimeSpan.FromSeconds(30);
 
     private readonly Action<WriteBatch> _commit;
-    private readonly Action<JournalFailedException> _failed;
+    private readonly Action<EngineFailedException> _failed;
     private readonly TimeProvider _time;
     private readonly TimeSpan _writeTimeout;
     private readonly Thread _thread;
@@ -31,7 +31,7 @@ internal sealed class GroupCommit : IDisposable
     private Batch _filling = new();
     private Batch? _spare;
     private Batch? _committing;
-    private JournalFailedException? _failure;
+    private EngineFailedException? _failure;
     private long _timeoutBegan;
     private bool _closing;
     private GroupCommitCounters _counters;
@@ -41,7 +41,7 @@ internal sealed class GroupCommit : IDisposable
     public GroupCommit(
         string name,
         Action<WriteBatch> commit,
-        Action<JournalFailedException> failed,
+        Action<EngineFailedException> failed,
         TimeSpan writeTimeout,
         TimeProvider time
     )
@@ -171,7 +171,7 @@ internal sealed class GroupCommit : IDisposable
     private Exception? Refusal()
     {
         if (_failure is not null)
-            return new JournalFailedException(_failure.Message, _failure);
+            return new EngineFailedException(_failure.Message, _failure);
         return _closing ? new ObjectDisposedException("journal") : null;
     }
 
@@ -186,7 +186,7 @@ internal sealed class GroupCommit : IDisposable
             catch (Exception e)
             {
                 Fail(
-                    new JournalFailedException(
+                    new EngineFailedException(
                         "a write to the journal failed, and it is unknown which of its events are on disk: "
                             + $"{e.Message}",
                         e
@@ -242,7 +242,7 @@ internal sealed class GroupCommit : IDisposable
         var elapsed = Stall;
         if (elapsed >= _writeTimeout)
             Fail(
-                new JournalFailedException(
+                new EngineFailedException(
                     $"a write to the journal has taken {elapsed.TotalSeconds:0.#} s (limit "
                         + $"{_writeTimeout.TotalSeconds:0.#} s), and its outcome is unknown: the disk may hang",
                     null
@@ -250,7 +250,7 @@ internal sealed class GroupCommit : IDisposable
             );
     }
 
-    private void Fail(JournalFailedException failure)
+    private void Fail(EngineFailedException failure)
     {
         Batch? committing;
         Batch filling;

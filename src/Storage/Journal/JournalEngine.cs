@@ -28,7 +28,7 @@ public sealed partial class JournalEngine
     private readonly GroupCommit _commits;
     private readonly string _path;
     private readonly FailPoints _failPoints;
-    private readonly TaskCompletionSource<JournalFailedException> _failed = new(
+    private readonly TaskCompletionSource<EngineFailedException> _failed = new(
         TaskCreationOptions.RunContinuationsAsynchronously
     );
 
@@ -97,7 +97,7 @@ public sealed partial class JournalEngine
     /// Completes with the first write that fails or times out. From then on every write fails. The store has to close
     /// and reopen its engines and recover every peer.
     /// </summary>
-    public Task<JournalFailedException> Failed => _failed.Task;
+    public Task<EngineFailedException> Failed => _failed.Task;
 
     public JournalStatistics Statistics
     {

@@ -55,7 +55,7 @@ internal sealed class StoreDirectory : IDisposable
     public static bool HasIdentity(string root) => File.Exists(Path.Combine(root, IdentityName));
 
     /// <summary>Locks the directory. Creates it if it doesn't exist.</summary>
-    /// <exception cref="DirectoryInUseException"/>
+    /// <exception cref="StorageException">The directory is in use, or has an unsupported format.</exception>
     public static StoreDirectory Lock(string path)
     {
         path = Path.GetFullPath(path);
@@ -70,7 +70,11 @@ internal sealed class StoreDirectory : IDisposable
         }
         catch (IOException e) when (IsLockedByAnother(e))
         {
-            throw new DirectoryInUseException(path, DescribeLockOwner(path), e);
+            throw new StorageException(
+                $"data directory {path} is in use{DescribeLockOwner(path)}: "
+                    + "stop the process that uses it, or choose another directory",
+                e
+            );
         }
         try
         {

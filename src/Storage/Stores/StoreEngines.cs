@@ -138,12 +138,11 @@ public sealed class StoreEngines : IDisposable
     /// <exception cref="CorruptionException"/>
     public static MetaMembership? PeekMetaMembership(string path) => StoreDirectory.ReadMeta(path);
 
-    /// <exception cref="DirectoryInUseException"/>
-    /// <exception cref="UnsupportedVersionException"/>
-    /// <exception cref="IdentityMismatchException"/>
     /// <exception cref="CorruptionException"/>
     /// <exception cref="StaleDirectoryException"/>
-    /// <exception cref="StorageException">The disk failed, or is full.</exception>
+    /// <exception cref="StorageException">
+    /// The directory is in use, belongs to another store, or needs another program; or the disk failed, or is full.
+    /// </exception>
     public static StoreEngines Open(string path, StoreEnginesOptions? options = null) =>
         DiskErrors.TranslateErrors(path, () =>
             OpenLocked(StoreDirectory.Lock(path), options ?? new StoreEnginesOptions())
@@ -177,7 +176,7 @@ public sealed class StoreEngines : IDisposable
     /// <summary>
     /// Assigns the directory to a store, durably. Calling it again with the same identity changes nothing.
     /// </summary>
-    /// <exception cref="IdentityMismatchException">The directory already belongs to another store.</exception>
+    /// <exception cref="StorageException">The directory already belongs to another store.</exception>
     public void SetIdent(StoreIdent ident)
     {
         if (ident.ClusterId == 0 || ident.StoreId == 0)
@@ -220,7 +219,7 @@ public sealed class StoreEngines : IDisposable
     }
 
     /// <summary>Stores the kind of keys; durable on return. Setting the same kind again changes nothing.</summary>
-    /// <exception cref="IdentityMismatchException">The other kind is already set.</exception>
+    /// <exception cref="StorageException">The other kind is already set.</exception>
     public void SetKeyKind(KeyKind kind)
     {
         lock (_identityGate)
@@ -228,7 +227,7 @@ public sealed class StoreEngines : IDisposable
             if (_identity.KeyKind == kind)
                 return;
             if (_identity.KeyKind != KeyKind.Unknown)
-                throw new IdentityMismatchException(Directory, "kind of keys", NameOf(_identity.KeyKind), NameOf(kind));
+                throw Mismatch(Directory, "kind of keys", NameOf(_identity.KeyKind), NameOf(kind));
             // Only the identity file contains the kind of keys. The copies in the engines only say which store owns
             // them.
             var identity = new StoreIdentity(_identity) { KeyKind = kind };
@@ -356,7 +355,7 @@ public sealed class StoreEngines : IDisposable
             identity.ClusterVersion > 0
             && program.WhyUnsupported(identity.ClusterVersion, $"directory {directory.Root}") is { } why
         )
-            throw new UnsupportedVersionException(why);
+            throw new StorageException(why);
         // RocksDB would create a new database instead, and delete the files that it doesn't know.
         var missing = engines.Select(e => Path.Combine(e, "CURRENT")).FirstOrDefault(f => !File.Exists(f));
         if (identity.Ident is { } ident && missing is not null)
@@ -380,12 +379,18 @@ public sealed class StoreEngines : IDisposable
         if (found is null)
             return;
         if (expected.ClusterId is { } cluster && cluster != found.ClusterId)
-            throw new IdentityMismatchException(directory, "cluster", $"{found.ClusterId}", $"{cluster}");
+            throw Mismatch(directory, "cluster", $"{found.ClusterId}", $"{cluster}");
         if (expected.StoreId is { } store && store != found.StoreId)
-            throw new IdentityMismatchException(directory, "store", $"{found.StoreId}", $"{store}");
+            throw Mismatch(directory, "store", $"{found.StoreId}", $"{store}");
         if (expected.ApiVersion is { } api && api != found.ApiVersion)
-            throw new IdentityMismatchException(directory, "API mode", NameOf(found.ApiVersion), NameOf(api));
+            throw Mismatch(directory, "API mode", NameOf(found.ApiVersion), NameOf(api));
     }
+
+    private static StorageException Mismatch(string directory, string what, string found, string expected) =>
+        new(
+            $"data directory {directory} belongs to {what} {found}, but is opened for {what} {expected}: "
+                + $"use the directory of {what} {expected}, or an empty one"
+        );
 
     private static string NameOf(Enum value) => value.ToString().ToLowerInvariant();
 
@@ -408,7 +413,7 @@ public sealed class StoreEngines : IDisposable
                     $"the engine has no store id, but its directory belongs to store {ident.StoreId}"
                 );
             if (!found.Equals(ident))
-                throw new IdentityMismatchException(engine, "store", Describe(found), Describe(ident));
+                throw Mismatch(engine, "store", Describe(found), Describe(ident));
             // The copy keeps the format in which the store was created, even if the identity file was upgraded.
             StoreDirectory.CheckFormat(Directory, copy);
         }

@@ -76,7 +76,7 @@ public sealed class MutatedBytesTests : IAsyncLifetime
                 {
                     RaftCommandCodec.Decode(bytes);
                 }
-                catch (Exception e) when (e is InvalidDataException or UnknownRaftCommandVersionException)
+                catch (InvalidDataException)
                 {
                     // A peer stops when it gets one of these exceptions.
                 }

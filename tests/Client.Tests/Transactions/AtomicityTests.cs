@@ -104,7 +104,7 @@ public class AtomicityTests
     /// record garbage-collected.
     /// </summary>
     [Theory]
-    [InlineData(false, typeof(TxnAbortedException))]
+    [InlineData(false, typeof(TxnRetryableException))]
     [InlineData(true, typeof(CommitUndeterminedException))]
     public async Task Commit_that_left_no_record_has_failed_unless_GC_may_have_removed_the_record(
         bool isOld,
@@ -134,13 +134,13 @@ public class AtomicityTests
         await using var tikv = await _cluster.ConnectAsync();
         var client = tikv.Transactions;
         var runs = 0;
-        Assert.Throws<TxnAbortedException>(() =>
+        Assert.Throws<TxnRetryableException>(() =>
             _time.Run(() =>
                 client.RunAsync(async transaction =>
                 {
                     await transaction.PutAsync("a".B(), $"{++runs}".B());
                     await transaction.CommitAsync();
-                    throw new TxnAbortedException("another one");
+                    throw new TxnRetryableException("another one");
                 })
             )
         );
@@ -163,7 +163,7 @@ public class AtomicityTests
             return Task.FromCanceled<IRegionResponse?>(attempt);
         };
         var runs = 0;
-        Assert.Throws<TxnAbortedException>(() =>
+        Assert.Throws<TxnRetryableException>(() =>
             _time.Run(() =>
                 client.RunAsync(async transaction =>
                 {
@@ -171,7 +171,7 @@ public class AtomicityTests
                     await Assert.ThrowsAsync<CommitUndeterminedException>(() =>
                         transaction.CommitAsync(cancellation.Token)
                     );
-                    throw new TxnAbortedException("another one");
+                    throw new TxnRetryableException("another one");
                 })
             )
         );
@@ -185,7 +185,7 @@ public class AtomicityTests
         var client = tikv.Transactions;
         await using var transaction = await client.BeginAsync(new TransactionOptions { Pessimistic = true });
         Assert.Null(await client.FindOutcomeAsync(transaction.StartTimestamp, "a".B()));
-        await Assert.ThrowsAsync<TxnAbortedException>(() => transaction.LockAsync("a".B()));
+        await Assert.ThrowsAsync<TxnRetryableException>(() => transaction.LockAsync("a".B()));
     }
 
     /// <summary>

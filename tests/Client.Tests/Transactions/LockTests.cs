@@ -361,7 +361,7 @@ public class LockTests
         _cluster.LoseMemoryLocks();
         _cluster.PutTxn("a", "theirs");
         Assert.Empty(((PessimisticLockResponse)_cluster.Handle(address, request)).Errors);
-        await Assert.ThrowsAsync<TxnAbortedException>(() => transaction.CommitAsync());
+        await Assert.ThrowsAsync<TxnRetryableException>(() => transaction.CommitAsync());
         Assert.Equal("theirs", _cluster.TxnValue("a"));
     }
 
@@ -537,11 +537,8 @@ public class LockTests
             );
         };
         await using var transaction = await client.BeginAsync(_pessimistic);
-        var deadlock = await Assert.ThrowsAsync<DeadlockException>(() => transaction.LockAsync("a".B()));
-        Assert.Equal(
-            [(9ul, 7ul, "a"), (7ul, 9ul, "b")],
-            deadlock.Cycle.Select(w => (w.Transaction, w.WaitsFor, w.Key.S()!))
-        );
+        var deadlock = await Assert.ThrowsAsync<TxnRetryableException>(() => transaction.LockAsync("a".B()));
+        Assert.Matches("^deadlock: .*; 9 waits for 7 on key .?a.?; 7 waits for 9 on key .?b.?$", deadlock.Message);
     }
 
     /// <summary>Lets stores answer a lock request for a locked key only after the request's wait timeout.</summary>

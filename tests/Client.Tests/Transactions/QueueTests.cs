@@ -81,7 +81,7 @@ public sealed class QueueTests
             await second.DeleteAsync(job.Key);
             await second.CommitAsync();
             link.IsCut = false;
-            await Assert.ThrowsAsync<TxnAbortedException>(() => first.CommitAsync());
+            await Assert.ThrowsAsync<TxnRetryableException>(() => first.CommitAsync());
         });
 
     [Fact]

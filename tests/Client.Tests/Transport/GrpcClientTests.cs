@@ -125,7 +125,7 @@ public sealed class GrpcClientTests : IAsyncLifetime
         await _node.KillAsync();
         await Assert.ThrowsAsync<UndeterminedException>(() => swap.WaitAsync(_timeout));
         await Assert.ThrowsAsync<UndeterminedException>(() => put.WaitAsync(_timeout));
-        await Assert.ThrowsAsync<RegionUnavailableException>(() => get.WaitAsync(_timeout));
+        await Assert.ThrowsAsync<DeadlineExceededException>(() => get.WaitAsync(_timeout));
     }
 
     [Fact]

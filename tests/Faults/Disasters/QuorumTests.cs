@@ -74,7 +74,8 @@ public class QuorumTests
                 }
                 catch (TikvException e)
                 {
-                    return e is RegionUnavailableException ? e.Message : null;
+                    var lacksLeader = e.Message.Contains("A region needs a majority", StringComparison.Ordinal);
+                    return e is DeadlineExceededException && lacksLeader ? e.Message : null;
                 }
             },
             "a call fails for want of a quorum"

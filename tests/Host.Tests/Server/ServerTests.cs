@@ -150,7 +150,7 @@ public class ServerTests(ITestOutputHelper print)
                     await client.GetAsync("key"u8.ToArray());
                     return false;
                 }
-                catch (RegionUnavailableException e)
+                catch (DeadlineExceededException e)
                 {
                     return e.Message.Contains("has no quorum", StringComparison.Ordinal);
                 }

@@ -21,8 +21,7 @@ public class FailuresTests
             "IO error: No space left on device: While appending to file: /raft/000012.log: No space left on device";
         var failure = new RocksDbException(Marshal.StringToHGlobalAnsi(full));
         Assert.Equal((1, $"{full}. {DiskErrors.Remedy}"), Failures.Describe(failure));
-        Assert.Equal((1, "the disk hangs"), Failures.Describe(new JournalFailedException("the disk hangs", null)));
-        Assert.Equal((1, "the disk hangs"), Failures.Describe(new DataEngineFailedException("the disk hangs", null)));
+        Assert.Equal((1, "the disk hangs"), Failures.Describe(new EngineFailedException("the disk hangs", null)));
         Assert.Contains(
             "a bug in tkv",
             Failures.Describe(new InvalidOperationException("oops")).Message,

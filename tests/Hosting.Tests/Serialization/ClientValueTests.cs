@@ -63,7 +63,6 @@ public sealed class ClientValueTests(HyperionTests.Node node) : IClassFixture<Hy
         new RawCasResult(true, _binary),
         new RawChecksum(ulong.MaxValue, 2, 3),
         new RawRange(_tuple, _slice),
-        new LockWait(1, 2, _binary),
         new TikvLeader("ada", 1),
         new WatchUpdate(UpdateKind.Progress, ListOf(_change), _cursor) { IsPartial = true },
         new WatchOptions { From = _cursor },

@@ -41,9 +41,10 @@ internal static class MixedLoad
         await using var second = await client.Transactions.BeginAsync(pessimistic);
         await first.LockAsync("metrics-a");
         await second.LockAsync("metrics-b");
-        await Assert.ThrowsAsync<DeadlockException>(() =>
+        var failure = await Assert.ThrowsAsync<TxnRetryableException>(() =>
             Task.WhenAll(LockAndEndAsync(first, "metrics-b"), LockAndEndAsync(second, "metrics-a"))
         );
+        Assert.StartsWith("deadlock", failure.Message);
 
         static async Task LockAndEndAsync(ITransaction transaction, string key)
         {

@@ -144,7 +144,8 @@ internal sealed class SerializableClient : TransactionClient
             }
         }
 
-        private static bool IsAfterLostAnswer(TikvException e) => e is TxnAbortedException or SnapshotTooOldException;
+        private static bool IsAfterLostAnswer(TikvException e) =>
+            e is (TxnRetryableException and not WriteConflictException) or SnapshotTooOldException;
 
         private async Task ReadAndRollBackAsync()
         {

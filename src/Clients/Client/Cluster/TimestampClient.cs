@@ -95,7 +95,7 @@ internal sealed class TimestampClient(PdClient pd, ICallerQueue callers, ClientE
                 await AskAsync(batch).ConfigureAwait(false);
                 outage = null;
             }
-            catch (Exception e) when (e is DeadlineExceededException or ClusterNotReadyException)
+            catch (DeadlineExceededException e)
             {
                 GiveUp(batch, outage ??= e);
             }

@@ -117,7 +117,7 @@ internal sealed class ClientEnvironment(TikvClientOptions options)
             Problem.Tls => new ConnectionFailedException(message),
             // A missing quorum takes precedence over the last failure: it often causes others, such as an unavailable
             // PD.
-            _ when problem == Problem.NoLeader || replicas.LacksQuorum => new RegionUnavailableException(
+            _ when problem == Problem.NoLeader || replicas.LacksQuorum => new DeadlineExceededException(
                 $"{operation} did not finish within {limit} ({tries}): {replicas}. "
                     + "A region needs a majority of its voters: are enough stores running?"
             ),
@@ -134,7 +134,7 @@ internal sealed class ClientEnvironment(TikvClientOptions options)
             Problem.NoPd => new DeadlineExceededException(
                 $"{message}. PD needs a majority of its members: are enough of them running?"
             ),
-            Problem.NotBootstrapped => new ClusterNotReadyException(
+            Problem.NotBootstrapped => new DeadlineExceededException(
                 $"{message}: start the stores that the cluster waits for"
             ),
             _ => new DeadlineExceededException(message),

@@ -382,7 +382,7 @@ internal sealed class Committer
         step.Cancellation.ThrowIfCancellationRequested();
         if (failure is not UndeterminedException)
             ExceptionDispatchInfo.Throw(failure);
-        throw new TxnAbortedException(
+        throw new TxnRetryableException(
             "the transaction was rolled back, because a response to its commit was lost: run it again. "
                 + $"The first error was: {failure.Message}"
         );

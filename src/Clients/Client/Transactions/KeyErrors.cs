@@ -41,19 +41,15 @@ internal static class KeyErrors
             { AlreadyExist.Key: var key } => Exists(key, keys),
             // The only assertion that this client makes is that a key is absent.
             { AssertionFailed.Key: var key } => Exists(key, keys),
-            { Deadlock: { } deadlock } => new DeadlockException(
-                $"deadlock: key {Text(deadlock.LockKey, keys)} is locked by transaction {deadlock.LockTs}, "
-                    + "which waits for this one: run this one again, and lock keys in the same order everywhere",
-                [.. deadlock.WaitChain.Select(wait => new LockWait(wait.Txn, wait.WaitForTxn, UserKey(wait.Key, keys)))]
-            ),
-            { TxnLockNotFound: not null } or { TxnNotFound: not null } => new TxnAbortedException(RolledBack),
-            _ when IsLostLock(error.Abort) => new TxnAbortedException(
+            { Deadlock: { } deadlock } => new TxnRetryableException(Describe(deadlock, keys)),
+            { TxnLockNotFound: not null } or { TxnNotFound: not null } => new TxnRetryableException(RolledBack),
+            _ when IsLostLock(error.Abort) => new TxnRetryableException(
                 "a lock of the transaction has expired, and another client removed it: run the transaction again"
             ),
             _ when BelowSafePoint.Is(error.Abort) => new SnapshotTooOldException(
                 $"the snapshot is too old ({error.Abort}): begin again with a new one"
             ),
-            { Retryable.Length: > 0 } => new TxnAbortedException(
+            { Retryable.Length: > 0 } => new TxnRetryableException(
                 $"the store could not carry out the request ({error.Retryable}): run the transaction again"
             ),
             _ => call.Refused(error.Abort.Length > 0 ? error.Abort : error.ToString()),
@@ -77,6 +73,16 @@ internal static class KeyErrors
 
     public static string Describe(LockInfo held, KeySpace keys) =>
         $"key {Text(held.Key, keys)} is locked by transaction {held.LockVersion}";
+
+    private static string Describe(Deadlock deadlock, KeySpace keys)
+    {
+        var cycle = deadlock.WaitChain.Select(wait =>
+            $"; {wait.Txn} waits for {wait.WaitForTxn} on key {Text(wait.Key, keys)}"
+        );
+        return $"deadlock: key {Text(deadlock.LockKey, keys)} is locked by transaction {deadlock.LockTs}, "
+            + "which waits for this one: run this one again, and lock keys in the same order everywhere"
+            + string.Concat(cycle);
+    }
 
     private static bool IsLostLock(string abort) =>
         abort.Contains(ErrorTexts.PessimisticLockNotFound, StringComparison.Ordinal)

@@ -1,10 +1,10 @@
 namespace TiKvActors.Client;
 
 /// <summary>
-/// The transaction had no effect and never will. Run it again from the beginning, including its reads;
-/// <see cref="ITransactionClient.RunAsync"/> does that.
+/// The transaction had no effect and never will: it met a conflict or a deadlock, or its locks expired. Run it again
+/// from the beginning, including its reads; <see cref="ITransactionClient.RunAsync"/> does that.
 /// </summary>
-public abstract class TxnRetryableException(string message) : TikvException(message);
+public class TxnRetryableException(string message) : TikvException(message);
 
 /// <summary>Another transaction wrote a key after this transaction's snapshot.</summary>
 /// <param name="key">The key.</param>
@@ -18,30 +18,6 @@ public sealed class WriteConflictException(string message, byte[] key, ulong con
     /// <summary>The commit timestamp of the other write; 0 if the store did not report it.</summary>
     public ulong ConflictTimestamp { get; } = conflictTimestamp;
 }
-
-/// <summary>
-/// Several transactions waited for each other, and this one was ended to resolve the deadlock. To avoid deadlocks, lock
-/// keys in the same order everywhere.
-/// </summary>
-/// <param name="cycle">
-/// Which transaction waited for which one, beginning with this transaction; empty if the store did not report it.
-/// </param>
-public sealed class DeadlockException(string message, IReadOnlyList<LockWait> cycle) : TxnRetryableException(message)
-{
-    /// <summary>
-    /// The transactions that waited for each other, beginning with this one; empty if the store did not report them.
-    /// </summary>
-    public IReadOnlyList<LockWait> Cycle { get; } = cycle;
-}
-
-/// <summary>A transaction that waits for a lock of another one.</summary>
-/// <param name="Transaction">The start timestamp of the waiting transaction.</param>
-/// <param name="WaitsFor">The start timestamp of the transaction that holds the lock.</param>
-/// <param name="Key">The locked key.</param>
-public sealed record LockWait(ulong Transaction, ulong WaitsFor, byte[] Key);
-
-/// <summary>Another client rolled the transaction back, because its locks had expired.</summary>
-public sealed class TxnAbortedException(string message) : TxnRetryableException(message);
 
 /// <summary>The transaction has missed the deadline of <see cref="ITransaction.CommitBeforeAsync"/>.</summary>
 public sealed class CommitTooLateException(string message) : TxnRetryableException(message);
