@@ -1,7 +1,6 @@
 using Google.Protobuf;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Errors;
-using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
 using Error = TiKvActors.Protocol.Errorpb.Error;
 

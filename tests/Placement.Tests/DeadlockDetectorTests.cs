@@ -1,6 +1,5 @@
 using Google.Protobuf;
 using TiKvActors.Protocol.Deadlockpb;
-using TiKvActors.Protocol.Keys;
 
 namespace TiKvActors.Placement.Tests;
 

@@ -14,7 +14,6 @@ using TiKvActors.Actors.Stores;
 using TiKvActors.Actors.Tls;
 using TiKvActors.Actors.Workarounds;
 using TiKvActors.Cluster.History;
-using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Regions;
 using TiKvActors.Regions.Monitoring;

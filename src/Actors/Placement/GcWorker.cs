@@ -8,7 +8,6 @@ using TiKvActors.Actors.Routing;
 using TiKvActors.Placement;
 using TiKvActors.Placement.SafePoints;
 using TiKvActors.Protocol;
-using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Pdpb;
 
 namespace TiKvActors.Actors.Placement;

@@ -1,5 +1,4 @@
 using Google.Protobuf;
-using TiKvActors.Protocol.Keys;
 using Region = TiKvActors.Protocol.Metapb.Region;
 
 namespace TiKvActors.Cluster.Access;

@@ -1,5 +1,4 @@
 using TiKvActors.Protocol;
-using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Regions.Transactions.Raw;
 

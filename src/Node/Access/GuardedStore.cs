@@ -2,7 +2,6 @@ using Akka.Actor;
 using Google.Protobuf;
 using TiKvActors.Actors.Nodes;
 using TiKvActors.Cluster.Access;
-using TiKvActors.Protocol.Keys;
 
 namespace TiKvActors.Node.Access;
 

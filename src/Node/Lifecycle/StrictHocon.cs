@@ -1,6 +1,5 @@
 using Akka.Configuration;
 using Akka.Configuration.Hocon;
-using TiKvActors.Actors;
 using TiKvActors.Actors.Configuration;
 
 namespace TiKvActors.Node.Lifecycle;

@@ -1,5 +1,4 @@
 using Akka.Configuration;
-using TiKvActors.Actors;
 using TiKvActors.Actors.Configuration;
 using TiKvActors.Actors.Journal;
 using TiKvActors.Storage.Resources;

@@ -1,6 +1,5 @@
 using TiKvActors.Placement.Requests;
 using TiKvActors.Protocol;
-using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Pdpb;
 using Region = TiKvActors.Protocol.Metapb.Region;

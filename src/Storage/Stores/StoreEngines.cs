@@ -1,7 +1,5 @@
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Common;
-using TiKvActors.Protocol.Keys;
-using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Storage.Data;
 using TiKvActors.Storage.Engines;

@@ -1,5 +1,4 @@
 using Google.Protobuf;
-using TiKvActors.Actors.Diagnostics;
 using TiKvActors.Actors.Tests.Harness;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;

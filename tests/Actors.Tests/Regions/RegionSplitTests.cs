@@ -1,11 +1,9 @@
 using System.Text;
 using Akka.Actor;
-using TiKvActors.Actors.Diagnostics;
 using TiKvActors.Actors.Tests.Harness;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Pdpb;
-using TiKvActors.Protocol.Rows;
 using TiKvActors.Storage;
 
 namespace TiKvActors.Actors.Tests.Regions;

@@ -1,12 +1,7 @@
-using System.Buffers;
 using Google.Protobuf;
 using TiKvActors.Backup.Cluster;
-using TiKvActors.Backup.Format;
-using TiKvActors.Backup.Logs;
 using TiKvActors.Client;
-using TiKvActors.Protocol;
 using TiKvActors.Protocol.Kvrpcpb;
-using TiKvActors.Protocol.Rows;
 using static TiKvActors.Backup.Tests.Samples;
 
 namespace TiKvActors.Backup.Tests.Jobs;

@@ -1,4 +1,3 @@
-using TiKvActors.Client.Transactions;
 using TiKvActors.Persistence;
 using TiKvActors.Persistence.Rows;
 using TiKvActors.Protocol.Kvrpcpb;

@@ -1,5 +1,3 @@
-using TiKvActors.Client.Transactions;
-
 namespace TiKvActors.Client.Tests.Transactions;
 
 /// <summary>Tests what a pessimistic transaction reads after one of its locks has met a newer commit.</summary>

@@ -1,4 +1,3 @@
-using TiKvActors.Client.Transactions;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Kvrpcpb;
 

@@ -1,9 +1,7 @@
-using System.CommandLine;
 using System.Globalization;
 using System.Text.Json;
 using System.Text.RegularExpressions;
 using TiKvActors.Client;
-using TiKvActors.Client.Transport;
 using TiKvActors.Host.Playground;
 using TiKvActors.Host.Tests.Bundles;
 using TiKvActors.Protocol;

@@ -3,7 +3,6 @@ using Google.Protobuf;
 using Grpc.Core;
 using Grpc.Net.Client;
 using TiKvActors.Client;
-using TiKvActors.Client.Transport;
 using TiKvActors.Protocol.ImportSstpb;
 using TiKvActors.Protocol.Keys;
 using Context = TiKvActors.Protocol.Kvrpcpb.Context;

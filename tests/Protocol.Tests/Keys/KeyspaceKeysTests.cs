@@ -1,6 +1,5 @@
 using System.Text;
 using TiKvActors.Protocol.Keys;
-using TiKvActors.Protocol.Kvrpcpb;
 
 namespace TiKvActors.Protocol.Tests.Keys;
 

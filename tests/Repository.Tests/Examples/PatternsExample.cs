@@ -1,5 +1,4 @@
 using TiKvActors.Client;
-using TiKvActors.Client.Reads;
 
 namespace TiKvActors.Repository.Tests.Examples;
 

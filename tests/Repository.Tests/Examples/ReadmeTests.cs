@@ -2,7 +2,6 @@ using Akka.Actor;
 using Akka.Configuration;
 using TiKvActors.ActorProtocol;
 using TiKvActors.Client;
-using TiKvActors.Client.Transport;
 using TiKvActors.Protocol;
 
 namespace TiKvActors.Repository.Tests.Examples;

@@ -1,7 +1,6 @@
 using System.Text;
 using Google.Protobuf;
 using TiKvActors.Client;
-using TiKvActors.Client.Transactions;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
 

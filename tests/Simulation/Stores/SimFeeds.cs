@@ -1,6 +1,5 @@
 using TiKvActors.Actors.Routing;
 using TiKvActors.Protocol;
-using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Metapb;
 using TiKvActors.Regions;

@@ -2,7 +2,6 @@ using System.Globalization;
 using System.Text;
 using System.Text.Json;
 using TiKvActors.Client;
-using TiKvActors.Client.Transactions;
 
 namespace TiKvActors.Stress.Check;
 

@@ -2,7 +2,6 @@ using TiKvActors.Backup.Cluster;
 using TiKvActors.Backup.Format;
 using TiKvActors.Backup.Imports;
 using TiKvActors.Client;
-using TiKvActors.Client.Transactions;
 using TiKvActors.Protocol;
 
 namespace TiKvActors.Backup.Jobs;

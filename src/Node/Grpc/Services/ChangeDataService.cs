@@ -5,7 +5,6 @@ using TiKvActors.Actors.Stores;
 using TiKvActors.Cluster.Access;
 using TiKvActors.Node.Access;
 using TiKvActors.Protocol.Cdcpb;
-using TiKvActors.Protocol.Keys;
 using TiKvActors.Regions.Feeds;
 
 namespace TiKvActors.Node.Grpc.Services;

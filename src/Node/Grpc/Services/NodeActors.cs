@@ -2,7 +2,6 @@ using Akka.Actor;
 using Grpc.Core;
 using TiKvActors.Actors.Nodes;
 using TiKvActors.Protocol.Errors;
-using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Pdpb;
 

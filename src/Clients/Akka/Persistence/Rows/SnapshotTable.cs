@@ -1,6 +1,5 @@
 using Google.Protobuf;
 using TiKvActors.Client;
-using TiKvActors.Client.Transactions;
 
 namespace TiKvActors.Persistence.Rows;
 
