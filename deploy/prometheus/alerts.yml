@@ -195,7 +195,7 @@ groups:
           severity: critical
         annotations:
           summary: "The log backup of feed {{ $labels.feed }} is {{ $value | humanizeDuration }} behind."
-          action: "`tkv ctl feed list` says whether it is paused, fails, or what it waits for. Meanwhile old versions pile up."
+          action: "`tkv backup log status` says whether it is paused, fails, or what it waits for. Meanwhile old versions pile up."
 
       - alert: TikvFeedFails
         expr: max by (feed) (pd_feed_failing) == 1
@@ -204,7 +204,7 @@ groups:
           severity: warning
         annotations:
           summary: "Feed {{ $labels.feed }} cannot write its log or its full backup."
-          action: "`tkv ctl feed list` says why. Remove the cause on all PD nodes."
+          action: "`tkv backup log status` says why. Remove the cause on all PD nodes."
 
       - alert: TikvCertificateExpires
         expr: tikv_certificate_expiring == 1

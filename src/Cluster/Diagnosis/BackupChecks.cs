@@ -109,7 +109,7 @@ internal static class BackupChecks
                 Checks.Backups,
                 $"feed {name} is paused, and its log is {behind}",
                 "it keeps old versions on the stores' disks, up to its limit. "
-                    + $"Resume it with tkv ctl feed resume {name}"
+                    + $"Resume it with tkv backup log resume {name}"
             ),
             FeedStatus.Types.State.Failing => Found(
                     Severity.Warning,

@@ -34,7 +34,7 @@ internal sealed class BackupCommand
                 Compare(),
                 Delete(),
                 BackupScheduleCommand.Create(_common),
-                new FeedCommand(_common).CreateLog(),
+                new FeedCommand(_common).Create(),
             }
         );
 

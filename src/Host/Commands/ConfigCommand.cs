@@ -1,4 +1,5 @@
 using System.CommandLine;
+using TiKvActors.Client.Admin;
 using TiKvActors.Host.Terminal;
 using TiKvActors.Protocol;
 
@@ -7,6 +8,8 @@ namespace TiKvActors.Host.Commands;
 /// <summary>The commands <c>tkv ctl config …</c>, which show and change PD's settings while the cluster runs.</summary>
 internal static class ConfigCommand
 {
+    private static readonly TimeSpan _pollInterval = TimeSpan.FromMilliseconds(250);
+
     public static Command Create(CommonOptions common)
     {
         var name = new Argument<string>("NAME") { Description = "Name of the setting, as 'show' prints it" };
@@ -17,24 +20,27 @@ internal static class ConfigCommand
                 + "without it, the value of the configuration file applies again",
             Arity = ArgumentArity.ZeroOrOne,
         };
+        var wait = new Option<bool>("--wait") { Description = "Then wait until every region has all its replicas" };
         var set = new Command(
             "set",
-            "Change a setting at once; PD remembers it\n\nExample: tkv ctl config set region-schedule-limit 8"
+            "Change a setting at once; PD remembers it\n\nExample: tkv ctl config set region-schedule-limit 8\n"
+                + "Example: tkv ctl config set max-replicas 5 --wait"
         )
         {
             name,
             value,
+            wait,
         };
-        set.SetAction(
-            (parsed, cancellation) =>
-                common.WithAdmin(parsed, cancellation, (admin, _) =>
-                    admin.Scheduling.ChangeSettingAsync(
+        set.SetAction((parsed, cancellation) => common.WithAdmin(parsed, cancellation, async (admin, output) =>
+                {
+                    await admin.Scheduling.ChangeSettingAsync(
                         parsed.GetRequiredValue(name),
                         parsed.GetValue(value) ?? "",
                         cancellationToken: cancellation
-                    )
-                )
-        );
+                    );
+                    if (parsed.GetValue(wait))
+                        await WaitForReplicasAsync(admin, output, common.Timeout(parsed), cancellation);
+                }));
         var show = new Command(
             "show",
             "Show the settings that can be changed, and their values\n\nExample: tkv ctl config show"
@@ -48,7 +54,7 @@ internal static class ConfigCommand
         return new("config", "Show and change PD's settings\n\nExample: tkv ctl config show") { show, set };
     }
 
-    public static void Print(Output output, IReadOnlyList<PdSetting> settings)
+    private static void Print(Output output, IReadOnlyList<PdSetting> settings)
     {
         if (output.Json)
         {
@@ -69,4 +75,43 @@ internal static class ConfigCommand
             )
         );
     }
+
+    /// <param name="timeout">How long to wait for the next sign of progress.</param>
+    private static async Task WaitForReplicasAsync(
+        AdminApi admin,
+        Output output,
+        TimeSpan timeout,
+        CancellationToken cancellation
+    )
+    {
+        var told = "";
+        var progress = new StallWatch(timeout, TimeProvider.System);
+        while (true)
+        {
+            var now = await admin.Stores.GetReplicationAsync(cancellation);
+            var text = Describe(now);
+            if (text != told)
+            {
+                told = text;
+                output.Message(text);
+                output.Flush();
+            }
+
+            if (now.Incomplete == 0)
+                return;
+            if (progress.HasStalled(now.Incomplete))
+            {
+                throw new CommandException(
+                    ExitCode.Failed,
+                    $"not complete yet; PD continues in the background: {told}"
+                );
+            }
+
+            await Task.Delay(_pollInterval, cancellation);
+        }
+    }
+
+    private static string Describe(Replication now) =>
+        $"{now.Regions - now.Incomplete} of {now.Regions} regions have "
+        + $"{now.Replicas} replicas{(now.WaitsFor.Length > 0 ? $"; {now.WaitsFor}" : "")}";
 }

@@ -49,7 +49,6 @@ internal static class CtlCommand
         command.AddGroup(
             "Recovery",
             FlashbackCommand.Create(_common, _keys),
-            new FeedCommand(_common).CreateFeed(),
             ImportCommand.Create(_common),
             UnsafeCommand.Create(_common, _keys)
         );

@@ -8,9 +8,7 @@ using TiKvActors.Host.Terminal;
 
 namespace TiKvActors.Host.Commands;
 
-/// <summary>
-/// The commands <c>tkv ctl feed …</c>, and <c>tkv backup log …</c>, which has a backup's words for three of them.
-/// </summary>
+/// <summary>The commands <c>tkv backup log …</c>, which manage log backup tasks.</summary>
 internal sealed class FeedCommand(CommonOptions common)
 {
     private const string DefaultName = "log";
@@ -18,30 +16,22 @@ internal sealed class FeedCommand(CommonOptions common)
     private static readonly TimeSpan _pollInterval = TimeSpan.FromMilliseconds(250);
     private static readonly TimeSpan _maxFinalLag = TimeSpan.FromSeconds(30);
 
-    public Command CreateFeed() =>
-        new("feed", "Manage the named feeds, which write log backups\n\nExample: tkv ctl feed list")
-        {
-            Create("ctl feed create"),
-            List("ctl feed list"),
-            Change("ctl feed pause", "Pause a feed; it holds garbage collection back up to its limit", feeds =>
-                feeds.PauseAsync
-            ),
-            Change("ctl feed resume", "Let a feed go on from its checkpoint", feeds => feeds.ResumeAsync),
-            Remove("ctl feed remove"),
-        };
-
-    public Command CreateLog() =>
+    public Command Create() =>
         new(
             "log",
             "Back up every change, for restoring to a point in time\n\nExample: tkv backup log start s3://backups/shop"
         )
         {
-            Create("backup log start"),
-            List("backup log status"),
-            Remove("backup log stop"),
+            Start(),
+            Status(),
+            Change("pause", "Pause a log backup; it blocks garbage collection up to its limit", feeds =>
+                feeds.PauseAsync
+            ),
+            Change("resume", "Resume a log backup from its checkpoint", feeds => feeds.ResumeAsync),
+            Stop(),
         };
 
-    private Command Create(string path)
+    private Command Start()
     {
         var flags = new BackupFlags();
         var name = NameArgument();
@@ -53,14 +43,14 @@ internal sealed class FeedCommand(CommonOptions common)
         var maxLag = Duration("--max-gc-lag", "Lag up to which the feed holds garbage collection back", "1d");
         var noWait = new Option<bool>("--no-wait") { Description = "Return before the first full backup is complete" };
         var command = new Command(
-            VerbOf(path),
-            $"""
-            Create a feed that writes a full backup of transactional keys, and then all their changes
+            "start",
+            """
+            Take a full backup of transactional keys, and then log all their changes
 
             The node that runs PD does that. So all PD nodes must share the folder, and have S3's credentials and the
             encryption key. Paths must be absolute.
 
-            Example: tkv {path} s3://backups/shop --keyspace shop
+            Example: tkv backup log start s3://backups/shop --keyspace shop
             """
         )
         {
@@ -91,31 +81,31 @@ internal sealed class FeedCommand(CommonOptions common)
         });
     }
 
-    private Command List(string path) =>
+    private Command Status() =>
         WithAction(
             new Command(
-                VerbOf(path),
-                $"List the feeds, with their lag and the times that can be restored\n\nExample: tkv {path}"
+                "status",
+                "List the log backups, with their lag and restorable times\n\nExample: tkv backup log status"
             ),
             (_, _, _, _) => Task.CompletedTask
         );
 
-    private Command Remove(string path)
+    private Command Stop()
     {
         var name = NameArgument();
         var help =
-            "Remove a feed after its next checkpoint; its log can still be restored\n\n"
-            + $"Example: tkv {path} {DefaultName}";
-        return WithAction(new Command(VerbOf(path), help) { name }, (client, parsed, output, cancellation) =>
+            "Stop a log backup after its next checkpoint; it can still be restored\n\n"
+            + $"Example: tkv backup log stop {DefaultName}";
+        return WithAction(new Command("stop", help) { name }, (client, parsed, output, cancellation) =>
             RemoveAsync(client, parsed.GetRequiredValue(name), output, cancellation)
         );
     }
 
-    private Command Change(string path, string description, Func<FeedApi, Func<string, CancellationToken, Task>> change)
+    private Command Change(string verb, string description, Func<FeedApi, Func<string, CancellationToken, Task>> change)
     {
         var name = NameArgument();
         return WithAction(
-            new Command(VerbOf(path), $"{description}\n\nExample: tkv {path} {DefaultName}") { name },
+            new Command(verb, $"{description}\n\nExample: tkv backup log {verb} {DefaultName}") { name },
             async (client, parsed, _, cancellation) =>
                 await change(client.Admin.Feeds)(
                     (await FindAsync(client.Admin.Feeds, parsed.GetRequiredValue(name), cancellation)).Feed.Name,
@@ -168,7 +158,7 @@ internal sealed class FeedCommand(CommonOptions common)
         if (info.State == FeedState.Failing)
             throw new CommandException(
                 ExitCode.Failed,
-                $"feed {name} fails on PD's node: {info.Error} (it keeps trying until: tkv ctl feed remove {name})"
+                $"feed {name} fails on PD's node: {info.Error} (it keeps trying until: tkv backup log stop {name})"
             );
     }
 
@@ -239,8 +229,6 @@ internal sealed class FeedCommand(CommonOptions common)
 
     private static string WindowOf(FeedInfo info, ClusterClock clock) =>
         info.RestorableFrom == 0 ? "nothing" : new RestoreWindow(info.RestorableFrom, info.Checkpoint).ToString(clock);
-
-    private static string VerbOf(string path) => path.Split(' ')[^1];
 
     private static Argument<string> NameArgument() =>
         new("NAME") { Description = "Name of the feed", DefaultValueFactory = _ => DefaultName };

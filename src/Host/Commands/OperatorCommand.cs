@@ -1,47 +1,23 @@
 using System.CommandLine;
 using System.Globalization;
-using TiKvActors.Client.Admin;
 using TiKvActors.Host.Terminal;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Pdpb;
 
 namespace TiKvActors.Host.Commands;
 
-/// <summary>The commands <c>tkv ctl operator …</c>, which show, begin and cancel PD's changes of regions.</summary>
+/// <summary>The commands <c>tkv ctl operator …</c>, which show and cancel PD's changes of regions.</summary>
 internal static class OperatorCommand
 {
-    public static Command Create(CommonOptions common)
-    {
-        var add = new Command(
-            "add",
-            "Begin a change of a region, in place of the one that PD may have begun\n\n"
-                + "Example: tkv ctl operator add transfer-leader 4 2"
+    public static Command Create(CommonOptions common) =>
+        new(
+            "operator",
+            "List and cancel operators, which are PD's changes of regions\n\nExample: tkv ctl operator list"
         )
         {
-            Add(common, "transfer-leader", "Let another store lead a region", ["REGION", "STORE"], (admin, ids, c) =>
-                admin.Scheduling.TransferLeaderAsync(ids[0], ids[1], c)
-            ),
-            Add(
-                common,
-                "transfer-peer",
-                "Move a replica of a region from one store to another",
-                ["REGION", "FROM", "TO"],
-                (admin, ids, c) => admin.Scheduling.MovePeerAsync(ids[0], ids[1], ids[2], c)
-            ),
-            Add(common, "merge-region", "Merge a region into an adjacent one", ["REGION", "INTO"], (admin, ids, c) =>
-                admin.Scheduling.MergeRegionAsync(ids[0], ids[1], c)
-            ),
-            Add(common, "scatter-region", "Move a region to stores that have few", ["REGION"], (admin, ids, c) =>
-                admin.Scheduling.ScatterRegionAsync(ids[0], c)
-            ),
-        };
-        return new("operator", "Manage operators, which are PD's changes of regions\n\nExample: tkv ctl operator list")
-        {
             List(common),
-            add,
             Cancel(common),
         };
-    }
 
     /// <summary>Reports an operator that has just begun.</summary>
     public static void PrintStarted(Output output, Operator begun)
@@ -116,34 +92,6 @@ internal static class OperatorCommand
                     if (output.Json)
                         Json(output, cancelled);
                 }));
-        return command;
-    }
-
-    private static Command Add(
-        CommonOptions common,
-        string name,
-        string description,
-        string[] arguments,
-        Func<AdminApi, IReadOnlyList<ulong>, CancellationToken, Task<Operator>> run
-    )
-    {
-        var ids = arguments
-            .Select(a => new Argument<ulong>(a)
-            {
-                Description = a is "REGION" or "INTO" ? "Id of the region" : "Id of the store",
-            })
-            .ToList();
-        var command = new Command(
-            name,
-            $"{description}\n\nExample: tkv ctl operator add {name} {string.Join(' ', Enumerable.Range(4, ids.Count))}"
-        );
-        ids.ForEach(command.Add);
-        command.SetAction(
-            (parsed, cancellation) =>
-                common.WithAdmin(parsed, cancellation, async (admin, output) =>
-                    PrintStarted(output, await run(admin, [.. ids.Select(parsed.GetRequiredValue)], cancellation))
-                )
-        );
         return command;
     }
 

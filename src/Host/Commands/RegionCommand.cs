@@ -22,8 +22,8 @@ internal sealed class RegionCommand(CommonOptions common, KeyNotation keys)
             Split(),
             Merge(),
             TransferLeader(),
+            TransferPeer(),
             Scatter(),
-            ReplicateCommand.Create(common),
             VerifyCommands.Verify(common),
             VerifyCommands.ReplaceReplica(common),
         };
@@ -285,85 +285,58 @@ internal sealed class RegionCommand(CommonOptions common, KeyNotation keys)
         return command;
     }
 
-    private Command Merge()
-    {
-        var id = Id();
-        var into = new Argument<ulong>("INTO") { Description = "Id of the adjacent region that takes over the keys" };
-        var command = new Command(
+    private Command Merge() =>
+        StartOperator(
             "merge",
             "Merge a region into an adjacent one\n\nPD merges small regions by itself.\n\n"
-                + "Example: tkv ctl region merge 4 8"
-        )
-        {
-            id,
-            into,
-        };
-        command.SetAction(
-            (parsed, cancellation) =>
-                WithAdmin(parsed, cancellation, async (admin, output) =>
-                    OperatorCommand.PrintStarted(
-                        output,
-                        await admin.Scheduling.MergeRegionAsync(
-                            parsed.GetRequiredValue(id),
-                            parsed.GetRequiredValue(into),
-                            cancellation
-                        )
-                    )
-                )
+                + "Example: tkv ctl region merge 4 8",
+            [Id(), new("INTO") { Description = "Id of the adjacent region that takes over the keys" }],
+            (scheduling, ids, cancellation) => scheduling.MergeRegionAsync(ids[0], ids[1], cancellation)
         );
-        return command;
-    }
 
-    private Command TransferLeader()
-    {
-        var id = Id();
-        var store = new Argument<ulong>("STORE")
-        {
-            Description = "Id of the store that shall lead the region; it has a replica",
-        };
-        var command = new Command(
+    private Command TransferLeader() =>
+        StartOperator(
             "transfer-leader",
-            "Let another store lead a region\n\nExample: tkv ctl region transfer-leader 4 2"
-        )
-        {
-            id,
-            store,
-        };
-        command.SetAction(
-            (parsed, cancellation) =>
-                WithAdmin(parsed, cancellation, async (admin, output) =>
-                    OperatorCommand.PrintStarted(
-                        output,
-                        await admin.Scheduling.TransferLeaderAsync(
-                            parsed.GetRequiredValue(id),
-                            parsed.GetRequiredValue(store),
-                            cancellation
-                        )
-                    )
-                )
+            "Let another store lead a region\n\nExample: tkv ctl region transfer-leader 4 2",
+            [Id(), new("STORE") { Description = "Id of the new leader's store, which must have a replica" }],
+            (scheduling, ids, cancellation) => scheduling.TransferLeaderAsync(ids[0], ids[1], cancellation)
         );
-        return command;
-    }
 
-    private Command Scatter()
-    {
-        var id = Id();
-        var command = new Command(
-            "scatter",
-            "Move the replicas and the leader of a region to stores that have few\n\nExample: tkv ctl region scatter 4"
-        )
-        {
-            id,
-        };
-        command.SetAction(
-            (parsed, cancellation) =>
-                WithAdmin(parsed, cancellation, async (admin, output) =>
-                    OperatorCommand.PrintStarted(
-                        output,
-                        await admin.Scheduling.ScatterRegionAsync(parsed.GetRequiredValue(id), cancellation)
-                    )
-                )
+    private Command TransferPeer() =>
+        StartOperator(
+            "transfer-peer",
+            "Move a replica of a region from one store to another\n\nExample: tkv ctl region transfer-peer 4 5 6",
+            [
+                Id(),
+                new("FROM") { Description = "Id of the store that has the replica" },
+                new("TO") { Description = "Id of the store that gets it" },
+            ],
+            (scheduling, ids, cancellation) => scheduling.MovePeerAsync(ids[0], ids[1], ids[2], cancellation)
         );
+
+    private Command Scatter() =>
+        StartOperator(
+            "scatter",
+            "Move the replicas and the leader of a region to stores that have few\n\nExample: tkv ctl region scatter 4",
+            [Id()],
+            (scheduling, ids, cancellation) => scheduling.ScatterRegionAsync(ids[0], cancellation)
+        );
+
+    /// <summary>Creates a command that starts an operator, and doesn't wait for it.</summary>
+    private Command StartOperator(
+        string name,
+        string description,
+        List<Argument<ulong>> ids,
+        Func<SchedulingApi, ulong[], CancellationToken, Task<Operator>> start
+    )
+    {
+        var command = new Command(name, description);
+        ids.ForEach(command.Add);
+        command.SetAction((parsed, cancellation) => WithAdmin(parsed, cancellation, async (admin, output) =>
+                {
+                    var started = await start(admin.Scheduling, [.. ids.Select(parsed.GetRequiredValue)], cancellation);
+                    OperatorCommand.PrintStarted(output, started);
+                }));
         return command;
     }
 

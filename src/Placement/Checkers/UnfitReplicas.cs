@@ -63,7 +63,7 @@ internal sealed class UnfitReplicas(ClusterView view)
         if (view.Health.IsDamagedAgain(region.Id, unfit))
             return "the replica before it was damaged, too, so the store itself must be replaced";
         if (fit.Wanted == 0)
-            return $"PD adds no replicas until their number is set: tkv ctl region replicate {others.Count + 1}";
+            return $"PD adds no replicas until their number is set: tkv ctl config set max-replicas {others.Count + 1}";
         if (others.Count + 1 < fit.Wanted)
             return "the region lacks another voter";
         if (others.Find(p => !view.IsUp(p.StoreId) || info.Pending.Any(q => q.Id == p.Id)) is { } behind)

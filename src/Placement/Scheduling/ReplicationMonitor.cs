@@ -82,6 +82,6 @@ internal sealed class ReplicationMonitor(
         const int safe = ReplicaCount.Safe;
         if (replicas.Wanted >= safe)
             return $"PD adds replicas once {safe} stores are up";
-        return $"{(up < safe ? $"Start {safe - up} more, then run" : "Run")} tkv ctl region replicate {safe}";
+        return $"{(up < safe ? $"Start {safe - up} more, then run" : "Run")} tkv ctl config set max-replicas {safe}";
     }
 }

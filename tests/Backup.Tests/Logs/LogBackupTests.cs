@@ -125,7 +125,7 @@ public sealed class LogBackupTests(SharedPlayground cluster) : BackupTestBase
 
             removal = feeds.RemoveAsync(name);
             await Eventually.TrueAsync(async () => await feeds.GetAsync(name) is null, "PD forgets the feed");
-            Assert.DoesNotContain(name, (await cluster.RunAsync(0, "ctl", "feed", "list")).Output);
+            Assert.DoesNotContain(name, (await cluster.RunAsync(0, "backup", "log", "status")).Output);
             Assert.False(removal.IsCompleted);
 
             await cancel.CancelAsync();
@@ -143,9 +143,9 @@ public sealed class LogBackupTests(SharedPlayground cluster) : BackupTestBase
         var (name, client) = await cluster.CreateKeyspaceAsync();
         await cluster.RunAsync(
             0,
-            "ctl",
-            "feed",
-            "create",
+            "backup",
+            "log",
+            "start",
             $"{Location}",
             name,
             "--keyspace",
@@ -154,7 +154,7 @@ public sealed class LogBackupTests(SharedPlayground cluster) : BackupTestBase
             "20s"
         );
 
-        await cluster.RunAsync(0, "ctl", "feed", "pause", name);
+        await cluster.RunAsync(0, "backup", "log", "pause", name);
         await Eventually.TrueAsync(
             async () => (await client.Admin.Feeds.GetAsync(name))!.Lag.TotalSeconds > 12,
             "the feed misses a checkpoint"
@@ -162,10 +162,10 @@ public sealed class LogBackupTests(SharedPlayground cluster) : BackupTestBase
         await CommitAsync(client, ("k", "lost"), ("z", "stays"));
         var lost = await client.Admin.GetTimestampAsync();
         await EraseAsync(client, name, "a", "m");
-        await cluster.RunAsync(0, "ctl", "feed", "resume", name);
+        await cluster.RunAsync(0, "backup", "log", "resume", name);
         await ReachesPresentAsync(client, name);
 
-        Assert.Contains("has a gap", (await cluster.RunAsync(0, "ctl", "feed", "list")).Error);
+        Assert.Contains("has a gap", (await cluster.RunAsync(0, "backup", "log", "status")).Error);
         Assert.Equal(2, (await Location.ListLogsAsync())[0].Windows.Count);
         Assert.Empty((await Location.ListLogsAsync())[0].Problems);
         await cluster.RunAsync(3, "restore", $"{Location}", "--to", $"{lost}");
@@ -182,7 +182,7 @@ public sealed class LogBackupTests(SharedPlayground cluster) : BackupTestBase
     public async Task Lost_files_shorten_the_window_and_the_feed_begins_again()
     {
         var (name, client) = await cluster.CreateKeyspaceAsync();
-        await cluster.RunAsync(0, "ctl", "feed", "create", $"{Location}", name, "--keyspace", name);
+        await cluster.RunAsync(0, "backup", "log", "start", $"{Location}", name, "--keyspace", name);
         await CommitAsync(client, ("k", "v"));
         await ReachesPresentAsync(client, name);
 

@@ -41,7 +41,7 @@ public sealed class SetBackTests(ITestOutputHelper print) : IAsyncLifetime
     public async Task Backups_of_the_lost_history_are_neither_resumed_nor_the_base_of_a_log()
     {
         await _node.Cluster.RunAsync("backup", "log", "start", _node.Backups);
-        await _node.Cluster.RunAsync("ctl", "feed", "pause");
+        await _node.Cluster.RunAsync("backup", "log", "pause");
         await _node.CopyAsync(whileRunning: true);
         await _node.CommitAsync(("alice", "0"), ("bob", "100"));
         await _node.Cluster.RunAsync("backup", "create", _node.Backups, "complete");
@@ -49,7 +49,7 @@ public sealed class SetBackTests(ITestOutputHelper print) : IAsyncLifetime
 
         await _node.PutCopyBackAsync();
         await _node.CommitAsync(("alice", "0"), ("carol", "100"));
-        await _node.Cluster.RunAsync("ctl", "feed", "resume");
+        await _node.Cluster.RunAsync("backup", "log", "resume");
         await _node.WaitForLogAsync();
         var fromLog = await _node.RestoreAsync(Assert.Single(Logs()), "--to", "latest");
         await _node.Cluster.RunAsync("backup", "create", _node.Backups, "unfinished");
@@ -98,7 +98,7 @@ public sealed class SetBackTests(ITestOutputHelper print) : IAsyncLifetime
     {
         await _node.Cluster.RunAsync("backup", "log", "start", _node.Backups);
         var log = Assert.Single(Logs());
-        await _node.Cluster.RunAsync("ctl", "feed", "pause");
+        await _node.Cluster.RunAsync("backup", "log", "pause");
         var shared = Segments();
         await _node.CopyAsync(whileRunning: false);
         await LogTransferAsync("bob");
@@ -114,7 +114,7 @@ public sealed class SetBackTests(ITestOutputHelper print) : IAsyncLifetime
         foreach (var branch in refusal.Split().Where(word => word.StartsWith($"{log}:", StringComparison.Ordinal)))
             restored.Add(await _node.RestoreAsync(branch, "--to", "latest"));
         Assert.Equal(["0/0/100", "0/100/0"], restored.Order(StringComparer.Ordinal));
-        await _node.Cluster.RunAsync("ctl", "feed", "resume");
+        await _node.Cluster.RunAsync("backup", "log", "resume");
         await _node.WaitForLogAsync();
         Assert.Equal(2, Logs().Count);
 
@@ -123,9 +123,9 @@ public sealed class SetBackTests(ITestOutputHelper print) : IAsyncLifetime
         async Task LogTransferAsync(string receiver)
         {
             await _node.CommitAsync(("alice", "0"), (receiver, "100"));
-            await _node.Cluster.RunAsync("ctl", "feed", "resume");
+            await _node.Cluster.RunAsync("backup", "log", "resume");
             await _node.WaitForLogAsync();
-            await _node.Cluster.RunAsync("ctl", "feed", "pause");
+            await _node.Cluster.RunAsync("backup", "log", "pause");
         }
     }
 

@@ -745,7 +745,7 @@ public class CommandLineTests(SharedPlayground cluster)
         Assert.Contains(await JsonAsync("ctl", "operator", "list", "--region", id), o =>
             o.GetProperty("reason").GetString() == "regions are scattered"
         );
-        var begun = (await JsonAsync("ctl", "operator", "add", "scatter-region", id)).Single();
+        var begun = (await JsonAsync("ctl", "region", "scatter", id)).Single();
         Assert.Equal((id, 3), (begun.GetProperty("region").ToString(), begun.GetProperty("stores").GetArrayLength()));
 
         // A transfer may end before its cancellation arrives, so both are repeated until one is cancelled.
@@ -753,7 +753,7 @@ public class CommandLineTests(SharedPlayground cluster)
         await Eventually.TrueAsync(
             async () =>
             {
-                var adding = RunAsync("ctl", "operator", "add", "transfer-leader", id, stores[round++ % stores.Count]);
+                var adding = RunAsync("ctl", "region", "transfer-leader", id, stores[round++ % stores.Count]);
                 var cancelled = await RunAsync("ctl", "operator", "cancel", id, "--json");
                 await adding;
                 return cancelled.Output.Contains("\"status\":\"cancel\"", StringComparison.Ordinal);
@@ -766,48 +766,19 @@ public class CommandLineTests(SharedPlayground cluster)
         );
 
         await FailsAsync(1, "region 999999 not found", "ctl", "region", "scatter", "999999");
-        await FailsAsync(
-            1,
-            "region 999999 not found",
-            "ctl",
-            "operator",
-            "add",
-            "transfer-leader",
-            "999999",
-            stores[0]
-        );
+        await FailsAsync(1, "region 999999 not found", "ctl", "region", "transfer-leader", "999999", stores[0]);
         await FailsAsync(
             1,
             $"already has a peer on store {stores[1]}",
             "ctl",
-            "operator",
-            "add",
+            "region",
             "transfer-peer",
             id,
             stores[0],
             stores[1]
         );
-        await FailsAsync(
-            1,
-            "store 999999 is not up",
-            "ctl",
-            "operator",
-            "add",
-            "transfer-peer",
-            id,
-            stores[0],
-            "999999"
-        );
-        await FailsAsync(
-            1,
-            "region 999999, which doesn't exist",
-            "ctl",
-            "operator",
-            "add",
-            "merge-region",
-            id,
-            "999999"
-        );
+        await FailsAsync(1, "store 999999 is not up", "ctl", "region", "transfer-peer", id, stores[0], "999999");
+        await FailsAsync(1, "region 999999, which doesn't exist", "ctl", "region", "merge", id, "999999");
         await FailsAsync(1, "region 999999 has no running operator", "ctl", "operator", "cancel", "999999");
     }
 

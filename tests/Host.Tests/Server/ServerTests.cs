@@ -268,7 +268,7 @@ public class ServerTests(ITestOutputHelper print)
             StringComparison.Ordinal
         );
         Assert.Contains(Warning, (await cluster.TryAsync("ctl", "store", "list")).Error, StringComparison.Ordinal);
-        var (exitCode, _, error) = await cluster.TryAsync("ctl", "region", "replicate", "3");
+        var (exitCode, _, error) = await cluster.TryAsync("ctl", "config", "set", "max-replicas", "3");
         Assert.Equal(1, exitCode);
         Assert.Contains("3 replicas need as many stores, but only 2 of 2 are up", error, StringComparison.Ordinal);
 
@@ -280,7 +280,7 @@ public class ServerTests(ITestOutputHelper print)
                 && regions.All(r => r.Region.Peers.Count(p => p.Role == PeerRole.Voter) == 3),
             "every region has three voters"
         );
-        await cluster.RunAsync("ctl", "region", "replicate", "3", "--timeout", "60");
+        await cluster.RunAsync("ctl", "config", "set", "max-replicas", "3", "--wait", "--timeout", "60");
         Assert.DoesNotContain(
             "region",
             (await cluster.TryAsync("ctl", "store", "list")).Error,

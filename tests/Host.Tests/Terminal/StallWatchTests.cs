@@ -2,7 +2,7 @@ using TiKvActors.Host.Terminal;
 
 namespace TiKvActors.Host.Tests.Terminal;
 
-/// <summary>Tests when <c>ctl unsafe recover</c> and <c>ctl region replicate</c> stop waiting.</summary>
+/// <summary>Tests when <c>ctl unsafe recover</c> and <c>ctl config set --wait</c> stop waiting.</summary>
 public sealed class StallWatchTests
 {
     [Fact]

@@ -84,7 +84,7 @@ public sealed class BackupExampleTests : IAsyncLifetime
         _shell.Replacements["2026-12-28T09:29:59Z"] = $"{DateTimeOffset.FromUnixTimeSeconds(second):s}Z";
         await DeleteAsync("account:ada");
 
-        await _shell.RunAsync(undo.Span("log status"), "./tkv ctl feed list");
+        await _shell.RunAsync(undo.Span("log status"));
         // A stop waits until the log has everything.
         await _shell.RunAsync("./tkv backup log stop");
         Assert.Contains("restorable", await _shell.RunAsync(first[1]));

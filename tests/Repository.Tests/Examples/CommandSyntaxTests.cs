@@ -28,7 +28,7 @@ public sealed partial class CommandSyntaxTests
     [Theory]
     [InlineData("./tkv ctl stores list", false)]
     [InlineData("./tkv ctl keyspace limit --sise", false)]
-    [InlineData("./tkv ctl feed pause|halt [NAME]", false)]
+    [InlineData("./tkv backup log pause|halt [NAME]", false)]
     [InlineData("./tkv bench sites --nonsense 1", false)]
     [InlineData("./tkv test --nonsense", false)]
     [InlineData("cat keys | ./tkv raw put", true)]
