@@ -1,4 +1,12 @@
 using System.CommandLine;
+using TiKvActors.Host.Commands.Backups;
+using TiKvActors.Host.Commands.Common;
+using TiKvActors.Host.Commands.Monitoring;
+using TiKvActors.Host.Commands.Nodes;
+using TiKvActors.Host.Commands.Recovery;
+using TiKvActors.Host.Commands.Regions;
+using TiKvActors.Host.Commands.Tenants;
+using TiKvActors.Host.Commands.Transactions;
 
 namespace TiKvActors.Host.Commands;
 

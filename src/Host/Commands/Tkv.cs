@@ -1,5 +1,11 @@
 using System.CommandLine;
 using System.Text;
+using TiKvActors.Host.Commands.Backups;
+using TiKvActors.Host.Commands.Bench;
+using TiKvActors.Host.Commands.Common;
+using TiKvActors.Host.Commands.Data;
+using TiKvActors.Host.Commands.Monitoring;
+using TiKvActors.Host.Commands.Servers;
 using TiKvActors.Host.Terminal;
 
 namespace TiKvActors.Host.Commands;

@@ -4,6 +4,7 @@ using System.Text;
 using System.Text.Json;
 using TiKvActors.Client;
 using TiKvActors.Host.Commands;
+using TiKvActors.Host.Commands.Data;
 using TiKvActors.Host.Terminal;
 
 namespace TiKvActors.Host.Tests.Commands;

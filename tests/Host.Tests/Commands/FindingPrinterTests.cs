@@ -1,4 +1,4 @@
-using TiKvActors.Host.Commands;
+using TiKvActors.Host.Commands.Monitoring;
 using TiKvActors.Host.Terminal;
 using TiKvActors.Protocol;
 

@@ -1,6 +1,6 @@
 using System.Text;
 using TiKvActors.Client.Admin;
-using TiKvActors.Host.Commands;
+using TiKvActors.Host.Commands.Monitoring;
 using TiKvActors.Host.Terminal;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Keys;

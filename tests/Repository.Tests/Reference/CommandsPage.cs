@@ -1,6 +1,7 @@
 using System.CommandLine;
 using System.CommandLine.Completions;
 using TiKvActors.Host.Commands;
+using TiKvActors.Host.Commands.Common;
 
 namespace TiKvActors.Repository.Tests.Reference;
 

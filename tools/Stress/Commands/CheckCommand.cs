@@ -1,5 +1,6 @@
 using System.CommandLine;
-using TiKvActors.Host.Commands;
+using TiKvActors.Host.Commands.Common;
+using TiKvActors.Host.Commands.Servers;
 using TiKvActors.Host.Terminal;
 using TiKvActors.Protocol;
 using TiKvActors.Stress.Check;

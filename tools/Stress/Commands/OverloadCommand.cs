@@ -1,5 +1,5 @@
 using System.CommandLine;
-using TiKvActors.Host.Commands;
+using TiKvActors.Host.Commands.Common;
 using TiKvActors.Host.Terminal;
 using TiKvActors.Stress.Bench;
 

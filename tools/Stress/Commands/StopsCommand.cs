@@ -1,6 +1,6 @@
 using System.CommandLine;
 using System.Globalization;
-using TiKvActors.Host.Commands;
+using TiKvActors.Host.Commands.Common;
 using TiKvActors.Host.Terminal;
 using TiKvActors.Stress.Bench;
 

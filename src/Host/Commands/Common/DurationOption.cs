@@ -1,0 +1,13 @@
+using TiKvActors.Host.Terminal;
+using TiKvActors.Protocol.Common;
+
+namespace TiKvActors.Host.Commands.Common;
+
+/// <summary>Reads the value of an option that is a length of time.</summary>
+internal static class DurationOption
+{
+    /// <exception cref="CommandException">The text is something else.</exception>
+    public static TimeSpan Parse(string option, string text) =>
+        Durations.TryParse(text)
+        ?? throw new CommandException(ExitCode.BadUsage, $"{option} {text}: must be a time such as 90s, 1h30m or 7d");
+}

@@ -1,0 +1,383 @@
+using System.CommandLine;
+using System.Globalization;
+using TiKvActors.Client;
+using TiKvActors.Host.Commands.Common;
+using TiKvActors.Host.Terminal;
+using TiKvActors.Protocol;
+
+namespace TiKvActors.Host.Commands.Data;
+
+/// <summary>The commands <c>tkv raw …</c>, which run single operations on raw keys.</summary>
+internal static class RawCommand
+{
+    private static readonly CommonOptions _common = new();
+    private static readonly KeyNotation _keys = new();
+
+    public static Command Create()
+    {
+        var command = new Command(
+            "raw",
+            "Read and write raw keys\n\nExample: tkv raw put hello world && tkv raw get hello"
+        )
+        {
+            Get(),
+            Put(),
+            Delete(),
+            Scan(),
+            DeleteRange(),
+            CompareAndSwap(),
+            TimeToLive(),
+            Checksum(),
+        };
+        foreach (var transfer in new TransferCommands(_common, _keys, isTransactional: false).Create())
+            command.Add(transfer);
+        _common.AddWithKeyspaceTo(command);
+        _keys.AddTo(command);
+        return command;
+    }
+
+    private static Command Get()
+    {
+        var key = KeyArgument("KEY");
+        var command = new Command(
+            "get",
+            "Print the value of a key\n\n"
+                + "The exit status is 3 if the key is absent.\n\n"
+                + "Example: tkv raw get hello"
+        )
+        {
+            key,
+        };
+        command.SetAction((parsed, cancellation) => WithClient(parsed, cancellation, async (client, output) =>
+                {
+                    var keyBytes = Key(parsed, key);
+                    var value = await client.GetAsync(keyBytes, cancellation) ?? throw NotFound(parsed, keyBytes);
+                    if (output.Json)
+                        PairAsJson(output, _keys.Format(parsed, keyBytes), _keys.Format(parsed, value));
+                    else
+                        output.Line(_keys.Format(parsed, value));
+                    return ExitCode.Done;
+                }));
+        return command;
+    }
+
+    private static Command Put()
+    {
+        var key = KeyArgument("KEY");
+        var ttl = TtlOption();
+        var command = new Command("put", "Store a value under a key\n\nExample: tkv raw put session:7 open --ttl 3600")
+        {
+            key,
+        };
+        var value = ValueInput.AddArgument(command, _keys);
+        command.Add(ttl);
+        command.SetAction((parsed, cancellation) => WithClient(parsed, cancellation, async (client, output) =>
+                {
+                    await client.PutAsync(
+                        Key(parsed, key),
+                        await value.ReadAsync(parsed, cancellation),
+                        Ttl(parsed, ttl),
+                        cancellation
+                    );
+                    return Done(output);
+                }));
+        return command;
+    }
+
+    private static Command Delete()
+    {
+        var keys = new Argument<string[]>("KEY") { Arity = ArgumentArity.OneOrMore };
+        var command = new Command("delete", "Delete keys; absent keys are ignored\n\nExample: tkv raw delete hello")
+        {
+            keys,
+        };
+        command.SetAction((parsed, cancellation) => WithClient(parsed, cancellation, async (client, output) =>
+                {
+                    await client.BatchDeleteAsync(
+                        [.. parsed.GetRequiredValue(keys).Select(k => (TikvBytes)_keys.Parse(parsed, "KEY", k))],
+                        cancellation
+                    );
+                    return Done(output);
+                }));
+        return command;
+    }
+
+    private static Command Scan()
+    {
+        var (start, end) = RangeArguments();
+        var command = new Command(
+            "scan",
+            "Print the keys from START (inclusive) to END (exclusive)\n\n"
+                + "To copy keys with their times to live, use 'export'.\n\n"
+                + "Example: tkv raw scan user: user:\\xFF --limit 10"
+        )
+        {
+            start,
+            end,
+        };
+        var flags = new ScanFlags(command, defaultLimit: 100);
+        command.SetAction((parsed, cancellation) => WithClient(parsed, cancellation, async (client, output) =>
+                {
+                    var (from, to) = Range(parsed, start, end);
+                    var options = flags.Options(parsed);
+                    await foreach (var pair in client.ScanAsync(from, to, options, cancellation))
+                    {
+                        if (output.Json)
+                            PairAsJson(
+                                output,
+                                _keys.Format(parsed, pair.Key),
+                                options.KeysOnly ? null : _keys.Format(parsed, pair.Value)
+                            );
+                        else
+                            output.Line(
+                                options.KeysOnly
+                                    ? _keys.Format(parsed, pair.Key)
+                                    : $"{_keys.Format(parsed, pair.Key)}\t{_keys.Format(parsed, pair.Value)}"
+                            );
+                    }
+
+                    return ExitCode.Done;
+                }));
+        return command;
+    }
+
+    private static Command DeleteRange()
+    {
+        var start = KeyArgument("START");
+        var end = KeyArgument("END");
+        // The client takes an empty key as an open end of the range. An unset variable in a script would then delete
+        // everything up to there.
+        foreach (var bound in new[] { start, end })
+        {
+            bound.Validators.Add(result =>
+            {
+                if (result.GetValueOrDefault<string>() is "")
+                    result.AddError($"{bound.Name} is empty: delete-range needs both bounds");
+            });
+        }
+        var command = new Command(
+            "delete-range",
+            "Delete every key from START (inclusive) to END (exclusive); neither may be empty\n\n"
+                + "Example: tkv raw delete-range user:100 user:200"
+        )
+        {
+            start,
+            end,
+        };
+        command.SetAction((parsed, cancellation) => WithClient(parsed, cancellation, async (client, output) =>
+                {
+                    await client.DeleteRangeAsync(Key(parsed, start), Key(parsed, end), cancellation);
+                    return Done(output);
+                }));
+        return command;
+    }
+
+    private static Command CompareAndSwap()
+    {
+        var key = KeyArgument("KEY");
+        var expect = new Option<string?>("--expect") { Description = "Value that the key must have", HelpName = "V" };
+        var absent = new Option<bool>("--absent") { Description = "Require that the key does not exist" };
+        var ttl = TtlOption();
+        var command = new Command(
+            "cas",
+            "Store a value only if the key has the expected value\n\n"
+                + "Otherwise the command reports the current value, with exit status 3.\n\n"
+                + "Example: tkv raw cas lock --absent --value me"
+        )
+        {
+            key,
+            expect,
+            absent,
+        };
+        var value = ValueInput.AddOption(command, _keys);
+        command.Add(ttl);
+        command.Validators.Add(result =>
+        {
+            if (result.GetResult(expect) is null == !result.GetValue(absent))
+                result.AddError("cas needs one of --expect V and --absent");
+        });
+        command.SetAction((parsed, cancellation) => WithClient(parsed, cancellation, async (client, output) =>
+                {
+                    var expected = parsed.GetValue(expect) is { } text ? _keys.Parse(parsed, "--expect", text) : null;
+                    var wanted = await value.ReadAsync(parsed, cancellation);
+                    var result = await client.CompareAndSwapAsync(
+                        Key(parsed, key),
+                        expected,
+                        wanted,
+                        Ttl(parsed, ttl),
+                        cancellation
+                    );
+                    var present = result.Previous is { } bytes ? _keys.Format(parsed, bytes) : null;
+                    if (output.Json)
+                        output.JsonLine(json =>
+                        {
+                            json.WriteStartObject();
+                            json.WriteBoolean("swapped", result.Swapped);
+                            json.WriteString("previous", present);
+                            json.WriteEndObject();
+                        });
+                    else if (!result.Swapped)
+                        output.Message(
+                            present is null
+                                ? "tkv: not swapped: the key is absent"
+                                : $"tkv: not swapped: the value is {present}"
+                        );
+                    return result.Swapped ? ExitCode.Done : ExitCode.NotFound;
+                }));
+        return command;
+    }
+
+    private static Command TimeToLive()
+    {
+        var key = KeyArgument("KEY");
+        var command = new Command(
+            "ttl",
+            "Print the seconds until a key expires, or 'none' if it never does\n\n"
+                + "The exit status is 3 if the key is absent.\n\n"
+                + "Example: tkv raw ttl session:7"
+        )
+        {
+            key,
+        };
+        command.SetAction((parsed, cancellation) => WithClient(parsed, cancellation, async (client, output) =>
+                {
+                    var keyBytes = Key(parsed, key);
+                    var result = await client.GetTtlAsync(keyBytes, cancellation) ?? throw NotFound(parsed, keyBytes);
+                    var seconds = result.Remaining is { } remaining
+                        ? (long?)Math.Ceiling(remaining.TotalSeconds)
+                        : null;
+                    if (output.Json)
+                        output.JsonLine(json =>
+                        {
+                            json.WriteStartObject();
+                            json.WriteString("key", _keys.Format(parsed, keyBytes));
+                            if (seconds is { } s)
+                                json.WriteNumber("ttl", s);
+                            else
+                                json.WriteNull("ttl");
+                            json.WriteEndObject();
+                        });
+                    else
+                        output.Line(seconds?.ToString(CultureInfo.InvariantCulture) ?? "none");
+                    return ExitCode.Done;
+                }));
+        return command;
+    }
+
+    private static Command Checksum()
+    {
+        var (start, end) = RangeArguments();
+        var command = new Command(
+            "checksum",
+            "Print the checksum, number and size of the pairs in a range\n\nExample: tkv raw checksum"
+        )
+        {
+            start,
+            end,
+        };
+        command.SetAction((parsed, cancellation) => WithClient(parsed, cancellation, async (client, output) =>
+                {
+                    var (from, to) = Range(parsed, start, end);
+                    var sum = await client.ChecksumAsync(from, to, cancellation);
+                    if (output.Json)
+                        output.JsonLine(json =>
+                        {
+                            json.WriteStartObject();
+                            json.WriteString("crc64xor", sum.Crc64Xor.ToString("x16", CultureInfo.InvariantCulture));
+                            json.WriteNumber("keys", sum.TotalKeys);
+                            json.WriteNumber("bytes", sum.TotalBytes);
+                            json.WriteEndObject();
+                        });
+                    else
+                        output.Line(
+                            string.Create(
+                                CultureInfo.InvariantCulture,
+                                $"crc64-xor {sum.Crc64Xor:x16}  keys {sum.TotalKeys}  bytes {sum.TotalBytes}"
+                            )
+                        );
+                    return ExitCode.Done;
+                }));
+        return command;
+    }
+
+    private static Task<int> WithClient(
+        ParseResult parsed,
+        CancellationToken cancellation,
+        Func<IRawClient, Output, Task<int>> run
+    ) => _common.WithClient(parsed, cancellation, run);
+
+    private static Argument<string> KeyArgument(string name) => new(name);
+
+    private static Option<long?> TtlOption()
+    {
+        var ttl = new Option<long?>("--ttl")
+        {
+            Description = "Time to live of the key in seconds (default: none, even if the key had one before)",
+            HelpName = "SECONDS",
+        };
+        ttl.Validators.Add(result =>
+        {
+            if (RequestLimits.CheckTtl(result.Given<long>()) is { } complaint)
+                result.AddError($"--ttl: {complaint}");
+        });
+        return ttl;
+    }
+
+    private static TimeSpan? Ttl(ParseResult parsed, Option<long?> ttl) =>
+        parsed.GetValue(ttl) is { } seconds ? TimeSpan.FromSeconds(seconds) : null;
+
+    internal static (Argument<string?> Start, Argument<string?> End) RangeArguments() =>
+        (
+            new Argument<string?>("START")
+            {
+                Arity = ArgumentArity.ZeroOrOne,
+                Description = "Start of the range, inclusive (default: the first key)",
+            },
+            new Argument<string?>("END")
+            {
+                Arity = ArgumentArity.ZeroOrOne,
+                Description = "End of the range, exclusive (default: after the last key)",
+            }
+        );
+
+    private static byte[] Key(ParseResult parsed, Argument<string> argument) =>
+        _keys.Parse(parsed, argument.Name, parsed.GetRequiredValue(argument));
+
+    private static (byte[] Start, byte[] End) Range(
+        ParseResult parsed,
+        Argument<string?> start,
+        Argument<string?> end
+    ) =>
+        (
+            _keys.Parse(parsed, "START", parsed.GetValue(start) ?? ""),
+            _keys.Parse(parsed, "END", parsed.GetValue(end) ?? "")
+        );
+
+    private static CommandException NotFound(ParseResult parsed, byte[] key) =>
+        _keys.NotFound(parsed, _keys.Format(parsed, key));
+
+    /// <param name="value">Null leaves the field out.</param>
+    /// <param name="ttl">Null leaves the field out.</param>
+    internal static void PairAsJson(Output output, string key, string? value, TimeSpan? ttl = null) =>
+        output.JsonLine(json =>
+        {
+            json.WriteStartObject();
+            json.WriteString("key", key);
+            if (value != null)
+                json.WriteString("value", value);
+            if (ttl is { } time)
+                json.WriteNumber("ttl", (long)time.TotalSeconds);
+            json.WriteEndObject();
+        });
+
+    private static int Done(Output output)
+    {
+        if (output.Json)
+            output.JsonLine(json =>
+            {
+                json.WriteStartObject();
+                json.WriteEndObject();
+            });
+        return ExitCode.Done;
+    }
+}

@@ -1,0 +1,272 @@
+using System.CommandLine;
+using System.Diagnostics;
+using TiKvActors.Client;
+using TiKvActors.Client.Admin;
+using TiKvActors.Host.Commands.Common;
+using TiKvActors.Host.Terminal;
+using TiKvActors.Node.Management;
+using TiKvActors.Protocol;
+
+namespace TiKvActors.Host.Commands.Nodes;
+
+/// <summary>The command <c>tkv ctl cluster</c>, which shows and changes the members of the Akka cluster.</summary>
+internal static class ClusterCommand
+{
+    private static readonly TimeSpan _pollInterval = TimeSpan.FromMilliseconds(200);
+
+    public static Command Create(CommonOptions common) =>
+        new("cluster", "Show, stop and remove nodes, and control the cluster version\n\nExample: tkv ctl cluster show")
+        {
+            Show(common),
+            Join(common),
+            SafeToStop(common),
+            Leave(common),
+            Down(common),
+            HoldVersion(common),
+            ReleaseVersion(common),
+        };
+
+    private static Command Show(CommonOptions common)
+    {
+        var command = new Command(
+            "show",
+            "List the members and their versions, as seen by the first endpoint that answers"
+                + "\n\nExample: tkv ctl cluster show --endpoint 127.0.0.1:2380"
+        );
+        command.SetAction((parsed, cancellation) => RunAsync(common, parsed, async (client, output) =>
+                {
+                    Print(await client.Nodes.ListAsync(cancellation), output);
+                    return ExitCode.Done;
+                }));
+        return command;
+    }
+
+    private static Command Join(CommonOptions common)
+    {
+        var command = new Command(
+            "join",
+            "Wait until the node at --endpoint has joined the cluster\n\n"
+                + "Nodes join without this command, too.\n\n"
+                + "Example: tkv ctl cluster join --endpoint 127.0.0.1:2381 --timeout 60"
+        );
+        command.SetAction((parsed, cancellation) => RunAsync(common, parsed, async (client, output) =>
+                {
+                    var watch = Stopwatch.StartNew();
+                    while (true)
+                    {
+                        var (state, why) = await TryGetNodesAsync(client, cancellation);
+                        if (state?.Self.Status == "Up")
+                        {
+                            Print(state, output);
+                            return ExitCode.Done;
+                        }
+
+                        if (watch.Elapsed > common.Timeout(parsed))
+                            throw new CommandException(
+                                ExitCode.Failed,
+                                $"{why}: check that it runs, and its PD nodes, "
+                                    + "too (all of them for the cluster's first start, else a majority)"
+                            );
+                        await Task.Delay(_pollInterval, cancellation);
+                    }
+                }));
+        return command;
+    }
+
+    /// <returns>
+    /// The nodes, or the reason why the asked node is not Up. A node accepts no connections until it is ready.
+    /// </returns>
+    private static async Task<(ClusterStateResponse? State, string Why)> TryGetNodesAsync(
+        AdminApi client,
+        CancellationToken cancellation
+    )
+    {
+        try
+        {
+            var state = await client.Nodes.ListAsync(cancellation);
+            return (state, $"{state.Self.Address} is {Standing(state)}");
+        }
+        catch (ConnectionFailedException e)
+        {
+            return (null, e.Message);
+        }
+    }
+
+    private static Command SafeToStop(CommonOptions common)
+    {
+        var node = Node();
+        var command = new Command(
+            "safe-to-stop",
+            "Check that all regions and PD keep a majority if a node stops now\n\n"
+                + "The exit status is 1 if they don't.\n\n"
+                + "Example: tkv ctl cluster safe-to-stop 127.0.0.1:2553"
+        )
+        {
+            node,
+        };
+        command.SetAction((parsed, cancellation) => RunAsync(common, parsed, async (client, output) =>
+                {
+                    var address = await FindAsync(client, parsed.GetRequiredValue(node), cancellation);
+                    var reasons = await client.Nodes.WhyUnsafeToStopAsync(address, cancellation);
+                    if (output.Json)
+                        output.JsonLine(json => ClusterJson.WriteSafeToStop(json, reasons));
+                    else
+                        output.Line(
+                            $"{address} is "
+                                + $"{(reasons.Count == 0 ? "safe to stop" : $"not safe to stop: {string.Join("; ", reasons)}")}"
+                        );
+                    return reasons.Count == 0 ? ExitCode.Done : ExitCode.Failed;
+                }));
+        return command;
+    }
+
+    private static Command Leave(CommonOptions common) =>
+        Change(
+            common,
+            "leave",
+            "Stop a node remotely\n\nIt hands its leaders to other nodes, leaves the cluster and exits.",
+            "is leaving the cluster: its process exits after other nodes have taken over its leaders",
+            (client, node, cancellation) => client.Nodes.LeaveAsync(node, cancellation)
+        );
+
+    private static Command Down(CommonOptions common) =>
+        Change(
+            common,
+            "down",
+            "Remove a node that no longer answers\n\nIf it is still running, it restarts and joins again.",
+            "is marked as down",
+            (client, node, cancellation) => client.Nodes.DownAsync(node, cancellation)
+        );
+
+    private static Command Change(
+        CommonOptions common,
+        string name,
+        string what,
+        string done,
+        Func<AdminApi, string, CancellationToken, Task> change
+    )
+    {
+        var node = Node();
+        var command = new Command(name, $"{what}\n\nExample: tkv ctl cluster {name} 127.0.0.1:2553") { node };
+        command.SetAction((parsed, cancellation) => RunAsync(common, parsed, async (client, output) =>
+                {
+                    var address = await FindAsync(client, parsed.GetRequiredValue(node), cancellation);
+                    await change(client, address, cancellation);
+                    output.Message($"{address} {done}");
+                    return ExitCode.Done;
+                }));
+        return command;
+    }
+
+    private static Command HoldVersion(CommonOptions common) =>
+        ChangeHold(
+            common,
+            "hold-version",
+            "Keep new features off after an upgrade\n\nNodes can then go back to their former release.",
+            (client, cancellation) => client.Nodes.HoldVersionAsync(isHeld: true, cancellation)
+        );
+
+    private static Command ReleaseVersion(CommonOptions common) =>
+        ChangeHold(
+            common,
+            "release-version",
+            "Let PD turn new features on once all nodes have them\n\nAfter that, no node can go back.",
+            (client, cancellation) => client.Nodes.HoldVersionAsync(isHeld: false, cancellation)
+        );
+
+    private static Command ChangeHold(
+        CommonOptions common,
+        string name,
+        string what,
+        Func<AdminApi, CancellationToken, Task<ClusterVersionStatus>> change
+    )
+    {
+        var command = new Command(name, $"{what}\n\nExample: tkv ctl cluster {name}");
+        command.SetAction((parsed, cancellation) => common.WithTikv(parsed, cancellation, async (tikv, output) =>
+                {
+                    var status = await change(tikv.Admin, cancellation);
+                    if (output.Json)
+                        output.JsonLine(json => ClusterJson.Write(json, status));
+                    else
+                        output.Line(Describe(status));
+                    return ExitCode.Done;
+                }));
+        return command;
+    }
+
+    private static string Describe(ClusterVersionStatus status)
+    {
+        var late = status
+            .Nodes.Where(n => n.HoldsBack)
+            .Select(n => n.IsSilent ? $"{n.Address} (down, or just starting)" : n.Address);
+        string next;
+        if (status.Next == 0)
+            next = "";
+        else if (string.Join(", ", late) is { Length: > 0 } nodes)
+            next = $"; version {status.Next} waits for {nodes}";
+        else
+            next = $"; all nodes support version {status.Next}";
+        return $"cluster version {status.Version}{(status.IsHeld ? ", held" : "")}{next}";
+    }
+
+    private static Argument<string> Node() =>
+        new("NODE") { Description = "Address of the node (HOST:PORT), as 'show' lists it" };
+
+    /// <summary>Returns the address under which the cluster knows a node.</summary>
+    public static async Task<string> FindAsync(AdminApi client, string given, CancellationToken cancellation)
+    {
+        var members = (await client.Nodes.ListAsync(cancellation)).Members.Select(m => m.Address).ToList();
+        return members.Find(m => m == NetworkAddress.Normalize(given))
+            ?? await HostNames.FindAsync(given, members, cancellation)
+            ?? throw new CommandException(
+                ExitCode.NotFound,
+                $"{given} is not a member of the cluster; the members are {string.Join(", ", members)}"
+            );
+    }
+
+    private static void Print(ClusterStateResponse state, Output output)
+    {
+        if (output.Json)
+        {
+            output.JsonLine(json => ClusterJson.Write(json, state));
+            return;
+        }
+
+        output.Table(
+            ["NODE", "STATUS", "ROLES", "RELEASE", "RUNS"],
+            state.Members.Select(m =>
+                new[]
+                {
+                    m.Address,
+                    m.Unreachable ? $"{m.Status}, unreachable" : m.Status,
+                    string.Join(",", m.Roles),
+                    state
+                        .Versions?.Nodes.FirstOrDefault(n => n.Address == m.Address && !n.IsSilent)
+                        ?.Release.Split('+')[0]
+                        ?? "?",
+                    m.Address == state.Pd ? "PD" : "",
+                }
+            )
+        );
+        if (state.Versions is { } versions)
+            output.Line(Describe(versions));
+        if (!state.Members.Any(m => m.Address == state.Self.Address))
+            output.Message($"the node that answered, {state.Self.Address}, is {Standing(state)}");
+    }
+
+    private static string Standing(ClusterStateResponse state) =>
+        state.Members.Any(m => m.Address == state.Self.Address) ? state.Self.Status : "not a member";
+
+    private static async Task<int> RunAsync(
+        CommonOptions common,
+        ParseResult parsed,
+        Func<AdminApi, Output, Task<int>> run
+    )
+    {
+        await using var tikv = common.ForNodes(parsed);
+        var output = common.Output(parsed);
+        var exitCode = await run(tikv.Admin, output);
+        output.Flush();
+        return exitCode;
+    }
+}

@@ -1,0 +1,123 @@
+using System.CommandLine;
+using System.Diagnostics;
+using System.Globalization;
+using TiKvActors.Client;
+using TiKvActors.Client.Admin;
+using TiKvActors.Host.Commands.Common;
+using TiKvActors.Host.Terminal;
+using TiKvActors.Protocol;
+using TiKvActors.Protocol.Common;
+
+namespace TiKvActors.Host.Commands.Nodes;
+
+/// <summary>
+/// The command <c>tkv ctl compact</c>, which has stores rewrite their files without the data that is gone.
+/// </summary>
+internal static class CompactCommand
+{
+    private static readonly TimeSpan _progressInterval = TimeSpan.FromSeconds(5);
+
+    public static Command Create(CommonOptions common)
+    {
+        var ids = new Argument<ulong[]>("STORE_ID")
+        {
+            Description = "Ids of the stores, as 'tkv ctl store list' shows them (default: all stores)",
+            Arity = ArgumentArity.ZeroOrMore,
+        };
+        var command = new Command(
+            "compact",
+            "Return the disk space of deleted, overwritten and expired data\n\n"
+                + "It rewrites all files of one store after the other.\n\n"
+                + "Stores return most of that space by themselves within a minute or two. This command returns all "
+                + "of it now.\n"
+                + "A store serves meanwhile, but more slowly. If the command is interrupted, the current store goes "
+                + "on.\n\n"
+                + "Example: tkv ctl compact 4"
+        )
+        {
+            ids,
+        };
+        command.SetAction((parsed, cancellation) => common.WithTikv(parsed, cancellation, async (tikv, output) =>
+                {
+                    var exitCode = ExitCode.Done;
+                    foreach (var id in await ChooseAsync(tikv.Admin, parsed.GetValue(ids) ?? [], cancellation))
+                    {
+                        try
+                        {
+                            Print(
+                                output,
+                                id,
+                                await tikv.Admin.Stores.CompactAsync(id, new Progress(output, id), cancellation)
+                            );
+                        }
+                        catch (TikvException e)
+                        {
+                            // The other stores need their space all the more.
+                            output.Alert($"tkv: {e.Message}");
+                            exitCode = ExitCode.Failed;
+                        }
+                    }
+
+                    return exitCode;
+                }));
+        return command;
+    }
+
+    private static async Task<IEnumerable<ulong>> ChooseAsync(
+        AdminApi admin,
+        ulong[] ids,
+        CancellationToken cancellation
+    )
+    {
+        var stores = (await admin.Stores.ListStatusAsync(cancellation))
+            .Where(s => s.Condition != StoreCondition.Tombstone && !s.Store.PhysicallyDestroyed)
+            .Select(s => s.Store.Id)
+            .ToList();
+        if (ids.Except(stores).ToList() is [var unknown, ..])
+            throw new CommandException(
+                ExitCode.NotFound,
+                $"no such store: {unknown}. 'tkv ctl store list' shows the stores"
+            );
+        return ids.Length == 0 ? stores : ids.Distinct();
+    }
+
+    private static void Print(Output output, ulong storeId, StoreCompaction compaction)
+    {
+        if (output.Json)
+        {
+            output.JsonLine(json =>
+            {
+                json.WriteStartObject();
+                json.WriteNumber("store", storeId);
+                json.WriteNumber("bytesBefore", compaction.BytesBefore);
+                json.WriteNumber("bytesAfter", compaction.BytesAfter);
+                json.WriteEndObject();
+            });
+        }
+        else
+        {
+            output.Line(
+                $"store {storeId}: {Sizes.Text(compaction.BytesBefore)} before, {Sizes.Text(compaction.BytesAfter)} now"
+            );
+        }
+
+        output.Flush();
+    }
+
+    private sealed class Progress(Output output, ulong storeId) : IProgress<double>
+    {
+        private readonly Stopwatch _watch = Stopwatch.StartNew();
+        private TimeSpan _next = TimeSpan.FromSeconds(1);
+
+        public void Report(double value)
+        {
+            if (_watch.Elapsed < _next)
+                return;
+            _next = _watch.Elapsed + _progressInterval;
+            output.Message(
+                string.Create(CultureInfo.InvariantCulture, $"compacting store {storeId}: {100 * value:0}%")
+            );
+            output.Flush();
+        }
+    }
+}

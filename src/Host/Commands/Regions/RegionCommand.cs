@@ -1,0 +1,367 @@
+using System.CommandLine;
+using System.Globalization;
+using TiKvActors.Client;
+using TiKvActors.Client.Admin;
+using TiKvActors.Host.Commands.Common;
+using TiKvActors.Host.Terminal;
+using TiKvActors.Protocol;
+
+namespace TiKvActors.Host.Commands.Regions;
+
+/// <summary>
+/// The commands <c>tkv ctl region …</c>, which show regions, split and move them, and explain what PD does with them.
+/// </summary>
+internal sealed class RegionCommand(CommonOptions common, KeyNotation keys)
+{
+    public Command Create() =>
+        new("region", "Inspect, split, merge, move and verify regions\n\nExample: tkv ctl region list")
+        {
+            List(),
+            Show(),
+            Check(),
+            Why(),
+            Split(),
+            Merge(),
+            TransferLeader(),
+            TransferPeer(),
+            Scatter(),
+            VerifyCommands.Verify(common),
+            VerifyCommands.ReplaceReplica(common),
+        };
+
+    private Command List()
+    {
+        var store = new Option<ulong>("--store")
+        {
+            Description = "Only regions with a peer on this store",
+            HelpName = "ID",
+        };
+        var problem = new Option<string>("--problem")
+        {
+            Description = "Only regions with this problem, as 'check' shows it, for example missing-peer",
+            HelpName = "NAME",
+        };
+        problem.AcceptOnlyFromAmong([
+            .. Enum.GetValues<RegionProblem>().Where(p => p != RegionProblem.NoProblem).Select(Names.Of),
+        ]);
+        var sort = new Option<string>("--sort")
+        {
+            Description = "Order of the regions; those with the highest values come first",
+            DefaultValueFactory = _ => "key",
+        };
+        sort.AcceptOnlyFromAmong("key", "size", "keys", "writes", "reads");
+        var limit = Numbers.Option("--limit", "Maximum number of regions", 1000, 1, 10_000);
+        var command = new Command(
+            "list",
+            "List the regions with their sizes and loads\n\nExample: tkv ctl region list --sort writes --limit 10"
+        )
+        {
+            store,
+            problem,
+            sort,
+            limit,
+        };
+        command.SetAction((parsed, cancellation) => WithAdmin(parsed, cancellation, async (admin, output) =>
+                {
+                    var (regions, hasMore) = await admin.Regions.ListAsync(
+                        new RegionFilter
+                        {
+                            StoreId = parsed.GetValue(store),
+                            Problem = Names.Parse<RegionProblem>(parsed.GetValue(problem)),
+                            Order = Names.Parse<RegionOrder>($"by-{parsed.GetValue(sort)}"),
+                            Limit = parsed.GetValue(limit),
+                        },
+                        cancellation
+                    );
+                    Print(regions, parsed, output);
+                    if (hasMore)
+                        output.Message($"more regions match: --limit shows up to 10000 of them");
+                }));
+        return command;
+    }
+
+    private Command Show()
+    {
+        var id = Id();
+        var command = new Command(
+            "show",
+            "Show one region\n\n" + "The exit status is 3 if it does not exist.\n\n" + "Example: tkv ctl region show 4"
+        )
+        {
+            id,
+        };
+        command.SetAction((parsed, cancellation) => WithAdmin(parsed, cancellation, async (admin, output) =>
+                {
+                    var region = await FindAsync(admin, parsed.GetRequiredValue(id), cancellation);
+                    if (output.Json)
+                        RegionPrinter.Json(output, region, bytes => keys.Format(parsed, bytes));
+                    else
+                        RegionPrinter.Details(output, region, bytes => keys.Format(parsed, bytes));
+                }));
+        return command;
+    }
+
+    private Command Check()
+    {
+        var command = new Command(
+            "check",
+            "Count the regions that have a problem\n\n"
+                + "The exit status is 1 if there are any.\n\n"
+                + "PD repairs most problems by itself. 'tkv ctl region why ID' says what it waits for.\n"
+                + "Replicas that differ (inconsistent-peer) wait for your choice: see 'tkv ctl region verify'.\n\n"
+                + "Example: tkv ctl region check"
+        );
+        command.SetAction((parsed, cancellation) => common.WithTikv(parsed, cancellation, async (tikv, output) =>
+                {
+                    var checkedRegions = await tikv.Admin.Regions.CheckAsync(cancellation);
+                    // An empty region is no fault: it costs a little, and a merge removes it.
+                    var faults = checkedRegions
+                        .Problems.Where(p => p.Problem != RegionProblem.EmptyRegion)
+                        .Sum(p => (long)p.Regions);
+                    if (output.Json)
+                        Json(output, checkedRegions);
+                    else
+                        Print(output, checkedRegions);
+                    return faults == 0 && checkedRegions.CoversAllKeys ? ExitCode.Done : ExitCode.Failed;
+                }));
+        return command;
+    }
+
+    private static void Print(Output output, CheckRegionsResponse found)
+    {
+        if (found.Problems.Count > 0)
+        {
+            output.Table(
+                ["problem", "regions", "examples"],
+                found.Problems.Select(p =>
+                    new[] { Names.Of(p.Problem), Text(p.Regions), string.Join(", ", p.SampleRegionIds) }
+                )
+            );
+        }
+
+        if (!found.CoversAllKeys)
+            output.Line("some keys belong to no region that PD knows: it may have started a moment ago");
+        output.Line(
+            found.Problems.Count == 0
+                ? $"{Text(found.Regions)} regions, no problems"
+                : $"{Text(found.Regions)} regions in all"
+        );
+    }
+
+    private static void Json(Output output, CheckRegionsResponse found) =>
+        output.JsonLine(json =>
+        {
+            json.WriteStartObject();
+            json.WriteNumber("regions", found.Regions);
+            json.WriteBoolean("coversAllKeys", found.CoversAllKeys);
+            json.WriteStartArray("problems");
+            foreach (var problem in found.Problems)
+            {
+                json.WriteStartObject();
+                json.WriteString("problem", Names.Of(problem.Problem));
+                json.WriteNumber("regions", problem.Regions);
+                json.WriteStartArray("examples");
+                foreach (var id in problem.SampleRegionIds)
+                    json.WriteNumberValue(id);
+                json.WriteEndArray();
+                json.WriteEndObject();
+            }
+
+            json.WriteEndArray();
+            json.WriteEndObject();
+        });
+
+    private Command Why()
+    {
+        var id = Id();
+        var command = new Command(
+            "why",
+            "Explain a region's place, and what prevents a move or a merge\n\n"
+                + "The exit status is 3 if it does not exist.\n\n"
+                + "Example: tkv ctl region why 4"
+        )
+        {
+            id,
+        };
+        command.SetAction((parsed, cancellation) => WithAdmin(parsed, cancellation, async (admin, output) =>
+                {
+                    await FindAsync(admin, parsed.GetRequiredValue(id), cancellation);
+                    var (region, findings) = await admin.Regions.ExplainAsync(
+                        parsed.GetRequiredValue(id),
+                        cancellation
+                    );
+                    if (output.Json)
+                    {
+                        Json(output, region, findings);
+                        return;
+                    }
+
+                    RegionPrinter.Details(output, region, bytes => keys.Format(parsed, bytes));
+                    foreach (var finding in findings)
+                    {
+                        output.Line("");
+                        output.Line($"{finding.Kind}: {finding.Conclusion}");
+                        if (finding.Candidates.Count == 0)
+                            continue;
+                        output.Table(
+                            ["  store", "score", "obstacle"],
+                            finding.Candidates.Select(c =>
+                                new[]
+                                {
+                                    $"  {Text(c.StoreId)}",
+                                    c.Score.ToString("0.##", CultureInfo.InvariantCulture),
+                                    c.Obstacle.Length == 0 ? "-" : c.Obstacle,
+                                }
+                            )
+                        );
+                    }
+                }));
+        return command;
+    }
+
+    private static void Json(Output output, Client.Admin.RegionInfo region, IEnumerable<RegionFinding> findings) =>
+        output.JsonLine(json =>
+        {
+            json.WriteStartObject();
+            json.WriteNumber("id", region.Region.Id);
+            json.WriteStartArray("findings");
+            foreach (var finding in findings)
+            {
+                json.WriteStartObject();
+                json.WriteString("kind", finding.Kind);
+                json.WriteString("conclusion", finding.Conclusion);
+                json.WriteStartArray("candidates");
+                foreach (var candidate in finding.Candidates)
+                {
+                    json.WriteStartObject();
+                    json.WriteNumber("store", candidate.StoreId);
+                    json.WriteNumber("score", candidate.Score);
+                    if (candidate.Obstacle.Length > 0)
+                        json.WriteString("obstacle", candidate.Obstacle);
+                    json.WriteEndObject();
+                }
+
+                json.WriteEndArray();
+                json.WriteEndObject();
+            }
+
+            json.WriteEndArray();
+            json.WriteEndObject();
+        });
+
+    private Command Split()
+    {
+        var starts = new Argument<string[]>("KEY")
+        {
+            Arity = ArgumentArity.OneOrMore,
+            Description = "First keys of the new regions",
+        };
+        var txn = new Option<bool>("--txn") { Description = "Split at transactional keys instead of raw keys" };
+        var command = new Command(
+            "split",
+            "Split regions so that each given key is the first key of a region\n\n"
+                + "PD merges regions that stay small, after split-merge-interval ('tkv ctl config show').\n\n"
+                + "Example: tkv ctl region split user:5000 user:7000"
+        )
+        {
+            starts,
+            txn,
+        };
+        command.SetAction((parsed, cancellation) => WithAdmin(parsed, cancellation, async (admin, output) =>
+                {
+                    var wanted = parsed
+                        .GetRequiredValue(starts)
+                        .Select(text => (TikvBytes)keys.Parse(parsed, "KEY", text))
+                        .ToList();
+                    Print(
+                        await admin.Regions.SplitAsync(
+                            wanted,
+                            parsed.GetValue(txn) ? KeyKind.Transactional : KeyKind.Raw,
+                            cancellation
+                        ),
+                        parsed,
+                        output
+                    );
+                }));
+        return command;
+    }
+
+    private Command Merge() =>
+        StartOperator(
+            "merge",
+            "Merge a region into an adjacent one\n\nPD merges small regions by itself.\n\n"
+                + "Example: tkv ctl region merge 4 8",
+            [Id(), new("INTO") { Description = "Id of the adjacent region that takes over the keys" }],
+            (scheduling, ids, cancellation) => scheduling.MergeRegionAsync(ids[0], ids[1], cancellation)
+        );
+
+    private Command TransferLeader() =>
+        StartOperator(
+            "transfer-leader",
+            "Let another store lead a region\n\nExample: tkv ctl region transfer-leader 4 2",
+            [Id(), new("STORE") { Description = "Id of the new leader's store, which must have a replica" }],
+            (scheduling, ids, cancellation) => scheduling.TransferLeaderAsync(ids[0], ids[1], cancellation)
+        );
+
+    private Command TransferPeer() =>
+        StartOperator(
+            "transfer-peer",
+            "Move a replica of a region from one store to another\n\nExample: tkv ctl region transfer-peer 4 5 6",
+            [
+                Id(),
+                new("FROM") { Description = "Id of the store that has the replica" },
+                new("TO") { Description = "Id of the store that gets it" },
+            ],
+            (scheduling, ids, cancellation) => scheduling.MovePeerAsync(ids[0], ids[1], ids[2], cancellation)
+        );
+
+    private Command Scatter() =>
+        StartOperator(
+            "scatter",
+            "Move the replicas and the leader of a region to stores that have few\n\nExample: tkv ctl region scatter 4",
+            [Id()],
+            (scheduling, ids, cancellation) => scheduling.ScatterRegionAsync(ids[0], cancellation)
+        );
+
+    /// <summary>Creates a command that starts an operator, and doesn't wait for it.</summary>
+    private Command StartOperator(
+        string name,
+        string description,
+        List<Argument<ulong>> ids,
+        Func<SchedulingApi, ulong[], CancellationToken, Task<Operator>> start
+    )
+    {
+        var command = new Command(name, description);
+        ids.ForEach(command.Add);
+        command.SetAction((parsed, cancellation) => WithAdmin(parsed, cancellation, async (admin, output) =>
+                {
+                    var started = await start(admin.Scheduling, [.. ids.Select(parsed.GetRequiredValue)], cancellation);
+                    OperatorCommand.PrintStarted(output, started);
+                }));
+        return command;
+    }
+
+    private static Argument<ulong> Id() => new("ID") { Description = "Id of the region, as 'list' shows it" };
+
+    private static async Task<Client.Admin.RegionInfo> FindAsync(
+        AdminApi admin,
+        ulong id,
+        CancellationToken cancellation
+    ) =>
+        await admin.Regions.GetAsync(id, cancellation)
+        ?? throw new CommandException(ExitCode.NotFound, $"no such region: {Text(id)}");
+
+    private void Print(IEnumerable<Client.Admin.RegionInfo> regions, ParseResult parsed, Output output)
+    {
+        if (output.Json)
+            foreach (var region in regions)
+                RegionPrinter.Json(output, region, bytes => keys.Format(parsed, bytes));
+        else
+            RegionPrinter.Table(output, regions, bytes => keys.Format(parsed, bytes));
+    }
+
+    private Task<int> WithAdmin(ParseResult parsed, CancellationToken cancellation, Func<AdminApi, Output, Task> run) =>
+        common.WithAdmin(parsed, cancellation, run);
+
+    private static string Text(ulong number) => number.ToString(CultureInfo.InvariantCulture);
+}
