@@ -1,11 +1,12 @@
 using System.CommandLine;
 using System.Text.Json;
+using TiKvActors.Benchmarks;
 using TiKvActors.Host.Commands;
 using TiKvActors.Stress.Commands;
 
 namespace TiKvActors.Stress.Tests;
 
-/// <summary><c>tkv bench check</c> and <c>tkv bench stops</c> as a user runs them.</summary>
+/// <summary><c>tkv stress check</c> and <c>tkv measure stops</c> as a user runs them.</summary>
 public class BenchCheckTests
 {
     /// <summary>The command exits with 0 only if the history is linearizable and the replicas are equal.</summary>
@@ -15,7 +16,7 @@ public class BenchCheckTests
     {
         using var directory = new TemporaryDirectory();
         var (exitCode, output, error) = await RunAsync(
-            "bench",
+            "stress",
             "check",
             "--seconds",
             "60",
@@ -37,7 +38,7 @@ public class BenchCheckTests
         Assert.True(Sum("overlapping") >= 1, output);
         Assert.Contains("fault 1, planned at ", error, StringComparison.Ordinal);
 
-        var again = await RunAsync("bench", "check", "--check-only", directory.File("history"));
+        var again = await RunAsync("stress", "check", "--check-only", directory.File("history"));
         Assert.Equal((0, ""), (again.ExitCode, again.Error));
         Assert.EndsWith("verdict    linearizable\n", again.Output, StringComparison.Ordinal);
     }
@@ -49,7 +50,7 @@ public class BenchCheckTests
     public async Task Histories_stay_correct_while_whole_sites_fail(string workload)
     {
         var (exitCode, output, error) = await RunAsync(
-            "bench",
+            "stress",
             "check",
             "--sites",
             "a=2,b=2,c=1",
@@ -71,7 +72,7 @@ public class BenchCheckTests
     [Trait("Tier", "Full")]
     public async Task Short_campaign_loses_nothing_and_restores_its_backups()
     {
-        var (exitCode, output, error) = await RunAsync("bench", "campaign", "--minutes", "1", "--seed", "5");
+        var (exitCode, output, error) = await RunAsync("stress", "campaign", "--minutes", "1", "--seed", "5");
         Assert.True(exitCode == 0, error + output);
         Assert.Contains("none lost", output, StringComparison.Ordinal);
         Assert.Contains("bulk loads 4 ingested; all rows are right", output, StringComparison.Ordinal);
@@ -103,7 +104,7 @@ public class BenchCheckTests
             """
         );
         var (exitCode, output, _) = await RunAsync(
-            "bench",
+            "stress",
             "check",
             "--check-only",
             directory.File("one"),
@@ -112,7 +113,7 @@ public class BenchCheckTests
         Assert.Equal(1, exitCode);
         Assert.Contains("process two, client 2, operation 1 (get): found \"old\"", output, StringComparison.Ordinal);
         Assert.EndsWith("verdict    NOT LINEARIZABLE\n", output, StringComparison.Ordinal);
-        Assert.Equal(0, (await RunAsync("bench", "check", "--check-only", directory.File("one"))).ExitCode);
+        Assert.Equal(0, (await RunAsync("stress", "check", "--check-only", directory.File("one"))).ExitCode);
     }
 
     [Fact]
@@ -120,7 +121,7 @@ public class BenchCheckTests
     public async Task Transactions_keep_snapshot_isolation_under_faults()
     {
         var (exitCode, output, error) = await RunAsync(
-            "bench",
+            "stress",
             "check",
             "--workload",
             "txn",
@@ -178,7 +179,7 @@ public class BenchCheckTests
 
             """
         );
-        var (exitCode, output, _) = await RunAsync("bench", "check", "--check-only", directory.File("history"));
+        var (exitCode, output, _) = await RunAsync("stress", "check", "--check-only", directory.File("history"));
         Assert.Equal(expected, exitCode);
         Assert.Contains(said, output, StringComparison.Ordinal);
     }
@@ -187,7 +188,7 @@ public class BenchCheckTests
     [Trait("Tier", "Full")]
     public async Task Outages_after_the_leader_stops_are_measured()
     {
-        var (exitCode, output, error) = await RunAsync("bench", "stops", "--stops", "1", "--clients", "4", "--json");
+        var (exitCode, output, error) = await RunAsync("measure", "stops", "--stops", "1", "--clients", "4", "--json");
         Assert.True(exitCode == 0, error);
         var gaps = JsonDocument.Parse(output).RootElement.GetProperty("gaps").EnumerateArray().ToList();
         Assert.Equal(
@@ -207,7 +208,7 @@ public class BenchCheckTests
     public async Task A_change_of_a_region_fails_no_call(string kind)
     {
         var (exitCode, output, error) = await RunAsync(
-            "bench",
+            "measure",
             "stops",
             "--stops",
             "3",
@@ -230,7 +231,15 @@ public class BenchCheckTests
     [Trait("Tier", "Full")]
     public async Task Clusters_with_many_regions_are_measured()
     {
-        var (exitCode, output, error) = await RunAsync("bench", "regions", "--regions", "20", "--idle", "1", "--json");
+        var (exitCode, output, error) = await RunAsync(
+            "measure",
+            "regions",
+            "--regions",
+            "20",
+            "--idle",
+            "1",
+            "--json"
+        );
         Assert.True(exitCode == 0, error);
         var steps = JsonDocument.Parse(output).RootElement.GetProperty("steps").EnumerateArray().ToList();
         Assert.Equal(9, steps.Count);
@@ -244,7 +253,7 @@ public class BenchCheckTests
     public async Task A_rolling_restart_fails_no_call()
     {
         var (exitCode, output, error) = await RunAsync(
-            "bench",
+            "measure",
             "stops",
             "--stops",
             "3",
@@ -274,7 +283,7 @@ public class BenchCheckTests
     [InlineData("/dev/null is empty", "--check-only", "/dev/null")]
     public async Task Invalid_arguments_are_named_with_exit_status_2(string expected, params string[] arguments)
     {
-        var (exitCode, output, error) = await RunAsync(["bench", "check", .. arguments]);
+        var (exitCode, output, error) = await RunAsync(["stress", "check", .. arguments]);
         Assert.Equal((2, ""), (exitCode, output));
         Assert.Contains(expected, error, StringComparison.Ordinal);
     }
@@ -284,7 +293,7 @@ public class BenchCheckTests
         using var output = new StringWriter();
         using var error = new StringWriter();
         var exitCode = await Tkv.RunAsync(
-            StressCommands.Root(),
+            arguments[0] == "measure" ? MeasureCommands.Root() : StressCommands.Root(),
             arguments,
             new InvocationConfiguration { Output = output, Error = TextWriter.Synchronized(error) }
         );

@@ -6,7 +6,7 @@ using TiKvActors.Stress.Check;
 namespace TiKvActors.Stress.Tests;
 
 /// <summary>
-/// Tests the relays in front of the stores of <c>tkv bench check</c>. This process is both the client and the store.
+/// Tests the relays in front of the stores of <c>tkv stress check</c>. This process is both the client and the store.
 /// </summary>
 public sealed class StoreRelayTests : IAsyncLifetime
 {

@@ -9,10 +9,9 @@ namespace TiKvActors.Host.Commands;
 /// </summary>
 internal static class ScriptCommand
 {
-    /// <param name="path">The words of the command after <c>./tkv</c>.</param>
-    public static Command Create(string path, string description)
+    public static Command Create(string name, string description)
     {
-        var command = new Command(path.Split(' ')[^1], description)
+        var command = new Command(name, description)
         {
             Hidden = !RepositoryScript.IsInUse,
             TreatUnmatchedTokensAsErrors = false,
@@ -21,7 +20,7 @@ internal static class ScriptCommand
             int (ParseResult _) =>
                 throw new CommandException(
                     ExitCode.BadUsage,
-                    $"'{path}' needs the sources: run ./tkv {path} in a checkout of the repository"
+                    $"'{name}' needs the sources: run ./tkv {name} in a checkout of the repository"
                 )
         );
         return command;

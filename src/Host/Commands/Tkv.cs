@@ -105,6 +105,8 @@ internal static class Tkv
             "Work on the repository",
             ScriptCommand.Create("test", "Run the tests"),
             ScriptCommand.Create("sim", "Run the deterministic simulation"),
+            ScriptCommand.Create("stress", "Start a cluster, and check it under faults and load"),
+            ScriptCommand.Create("measure", "Run the benchmarks, such as the comparison with etcd"),
             ScriptCommand.Create("docs", "Build the documentation as a web site"),
             ScriptCommand.Create("pack", "Write the NuGet packages and the archives of the program")
         );

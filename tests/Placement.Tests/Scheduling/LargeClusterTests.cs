@@ -1,4 +1,4 @@
-using TiKvActors.PdSimulation;
+using TiKvActors.Benchmarks.PdSimulation;
 using TiKvActors.Placement.Tables;
 
 namespace TiKvActors.Placement.Tests.Scheduling;

@@ -1,6 +1,7 @@
 using System.CommandLine;
 using System.CommandLine.Parsing;
 using System.Text.RegularExpressions;
+using TiKvActors.Benchmarks;
 using TiKvActors.Host.Commands;
 using TiKvActors.Stress.Commands;
 
@@ -29,7 +30,7 @@ public sealed partial class CommandSyntaxTests
     [InlineData("./tkv ctl stores list", false)]
     [InlineData("./tkv ctl keyspace limit --sise", false)]
     [InlineData("./tkv backup log pause|halt [NAME]", false)]
-    [InlineData("./tkv bench sites --nonsense 1", false)]
+    [InlineData("./tkv measure sites --nonsense 1", false)]
     [InlineData("./tkv test --nonsense", false)]
     [InlineData("cat keys | ./tkv raw put", true)]
     public void Wrong_command_is_noticed(string line, bool isComplete) =>
@@ -73,13 +74,13 @@ public sealed partial class CommandSyntaxTests
                 .Select(word => $"{word} is unknown");
         }
 
-        var stress = StressCommands.Root();
-        var isStress =
-            words is ["bench", var name, ..] && stress.Subcommands[0].Subcommands.Any(command => command.Name == name);
-        var parsed = (isStress ? stress : Tkv.Root()).Parse(
-            words,
-            new ParserConfiguration { EnablePosixBundling = false }
-        );
+        var root = words[0] switch
+        {
+            "stress" => StressCommands.Root(),
+            "measure" => MeasureCommands.Root(),
+            _ => Tkv.Root(),
+        };
+        var parsed = root.Parse(words, new ParserConfiguration { EnablePosixBundling = false });
         // The parser takes an unknown option for an argument if the command has one left.
         var unknown = parsed
             .Tokens.Where(token => token.Type == TokenType.Argument && token.Value.StartsWith("--"))

@@ -5,7 +5,7 @@ using TiKvActors.Stress.Resources;
 namespace TiKvActors.Stress.Check;
 
 /// <summary>
-/// What <c>tkv bench campaign</c> adds to a check: a load of large values, backups, bulk loads, and samples of the
+/// What <c>tkv stress campaign</c> adds to a check: a load of large values, backups, bulk loads, and samples of the
 /// resources in use.
 /// </summary>
 internal sealed class CampaignRun : IAsyncDisposable

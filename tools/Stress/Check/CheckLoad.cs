@@ -5,7 +5,7 @@ using TiKvActors.Client;
 namespace TiKvActors.Stress.Check;
 
 /// <summary>
-/// Runs the clients of one process of <c>tkv bench check</c>. They read and write a few keys in every way until they
+/// Runs the clients of one process of <c>tkv stress check</c>. They read and write a few keys in every way until they
 /// are told to stop; each value is written only once. Half of the clients wait until the end of the call for the store
 /// that they asked. One client sends reads continuously without waiting for answers: these reach a paused leader after
 /// another one has taken writes, and the client records what the old leader answers when it is resumed.

@@ -3,7 +3,7 @@ using TiKvActors.Protocol;
 
 namespace TiKvActors.Stress.Check;
 
-/// <summary>The options of <c>tkv bench check</c>.</summary>
+/// <summary>The options of <c>tkv stress check</c>.</summary>
 internal sealed record CheckOptions
 {
     /// <summary>One more than a region has replicas, so that replicas can move.</summary>

@@ -8,7 +8,7 @@ using TiKvActors.Stress.Disks;
 namespace TiKvActors.Stress.Check;
 
 /// <summary>
-/// Runs <c>tkv bench check</c>: starts a cluster and client processes, injects faults, then checks the history.
+/// Runs <c>tkv stress check</c>: starts a cluster and client processes, injects faults, then checks the history.
 /// </summary>
 internal static class CheckRun
 {

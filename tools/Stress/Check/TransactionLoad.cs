@@ -5,7 +5,7 @@ using TiKvActors.Client;
 namespace TiKvActors.Stress.Check;
 
 /// <summary>
-/// Runs the transactions of one client process of <c>tkv bench check --workload txn</c>. Some move money between a few
+/// Runs the transactions of one client process of <c>tkv stress check --workload txn</c>. Some move money between a few
 /// accounts; half of these are pessimistic, and some of the optimistic ones lock what they read. Others add up all
 /// accounts; some of these read the past, or from any replica. In between run those of <see cref="RotaLoad"/>.
 /// </summary>

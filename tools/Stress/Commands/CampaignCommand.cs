@@ -7,7 +7,7 @@ using TiKvActors.Stress.Disks;
 
 namespace TiKvActors.Stress.Commands;
 
-/// <summary>The command <c>tkv bench campaign</c>.</summary>
+/// <summary>The command <c>tkv stress campaign</c>.</summary>
 internal static class CampaignCommand
 {
     public static Command Create()
@@ -19,7 +19,7 @@ internal static class CampaignCommand
             """
             Check a cluster under faults for hours, with backups, and watch its use of resources
 
-            Runs ./tkv bench check --workload txn with all kinds of faults, TLS and access control. Meanwhile it
+            Runs ./tkv stress check --workload txn with all kinds of faults, TLS and access control. Meanwhile it
             overwrites 16 MiB of raw keys again and again, runs bulk loads, and makes backups, which it restores at the
             end. One store is not killed before the last tenth of the time, so that its memory and descriptors can be
             measured. Needs Linux and gcc.
@@ -28,7 +28,7 @@ internal static class CampaignCommand
             the accounts. In a campaign of an hour or more, the use of memory, descriptors and disk space must also
             level off. 1: one of these is not true.
 
-            Example: ./tkv bench campaign --minutes 120
+            Example: ./tkv stress campaign --minutes 120
             """
         )
         {

@@ -7,7 +7,7 @@ using TiKvActors.Stress.Check;
 
 namespace TiKvActors.Stress.Commands;
 
-/// <summary>The command <c>tkv bench check</c>, and the hidden command that runs its client processes.</summary>
+/// <summary>The command <c>tkv stress check</c>, and the hidden command that runs its client processes.</summary>
 internal static class CheckCommand
 {
     public static Command Create()
@@ -68,9 +68,9 @@ internal static class CheckCommand
 
             Exit status 0: all of this is true. 1: it is not; the output shows the operations that prove it.
 
-            Example: ./tkv bench check --seconds 60 --faults kill,pause
-            Example: ./tkv bench check --workload txn --keys 20
-            Example: ./tkv bench check --check-only history.jsonl
+            Example: ./tkv stress check --seconds 60 --faults kill,pause
+            Example: ./tkv stress check --workload txn --keys 20
+            Example: ./tkv stress check --check-only history.jsonl
             """
         )
         {
@@ -130,7 +130,7 @@ internal static class CheckCommand
         var seed = new Option<int>("--seed") { Required = true };
         var history = new Option<string>("--history") { Required = true };
         var workload = Workload();
-        var command = new Command("check-client", "Run a client process of 'tkv bench check' (internal)")
+        var command = new Command("check-client", "Run a client process of 'tkv stress check' (internal)")
         {
             endpoint,
             routes,

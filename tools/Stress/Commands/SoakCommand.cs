@@ -1,12 +1,12 @@
 using System.CommandLine;
 using TiKvActors.Host.Commands.Common;
 using TiKvActors.Host.Terminal;
-using TiKvActors.Stress.Bench;
 using TiKvActors.Stress.Resources;
+using TiKvActors.Stress.Soak;
 
 namespace TiKvActors.Stress.Commands;
 
-/// <summary>The command <c>tkv bench soak</c>, which looks for leaks.</summary>
+/// <summary>The command <c>tkv stress soak</c>, which looks for leaks.</summary>
 internal static class SoakCommand
 {
     public static Command Create()
@@ -24,7 +24,7 @@ internal static class SoakCommand
             Exit status 0: no call has failed. In a run of an hour or more, memory, descriptors, threads, actors, disk
             space and latency must also level off. 1: one of these is not true, or the run was interrupted.
 
-            Example: ./tkv bench soak --chart soak.svg
+            Example: ./tkv stress soak --chart soak.svg
             """
         )
         {

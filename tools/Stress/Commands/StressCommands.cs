@@ -1,6 +1,6 @@
 using System.CommandLine;
 using System.CommandLine.Help;
-using TiKvActors.Stress.Bench;
+using TiKvActors.Host.Commands.Common;
 
 namespace TiKvActors.Stress.Commands;
 
@@ -9,24 +9,20 @@ namespace TiKvActors.Stress.Commands;
 /// </summary>
 internal static class StressCommands
 {
-    public static Command Root() =>
-        new("tkv", "Checks and measurements that start a cluster of their own")
+    public static Command Root()
+    {
+        var root = new Command("tkv", "Checks that start a cluster of their own")
         {
             new HelpOption(),
-            new Command("bench", "Check or measure a cluster under faults\n\nExample: ./tkv bench check --seconds 60")
+            new Command("stress", "Check a cluster under faults and load\n\nExample: ./tkv stress check --seconds 60")
             {
                 CheckCommand.Create(),
                 CampaignCommand.Create(),
                 SoakCommand.Create(),
-                StopsCommand.Create(),
-                ManyRegionsCommand.Create(),
-                ScaleCommand.Create(),
-                OverloadCommand.Create(),
-                SitesCommand.Create(),
-                EtcdCommand.Create(),
-                WatchBenchCommand.Create(),
             },
             CheckCommand.CreateClient(),
-            ReadProbe.CreateCommand(),
         };
+        CommandHelp.AddTo(root);
+        return root;
+    }
 }

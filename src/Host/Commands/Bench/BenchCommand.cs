@@ -151,25 +151,16 @@ internal static partial class BenchCommand
             load.Add(option);
         foreach (var load in new[] { put, get, txn })
             load.Add(_zipf);
-        var command = new Command("bench", "Measure a cluster under load\n\nExample: tkv bench put --clients 256");
-        command.AddGroup("Load a running cluster", put, get, tso, txn, counter, scan, ycsb);
-        command.AddGroup(
-            "Start a cluster, and check or measure it",
-            ScriptCommand.Create("bench check", "Check that a cluster stays consistent and loses no data under faults"),
-            ScriptCommand.Create("bench campaign", "Check a cluster and its use of resources under faults for hours"),
-            ScriptCommand.Create("bench soak", "Run a steady load for hours, and watch the use of resources"),
-            ScriptCommand.Create(
-                "bench stops",
-                "Measure how long clients wait when a node stops, or when a region changes"
-            ),
-            ScriptCommand.Create("bench regions", "Measure how a cluster copes with many regions"),
-            ScriptCommand.Create("bench scale", "Measure what a byte and a request cost with a given amount of data"),
-            ScriptCommand.Create("bench overload", "Measure how much a cluster completes when it is offered too much"),
-            ScriptCommand.Create("bench sites", "Measure latencies and failovers of a cluster over three sites"),
-            ScriptCommand.Create("bench etcd", "Compare the speed with that of etcd"),
-            ScriptCommand.Create("bench watch", "Measure watches, beside those of etcd")
-        );
-        return command;
+        return new Command("bench", "Measure a running cluster under load\n\nExample: tkv bench put --clients 256")
+        {
+            put,
+            get,
+            tso,
+            txn,
+            counter,
+            scan,
+            ycsb,
+        };
     }
 
     private static Command Ycsb()

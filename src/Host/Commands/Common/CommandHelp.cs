@@ -15,7 +15,7 @@ internal static class CommandHelp
 {
     private static readonly ConditionalWeakTable<Command, string> _headings = [];
 
-    public static void AddTo(RootCommand root) => root.Options.OfType<HelpOption>().Single().Action = new ListAction();
+    public static void AddTo(Command root) => root.Options.OfType<HelpOption>().Single().Action = new ListAction();
 
     /// <summary>Adds subcommands that the help lists under one heading.</summary>
     public static void AddGroup(this Command parent, string heading, params Command[] commands)

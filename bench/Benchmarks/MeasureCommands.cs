@@ -1,0 +1,42 @@
+using System.CommandLine;
+using System.CommandLine.Help;
+using TiKvActors.Benchmarks.Clusters;
+using TiKvActors.Benchmarks.Comparison;
+using TiKvActors.Benchmarks.Journals;
+using TiKvActors.Benchmarks.PdSimulation;
+using TiKvActors.Benchmarks.Remoting;
+using TiKvActors.Benchmarks.Scans;
+using TiKvActors.Benchmarks.Sql;
+using TiKvActors.Host.Commands.Common;
+
+namespace TiKvActors.Benchmarks;
+
+/// <summary>The commands <c>./tkv measure …</c>. The root is named after that script, which forwards to it.</summary>
+internal static class MeasureCommands
+{
+    public static Command Root()
+    {
+        var measure = new Command("measure", "Run the benchmarks of bench/README.md\n\nExample: ./tkv measure etcd");
+        measure.AddGroup(
+            "Start a cluster and measure it",
+            EtcdCommand.Create(),
+            WatchBenchCommand.Create(),
+            StopsCommand.Create(),
+            ManyRegionsCommand.Create(),
+            ScaleCommand.Create(),
+            OverloadCommand.Create(),
+            SitesCommand.Create()
+        );
+        measure.AddGroup("Measure a running cluster", SqlCommand.Create(), JournalsCommand.Create());
+        measure.AddGroup("Measure one component", PdCommand.Create(), ScansCommand.Create(), RemotingCommand.Create());
+        var root = new Command("tkv")
+        {
+            new HelpOption(),
+            measure,
+            ReadProbe.CreateCommand(),
+            RemotingCommand.CreateReceiver(),
+        };
+        CommandHelp.AddTo(root);
+        return root;
+    }
+}
