@@ -136,7 +136,7 @@ public sealed class ConsoleBrowserTests
     [ProgramFact(Browser.Program)]
     public async Task Operator_drains_a_store_and_removes_it()
     {
-        await using var playground = await StartAsync("--stores 4 --set tikv.pd.low-space-ratio=0.99");
+        await using var playground = await StartAsync("--stores 4");
         await using var client = await TikvClient.ConnectAsync(playground.Endpoint);
         await SplitAsync(client);
         var last = (await client.Admin.Monitoring.GetReportAsync()).Nodes[^1];

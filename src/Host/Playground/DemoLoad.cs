@@ -53,7 +53,6 @@ internal sealed class DemoLoad(ITikvClient client, Action<string> messages)
               store.region-heartbeat-interval = 2s
               pd.store-disconnect-time = 6s
               pd.max-store-down-time = 30s
-              pd.low-space-ratio = 0.99
               gc.life-time = 2m
               gc.run-interval = 1m
             }

@@ -42,6 +42,9 @@ internal sealed class ClusterView(
     /// <summary>A store with less than this part of its capacity available gets no peers at all.</summary>
     private const double FullRatio = 0.05;
 
+    /// <summary>A disk that others have filled is not short of space with this much, if the store can double.</summary>
+    private const ulong AmpleBytes = 5UL << 30;
+
     /// <summary>
     /// The score of a store that has something, but whose weight is 0. Short enough to be read in messages.
     /// </summary>
@@ -184,7 +187,7 @@ internal sealed class ClusterView(
             return "it has a damaged file";
         if (stores.PolicyOf(storeId).RegionWeight <= 0)
             return "its region weight is 0";
-        if (IsFull(storeId) || FreeRatio(storeId) < 1 - config.LowSpaceRatio)
+        if (IsFull(storeId) || IsShortOfSpace(storeId, 1 - config.LowSpaceRatio))
             return $"only {FreeRatio(storeId):P0} of its disk is available";
         return "";
     }
@@ -205,7 +208,12 @@ internal sealed class ClusterView(
 
     private double LimitOf(ulong storeId) => stores.PolicyOf(storeId).Limit ?? config.StoreLimit;
 
-    public bool IsFull(ulong storeId) => FreeRatio(storeId) < FullRatio;
+    public bool IsFull(ulong storeId) => IsShortOfSpace(storeId, FullRatio);
+
+    private bool IsShortOfSpace(ulong storeId, double ratio) =>
+        FreeRatio(storeId) < ratio
+        && stores.StatsOf(storeId) is { } stats
+        && stats.Available < Math.Max(stats.UsedSize, AmpleBytes);
 
     /// <summary>
     /// Returns why a full disk keeps the region from having a peer on each of these stores, and the way out; empty if

@@ -103,6 +103,31 @@ public sealed class FullDiskTests
     }
 
     [Theory]
+    [InlineData(10, 1, true)]
+    [InlineData(10, 11, false)]
+    [InlineData(4, 1, false)]
+    public void Store_on_a_nearly_full_disk_gets_peers_while_it_has_ample_space(
+        ulong availableGiB,
+        ulong usedGiB,
+        bool getsPeers
+    )
+    {
+        var cluster = new SimulatedCluster($"{FourStores} region 1 2 3 times=4", new SchedulingConfig());
+        var stats = new StoreStats
+        {
+            StoreId = 4,
+            Capacity = 1000UL << 30,
+            Available = availableGiB << 30,
+            UsedSize = usedGiB << 30,
+        };
+        cluster.Set(4, stats);
+        cluster.Ask<ScatterRegionResponse>(
+            new ScatterRegionRequest { Header = cluster.Header, RegionsId = { cluster.RegionIds } }
+        );
+        Assert.Equal(getsPeers, cluster.Regions.Contains('4'));
+    }
+
+    [Theory]
     [InlineData(0, false)]
     [InlineData(500, true)]
     public void Scatter_skips_a_full_store_whatever_the_low_space_ratio(ulong available, bool getsPeers)
