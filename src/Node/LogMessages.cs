@@ -10,11 +10,11 @@ namespace TiKvActors.Node;
 /// </summary>
 internal static partial class LogMessages
 {
+    private const string NameAwaitedText = "TKA166 Waiting to start the actor system: {Reason}";
+
     /// <remarks>
     /// The node's name does not resolve to its machine. Wait, or correct the name or its DNS record.
     /// </remarks>
-    private const string NameAwaitedText = "TKA166 Waiting to start the actor system: {Reason}";
-
     public static void NameAwaited(this ILoggingAdapter log, string reason) => log.Warning(NameAwaitedText, reason);
 
     /// <summary>Logs to the application's logger, because the node has no actor system yet.</summary>

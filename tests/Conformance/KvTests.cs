@@ -6,16 +6,9 @@ namespace TiKvActors.Conformance;
 /// </summary>
 public sealed class KvTests
 {
-    private static readonly Lazy<Task<ProgramRun>> _run = new(RunAsync);
-
-    public static TheoryData<string> Cases => ProgramRun.CasesOf("kv.js");
-
-    [NodeTheory]
-    [MemberData(nameof(Cases))]
-    public async Task Node_js_client_can_use_raw_keys_while_regions_split_and_stores_die(string sees) =>
-        (await _run.Value).AssertPassed(sees);
-
-    private static async Task<ProgramRun> RunAsync()
+    [NodeFact]
+    [Trait("Tier", "Full")]
+    public async Task Node_js_client_can_use_raw_keys_while_regions_split_and_stores_die()
     {
         using var directory = new TemporaryDirectory();
         var config = directory.File("limits.conf");
@@ -36,7 +29,7 @@ public sealed class KvTests
             "--config",
             config,
         ];
-        return await ProgramRun.OfAsync(
+        await ForeignClient.AssertPassesAsync(
             "kv.js",
             new
             {

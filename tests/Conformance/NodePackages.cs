@@ -43,7 +43,7 @@ internal static class NodePackages
 
 /// <summary>A test that needs Node.js and its packages.</summary>
 [AttributeUsage(AttributeTargets.Method)]
-internal sealed class NodeTheoryAttribute : TheoryAttribute
+internal sealed class NodeFactAttribute : FactAttribute
 {
-    public NodeTheoryAttribute() => Skip = NodePackages.Unavailable;
+    public NodeFactAttribute() => Skip = NodePackages.Unavailable;
 }

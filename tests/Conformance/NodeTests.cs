@@ -7,16 +7,9 @@ public sealed class NodeTests
 {
     private const int MaxReceiveBytes = 1000;
 
-    private static readonly Lazy<Task<ProgramRun>> _run = new(RunAsync);
-
-    public static TheoryData<string> Cases => ProgramRun.CasesOf("grpc.js");
-
-    [NodeTheory]
-    [MemberData(nameof(Cases))]
-    public async Task Node_js_client_sees_correct_gRPC(string sees) => (await _run.Value).AssertPassed(sees);
-
     /// <summary>Runs the program against servers with the echo service, each with other settings.</summary>
-    private static async Task<ProgramRun> RunAsync()
+    [NodeFact]
+    public async Task Node_js_client_sees_correct_gRPC()
     {
         using var directory = new TemporaryDirectory();
         var tls = Tls(directory);
@@ -29,7 +22,7 @@ public sealed class NodeTests
             }
         );
         await using var secure = await TestServer.StartAsync(s => s with { Tls = tls });
-        return await ProgramRun.OfAsync(
+        await ForeignClient.AssertPassesAsync(
             "grpc.js",
             new
             {

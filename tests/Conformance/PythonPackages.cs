@@ -5,9 +5,9 @@ internal static class PythonPackages
 {
     /// <summary>
     /// The distribution's interpreter. The first interpreter on the PATH may be another one, which doesn't have the
-    /// distribution's packages.
+    /// distribution's packages. If they are missing, <c>./tkv test</c> unpacks them and provides python3-grpc.
     /// </summary>
-    public const string Interpreter = "/usr/bin/python3";
+    public static string Interpreter { get; } = Programs.Find("python3-grpc") ?? "/usr/bin/python3";
 
     private static readonly Lazy<string?> _unavailable = new(Find);
 
@@ -32,7 +32,7 @@ internal static class PythonPackages
 
 /// <summary>A test that needs Python and its packages.</summary>
 [AttributeUsage(AttributeTargets.Method)]
-internal sealed class PythonTheoryAttribute : TheoryAttribute
+internal sealed class PythonFactAttribute : FactAttribute
 {
-    public PythonTheoryAttribute() => Skip = PythonPackages.Unavailable;
+    public PythonFactAttribute() => Skip = PythonPackages.Unavailable;
 }

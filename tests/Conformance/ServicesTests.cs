@@ -6,21 +6,8 @@ namespace TiKvActors.Conformance;
 /// </summary>
 public sealed class ServicesTests
 {
-    private static readonly Lazy<Task<(ProgramRun Stores, ProgramRun Pd)>> _runs = new(RunAsync);
-
-    public static TheoryData<string> PdCases => ProgramRun.CasesOf("pd.js");
-
-    public static TheoryData<string> StoreCases => ProgramRun.CasesOf("services.js");
-
-    [NodeTheory]
-    [MemberData(nameof(PdCases))]
-    public async Task Node_js_client_can_use_PD(string sees) => (await _runs.Value).Pd.AssertPassed(sees);
-
-    [NodeTheory]
-    [MemberData(nameof(StoreCases))]
-    public async Task Node_js_client_can_use_a_store(string sees) => (await _runs.Value).Stores.AssertPassed(sees);
-
-    private static async Task<(ProgramRun Stores, ProgramRun Pd)> RunAsync()
+    [NodeFact]
+    public async Task Node_js_client_can_use_a_store_and_PD()
     {
         var offset = Ports.FreeOffset();
         await using var playground = await PlaygroundProcess.StartAsync(
@@ -34,8 +21,8 @@ public sealed class ServicesTests
             stores,
             statuses,
         };
-        var runs = (await ProgramRun.OfAsync("services.js", settings), await ProgramRun.OfAsync("pd.js", settings));
+        await ForeignClient.AssertPassesAsync("services.js", settings);
+        await ForeignClient.AssertPassesAsync("pd.js", settings);
         Assert.Equal(0, await playground.TerminateAsync());
-        return runs;
     }
 }

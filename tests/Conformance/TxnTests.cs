@@ -10,48 +10,20 @@ namespace TiKvActors.Conformance;
 /// </summary>
 public sealed class TxnTests
 {
-    private static readonly Lazy<Task<Dictionary<string, ProgramRun>>> _v2 = new(() =>
-        RunAsync("v2", "txn.js", "txn.py", "calls.js", "gc.js")
-    );
+    [NodeFact]
+    public Task Node_js_client_can_run_transactions_and_set_GC_safe_points() =>
+        RunAsync("v2", "txn.js", "calls.js", "gc.js");
 
-    private static readonly Lazy<Task<Dictionary<string, ProgramRun>>> _v1 = new(() => RunAsync("v1", "txnv1.js"));
+    [NodeFact]
+    [Trait("Tier", "Full")]
+    public Task Node_js_client_can_run_transactions_without_keyspaces() => RunAsync("v1", "txnv1.js");
 
-    public static TheoryData<string> Cases => ProgramRun.CasesOf("txn.js");
+    [PythonFact]
+    [Trait("Tier", "Full")]
+    public Task Python_client_can_run_transactions() => RunAsync("v2", "txn.py");
 
-    public static TheoryData<string> CallCases => ProgramRun.CasesOf("calls.js");
-
-    public static TheoryData<string> GcCases => ProgramRun.CasesOf("gc.js");
-
-    public static TheoryData<string> PythonCases => ProgramRun.CasesOf("txn.py");
-
-    public static TheoryData<string> V1Cases => ProgramRun.CasesOf("txnv1.js");
-
-    [NodeTheory]
-    [MemberData(nameof(Cases))]
-    public async Task Node_js_client_can_run_transactions(string sees) =>
-        (await _v2.Value)["txn.js"].AssertPassed(sees);
-
-    [NodeTheory]
-    [MemberData(nameof(CallCases))]
-    public async Task Transactional_calls_return_what_clients_rely_on(string sees) =>
-        (await _v2.Value)["calls.js"].AssertPassed(sees);
-
-    [NodeTheory]
-    [MemberData(nameof(GcCases))]
-    public async Task GC_safe_points_have_the_effect_that_clients_expect(string sees) =>
-        (await _v2.Value)["gc.js"].AssertPassed(sees);
-
-    [PythonTheory]
-    [MemberData(nameof(PythonCases))]
-    public async Task Python_client_can_run_transactions(string sees) => (await _v2.Value)["txn.py"].AssertPassed(sees);
-
-    [NodeTheory]
-    [MemberData(nameof(V1Cases))]
-    public async Task Node_js_client_can_run_transactions_without_keyspaces(string sees) =>
-        (await _v1.Value)["txnv1.js"].AssertPassed(sees);
-
-    /// <summary>Runs the programs whose interpreter is installed, one after the other on one playground.</summary>
-    private static async Task<Dictionary<string, ProgramRun>> RunAsync(string api, params string[] programs)
+    /// <summary>Runs the programs one after the other on one playground.</summary>
+    private static async Task RunAsync(string api, params string[] programs)
     {
         var offset = Ports.FreeOffset();
         // Some cases make other calls while a lock request waits. That wait must last until they end it, not for the
@@ -61,22 +33,15 @@ public sealed class TxnTests
             offset
         );
         var (pds, stores, _) = Ports.At(offset);
-        var runs = new Dictionary<string, ProgramRun>();
-        foreach (var program in programs.Where(ProgramRun.IsPossible))
-            runs.Add(
-                program,
-                await ProgramRun.OfAsync(
-                    program,
-                    new
-                    {
-                        pds,
-                        stores,
-                        files = Files(),
-                    }
-                )
-            );
+        var settings = new
+        {
+            pds,
+            stores,
+            files = Files(),
+        };
+        foreach (var program in programs)
+            await ForeignClient.AssertPassesAsync(program, settings);
         Assert.Equal(0, await playground.TerminateAsync());
-        return runs;
     }
 
     /// <summary>

@@ -2,7 +2,7 @@ using System.Text.RegularExpressions;
 
 namespace TiKvActors.Repository.Tests;
 
-/// <summary>Checks that the references in pages and comments exist.</summary>
+/// <summary>Checks that the references in pages, documentation comments and messages exist.</summary>
 public partial class DocumentationTests
 {
     /// <summary>The text of each page without its code blocks, by path.</summary>
@@ -13,10 +13,12 @@ public partial class DocumentationTests
             path => CodeBlock().Replace(File.ReadAllText(Path.Combine(Checkout.Root, path)), "")
         );
 
-    private static readonly Dictionary<string, string> _sources = Checkout
-        .Files("src", "*.cs")
-        .Concat(Checkout.Files("tools", "*.cs"))
-        .ToDictionary(path => path, path => File.ReadAllText(Path.Combine(Checkout.Root, path)));
+    private static IEnumerable<(string Member, string Text)> CommentsAndMessages =>
+        CompiledProject.All.SelectMany(project =>
+            project
+                .Comments.Select(comment => (comment.Member, CompiledProject.TextOf(comment.Xml)))
+                .Concat(project.Literals.Select(literal => (literal.Method.Name, literal.Text)))
+        );
 
     [Fact]
     public void Link_between_pages_leads_to_a_file_and_a_heading_that_exist()
@@ -42,22 +44,22 @@ public partial class DocumentationTests
     public void Comment_cites_a_heading_that_exists()
     {
         var broken =
-            from source in _sources
-            from Match cited in CitedHeading().Matches(LineOfComment().Replace(source.Value, " "))
+            from source in CommentsAndMessages
+            from Match cited in CitedHeading().Matches(source.Text)
             where
                 !_pages.TryGetValue(cited.Groups[2].Value, out var page)
                 || !Headings(page).Contains(cited.Groups[1].Value)
-            select $"{source.Key}: {cited.Value}";
+            select $"{source.Member}: {cited.Value}";
         Assert.Empty(broken);
     }
 
     [Fact]
     public void Comment_cites_a_page_that_exists() =>
         Assert.Empty(
-            from source in _sources
-            from Match cited in CitedPage().Matches(source.Value)
+            from source in CommentsAndMessages
+            from Match cited in CitedPage().Matches(source.Text)
             where !_pages.ContainsKey(cited.Value)
-            select $"{source.Key}: {cited.Value}"
+            select $"{source.Member}: {cited.Value}"
         );
 
     private static IEnumerable<string> Headings(string page) =>
@@ -78,9 +80,6 @@ public partial class DocumentationTests
 
     [GeneratedRegex(@"[^\w\- ]")]
     private static partial Regex NotInAnchor();
-
-    [GeneratedRegex(@"\s*\n\s*/// ?")]
-    private static partial Regex LineOfComment();
 
     [GeneratedRegex(@"[""']([A-Z][^""'\n]{3,60})[""'] in (docs/[\w/-]+\.md)")]
     private static partial Regex CitedHeading();

@@ -1,5 +1,4 @@
 // Tests the responses to transactional requests on which clients rely, as separate calls and in BatchCommands, on a default playground.
-// A case begins a line with test('name' so that TxnTests.cs finds it.
 'use strict';
 
 const assert = require('node:assert/strict');

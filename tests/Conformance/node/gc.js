@@ -1,5 +1,5 @@
 // Tests how TiKV's clients read and move safe points, and how these affect transactions, on a default playground.
-// A case begins a line with test('name' so that TxnTests.cs finds it. Each case relies on the ones before it.
+// Each case relies on the ones before it.
 'use strict';
 
 const assert = require('node:assert/strict');

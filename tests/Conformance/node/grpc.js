@@ -1,4 +1,4 @@
-// Tests the gRPC layer with @grpc/grpc-js. A case begins a line with test('name' so that NodeTests.cs finds it.
+// Tests the gRPC layer with @grpc/grpc-js.
 'use strict';
 
 const assert = require('node:assert/strict');

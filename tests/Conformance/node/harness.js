@@ -1,4 +1,4 @@
-// Runs cases one after the other. Each writes a line: {"name": ..., "failure": null or text}.
+// Runs cases one after the other. Prints the outcome of each, and then how many failed.
 'use strict';
 
 const grpc = require('@grpc/grpc-js');
@@ -31,15 +31,17 @@ module.exports = {
   },
 
   async run(close) {
+    let failed = 0;
     for (const { name, body } of cases) {
-      let failure = null;
       try {
         await body();
+        console.log(`ok: ${name}`);
       } catch (error) {
-        failure = error.stack ?? String(error);
+        failed++;
+        console.log(`FAILED: ${name}\n${error.stack ?? error}`);
       }
-      console.log(JSON.stringify({ name, failure }));
     }
+    console.log(`${failed} failed`);
     close();
   },
 };

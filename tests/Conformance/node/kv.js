@@ -1,5 +1,5 @@
 // Tests a raw client while regions split, leaders move and stores die, and every region error that requests for raw keys can cause.
-// A case begins a line with test('name' so that KvTests.cs finds it. Each case continues with the cluster as the previous one left it.
+// Each case continues with the cluster as the previous one left it.
 'use strict';
 
 const assert = require('node:assert/strict');

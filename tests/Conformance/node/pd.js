@@ -1,5 +1,4 @@
 // Tests PD's port with @grpc/grpc-js and over HTTP, on a playground of three stores in API mode v1.
-// A case begins a line with test('name' so that ServicesTests.cs finds it.
 'use strict';
 
 const assert = require('node:assert/strict');

@@ -1,5 +1,4 @@
 // Tests the stores' ports for TiKV's clients with @grpc/grpc-js, on a playground of three stores in API mode v1.
-// A case begins a line with test('name' so that ServicesTests.cs finds it.
 'use strict';
 
 const assert = require('node:assert/strict');

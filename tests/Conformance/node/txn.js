@@ -1,5 +1,4 @@
 // Tests transactions as TiKV's clients make them, on a playground in API mode v2: with keys of API V1, as separate calls and in BatchCommands.
-// A case begins a line with test('name' so that TxnTests.cs finds it.
 'use strict';
 
 const assert = require('node:assert/strict');

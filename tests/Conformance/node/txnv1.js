@@ -1,5 +1,5 @@
 // Tests transactions in a cluster of API mode v1, as client-go makes them. Such a cluster can have any transactional keys, but then no raw keys.
-// A case begins a line with test('name' so that TxnTests.cs finds it. Each case relies on the ones before it.
+// Each case relies on the ones before it.
 'use strict';
 
 const assert = require('node:assert/strict');

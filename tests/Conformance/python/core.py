@@ -1,7 +1,4 @@
-"""What gRPC's C core sees of the layer with the echo service, where it differs from grpc-js.
-
-A case begins with @test('name' at the begin of a line, so that PythonTests.cs finds it.
-"""
+"""What gRPC's C core sees of the layer with the echo service, where it differs from grpc-js."""
 import base64
 import itertools
 import json
@@ -169,12 +166,14 @@ def pings():
         expect(echo.unary(Request(payload=b'still')).payload, b'still')
 
 
+failed = 0
 for name, body in cases:
-    failure = None
     try:
         body()
+        print(f'ok: {name}', flush=True)
     except BaseException:  # Whatever it is, it is this case's outcome.
-        failure = traceback.format_exc()
-    print(json.dumps({'name': name, 'failure': failure}), flush=True)
+        failed += 1
+        print(f'FAILED: {name}\n{traceback.format_exc()}', flush=True)
+print(f'{failed} failed', flush=True)
 # A channel that is still closing must not hold up the end.
 os._exit(0)

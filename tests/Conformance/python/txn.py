@@ -1,7 +1,4 @@
-"""Transactions through gRPC's C core, where a client's deadline decides.
-
-A case begins with @test('name' at the begin of a line, so that PythonTests.cs finds it.
-"""
+"""Transactions through gRPC's C core, where a client's deadline decides."""
 import base64
 import json
 import sys
@@ -114,10 +111,12 @@ def deadline():
     expect(len(roll_back(b'wanted', third).errors), 0)
 
 
+failed = 0
 for name, body in cases:
-    failure = None
     try:
         body()
+        print(f'ok: {name}', flush=True)
     except BaseException:  # Whatever it is, it is this case's outcome.
-        failure = traceback.format_exc()
-    print(json.dumps({'name': name, 'failure': failure}), flush=True)
+        failed += 1
+        print(f'FAILED: {name}\n{traceback.format_exc()}', flush=True)
+print(f'{failed} failed', flush=True)

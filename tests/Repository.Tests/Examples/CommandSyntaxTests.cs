@@ -10,9 +10,6 @@ namespace TiKvActors.Repository.Tests.Examples;
 /// <summary>Parses the command lines of the pages for users, without running them.</summary>
 public sealed partial class CommandSyntaxTests
 {
-    /// <summary>The scripts that read the options of their commands themselves.</summary>
-    private static readonly Dictionary<string, string> _scripts = new() { ["pack"] = "tkv", ["test"] = "tests/run" };
-
     [Fact]
     public void Commands_in_blocks_are_complete_and_valid() => AssertValid(page => page.Lines, isComplete: true);
 
@@ -66,11 +63,12 @@ public sealed partial class CommandSyntaxTests
 
     private static IEnumerable<string> ErrorsOf(string[] words, bool isComplete)
     {
-        if (_scripts.TryGetValue(words[0], out var script))
+        // The script ./tkv reads the options of these commands itself.
+        if (words[0] is "pack" or "test")
         {
-            var text = File.ReadAllText(Path.Combine(Checkout.Root, script));
+            var help = Programs.Run([Path.Combine(Checkout.Root, "tkv"), words[0], "--help"]);
             return words
-                .Where(word => word.StartsWith("--") && !text.Contains(word))
+                .Where(word => word.StartsWith("--") && word != "--help" && !help.Contains(word))
                 .Select(word => $"{word} is unknown");
         }
 

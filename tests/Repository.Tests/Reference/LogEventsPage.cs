@@ -1,10 +1,13 @@
 using System.Text.RegularExpressions;
+using Microsoft.Extensions.Logging;
+using Mono.Cecil;
+using Mono.Cecil.Cil;
 
 namespace TiKvActors.Repository.Tests.Reference;
 
 /// <summary>
-/// Lists the log messages that have a code, with the remarks on their declarations. It reads the sources, because most
-/// of them go through Akka's logger, and so have no attribute that reflection could find.
+/// Lists the log messages that have a code, with the remarks on their declarations. It reads the compiled methods,
+/// because most messages go through Akka's logger, and so have no attribute.
 /// </summary>
 internal static partial class LogEventsPage
 {
@@ -18,45 +21,59 @@ internal static partial class LogEventsPage
             """
         );
         var rows =
-            from file in Checkout.Files("src", "*.cs")
-            let source = File.ReadAllText(Path.Combine(Checkout.Root, file))
-            from row in Read(Continuation().Replace(source.ReplaceLineEndings("\n"), ""))
-            orderby row[0]
-            select row;
-        page.AddTable(["code", "level", "message", "what to do"], rows);
+            from project in CompiledProject.All
+            from literal in project.Literals
+            let message = Message().Match(literal.Text)
+            where message.Success
+            let code = message.Groups["code"].Value
+            let declaration = FindLoggerMessage(literal.Method.DeclaringType, literal.Text)
+            let level = declaration.Level ?? LevelOfNextCall(literal.Load)
+            orderby code
+            select new[]
+            {
+                code,
+                Level().Match(level).Groups[1].Value.ToLowerInvariant(),
+                ReferencePage.Prose(message.Groups["text"].Value).Replace("{", "`{").Replace("}", "}`"),
+                ReferencePage.Prose(RemarksOn(declaration.Method ?? literal.Method, project)),
+            };
+        page.AddTable(["code", "level", "message", "what to do"], rows.DistinctBy(row => string.Concat(row)));
         return page;
     }
 
-    private static IEnumerable<string[]> Read(string source)
+    /// <returns>Nulls if no method declares the message with a <see cref="LoggerMessageAttribute"/>.</returns>
+    private static (MethodDefinition? Method, string? Level) FindLoggerMessage(TypeDefinition type, string text)
     {
-        foreach (Match message in Message().Matches(source))
-        {
-            var declaration = source[
-                source.LastIndexOf("\n\n", message.Index, StringComparison.Ordinal)..message.Index
-            ];
-            // The level precedes the text, unless that is a constant for the method below it.
-            var level = Level().Matches(declaration).LastOrDefault() ?? Level().Match(source, message.Index);
-            var remarks = Remarks().Match(declaration).Groups[1].Value.Replace("<c>", "`").Replace("</c>", "`");
-            yield return
-            [
-                message.Groups["code"].Value,
-                level.Groups[1].Value.ToLowerInvariant(),
-                ReferencePage.Prose(message.Groups["text"].Value).Replace("{", "`{").Replace("}", "}`"),
-                ReferencePage.Prose(remarks.Trim()),
-            ];
-        }
+        var declarations =
+            from method in type.Methods
+            from attribute in method.CustomAttributes
+            where attribute.AttributeType.Name == nameof(LoggerMessageAttribute)
+            where text.Equals(attribute.ConstructorArguments[^1].Value)
+            select (method, $"{(LogLevel)attribute.ConstructorArguments[^2].Value}");
+        return declarations.SingleOrDefault();
     }
 
-    /// <summary>Matches the break in a string or a comment of several lines.</summary>
-    [GeneratedRegex(@"""\s+\+ ""|(?<!\n)\n +///")]
-    private static partial Regex Continuation();
+    private static string LevelOfNextCall(Instruction load)
+    {
+        for (var next = load; next is not null; next = next.Next)
+        {
+            if (next.Operand is MethodReference called && Level().IsMatch(called.Name))
+                return called.Name;
+        }
 
-    [GeneratedRegex(@"""(?<code>TKA\d{3}) (?<text>(\\.|[^""])*)""")]
+        throw new InvalidOperationException($"no call of a logger follows the message {load.Operand}");
+    }
+
+    private static string RemarksOn(MethodDefinition method, CompiledProject project) =>
+        string.Concat(
+            from comment in project.Comments
+            where comment.Member.Split('(')[0] == $"M:{method.DeclaringType.FullName}.{method.Name}"
+            from remarks in comment.Xml.Elements("remarks")
+            select CompiledProject.TextOf(remarks)
+        );
+
+    [GeneratedRegex(@"^(?<code>TKA\d{3}) (?<text>.+)")]
     private static partial Regex Message();
 
-    [GeneratedRegex(@"\.(?:Region)?(Debug|Info|Warning|Error|Critical)")]
+    [GeneratedRegex("^(?:Region)?(Debug|Info|Warning|Error|Critical)")]
     private static partial Regex Level();
-
-    [GeneratedRegex("<remarks>(.*)</remarks>")]
-    private static partial Regex Remarks();
 }
