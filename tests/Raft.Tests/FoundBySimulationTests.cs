@@ -84,6 +84,43 @@ public class FoundBySimulationTests
         Assert.Equal(group[2].Node.Term, group[1].Node.Term);
     }
 
+    // The leader of the old term would count the acknowledgement for an entry that the follower no longer has.
+    [Fact]
+    public void Acknowledgement_of_an_old_term_is_not_sent_for_the_entry_that_replaced_it()
+    {
+        var group = new TestGroup(3);
+        group.Elect(1);
+        var follower = group[2];
+        var term = follower.Node.Term;
+        var last = follower.Node.LastIndex;
+        Append(from: 1, term);
+        follower.Process();
+        group.InTransit.Clear();
+
+        // The entry is durable now, so the acknowledgement of the repeated append waits for no write.
+        Append(from: 1, term);
+        Append(from: 3, term + 1);
+        follower.Process();
+
+        Assert.Equal(term + 1, follower.Journal[^1].Term);
+        Assert.Equal([3UL], group.InTransit.Select(message => message.To));
+
+        void Append(ulong from, ulong leaderTerm)
+        {
+            var append = new Message
+            {
+                MsgType = MessageType.MsgAppend,
+                From = from,
+                To = 2,
+                Term = leaderTerm,
+                Index = last,
+                LogTerm = term,
+            };
+            append.Entries.Add(new Entry { Index = last + 1, Term = leaderTerm });
+            follower.Node.Step(append, group.Now);
+        }
+    }
+
     // Only one store had applied the split that created the group. On the other stores, the parent's peer was removed
     // before the split, or got a later snapshot.
     [Fact]

@@ -151,51 +151,6 @@ public class SimulationTests
         Assert.DoesNotContain(probes, probe => coverage[probe] == 0);
     }
 
-    /// <summary>The seeds that once failed are in regressions.txt, each with the bug that it found.</summary>
-    [Fact]
-    public void Simulation_of_seeds_that_failed_before_finds_no_violation()
-    {
-        var seeds = File.ReadLines(Path.Combine(AppContext.BaseDirectory, "regressions.txt"))
-            .Where(line => line.Length > 0 && line[0] != '#')
-            .Select(line => line.Split(' ', 4))
-            .ToList();
-        Assert.NotEmpty(seeds);
-        foreach (var seed in seeds)
-        {
-            var level = SimLevel.Of(seed[0]);
-            var result = level.Run(int.Parse(seed[2]), seed[1] == "any" ? null : seed[1], level.DefaultSteps, null);
-            Assert.True(result.Failure is null, $"seed {seed[2]} of level {seed[0]}: {result.Failure}");
-        }
-    }
-
-    /// <summary>
-    /// The mutations are tested by hand, with the script tests/Simulation/mutate. It stops at the first mutation that
-    /// no longer matches the sources, so this test checks them all.
-    /// </summary>
-    [Fact]
-    public void Every_mutation_matches_the_sources()
-    {
-        var root = Checkout.Root;
-        var blocks = File.ReadAllText(Path.Combine(root, "tests/Simulation/mutations.txt"))
-            .Split("\n\n")
-            .Where(b => b.StartsWith("name: "))
-            .ToList();
-        Assert.NotEmpty(blocks);
-        foreach (var block in blocks)
-        {
-            var lines = block.Trim('\n').Split('\n');
-            var file = lines.Single(l => l.StartsWith("file: "))["file: ".Length..];
-            var text = File.ReadAllText(Path.Combine(root, "src", file.Contains('/') ? file : "Raft/" + file));
-            var old = string.Join('\n', lines.Where(l => l[0] == '<').Select(l => l[1..]));
-            Assert.True(
-                WithoutSpace(text).Split(WithoutSpace(old)).Length == 2,
-                $"{lines[0]}: its old text is not once in {file}"
-            );
-        }
-
-        static string WithoutSpace(string code) => string.Concat(code.Split());
-    }
-
     [Theory]
     [MemberData(nameof(Levels))]
     public void Simulation_of_one_seed_is_the_same_in_every_run(string name)

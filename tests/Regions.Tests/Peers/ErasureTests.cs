@@ -27,6 +27,22 @@ public sealed class ErasureTests
         Assert.Equal(1001ul, _leader.Peer.Requests.Scheduler.Resolve(1001));
     }
 
+    /// <summary>A commit that still found its lock would write a record whose value is gone.</summary>
+    [Fact]
+    public void Command_waits_until_the_deletion_of_its_key_is_applied()
+    {
+        _cluster.Submit(_leader, new TestErasure(_leader, "a", "m"));
+        _leader.HoldApply = true;
+        Issue(1000);
+        var command = new TestCommand(_leader, "k");
+        _cluster.Submit(_leader, command);
+        Assert.False(command.HasRead);
+
+        _leader.HoldApply = false;
+        _cluster.Tick();
+        Assert.True(command.HasRead);
+    }
+
     [Fact]
     public void Deletions_do_not_share_a_timestamp()
     {
@@ -59,6 +75,20 @@ public sealed class ErasureTests
         _cluster.Submit(_leader, read);
         Assert.True(read.Outcome.IsSettled);
         return read.Outcome;
+    }
+
+    /// <summary>Like the commands of transactions, it waits only for its latch, and not for earlier entries.</summary>
+    private sealed class TestCommand(PeerCluster.Replica at, string key) : TestDecision(at.Context(), key)
+    {
+        public bool HasRead { get; private set; }
+
+        public override bool MayConflictWithBlindWrites => false;
+
+        public override void Decide(MemoryStore store, Protocol.Metapb.Region region) => HasRead = true;
+
+        public override LatchedStep Conclude(ulong? highestReadTs) => new LatchedStep.Write([], 0);
+
+        public override void Complete() => Outcome.Set(null);
     }
 
     private sealed class TestErasure(PeerCluster.Replica at, string start, string end)

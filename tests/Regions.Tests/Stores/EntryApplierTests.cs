@@ -92,6 +92,43 @@ public sealed class EntryApplierTests : IDisposable
         Assert.Equal([(6ul, before), (7ul, before + 1)], syncsWhenTold);
     }
 
+    /// <summary>A peer fails if it is told of the same applied index twice.</summary>
+    [Fact]
+    public void Entries_after_the_removal_of_the_peer_are_not_reported()
+    {
+        using var engines = StoreEngines.Open(_folder.Path);
+        var self = new Protocol.Metapb.Peer
+        {
+            Id = 11,
+            StoreId = 1,
+            Role = PeerRole.Learner,
+        };
+        var leader = new Protocol.Metapb.Peer { Id = 12, StoreId = 2 };
+        var region = new Region
+        {
+            Id = 1,
+            RegionEpoch = Epoch,
+            Peers = { self, leader },
+        };
+        List<ulong> told = [];
+        using var applier = new EntryApplier<string>(
+            engines.Data,
+            1 << 20,
+            (_, m) => told.Add(((PeerMessage.Applied)m).AppliedIndex),
+            () => { },
+            () => { },
+            IRegionEvents.None
+        );
+        applier.Register("peer", new RegionApplier(region, 11, 1, 5, new RaftTruncatedState { Index = 5, Term = 5 }));
+
+        applier.Apply(1, [RemovalAt(6, self)], isAwaited: true);
+        applier.Write();
+        applier.Apply(1, [EntryOf(7, Requests.Put("a", "1"))], isAwaited: true);
+        applier.Write();
+
+        Assert.Equal([6ul], told);
+    }
+
     /// <summary>The applier of a follower gathers entries until a request has to read them.</summary>
     [Fact]
     public void Entries_are_gathered_while_no_request_waits_for_them()
@@ -407,6 +444,18 @@ public sealed class EntryApplierTests : IDisposable
             appliedIndex,
             new RaftTruncatedState { Index = 5, Term = 5 }
         );
+
+    private static Entry RemovalAt(ulong index, Protocol.Metapb.Peer peer)
+    {
+        var changes = new ChangePeerV2Request();
+        changes.Changes.Add(new ChangePeerRequest { ChangeType = ConfChangeType.RemoveNode, Peer = peer });
+        var admin = new AdminRequest { CmdType = AdminCmdType.ChangePeerV2, ChangePeerV2 = changes };
+        var entry = EntryOf(index, new RaftCmdRequest { AdminRequest = admin });
+        entry.EntryType = EntryType.EntryConfChangeV2;
+        entry.Context = entry.Data;
+        entry.Data = RegionState.ToConfChange(changes).ToByteString();
+        return entry;
+    }
 
     private static Entry SplitAt(ulong index, string key) =>
         EntryOf(

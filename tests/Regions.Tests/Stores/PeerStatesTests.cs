@@ -60,6 +60,21 @@ public sealed class PeerStatesTests : IDisposable
         Assert.Equal(102ul, pending!.Self.Id);
     }
 
+    /// <summary>
+    /// The restarted peer resets or extends its journal. A power loss must not take back the state that it relied on.
+    /// </summary>
+    [Theory]
+    [InlineData(PeerState.Applying)]
+    [InlineData(PeerState.Normal)]
+    public void State_of_a_failed_peer_is_synced_before_the_peer_restarts(PeerState unsynced)
+    {
+        var state = Put(RegionOf(1, "a", "z"), unsynced, RegionState.InitialApplyState());
+        var syncs = Engine.Syncs;
+        var failed = PeerStates.ReadFailedPeer(Engine, 1, 1, new HashSet<ulong> { 1 });
+        Assert.Equal(state, failed.Start!.State);
+        Assert.Equal(syncs + 1, Engine.Syncs);
+    }
+
     [Fact]
     public void Regions_of_a_split_whose_peers_were_never_started_are_found()
     {
