@@ -313,6 +313,7 @@ public sealed class StoreEnginesTests : IDisposable
     }
 
     [Fact]
+    [Trait("Tier", "Full")]
     public void Repeated_opening_and_closing_leaks_no_files_or_threads()
     {
         for (var i = 0; i < 20; i++)

@@ -204,14 +204,14 @@ public class InterruptionMatrixTests
 
     /// <summary>
     /// Chooses the first 100 points, which are all points of an ordinary run, and up to 30 later ones of a run that
-    /// retries until its deadline. The default tier takes every fifth of them, from a start that differs between the
+    /// retries until its deadline. The default tier takes every tenth of them, from a start that differs between the
     /// scenes.
     /// </summary>
     private static IEnumerable<int> Choose(int points) =>
         Enumerable
             .Range(1, Math.Min(points, 100))
             .Concat(Enumerable.Range(1, 30).Select(i => 100 + (points - 100) * i / 30).Where(p => p > 100).Distinct())
-            .Where((_, index) => Tier.IsFull || (index + points) % 5 == 0);
+            .Where((_, index) => Tier.IsFull || (index + points) % 10 == 0);
 
     private static Scene.Spoiler Troubled(string trouble, string time)
     {

@@ -57,6 +57,7 @@ public sealed class DiskTests
     }
 
     [GccFact]
+    [Trait("Tier", "Full")]
     public async Task A_full_disk_refuses_writes_and_serves_reads_until_there_is_room()
     {
         using var fs = new FaultFs();

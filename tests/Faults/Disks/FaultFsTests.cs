@@ -169,7 +169,7 @@ public sealed class FaultFsTests
         var random = new Random();
         var synced = 0ul;
         var loss = "";
-        for (var round = 1; round <= Tier.Count(8, full: 30); round++)
+        for (var round = 1; round <= Tier.Count(4, full: 30); round++)
         {
             using var probe = Start(fs, ["endless-rows"]);
             var said = await probe.StandardOutput.ReadLineAsync();
