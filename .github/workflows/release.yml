@@ -24,7 +24,7 @@ jobs:
       - uses: actions/setup-node@v4
         with:
           node-version: 20
-      # ./tkv test installs the programs that tests need with apt-get and micromamba.
+      # ./tkv test downloads the programs that tests need with apt-get and micromamba.
       - uses: mamba-org/setup-micromamba@v2
       - name: Check that the tag names the version
         id: version
