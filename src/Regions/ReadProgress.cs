@@ -50,8 +50,6 @@ public sealed class ReadProgress(MetaPeer self)
         }
     }
 
-    public ulong AppliedIndex => Volatile.Read(ref _appliedIndex);
-
     public bool IsLeader => Volatile.Read(ref _leaderId) == self.Id;
 
     /// <summary>Notes that a client wants to read at the safe timestamp, so that the store advances it.</summary>

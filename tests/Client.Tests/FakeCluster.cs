@@ -77,7 +77,10 @@ internal sealed partial class FakeCluster : ITransport
     /// <summary>Called first for each request to PD. The cluster answers if this is null or returns null.</summary>
     public PdHandler? OnPd { get; set; }
 
-    public Func<string, MetaMembersRequest, Delivery, Task<MetaMembersResponse>>? OnMembers { get; set; }
+    public Func<string, Task<MetaMembersResponse>>? OnMembers { get; set; }
+
+    /// <summary>Whether requests about members fail before they are sent.</summary>
+    public bool RefusesMemberRequests { get; set; }
 
     public ConcurrentQueue<(string Address, IRegionRequest Request)> KvRequests { get; } = new();
 
@@ -237,8 +240,10 @@ internal sealed partial class FakeCluster : ITransport
     {
         if (request is IPdRequest toPd)
             return await AskPdAsync(address, toPd, attempt.Token);
+        if (RefusesMemberRequests)
+            throw new NodeUnreachableException(address, "refused");
         delivery.TryMarkSent();
-        return await OnMembers!(address, (MetaMembersRequest)request, delivery);
+        return await OnMembers!(address);
     }
 
     public ValueTask DisposeAsync()

@@ -13,10 +13,9 @@ public class MemberTests
     [Fact]
     public async Task Member_request_tries_each_endpoint_until_one_has_the_answer()
     {
-        _cluster.OnMembers = (address, _, delivery) =>
+        _cluster.OnMembers = address =>
         {
             _asked.Add(address);
-            delivery.MarkNotSent();
             return address switch
             {
                 "n1:1" => throw new NodeUnreachableException(address, "refused"),
@@ -38,7 +37,7 @@ public class MemberTests
     [Fact]
     public async Task Member_change_that_is_refused_after_a_lost_response_has_failed()
     {
-        _cluster.OnMembers = (address, _, _) =>
+        _cluster.OnMembers = address =>
             address == "n1:1"
                 ? throw new NodeUnreachableException(address, "broke")
                 : Task.FromResult(
@@ -49,7 +48,7 @@ public class MemberTests
             "no majority",
             (await Assert.ThrowsAsync<ServerErrorException>(() => client.Admin.Members.RemoveAsync(2))).Message
         );
-        _cluster.OnMembers = (_, _, _) =>
+        _cluster.OnMembers = _ =>
             Task.FromResult(new MetaMembersResponse { Verdict = Verdict.NotFound, Why = "member 9" });
         await Assert.ThrowsAsync<NoSuchMemberException>(() => client.Admin.Members.RemoveAsync(9));
     }
@@ -58,7 +57,7 @@ public class MemberTests
     public async Task Member_change_without_an_answer_is_undetermined_but_a_member_list_times_out()
     {
         var unknown = new MetaMembersResponse { Verdict = Verdict.Unknown, Why = "no majority answers" };
-        _cluster.OnMembers = (_, _, _) => Task.FromResult(unknown);
+        _cluster.OnMembers = _ => Task.FromResult(unknown);
         await using var client = Connect(TimeSpan.FromMilliseconds(300));
         Assert.Contains(
             "no majority answers",
@@ -70,7 +69,7 @@ public class MemberTests
     [Fact]
     public async Task Closed_client_throws_ObjectDisposedException()
     {
-        _cluster.OnMembers = (address, _, _) => throw new NodeUnreachableException(address, "the client was closed");
+        _cluster.OnMembers = address => throw new NodeUnreachableException(address, "the client was closed");
         var members = Connect(TimeSpan.FromMilliseconds(300));
         await members.DisposeAsync();
         await Assert.ThrowsAsync<ObjectDisposedException>(() => members.Admin.Members.ListAsync());
@@ -80,11 +79,7 @@ public class MemberTests
     [Fact]
     public async Task Member_change_that_reached_no_endpoint_is_not_undetermined()
     {
-        _cluster.OnMembers = (address, _, delivery) =>
-        {
-            delivery.MarkNotSent();
-            throw new NodeUnreachableException(address, "refused");
-        };
+        _cluster.RefusesMemberRequests = true;
         await using var client = Connect();
         Assert.Contains(
             "refused",

@@ -137,7 +137,7 @@ public sealed class DataEngineTests : IDisposable
     }
 
     [Fact]
-    public void A_cursor_seeks_to_the_next_and_to_the_previous_key()
+    public void A_cursor_seeks_to_the_next_key()
     {
         Write(batch =>
         {
@@ -150,12 +150,6 @@ public sealed class DataEngineTests : IDisposable
         cursor.Seek("c"u8);
         Assert.Equal("d", At());
         cursor.Seek("e"u8);
-        Assert.Equal("end", At());
-        cursor.SeekForPrev("c"u8);
-        Assert.Equal("b", At());
-        cursor.SeekForPrev("z"u8);
-        Assert.Equal("d", At());
-        cursor.SeekForPrev("a"u8);
         Assert.Equal("end", At());
     }
 

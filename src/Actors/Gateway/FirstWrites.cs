@@ -18,7 +18,7 @@ namespace TiKvActors.Actors.Gateway;
 internal sealed class FirstWrites(IActorRef gateway, GatewaySettings settings)
 {
     /// <summary>The store did not learn the kind of keys in time.</summary>
-    public sealed record KeyKindTimedOut(Exception Cause);
+    public sealed record KeyKindTimedOut;
 
     private readonly record struct Waiting(IRegionRequest Message, RegionRequest Request, RequestScope Scope);
 
@@ -45,7 +45,7 @@ internal sealed class FirstWrites(IActorRef gateway, GatewaySettings settings)
         {
             services
                 .Store.Ask<Store.KeyKindKnown>(new Store.ChooseKeyKind(kind), settings.AttemptTimeout)
-                .PipeTo(gateway, failure: e => new KeyKindTimedOut(e));
+                .PipeTo(gateway, failure: _ => new KeyKindTimedOut());
         }
 
         return false;

@@ -53,9 +53,6 @@ internal sealed class Delivery
     /// </summary>
     public bool TryMarkSent() => Interlocked.CompareExchange(ref _state, Sent, Waiting) != NeverSent;
 
-    /// <summary>Records that the request was not sent after all.</summary>
-    public void MarkNotSent() => Interlocked.Exchange(ref _state, NeverSent);
-
     /// <summary>
     /// Called by a caller that gives up. Returns whether the node may have received the request. If not, it never will.
     /// </summary>

@@ -80,10 +80,6 @@ public sealed unsafe class RangeCursor : IRangeCursor
     /// <summary>Moves to the first key at or after the given one.</summary>
     public void Seek(ReadOnlySpan<byte> regionKey) => NoteMove(OpenIterator.Seek(Keys.Data(_family, regionKey)));
 
-    /// <summary>Moves to the last key at or before the given one.</summary>
-    public void SeekForPrev(ReadOnlySpan<byte> regionKey) =>
-        NoteMove(OpenIterator.SeekForPrev(Keys.Data(_family, regionKey)));
-
     public void Next() => NoteMove(PositionedIterator.Next());
 
     public void Prev() => NoteMove(PositionedIterator.Prev());

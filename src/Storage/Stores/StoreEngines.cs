@@ -42,7 +42,6 @@ public sealed class StoreEngines : IDisposable
         _support = options.Support;
         _formerSupport = TimeSpan.FromMilliseconds(identity.SupportMillis);
         Settings = options.Settings;
-        FailPoints = options.FailPoints;
         var cache = options.BlockCache ?? new SharedBlockCache(options.Settings.BlockCacheBytes);
         Data = DiskErrors.TranslateErrors(directory.Data, () =>
             new DataEngine(directory.Data, directory.Staging, cache, options)
@@ -89,8 +88,6 @@ public sealed class StoreEngines : IDisposable
     public TimeSpan FormerSupportLeft => _formerSupport - _time.GetElapsedTime(_openedAt);
 
     public StorageSettings Settings { get; }
-
-    public FailPoints FailPoints { get; }
 
     public DataEngine Data { get; }
 
