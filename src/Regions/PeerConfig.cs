@@ -1,6 +1,4 @@
 using TiKvActors.Raft;
-using TiKvActors.Storage.Mvcc;
-using TiKvActors.Storage.Resources;
 
 namespace TiKvActors.Regions;
 
@@ -14,9 +12,6 @@ public sealed record PeerConfig
 
     /// <summary>The settings of the Raft node. The peer sets id, name and listener.</summary>
     public required RaftConfig Raft { get; init; }
-
-    /// <summary>Where the other stores are. All peers of a store share it.</summary>
-    public StoreTopology Topology { get; private init; } = new(0, TimeSpan.MaxValue);
 
     /// <summary>The maximum size of one write, in bytes of keys and values.</summary>
     public int MaxEntryBytes { get; init; } = 8 << 20;
@@ -50,9 +45,6 @@ public sealed record PeerConfig
     /// </summary>
     public long CatchUpLogLimitBytes { get; init; } = 1L << 30;
 
-    /// <summary>Limits the logs of all peers of the store together.</summary>
-    public LogSpace LogSpace { get; init; } = new(() => long.MaxValue);
-
     /// <summary>How often the leader looks at a small log that has more than <see cref="IdleLogEntries"/>.</summary>
     public TimeSpan IdleCompactionInterval { get; init; } = TimeSpan.FromSeconds(10);
 
@@ -79,15 +71,6 @@ public sealed record PeerConfig
     /// </summary>
     public int MaxLockBytes { get; init; } = 512 << 10;
 
-    /// <summary>The memory that all peers of the store share for these locks.</summary>
-    public MemoryQuota LockMemory { get; init; } = new(100L << 20);
-
-    /// <summary>
-    /// The newest write records that the peers of the store have proposed. All peers share one table, whether they lead
-    /// or not.
-    /// </summary>
-    public required ProposedWrites ProposedWrites { get; init; }
-
     /// <summary>
     /// How far the timestamp of a read may be ahead of PD's clock. After a read further ahead, transactions fall back
     /// to two-phase commit until PD has caught up.
@@ -106,14 +89,14 @@ public sealed record PeerConfig
 
     public SplitSettings Split { get; init; } = new();
 
+    /// <summary>How long a split waits for its ids from PD.</summary>
+    public TimeSpan SplitIdsTimeout { get; init; } = TimeSpan.MaxValue;
+
     /// <summary>
     /// How long a region that has prepared a merge waits for its replicas and for the other region, in ticks. Then the
     /// merge is rolled back. The region serves no requests meanwhile.
     /// </summary>
     public int MergeTimeoutTicks { get; init; } = 50;
-
-    /// <summary>How far the store is behind its writes. All peers of a store share it.</summary>
-    public StorePressure Pressure { get; init; } = new();
 
     /// <summary>
     /// How long a write may wait for a region or store that is behind. Well below the timeouts of clients.
@@ -122,12 +105,4 @@ public sealed record PeerConfig
 
     /// <summary>How long a busy peer asks clients to wait before they try again.</summary>
     public static TimeSpan BusyBackoff { get; } = TimeSpan.FromMilliseconds(50);
-
-    /// <summary>Returns a copy with this topology, whose round trips lengthen Raft's time-outs.</summary>
-    public PeerConfig In(StoreTopology topology) =>
-        this with
-        {
-            Topology = topology,
-            Raft = Raft with { ExtraTicks = () => topology.ExtraTicks },
-        };
 }

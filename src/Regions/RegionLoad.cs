@@ -39,7 +39,8 @@ public sealed class RegionLoad(StoreCounters store)
     {
         _writtenBytes += bytes;
         _writtenRows += rows;
-        store.AddWritten(bytes, rows);
+        store.WrittenBytes.Add(bytes);
+        store.WrittenRows.Add(rows);
         Leadership?.NoteChange();
     }
 
@@ -48,7 +49,8 @@ public sealed class RegionLoad(StoreCounters store)
     {
         Interlocked.Add(ref _readBytes, bytes);
         Interlocked.Add(ref _readRows, rows);
-        store.AddRead(bytes, rows);
+        store.ReadBytes.Add(bytes);
+        store.ReadRows.Add(rows);
         Leadership?.NoteChange();
     }
 

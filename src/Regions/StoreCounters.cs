@@ -3,45 +3,62 @@ namespace TiKvActors.Regions;
 /// <summary>Counters of a store's work since it was opened.</summary>
 public sealed class StoreCounters
 {
-    private long _acknowledgedWrites;
-    private long _receivedSnapshotChunks;
-    private long _collectedRecords;
-    private long _writtenBytes;
-    private long _writtenRows;
-    private long _readBytes;
-    private long _readRows;
     private int _damagedReplicas;
-    private long _failedReads;
 
     /// <summary>The number of keys whose write was acknowledged.</summary>
-    public long AcknowledgedWrites => Volatile.Read(ref _acknowledgedWrites);
+    public Tally AcknowledgedWrites { get; } = new();
 
     /// <summary>The number of snapshot chunks that were pulled from other stores and staged here.</summary>
-    public long ReceivedSnapshotChunks => Volatile.Read(ref _receivedSnapshotChunks);
+    public Tally ReceivedSnapshotChunks { get; } = new();
 
     /// <summary>
     /// The number of old versions and other transaction records that were removed from regions led here.
     /// </summary>
-    public long CollectedRecords => Volatile.Read(ref _collectedRecords);
+    public Tally CollectedRecords { get; } = new();
 
     /// <summary>The size of the rows that were written to all regions, on their leaders and followers.</summary>
-    public long WrittenBytes => Volatile.Read(ref _writtenBytes);
+    public Tally WrittenBytes { get; } = new();
 
-    public long WrittenRows => Volatile.Read(ref _writtenRows);
+    public Tally WrittenRows { get; } = new();
 
     /// <summary>The size of the responses to reads.</summary>
-    public long ReadBytes => Volatile.Read(ref _readBytes);
+    public Tally ReadBytes { get; } = new();
 
-    public long ReadRows => Volatile.Read(ref _readRows);
+    public Tally ReadRows { get; } = new();
 
     /// <summary>The number of regions that are led here now.</summary>
     public int Leaders => Leaderships.Count;
 
     public Leaderships Leaderships { get; } = new();
 
-    public RaftCounters Raft { get; } = new();
+    /// <summary>The peers that know no leader now.</summary>
+    public Tally Leaderless { get; } = new();
 
-    public LockCounters Locks { get; } = new();
+    /// <summary>The ticks that peers have got as messages.</summary>
+    public Tally Ticks { get; } = new();
+
+    public Tally ElectionsWon { get; } = new();
+
+    public Tally Splits { get; } = new();
+
+    public Tally Merges { get; } = new();
+
+    public Tally SnapshotsMade { get; } = new();
+
+    public Tally SnapshotsNotReceived { get; } = new();
+
+    public Tally SnapshotsInstalled { get; } = new();
+
+    /// <summary>The requests that wait for a lock now.</summary>
+    public Tally LockWaiters { get; } = new();
+
+    /// <summary>The waits that have begun. A request waits again if another transaction gets the lock first.</summary>
+    public Tally LockWaits { get; } = new();
+
+    public Tally Deadlocks { get; } = new();
+
+    /// <summary>The expired locks whose transactions the store has checked without being asked.</summary>
+    public Tally ExpiredLocks { get; } = new();
 
     public RegionChanges Changes { get; } = new();
 
@@ -53,25 +70,5 @@ public sealed class StoreCounters
     }
 
     /// <summary>How often the disk has failed reads for clients or for snapshots.</summary>
-    public long FailedReads => Volatile.Read(ref _failedReads);
-
-    internal void AddFailedRead() => Interlocked.Increment(ref _failedReads);
-
-    internal void AddAcknowledgedWrites(int count) => Interlocked.Add(ref _acknowledgedWrites, count);
-
-    public void AddCollectedRecords(ulong count) => Interlocked.Add(ref _collectedRecords, (long)count);
-
-    internal void AddWritten(long bytes, long rows)
-    {
-        Interlocked.Add(ref _writtenBytes, bytes);
-        Interlocked.Add(ref _writtenRows, rows);
-    }
-
-    internal void AddRead(long bytes, long rows)
-    {
-        Interlocked.Add(ref _readBytes, bytes);
-        Interlocked.Add(ref _readRows, rows);
-    }
-
-    public void AddReceivedSnapshotChunk() => Interlocked.Increment(ref _receivedSnapshotChunks);
+    public Tally FailedReads { get; } = new();
 }

@@ -17,7 +17,6 @@ using TiKvActors.Regions;
 using TiKvActors.Regions.Feeds;
 using TiKvActors.Regions.Monitoring;
 using TiKvActors.Storage;
-using TiKvActors.Storage.Mvcc;
 using TiKvActors.Storage.Resources;
 
 namespace TiKvActors.Actors.Configuration;
@@ -158,7 +157,7 @@ public sealed partial record TikvSettings
                 internals.PositiveTime("disk.reclaim-interval")
             ),
             CompressesLinks = config.Switch("link.compress"),
-            Peer = ReadPeer(config, tick) with { LockMemory = new MemoryQuota(budget.LockBytes) },
+            Peer = ReadPeer(config, tick),
             Snapshot = ReadSnapshots(config),
             RequestMonitor = new RequestMonitorSettings(
                 config.TimeOrZero("monitoring.slow-threshold"),
@@ -300,8 +299,6 @@ public sealed partial record TikvSettings
             MaxLockBytes = Math.Min(region.Size32("max-lock-memory", min: 0), maxEntry),
             LastingLockTicks = Math.Max(1, (int)(internals.PositiveTime("region.lasting-lock-time") / tick)),
             Split = ReadSplit(region),
-            // These take 512 KiB. The writes during one transaction should not fill them.
-            ProposedWrites = new ProposedWrites(1 << 16),
         };
     }
 

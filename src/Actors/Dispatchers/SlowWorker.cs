@@ -13,7 +13,8 @@ internal sealed class SlowWorker : UntypedActor
     /// <param name="Work">Returns the message for the sender.</param>
     public sealed record Run(string What, Func<object> Work);
 
-    public static Props Props() => Akka.Actor.Props.Create(() => new SlowWorker());
+    public static Props Props() =>
+        Akka.Actor.Props.Create(() => new SlowWorker()).WithDispatcher("tikv.internal.dispatchers.slow");
 
     protected override void OnReceive(object message)
     {

@@ -1,6 +1,5 @@
 using Akka.Actor;
 using TiKvActors.Actors.Configuration;
-using TiKvActors.Actors.Regions;
 using TiKvActors.Actors.Stores;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Errors;
@@ -11,7 +10,7 @@ using TiKvActors.Regions.Transactions;
 namespace TiKvActors.Actors.Gateway;
 
 /// <summary>
-/// Enforces that a cluster of API mode v1 has either raw or transactional keys (<see cref="Store.KeyKindKnown"/>), and
+/// Enforces that a cluster of API mode v1 has either raw or transactional keys (<see cref="KeyKindRecorder"/>), and
 /// refuses requests for the other kind. The first write decides the kind. Until the store knows the decision, writes
 /// wait here.
 /// </summary>
@@ -26,25 +25,25 @@ internal sealed class FirstWrites(IActorRef gateway, GatewaySettings settings)
     private List<Waiting> _waiting = [];
 
     /// <returns>True if the request may continue. False if it was refused, or has to wait.</returns>
-    public bool Admit(IRegionRequest message, RegionRequest request, RequestScope scope, StoreServices services)
+    public bool Admit(IRegionRequest message, RegionRequest request, RequestScope scope, ServingStore store)
     {
         var kind = RequestFactory.KeysOf(message);
-        if (kind == KeyKind.Unknown || kind == services.KeyKind)
+        if (kind == KeyKind.Unknown || kind == store.Keys.KeyKind)
             return true;
-        if (services.KeyKind != KeyKind.Unknown)
+        if (store.Keys.KeyKind != KeyKind.Unknown)
         {
-            Refuse(new Waiting(message, request, scope), services.KeyKind);
+            Refuse(new Waiting(message, request, scope), store.Keys.KeyKind);
             return false;
         }
 
         // Only a write to a region of this store decides the kind of keys.
-        if (request is ReadRequest || services.Router.Find(request.Context.RegionId) is null)
+        if (request is ReadRequest || store.Router.Find(request.Context.RegionId) is null)
             return true;
         _waiting.Add(new Waiting(message, request, scope));
         if (_waiting.Count == 1)
         {
-            services
-                .Store.Ask<Store.KeyKindKnown>(new Store.ChooseKeyKind(kind), settings.AttemptTimeout)
+            store
+                .Actor.Ask<KeyKindRecorder.Known>(new KeyKindRecorder.Choose(kind), settings.AttemptTimeout)
                 .PipeTo(gateway, failure: _ => new KeyKindTimedOut());
         }
 
@@ -62,7 +61,7 @@ internal sealed class FirstWrites(IActorRef gateway, GatewaySettings settings)
         _waiting = [];
         foreach (var one in waiting)
         {
-            if (answer is not Store.KeyKindKnown known)
+            if (answer is not KeyKindRecorder.Known known)
                 one.Request.Fail(
                     RegionErrors.ServerIsBusy(
                         "PD has not yet recorded whether this cluster has raw or transactional keys",

@@ -41,7 +41,6 @@ internal sealed class RequestGateway : UntypedActor
 
     private readonly TikvSettings _settings;
     private readonly NodeState _node;
-    private readonly bool _isFirst;
     private readonly RequestFactory _factory;
     private readonly Admission _admission;
     private readonly Admission _routed;
@@ -58,12 +57,11 @@ internal sealed class RequestGateway : UntypedActor
     private readonly ActorSelection _pd;
     private RequestRouter? _router;
 
-    public RequestGateway(TikvSettings settings, NodeState node, bool isFirst)
+    public RequestGateway(TikvSettings settings, NodeState node)
     {
         _settings = settings;
         _node = node;
-        _isFirst = isFirst;
-        _factory = new RequestFactory(node.Clock, node.PdTime, Random.Shared, () => node.Services?.Engines.Data.Pins);
+        _factory = new RequestFactory(node.Clock, node.PdTime, Random.Shared, () => node.Engines.Data.Pins);
         _admission = node.Requests;
         _routed = node.RoutedRequests;
         _responses = new MemoryAccount(node.ResponseMemory);
@@ -71,26 +69,17 @@ internal sealed class RequestGateway : UntypedActor
         _pd = Context.ActorSelection(NodePaths.LocalPd);
     }
 
-    /// <param name="isFirst">
-    /// True for the one gateway that also answers the requests that stopped peers have left.
-    /// </param>
-    public static Props Props(TikvSettings settings, NodeState node, bool isFirst) =>
-        Akka
-            .Actor.Props.Create(() => new RequestGateway(settings, node, isFirst))
-            .WithDispatcher("tikv.internal.dispatchers.store");
+    /// <summary>Null while the store doesn't serve.</summary>
+    private ReadProgressTable? Progress => _node.Store?.Context.Progress;
 
-    protected override void PreStart()
-    {
-        if (!_isFirst)
-            return;
-        Context.System.EventStream.Subscribe(Self, typeof(DeadLetter));
-        _node.Gateway = Self;
-    }
+    public static Props Props(TikvSettings settings, NodeState node) =>
+        Akka
+            .Actor.Props.Create(() => new RequestGateway(settings, node))
+            .WithDispatcher("tikv.internal.dispatchers.store");
 
     protected override void PostStop()
     {
         SendToPeers();
-        _node.Gateway = null;
         _responses.Dispose();
         Context.System.EventStream.Unsubscribe(Self);
     }
@@ -119,16 +108,16 @@ internal sealed class RequestGateway : UntypedActor
                 Sender.Tell(Health());
                 break;
             case CheckLeaderRequest request:
-                Sender.Tell(_node.Services?.Progress.Check(request) ?? new CheckLeaderResponse { Ts = request.Ts });
+                Sender.Tell(Progress?.Check(request) ?? new CheckLeaderResponse { Ts = request.Ts });
                 break;
             case GetLockWaitInfoRequest:
-                LockWaitInfo.RunAsync(_node.Services?.Router, _settings.Gateway.AttemptTimeout).PipeTo(Sender);
+                LockWaitInfo.RunAsync(_node.Store?.Router, _settings.Gateway.AttemptTimeout).PipeTo(Sender);
                 break;
             case StoreSafeTSRequest { KeyRange: var range }:
                 Sender.Tell(
                     new StoreSafeTSResponse
                     {
-                        SafeTs = _node.Services?.Progress.SafeTsOf(
+                        SafeTs = Progress?.SafeTsOf(
                             range?.StartKey ?? ByteString.Empty,
                             range?.EndKey ?? ByteString.Empty
                         ) ?? 0,
@@ -162,7 +151,7 @@ internal sealed class RequestGateway : UntypedActor
                 break;
             case DeadLetter:
                 break;
-            case Store.KeyKindKnown or FirstWrites.KeyKindTimedOut:
+            case KeyKindRecorder.Known or FirstWrites.KeyKindTimedOut:
                 foreach (var request in _firstWrites.Take(message))
                     Submit(request);
                 ScheduleSendToPeers();
@@ -206,8 +195,8 @@ internal sealed class RequestGateway : UntypedActor
     }
 
     private GetHealthFeedbackResponse Health() =>
-        _node.Services is { } services
-            ? new GetHealthFeedbackResponse { HealthFeedback = services.Health }
+        _node.Health is { } health
+            ? new GetHealthFeedbackResponse { HealthFeedback = health }
             : new GetHealthFeedbackResponse { RegionError = WithoutStore(0) };
 
     /// <param name="isAdmitted">
@@ -220,7 +209,7 @@ internal sealed class RequestGateway : UntypedActor
         if (watched is not null)
             responder = new MonitoredResponder(responder, _node.RequestMonitor, watched.Value);
 
-        if (_node.Services is not { } services)
+        if (_node.Store is not { } store)
         {
             responder.Respond(RequestScope.Fail(message, WithoutStore(message.Context?.RegionId ?? 0)));
             return;
@@ -245,7 +234,7 @@ internal sealed class RequestGateway : UntypedActor
         }
 
         var context = message.Context;
-        var isPlain = PlainRequests.IsPlain(message, services.ApiVersion);
+        var isPlain = PlainRequests.IsPlain(message, store.Keys.ApiVersion);
         if (isPlain || context is null or { RegionId: 0 })
         {
             if (!_routed.TryEnter())
@@ -257,12 +246,12 @@ internal sealed class RequestGateway : UntypedActor
             responder = new AdmittedResponder(responder, _routed);
         }
 
-        var scope = new RequestScope(responder, services.ApiVersion, MaxResponseBytes(context), _events);
-        if (context is { ClusterId: not 0 } && context.ClusterId != services.ClusterId)
+        var scope = new RequestScope(responder, store.Keys.ApiVersion, MaxResponseBytes(context), _events);
+        if (context is { ClusterId: not 0 } && context.ClusterId != store.ClusterId)
         {
             // A store of the client's cluster may have had this address. The error makes the client try other replicas.
-            var error = RegionErrors.StoreNotMatch(context.Peer?.StoreId ?? 0, services.StoreId);
-            error.Message = $"{ErrorTexts.ClusterIdMismatch}, need {services.ClusterId} but got {context.ClusterId}";
+            var error = RegionErrors.StoreNotMatch(context.Peer?.StoreId ?? 0, store.StoreId);
+            error.Message = $"{ErrorTexts.ClusterIdMismatch}, need {store.ClusterId} but got {context.ClusterId}";
             responder.Respond(
                 context.RegionId == 0 ? scope.Fail(message, error.Message) : RequestScope.Fail(message, error)
             );
@@ -271,13 +260,13 @@ internal sealed class RequestGateway : UntypedActor
 
         if (isPlain)
         {
-            RoutePlain(message, scope, services, watched?.Timeline);
+            RoutePlain(message, scope, store, watched?.Timeline);
             return;
         }
 
         if (context is null or { RegionId: 0 })
         {
-            Route(message, scope, services, watched?.Timeline, repeatsWrites: false);
+            Route(message, scope, store, watched?.Timeline, repeatsWrites: false);
             return;
         }
 
@@ -297,7 +286,7 @@ internal sealed class RequestGateway : UntypedActor
         }
 
         request.Timeline = watched?.Timeline;
-        if (services.ApiVersion != APIVersion.V1 || _firstWrites.Admit(message, request, scope, services))
+        if (store.Keys.ApiVersion != APIVersion.V1 || _firstWrites.Admit(message, request, scope, store))
             Submit(request);
     }
 
@@ -315,7 +304,7 @@ internal sealed class RequestGateway : UntypedActor
 
     private void Submit(RegionRequest request)
     {
-        if (_node.Services?.Router.Find(request.Context.RegionId) is not { } peer)
+        if (_node.Store?.Router.Find(request.Context.RegionId) is not { } peer)
         {
             request.Fail(RegionErrors.RegionNotFound(request.Context.RegionId));
             return;
@@ -364,25 +353,20 @@ internal sealed class RequestGateway : UntypedActor
         _byPeer.Clear();
     }
 
-    private RequestRouter NewRouter(StoreServices services) =>
+    private RequestRouter NewRouter(ServingStore store) =>
         new(
-            new ActorTransport(Context.System, _pd, _settings.Gateway, services.ClusterId, services.StoreId, Self)
+            new ActorTransport(Context.System, _pd, _settings.Gateway, store.ClusterId, store.StoreId, Self)
             {
                 ResponseMemory = _node.ResponseMemory,
             },
-            services.ApiVersion,
+            store.Keys.ApiVersion,
             _settings.Gateway.DefaultDeadline
         );
 
     /// <summary>Routes the request of a raw client without a keyspace to the keyspace DEFAULT.</summary>
-    private void RoutePlain(
-        IRegionRequest message,
-        RequestScope scope,
-        StoreServices services,
-        RequestTimeline? timeline
-    )
+    private void RoutePlain(IRegionRequest message, RequestScope scope, ServingStore store, RequestTimeline? timeline)
     {
-        var region = services.Counters.Leaderships.Find(message.Context!.RegionId);
+        var region = _node.Counters.Leaderships.Find(message.Context!.RegionId);
         if (PlainRequests.CheckRegion(message.Context, region) is { } error)
         {
             scope.Responder.Respond(RequestScope.Fail(message, error));
@@ -391,7 +375,7 @@ internal sealed class RequestGateway : UntypedActor
 
         var responder = new PlainResponder(scope.Responder, RequestRouter.IsWrite(message));
         var translated = PlainRequests.Translate(message, region);
-        Route(translated, scope with { Responder = responder }, services, timeline, repeatsWrites: true);
+        Route(translated, scope with { Responder = responder }, store, timeline, repeatsWrites: true);
     }
 
     /// <summary>
@@ -401,7 +385,7 @@ internal sealed class RequestGateway : UntypedActor
     private void Route(
         IRegionRequest message,
         RequestScope scope,
-        StoreServices services,
+        ServingStore store,
         RequestTimeline? timeline,
         bool repeatsWrites
     )
@@ -413,7 +397,7 @@ internal sealed class RequestGateway : UntypedActor
         }
 
         timeline?.Enter(RequestStage.Route);
-        _router ??= NewRouter(services);
+        _router ??= NewRouter(store);
         _router
             .RouteAsync(
                 message,

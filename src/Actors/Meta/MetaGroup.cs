@@ -1,14 +1,14 @@
 using Akka.Actor;
+using Google.Protobuf;
 using TiKvActors.Actors.Configuration;
 using TiKvActors.Actors.Diagnostics;
-using TiKvActors.Actors.Dispatchers;
 using TiKvActors.Actors.Identity;
 using TiKvActors.Actors.Network;
+using TiKvActors.Actors.Regions;
 using TiKvActors.Actors.Stores;
 using TiKvActors.Cluster.Membership;
 using TiKvActors.Cluster.Meta;
 using TiKvActors.Protocol;
-using TiKvActors.Protocol.Errorpb;
 using TiKvActors.Protocol.Errors;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.RaftServerpb;
@@ -24,6 +24,13 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 
 namespace TiKvActors.Actors.Meta;
 
+/// <summary>What the member's actor publishes. No other actor writes it.</summary>
+internal sealed class MetaMemberStatus
+{
+    /// <summary>Whether the meta group has accepted the member.</summary>
+    public volatile Acceptance Acceptance = Acceptance.Awaited;
+}
+
 /// <summary>
 /// The actor <c>/user/tikv/meta</c>: this node's member of the meta group, which also receives requests to the group
 /// (docs/internals/adr/0001-meta-group.md).
@@ -32,7 +39,14 @@ namespace TiKvActors.Actors.Meta;
 ///      └──────────────────── (the directory was admitted before) ────────────────────────────────────────┘
 /// </code>
 /// </summary>
-internal sealed partial class MetaGroup : PeerSupervisor
+/// <param name="address">host:port of this node.</param>
+internal sealed class MetaGroup(
+    TikvSettings settings,
+    NodeState node,
+    MetaMemberStatus status,
+    JoinAction.StartMember member,
+    string address
+) : UntypedActor, IWithTimers
 {
     /// <param name="ClusterId">The cluster id; 0 if PD has not decided it yet.</param>
     private sealed record Loaded(MetaMembership Membership, RegionLocalState? State, PeerStart? Start, ulong ClusterId)
@@ -44,45 +58,36 @@ internal sealed partial class MetaGroup : PeerSupervisor
 
     private sealed record Founded(PeerStart? Start);
 
-    private sealed class Added
-    {
-        public static readonly Added Instance = new();
-    }
+    private sealed record Added;
 
-    private sealed class SendHello
-    {
-        public static readonly SendHello Instance = new();
-    }
+    private sealed record SendHello;
 
-    private sealed class NotifySuperseded
-    {
-        public static readonly NotifySuperseded Instance = new();
-    }
+    private sealed record NotifySuperseded;
 
     /// <summary>The longest time for which a member of a lost group can run unnoticed, if it returns.</summary>
     private static readonly TimeSpan _supersededInterval = TimeSpan.FromSeconds(2);
 
     /// <summary>The first configuration, if this member is to bootstrap the group; otherwise empty.</summary>
-    private readonly IReadOnlyList<MetaMember> _firstMembers;
+    private readonly IReadOnlyList<MetaMember> _firstMembers = member.FirstMembers;
 
-    private readonly ulong _self;
-    private readonly string _address;
+    private readonly ulong _self = member.Id;
+    private readonly ClusterVersionGate _version = ClusterVersionGate.Get(Context.System);
     private readonly MetaClient _client = MetaClient.Get(Context.System);
     private MetaAdmission _admission = null!;
+    private HostActor _host = null!;
 
-    public MetaGroup(TikvSettings settings, NodeState node, JoinAction.StartMember member, string address)
-        : base(settings, node, NodePaths.MetaName)
-    {
-        _firstMembers = member.FirstMembers;
-        _self = member.Id;
-        _address = address;
-    }
+    /// <summary>
+    /// Whether this directory has been admitted to the group. Only then does its member answer hellos according to the
+    /// group's table.
+    /// </summary>
+    private bool _isAdmitted;
 
-    /// <param name="address">host:port of this node.</param>
-    public static Props Props(TikvSettings settings, NodeState node, JoinAction.StartMember member, string address) =>
-        Akka
-            .Actor.Props.Create(() => new MetaGroup(settings, node, member, address))
-            .WithDispatcher("tikv.internal.dispatchers.store");
+    // Set when the member is admitted.
+    private PeerSupervisor _peers = null!;
+    private MemberTracker _tracker = null!;
+    private MemberChanger _changer = null!;
+
+    public ITimerScheduler Timers { get; set; } = null!;
 
     /// <summary>
     /// Returns the id of the directory's member; null if the group has admitted none. Reads the disk.
@@ -101,17 +106,17 @@ internal sealed partial class MetaGroup : PeerSupervisor
         return isAdmitted ? membership.MemberId : null;
     }
 
-    /// <summary>The group's peer must not wait behind thousands of regions' peers: PD would lose its lease.</summary>
-    protected override string PeerDispatcher => "tikv.internal.dispatchers.store";
+    protected override SupervisorStrategy SupervisorStrategy() => new OneForOneStrategy(_ => Directive.Stop);
+
+    protected override void PostStop() => _peers?.Dispose();
 
     protected override void PreStart()
     {
-        base.PreStart();
+        _host = new HostActor(Context, Timers, pd: ActorRefs.Nobody);
         _client.NotifyMemberOpened();
-        OpenServices(clusterId: 0, _self, APIVersion.V2, new StoreCounters(), ActorRefs.Nobody);
-        var engines = _node.Engines;
+        var engines = node.Engines;
         var self = _self;
-        _slowWorker.Tell(new SlowWorker.Run("reading the state of the meta group's member", () => Load(engines, self)));
+        _host.RunSlow("reading the state of the meta group's member", () => Load(engines, self));
     }
 
     private static Loaded Load(StoreEngines engines, ulong self)
@@ -179,15 +184,15 @@ internal sealed partial class MetaGroup : PeerSupervisor
     /// <summary>Publishes which meta group this directory belongs to, if it has been admitted.</summary>
     private void Identify() => _client.Identity.SetMember(_admission.Membership, isRunning: true);
 
-    protected override ulong GroupId => _admission.Membership.GroupId;
+    private ulong GroupId => _admission.Membership.GroupId;
 
     private ulong ClusterId => _client.Identity.Current?.ClusterId ?? 0;
 
     /// <summary>Refuses requests, or ignores them, while this member isn't serving. The senders try again.</summary>
     private void Refuse(object message)
     {
-        if (message is HandOver)
-            Sender.Tell(new HandedOver(0));
+        if (message is LeaderHandOver.Begin)
+            Sender.Tell(new LeaderHandOver.Ended());
         else if (message is MetaRequest request)
             Reply(request).Send(new MetaResponse { Error = RegionErrors.RegionNotInitialized(MetaRegion.Id) });
         else if (
@@ -212,7 +217,7 @@ internal sealed partial class MetaGroup : PeerSupervisor
     private void Admit()
     {
         Become(Admitting);
-        Timers.StartPeriodicTimer("hello", SendHello.Instance, TimeSpan.Zero, _settings.MemberCheckInterval);
+        Timers.StartPeriodicTimer("hello", new SendHello(), TimeSpan.Zero, settings.MemberCheckInterval);
     }
 
     private void Admitting(object message)
@@ -220,10 +225,8 @@ internal sealed partial class MetaGroup : PeerSupervisor
         switch (message)
         {
             case SendHello:
-                foreach (var (to, hello) in _admission.Hellos(_address, _client.Members))
-                    Context
-                        .ActorSelection(NodePaths.UserActor(Context.System, to.Address, NodePaths.MetaName))
-                        .Tell(hello, Self);
+                foreach (var (to, hello) in _admission.Hellos(address, _client.Members))
+                    _host.At(to.Address).Tell(hello, Self);
                 FoundGroupIfAdmitted();
                 break;
             case MetaHelloResponse response:
@@ -238,7 +241,7 @@ internal sealed partial class MetaGroup : PeerSupervisor
                 Serve(null, founded.Start);
                 break;
             case Added:
-                _log.MetaMemberAdded(_self);
+                _host.Log.MetaMemberAdded(_self);
                 Serve(null, null);
                 break;
             case JobFailed failed:
@@ -254,17 +257,17 @@ internal sealed partial class MetaGroup : PeerSupervisor
 
     private void OnObstacle(string why, MetaHelloResponse response)
     {
-        _node.MemberAcceptance = Acceptance.Refused(
+        status.Acceptance = Acceptance.Refused(
             response.Refused.Length > 0
                 ? $"member {_self} of the meta group is refused: {why}"
                 : $"member {_self} is not in the meta group yet: {why}"
         );
-        if (!IsNewRefusal(why))
+        if (!_host.IsNewRefusal(why))
             return;
         if (response.Refused.Length > 0)
-            _log.MetaMemberRefused(_self, why);
+            _host.Log.MetaMemberRefused(_self, why);
         else
-            _log.MetaMemberWaits(_self, why);
+            _host.Log.MetaMemberWaits(_self, why);
     }
 
     private void FoundGroupIfAdmitted()
@@ -272,15 +275,15 @@ internal sealed partial class MetaGroup : PeerSupervisor
         if (!_admission.IsComplete || !Timers.IsTimerActive("hello"))
             return;
         Timers.Cancel("hello");
-        var engines = _node.Engines;
+        var engines = node.Engines;
         var region = MetaAdmission.FirstConfiguration(_firstMembers);
         var self = region.Peers.First(p => p.Id == _self);
         var membership = _admission.Found();
-        _slowWorker.Tell(new SlowWorker.Run("writing the meta group's first configuration", () =>
-            {
-                engines.SetMetaMembership(membership);
-                return new Founded(PeerStates.WriteFirst(engines.Data, region, self));
-            }));
+        _host.RunSlow("writing the meta group's first configuration", () =>
+        {
+            engines.SetMetaMembership(membership);
+            return new Founded(PeerStates.WriteFirst(engines.Data, region, self));
+        });
     }
 
     /// <summary>Records durably that this member was added to the group, then starts to serve.</summary>
@@ -289,13 +292,13 @@ internal sealed partial class MetaGroup : PeerSupervisor
         if (!Timers.IsTimerActive("hello"))
             return;
         Timers.Cancel("hello");
-        var engines = _node.Engines;
+        var engines = node.Engines;
         var membership = _admission.Membership;
-        _slowWorker.Tell(new SlowWorker.Run("recording that this member was added", () =>
-            {
-                engines.SetMetaMembership(membership);
-                return Added.Instance;
-            }));
+        _host.RunSlow("recording that this member was added", () =>
+        {
+            engines.SetMetaMembership(membership);
+            return new Added();
+        });
     }
 
     private bool OnHello(object message)
@@ -304,14 +307,16 @@ internal sealed partial class MetaGroup : PeerSupervisor
         {
             case MetaHello self when self.Header is { } header && header.FromStoreId == header.ToStoreId:
                 if (_isAdmitted && IsOwn(header, self.Token))
-                    Sender.Tell(new MetaHelloResponse { Header = HeaderTo(_self), Token = self.Token });
+                    Sender.Tell(
+                        new MetaHelloResponse { Header = _peers.Transport.HeaderTo(_self), Token = self.Token }
+                    );
                 return true;
             case MetaHelloResponse { Refused.Length: 0 } answer when _isAdmitted && IsOwn(answer.Header, answer.Token):
                 StopAsDuplicate(Sender.Path.Address);
                 return true;
             case MetaHello hello:
                 if (_isAdmitted && _admission.WhyStray(hello) is null && !_admission.IsOfFounder(hello))
-                    AdmitAdded(hello);
+                    _tracker.AdmitAdded(hello);
                 else
                     AdmitFounder(hello);
                 return true;
@@ -323,21 +328,48 @@ internal sealed partial class MetaGroup : PeerSupervisor
         }
     }
 
+    private bool IsOwn(StoreHeader? header, ByteString token) =>
+        header?.FromStoreId == _self && header.ToStoreId == _self && token == _admission.Membership.Token;
+
+    /// <summary>
+    /// Stops this member, because another process runs with the same directory or a copy of it. Only one of them may
+    /// vote.
+    /// </summary>
+    private void StopAsDuplicate(Address other)
+    {
+        var why =
+            $"member {_self} of the meta group runs at {other.HostAndPort()}. The directory {node.Engines.Directory} "
+            + $"of this node at {address} has the same identity, so it may be a copy. "
+            + "For a new node, start it with an empty directory. To move the member, stop the other process first";
+        _host.Log.MetaMemberRefused(_self, why);
+        status.Acceptance = Acceptance.Refused(why);
+        Become(Ended);
+        _host.StopTimersAndChildren();
+        node.ReportRemoval(new NodeRemoval(why));
+    }
+
+    /// <summary>Ignores all messages until the node's owner stops the node.</summary>
+    private void Ended(object message)
+    {
+        if (message is LeaderHandOver.Begin)
+            Sender.Tell(new LeaderHandOver.Ended());
+    }
+
     private void AdmitFounder(MetaHello hello)
     {
         var response = _admission.Receive(hello, _client.Book.Table);
-        if (response.Refused.Length > 0 && IsNewRefusal(response.Refused))
-            _log.MetaMemberRefused(hello.Header?.FromStoreId ?? 0, response.Refused);
+        if (response.Refused.Length > 0 && _host.IsNewRefusal(response.Refused))
+            _host.Log.MetaMemberRefused(hello.Header?.FromStoreId ?? 0, response.Refused);
         // Answer from the worker, after any earlier write for the same member.
-        var engines = _node.Engines;
+        var engines = node.Engines;
         var membership = _admission.Membership;
         var sender = Sender;
-        _slowWorker.Tell(new SlowWorker.Run("recording a member of the meta group", () =>
-            {
-                if (!membership.Equals(engines.MetaMembership))
-                    engines.SetMetaMembership(membership);
-                return new Recorded(sender, response);
-            }));
+        _host.RunSlow("recording a member of the meta group", () =>
+        {
+            if (!membership.Equals(engines.MetaMembership))
+                engines.SetMetaMembership(membership);
+            return new Recorded(sender, response);
+        });
     }
 
     // ---- Serving
@@ -350,17 +382,25 @@ internal sealed partial class MetaGroup : PeerSupervisor
     {
         Become(Serving);
         _isAdmitted = true;
-        _servesSince = _services.Clock.Now;
         Identify();
-        FollowAddresses();
+        // The group's peer must not wait behind thousands of regions' peers: PD would lose its lease.
+        var role = new StoreRole(
+            new StoreIdent { StoreId = _self, ApiVersion = APIVersion.V2 },
+            new StoreCounters(),
+            PeerDispatcher: "tikv.internal.dispatchers.store",
+            id => $"member {id} of the meta group",
+            () => GroupId
+        );
+        _peers = new PeerSupervisor(_host, role, settings, node);
+        _tracker = new MemberTracker(_host, _peers.Store, _peers.Transport, _client, _admission, status, address);
+        _changer = new MemberChanger(_host, _peers.Store, _peers.Router, _client, _tracker);
+        _tracker.Start(settings.MemberCheckInterval);
         var tombstones = state is { State: PeerState.Tombstone }
             ? new Dictionary<ulong, Region> { [MetaRegion.Id] = state.Region }
             : [];
-        _peers.Load(new StoreStates(start is null ? [] : [start], tombstones, new Dictionary<ulong, ulong>()));
-        StartTicks();
-        Timers.StartPeriodicTimer("members", CheckMembers.Instance, TimeSpan.Zero, _settings.MemberCheckInterval);
+        _peers.Start(new StoreStates(start is null ? [] : [start], tombstones, new Dictionary<ulong, ulong>()));
         if (_admission.Membership.Superseded.Count > 0)
-            Timers.StartPeriodicTimer("superseded", NotifySuperseded.Instance, TimeSpan.Zero, _supersededInterval);
+            Timers.StartPeriodicTimer("superseded", new NotifySuperseded(), TimeSpan.Zero, _supersededInterval);
     }
 
     private void Serving(object message)
@@ -378,7 +418,7 @@ internal sealed partial class MetaGroup : PeerSupervisor
                 Refuse(request);
                 break;
             case MetaRequest { Members: { } wanted } request:
-                OnMembersRequest(wanted, Reply(request));
+                _changer.OnMembersRequest(wanted, Reply(request));
                 break;
             case MetaRequest request:
                 OnRequest(request);
@@ -391,37 +431,46 @@ internal sealed partial class MetaGroup : PeerSupervisor
                     FounderId = _self,
                 };
                 foreach (var lost in _admission.Membership.Superseded)
-                    Context
-                        .ActorSelection(NodePaths.UserActor(Context.System, lost.Address, NodePaths.MetaName))
-                        .Tell(news, Self);
+                    _host.At(lost.Address).Tell(news, Self);
                 break;
             case MetaGroupSuperseded notice when _admission.IsSupersededBy(notice, ClusterId):
                 throw new StaleDirectoryException(
-                    $"data directory {_node.Engines.Directory} belongs to member {_self} of a meta group that was "
+                    $"data directory {node.Engines.Directory} belongs to member {_self} of a meta group that was "
                         + $"given up for lost. Member {notice.FounderId} at {Sender.Path.Address.HostAndPort()} has "
                         + "founded a new one. To join the cluster, "
                         + "start this node with an empty directory, and list that node in --join"
                 );
             case MetaGroupSuperseded notice when _admission.GivesWayTo(notice):
-                _node.ReportRemoval(
+                node.ReportRemoval(
                     new NodeRemoval(
                         $"PD was reset both on this node and on member {notice.FounderId} at "
                             + $"{Sender.Path.Address.HostAndPort()}, which goes on. "
-                            + $"Delete the files meta and members in {_node.Engines.Directory}, "
+                            + $"Delete the files meta and members in {node.Engines.Directory}, "
                             + "and start this node with only the role store, and with that node in --join"
                     )
                 );
                 break;
             case MetaGroupSuperseded:
                 break;
+            case MemberTracker.RowsRead rows:
+                _tracker.OnRows(rows);
+                _changer.OnRows(rows);
+                break;
+            case Status.Failure failure:
+                throw new PeerFailedException("the table of the meta group's members cannot be changed", failure.Cause);
             case PeerMessage.GetStatus:
-                _services.Router.Find(MetaRegion.Id)?.Forward(message);
+                _peers.Router.Find(MetaRegion.Id)?.Forward(message);
                 break;
             case JobFailed failed:
                 // The job would not be tried again. Fail, so that the node reopens the engines.
                 throw new PeerFailedException($"{failed.What} failed", failed.Cause);
             default:
-                if (!OnPeerMessage(message) && !OnHello(message) && !OnMembersMessage(message))
+                if (
+                    !_peers.Receive(message)
+                    && !OnHello(message)
+                    && !_tracker.Receive(message)
+                    && !_changer.Receive(message)
+                )
                     Unhandled(message);
                 break;
         }
@@ -430,9 +479,9 @@ internal sealed partial class MetaGroup : PeerSupervisor
     private void OnRequest(MetaRequest request)
     {
         var reply = Reply(request);
-        if (_services.Router.Find(MetaRegion.Id) is not { } peer)
+        if (_peers.Router.Find(MetaRegion.Id) is not { } peer)
         {
-            reply.Send(new MetaResponse { Error = NoPeer() });
+            reply.Send(new MetaResponse { Error = _tracker.NoPeer() });
             return;
         }
 
@@ -442,7 +491,7 @@ internal sealed partial class MetaGroup : PeerSupervisor
             RegionEpoch = MetaAdmission.Epoch,
             Peer = new MetaPeer { Id = _self, StoreId = _self },
         };
-        var deadline = _services.Clock.Now + TimeSpan.FromMilliseconds(Math.Min(request.TimeoutMillis, int.MaxValue));
+        var deadline = node.Clock.Now + TimeSpan.FromMilliseconds(Math.Min(request.TimeoutMillis, int.MaxValue));
         // Don't propose requests of an unknown kind: every member would stop when it applies such an entry.
         RegionRequest? wanted = request.KindCase switch
         {
@@ -465,20 +514,5 @@ internal sealed partial class MetaGroup : PeerSupervisor
                     ),
                 }
             );
-    }
-
-    private Error NoPeer()
-    {
-        var error = RegionErrors.RegionNotFound(MetaRegion.Id);
-        if (IsRemoved)
-            error.Message = $"member {_self} was removed from the meta group";
-        return error;
-    }
-
-    protected override string NameOf(ulong id) => $"member {id} of the meta group";
-
-    protected override void AskForAddresses()
-    {
-        // The addresses come with the table of members.
     }
 }

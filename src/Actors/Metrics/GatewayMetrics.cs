@@ -19,7 +19,7 @@ internal static class GatewayMetrics
         metrics.Gauge(
             "tikv.store.write_pressure",
             "How far the store is behind its writes. Above 0 it slows new data down",
-            () => node()?.Services?.PeerConfig.Pressure.Level ?? 0
+            () => node()?.Store?.Pressure.Level ?? 0
         );
         metrics.Counter(
             "tikv.process.refused_connections",

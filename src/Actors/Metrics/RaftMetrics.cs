@@ -1,5 +1,5 @@
 using TiKvActors.Actors.Diagnostics;
-using TiKvActors.Actors.Regions;
+using TiKvActors.Actors.Stores;
 using TiKvActors.Regions;
 
 namespace TiKvActors.Actors.Metrics;
@@ -7,10 +7,9 @@ namespace TiKvActors.Actors.Metrics;
 /// <summary>The metrics of a store's replicas. The meta group isn't among them.</summary>
 internal static class RaftMetrics
 {
-    /// <param name="services">Returns null while the store doesn't serve.</param>
-    public static void Publish(NodeInstruments metrics, Func<StoreServices?> services, StoreCounters counters)
+    /// <param name="store">Returns null while the store doesn't serve.</param>
+    public static void Publish(NodeInstruments metrics, Func<ServingStore?> store, StoreCounters counters)
     {
-        var raft = counters.Raft;
         metrics.Gauge(
             "tikv.raftstore.region_count",
             "The store's replicas (region), and the leaders among them (leader)",
@@ -19,17 +18,17 @@ internal static class RaftMetrics
         metrics.Gauge(
             "tikv.raftstore.active_peers",
             "Replicas with unfinished work, such as a write or an election",
-            () => services()?.Router.Active ?? 0
+            () => store()?.Router.Active ?? 0
         );
         metrics.Counter("tikv.raftstore.ticks", "Ticks that replicas have got; idle ones get none", () =>
-            raft.Ticks.Value
+            counters.Ticks.Value
         );
         metrics.Gauge("tikv.raftstore.supported_stores", "Other stores with which this one exchanges heartbeats", () =>
-            services()?.Liveness.SupportedStores ?? 0
+            store()?.Context.Liveness.SupportedStores ?? 0
         );
-        metrics.Gauge("tikv.raftstore.leader_missing", "Replicas that know no leader", () => raft.Leaderless.Value);
+        metrics.Gauge("tikv.raftstore.leader_missing", "Replicas that know no leader", () => counters.Leaderless.Value);
         metrics.Counter("tikv.raftstore.elections_won", "Elections that replicas on this store have won", () =>
-            raft.ElectionsWon.Value
+            counters.ElectionsWon.Value
         );
         metrics.Gauge(
             "tikv.raftstore.max_log_lag",
@@ -37,17 +36,17 @@ internal static class RaftMetrics
             () => counters.Leaderships.Current.Select(leadership => leadership.LogLag).DefaultIfEmpty().Max()
         );
         metrics.Gauge("tikv.raftstore.unapplied_entries", "Committed entries that wait for an applier", () =>
-            services()?.Queues.Applying.Now ?? 0
+            store()?.Queues.Applying.Now ?? 0
         );
         metrics.Gauge(
             "tikv.raftstore.slow_score",
             "How slow the store's disk or network is, from 1 (good) to 100",
-            () => services()?.SlowScore ?? 1
+            () => store()?.Transport.SlowScore ?? 1
         );
         metrics.Counter("tikv.raftstore.admin_cmd", "Applied splits (batch_split) and merges (commit_merge)", () =>
             [
-                new Sample(raft.Splits.Value, ("type", "batch_split"), ("status", "success")),
-                new Sample(raft.Merges.Value, ("type", "commit_merge"), ("status", "success")),
+                new Sample(counters.Splits.Value, ("type", "batch_split"), ("status", "success")),
+                new Sample(counters.Merges.Value, ("type", "commit_merge"), ("status", "success")),
             ]
         );
         metrics.Counter(
@@ -55,15 +54,15 @@ internal static class RaftMetrics
             "Snapshots that this store has made (generate), failed to receive, or installed (apply)",
             () =>
                 [
-                    new Sample(raft.SnapshotsMade.Value, ("type", "generate"), ("status", "success")),
-                    new Sample(raft.SnapshotsNotReceived.Value, ("type", "receive"), ("status", "fail")),
-                    new Sample(raft.SnapshotsInstalled.Value, ("type", "apply"), ("status", "success")),
+                    new Sample(counters.SnapshotsMade.Value, ("type", "generate"), ("status", "success")),
+                    new Sample(counters.SnapshotsNotReceived.Value, ("type", "receive"), ("status", "fail")),
+                    new Sample(counters.SnapshotsInstalled.Value, ("type", "apply"), ("status", "success")),
                 ]
         );
         metrics.Counter("tikv.store.received_snapshot_chunks", "Snapshot chunks received from other stores", () =>
-            counters.ReceivedSnapshotChunks
+            counters.ReceivedSnapshotChunks.Value
         );
 
-        int Peers() => services()?.Router.Serving ?? 0;
+        int Peers() => store()?.Router.Serving ?? 0;
     }
 }

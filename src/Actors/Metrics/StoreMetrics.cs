@@ -31,10 +31,10 @@ internal static class StoreMetrics
             counters.DamagedReplicas
         );
         metrics.Counter("tikv.store.failed_reads", "Reads for clients or snapshots that the disk has failed", () =>
-            counters.FailedReads
+            counters.FailedReads.Value
         );
         metrics.Counter("tikv.store.acknowledged_writes", "Keys whose write was acknowledged", () =>
-            counters.AcknowledgedWrites
+            counters.AcknowledgedWrites.Value
         );
         metrics.Gauge("tikv.watch.subscriptions", "Subscriptions of watchers to regions", () =>
             Feeds()?.Subscriptions ?? 0
@@ -44,7 +44,7 @@ internal static class StoreMetrics
         );
         metrics.Counter("tikv.watch.sent_rows", "Changes that were sent to watchers", () => Feeds()?.SentRows ?? 0);
 
-        StreamTotals? Feeds() => node()?.Services?.FeedTotals;
+        StreamTotals? Feeds() => node()?.Store?.FeedTotals;
 
         IEnumerable<Sample> Sizes()
         {

@@ -10,22 +10,21 @@ internal static class TransactionMetrics
     /// <param name="node">Returns null while the engines are closed.</param>
     public static void Publish(NodeInstruments metrics, Func<NodeState?> node, StoreCounters counters)
     {
-        var locks = counters.Locks;
         metrics.Gauge(
             "tikv.lock_wait_queue_entries_gauge_vec",
             "Requests that wait for the lock of another transaction",
-            () => [new Sample(locks.Waiting.Value, ("type", "waiters"))]
+            () => [new Sample(counters.LockWaiters.Value, ("type", "waiters"))]
         );
         metrics.CounterWithoutSuffix("tikv.lock_manager.task_counter", "Waits for locks that have begun", () =>
-            [new Sample(locks.Waits.Value, ("type", "wait_for"))]
+            [new Sample(counters.LockWaits.Value, ("type", "wait_for"))]
         );
         metrics.CounterWithoutSuffix("tikv.lock_manager.error_counter", "Deadlocks that were found", () =>
-            [new Sample(locks.Deadlocks.Value, ("type", "deadlock"))]
+            [new Sample(counters.Deadlocks.Value, ("type", "deadlock"))]
         );
         metrics.Counter(
             "tikv.store.expired_locks",
             "Expired locks that the store has found by itself, and resolved unless their transaction is alive",
-            () => locks.Expired.Value
+            () => counters.ExpiredLocks.Value
         );
         metrics.Gauge(
             "tikv.gcworker.autogc_safe_point",
@@ -33,7 +32,7 @@ internal static class TransactionMetrics
             () => node()?.SafePoints.Gc ?? 0
         );
         metrics.Counter("tikv.store.collected_records", "Old versions removed from regions that this store leads", () =>
-            counters.CollectedRecords
+            counters.CollectedRecords.Value
         );
     }
 }

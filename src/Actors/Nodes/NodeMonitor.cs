@@ -67,7 +67,7 @@ internal sealed class NodeMonitor : UntypedActor, IWithTimers
 
     protected override void OnReceive(object message)
     {
-        _storeId = _tikv.Node?.Services?.StoreId ?? _storeId;
+        _storeId = _tikv.Store?.StoreId ?? _storeId;
         switch (message)
         {
             case TakeSample:

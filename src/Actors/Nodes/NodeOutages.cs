@@ -28,7 +28,7 @@ public static class NodeOutages
             );
         }
 
-        if (node.Node?.Services?.Router is { Failed: > 0 and var failed, Serving: var serving } && failed >= serving)
+        if (node.Store?.Router is { Failed: > 0 and var failed, Serving: var serving } && failed >= serving)
             outages.Add(
                 (
                     $"{failed} of the store's {failed + serving} replicas have failed and are restarting",

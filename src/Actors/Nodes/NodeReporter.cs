@@ -141,7 +141,7 @@ internal sealed class NodeReporter(ActorSystem system, TikvExtension tikv, Round
 
     private async Task<IEnumerable<WaitingTransaction>> LockWaitsAsync()
     {
-        var waits = await LockWaitInfo.RunAsync(tikv.Node?.Services?.Router, _timeout).ConfigureAwait(false);
+        var waits = await LockWaitInfo.RunAsync(tikv.Store?.Router, _timeout).ConfigureAwait(false);
         return waits
             .Entries.OrderByDescending(w => w.WaitTime)
             .Take(MaxLockWaits)

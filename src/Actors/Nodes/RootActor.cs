@@ -34,7 +34,9 @@ namespace TiKvActors.Actors.Nodes;
 ///      └────────────────────────(a file is damaged)───────────────────────────────┴──► Damaged
 /// </code>
 /// </summary>
-internal sealed class RootActor : UntypedActor, IWithTimers
+internal sealed class RootActor(TikvExtension extension, EngineOwner owner, NodeStatus status, MonotonicClock clock)
+    : UntypedActor,
+        IWithTimers
 {
     /// <summary>Starts one more child, which keeps running while the engines are closed.</summary>
     public sealed record AddActor(Props Props, string Name);
@@ -42,19 +44,13 @@ internal sealed class RootActor : UntypedActor, IWithTimers
     /// <param name="MemberId">Null if the meta group has admitted no member of this directory.</param>
     private sealed record Opened(StoreEngines Engines, StoresFile StoresFile, ulong? MemberId);
 
-    private sealed class Closed
-    {
-        public static readonly Closed Instance = new();
-    }
+    private sealed record Closed;
 
     private sealed record EnginesFailed(StoreEngines Engines, Exception Cause);
 
     private sealed record TableDamaged(string Damage);
 
-    private sealed class OpenNow
-    {
-        public static readonly OpenNow Instance = new();
-    }
+    private sealed record OpenNow;
 
     /// <summary>
     /// Stops a part that fails. A failure of the storage is no bug, so only TKA103 logs it, without a stack trace.
@@ -73,17 +69,12 @@ internal sealed class RootActor : UntypedActor, IWithTimers
         }
     }
 
-    private sealed class SaveEvidence
-    {
-        public static readonly SaveEvidence Instance = new();
-    }
+    private sealed record SaveEvidence;
 
     /// <summary>How much of the evidence for its own and other nodes' writes a node forgets if it crashes.</summary>
     private static readonly TimeSpan _evidenceInterval = TimeSpan.FromSeconds(3);
 
-    private readonly TikvSettings _settings;
-    private readonly TikvExtension _extension;
-    private readonly MonotonicClock _clock;
+    private readonly TikvSettings _settings = extension.Settings;
     private readonly ILoggingAdapter _log = LiveLog.Of(Context);
     private readonly HashSet<IActorRef> _parts = [];
     private IActorRef _slowWorker = null!;
@@ -100,48 +91,30 @@ internal sealed class RootActor : UntypedActor, IWithTimers
     /// <summary>The failure that stopped a part, or the damage that was found.</summary>
     private Exception? _failure;
 
-    public RootActor(TikvSettings settings, TikvExtension extension, MonotonicClock clock)
-    {
-        _settings = settings;
-        _extension = extension;
-        _clock = clock;
-    }
-
     public ITimerScheduler Timers { get; set; } = null!;
-
-    public static Props Props(TikvSettings settings, TikvExtension extension, MonotonicClock clock) =>
-        Akka.Actor.Props.Create(() => new RootActor(settings, extension, clock));
 
     protected override SupervisorStrategy SupervisorStrategy() => new StopOnFailure(e => _failure = e);
 
     protected override void PreStart()
     {
         Context.ActorOf(NodeEventWatch.Props(), "events");
-        Context.ActorOf(NodeMonitor.Props(_extension), NodePaths.MonitorName);
-        Context.ActorOf(ClusterAdministration.Props(_extension.WhyUnsafeToStopAsync), NodePaths.ClusterName);
+        Context.ActorOf(NodeMonitor.Props(extension), NodePaths.MonitorName);
+        Context.ActorOf(ClusterAdministration.Props(extension.WhyUnsafeToStopAsync), NodePaths.ClusterName);
         Context.ActorOf(ClockWatch.Props(), ClockWatch.Name);
-        _slowWorker = Context.ActorOf(
-            SlowWorker.Props().WithDispatcher("tikv.internal.dispatchers.slow"),
-            "slow-worker"
-        );
+        _slowWorker = Context.ActorOf(SlowWorker.Props(), "slow-worker");
         _log.BudgetChosen(_settings);
         Context.ActorOf(ResourceLog.Props(), "resources");
         StartPd();
         Context.ActorOf(MembersProxy.Props(), NodePaths.MembersName);
-        if (_extension.KeepsData)
+        if (extension.KeepsData)
             Open();
         StartHeatKeeper();
     }
 
     private void StartHeatKeeper()
     {
-        var extension = _extension;
         var counters = _settings.StoreEnabled ? extension.Counters : null;
-        var props = HeatKeeper.Props(
-            counters,
-            () => extension.Node?.KnownStores.Select(store => store.Address) ?? [],
-            _clock
-        );
+        var props = HeatKeeper.Props(counters, () => extension.KnownStores.Select(store => store.Address), clock);
         Context.ActorOf(props, HeatKeeper.Name);
     }
 
@@ -175,10 +148,10 @@ internal sealed class RootActor : UntypedActor, IWithTimers
                 return true;
             case JoinAction.StartMember member:
                 _member = member;
-                if (_extension.Node is { MetaGroup: not null })
+                if (status.Parts is { Member: not null })
                     StopParts($"this node becomes member {member.Id} of the meta group");
-                else if (_extension.Node is { } node)
-                    StartMember(node, member);
+                else if (status.Parts is { } parts)
+                    status.Parts = parts with { Member = StartMember(parts.State, member) };
                 return true;
             default:
                 return base.AroundReceive(receive, message);
@@ -188,10 +161,9 @@ internal sealed class RootActor : UntypedActor, IWithTimers
     private void Open()
     {
         Become(Opening);
-        var extension = _extension;
         _slowWorker.Tell(new SlowWorker.Run("opening the engines", () =>
             {
-                var engines = extension.OpenEngines();
+                var engines = owner.Open();
                 try
                 {
                     var member = MetaGroup.AdmittedIn(engines);
@@ -200,7 +172,7 @@ internal sealed class RootActor : UntypedActor, IWithTimers
                 catch
                 {
                     // If the engines stayed open, the next attempt would find the directory in use by this process.
-                    extension.CloseEnginesEventually();
+                    owner.CloseEventually();
                     throw;
                 }
             }));
@@ -224,8 +196,8 @@ internal sealed class RootActor : UntypedActor, IWithTimers
             case JobFailed failed:
                 if (!DiskErrors.IsDamage(failed.Cause))
                     _log.NodeOpenFailed(_settings.DataDirectory, failed.Cause);
-                _extension.WhyClosed = failed.Cause.Message;
-                _extension.ReportStartFailure(failed.Cause);
+                status.WhyClosed = failed.Cause.Message;
+                status.Started.TrySetException(failed.Cause);
                 OpenLater(failed.Cause);
                 break;
             case OpenNow:
@@ -244,13 +216,13 @@ internal sealed class RootActor : UntypedActor, IWithTimers
             _log.NodeDamaged(_settings.DataDirectory, failure!);
             Become(Damaged);
             // A failed write says what is damaged, but not what to do.
-            _extension.ReportDamage(
+            status.Damaged.TrySetResult(
                 failure is StorageException ? failure.Message : $"{failure!.Message}. {CorruptionException.Remedy}"
             );
             return;
         }
 
-        Timers.StartSingleTimer("open", OpenNow.Instance, _settings.Store.EngineRestartBackoff);
+        Timers.StartSingleTimer("open", new OpenNow(), _settings.Store.EngineRestartBackoff);
         Become(Opening);
     }
 
@@ -265,67 +237,62 @@ internal sealed class RootActor : UntypedActor, IWithTimers
         Become(Serving);
         _failure = null;
         var group = MetaClient.Get(Context.System);
-        var node = new NodeState(
-            opened.Engines,
-            _extension.Snapshots,
-            opened.StoresFile,
-            _clock,
-            _extension.Counters,
-            _extension.Disk
-        )
+        var store = new LocalStoreStatus(
+            _settings.StoreEnabled ? Acceptance.Awaited : Acceptance.Given,
+            opened.StoresFile.Read()
+        );
+        var catchUp = new CatchUpWatch(clock, isNew: opened.Engines is { Ident: null, MetaMembership: null });
+        var node = new NodeState(opened.Engines, owner.Snapshots, clock, extension.Counters, extension.Disk, store)
         {
             Requests = new Admission(_settings.Gateway.MaxRequests, _settings.Gateway.MaxRequestsBytes),
             RoutedRequests = new Admission(_settings.Gateway.MaxRoutedRequests),
-            RequestMonitor = _extension.RequestMonitor,
-            ResponseMemory = _extension.ResponseMemory,
-            ReportRemoval = _extension.ReportRemoval,
+            RequestMonitor = extension.RequestMonitor,
+            ResponseMemory = extension.ResponseMemory,
+            ReportRemoval = removal => status.Removed.TrySetResult(removal),
             Identity = group.Identity,
-            StoreAcceptance = _settings.StoreEnabled ? Acceptance.Awaited : Acceptance.Given,
         };
         ClusterVersionGate.Get(Context.System).Raise(opened.Engines.ClusterVersion);
         Start(VersionRecorder.Props(opened.Engines), "version");
-        Start(
-            DiskWatch.Props(
-                _settings.DataDirectory,
-                _settings.Disk,
-                _extension.FreeSpace,
-                opened.Engines,
-                _extension.Disk
-            ),
-            "disk"
-        );
+        Start(DiskWatch.Props(_settings.DataDirectory, _settings.Disk, opened.Engines, extension.Disk), "disk");
         Start(BacklogWatch.Props(node), "backlog");
-        Start(SpaceKeeper.Props(node, _settings.Disk, _extension.FreeSpace), "space");
+        Start(SpaceKeeper.Props(node, _settings.Disk), "space");
         if (opened.MemberId is { } admitted)
             _member ??= new JoinAction.StartMember(admitted, FirstMembers: []);
-        if (_member is not null)
-            StartMember(node, _member);
-        else
+        var member = _member is null ? null : StartMember(node, _member);
+        if (member is null)
         {
             node.Identity.SetCluster(opened.Engines.Ident?.ClusterId ?? 0);
             node.Identity.SetMember(opened.Engines.MetaMembership, isRunning: false);
         }
 
         if (_settings.StoreEnabled)
-            Start(Store.Props(_settings, node, _extension.Address, _extension.Clients), "store");
-        node.Gateways = StartGateways(node);
-        Timers.StartPeriodicTimer("evidence", SaveEvidence.Instance, _evidenceInterval);
-        _extension.Node = node;
-        _extension.WhyClosed = null;
-        _extension.Engines = opened.Engines;
+        {
+            var props = Props.Create(() =>
+                new Store(_settings, node, store, opened.StoresFile, extension.Address, extension.Clients)
+            );
+            Start(props.WithDispatcher("tikv.internal.dispatchers.store"), NodePaths.StoreName);
+        }
+
+        Timers.StartPeriodicTimer("evidence", new SaveEvidence(), _evidenceInterval);
+        status.Parts = new NodeParts(node, StartGateways(node), catchUp, member);
+        status.WhyClosed = null;
+        status.Started.TrySetResult(opened.Engines);
     }
 
-    private void StartMember(NodeState node, JoinAction.StartMember member)
+    private RunningMember StartMember(NodeState node, JoinAction.StartMember member)
     {
-        node.MemberAcceptance = Acceptance.Awaited;
-        node.MetaGroup = Start(MetaGroup.Props(_settings, node, member, _extension.Address), NodePaths.MetaName);
+        var memberStatus = new MetaMemberStatus();
+        var props = Props.Create(() => new MetaGroup(_settings, node, memberStatus, member, extension.Address));
+        return new(Start(props.WithDispatcher("tikv.internal.dispatchers.store"), NodePaths.MetaName), memberStatus);
     }
 
     private RegionShards<IActorRef> StartGateways(NodeState node)
     {
-        List<IActorRef> gateways = [Start(RequestGateway.Props(_settings, node, isFirst: true), "kv")];
+        List<IActorRef> gateways = [Start(RequestGateway.Props(_settings, node), "kv")];
+        // The first gateway also answers the requests that stopped peers have left.
+        Context.System.EventStream.Subscribe(gateways[0], typeof(DeadLetter));
         for (var i = 2; i <= _settings.Gateway.Shards; i++)
-            gateways.Add(Start(RequestGateway.Props(_settings, node, isFirst: false), $"kv-{i}"));
+            gateways.Add(Start(RequestGateway.Props(_settings, node), $"kv-{i}"));
         if (_settings.StoreEnabled)
             Receptionist.Offer(Context.System, gateways[0]);
         return new(gateways);
@@ -342,11 +309,7 @@ internal sealed class RootActor : UntypedActor, IWithTimers
         Pd.Props(
             _settings.Pd with
             {
-                Config = _settings.Pd.Config with
-                {
-                    Address = _extension.Address,
-                    ClientUrl = _extension.Clients.PdUrl,
-                },
+                Config = _settings.Pd.Config with { Address = extension.Address, ClientUrl = extension.Clients.PdUrl },
                 Gateway = _settings.Gateway,
             },
             PdRandom.Secure
@@ -368,11 +331,10 @@ internal sealed class RootActor : UntypedActor, IWithTimers
                 );
                 break;
             case SaveEvidence:
-                var extension = _extension;
                 var engines = _engines!;
                 _slowWorker.Tell(new SlowWorker.Run("saving the evidence of writes", () =>
                     {
-                        extension.TrySave(engines.SaveEvidence);
+                        owner.TrySave(engines.SaveEvidence);
                         return Done.Instance;
                     }));
                 break;
@@ -392,10 +354,9 @@ internal sealed class RootActor : UntypedActor, IWithTimers
     private void StopParts(string why)
     {
         _log.EnginesClosing(_settings.DataDirectory, why);
-        _extension.WhyClosed = why;
+        status.WhyClosed = why;
         Timers.Cancel("evidence");
-        _extension.Engines = null;
-        _extension.Node = null;
+        status.Parts = null;
         Become(Stopping);
         foreach (var part in _parts)
             Context.Stop(part);
@@ -415,16 +376,15 @@ internal sealed class RootActor : UntypedActor, IWithTimers
     private void Close()
     {
         Become(Closing);
-        var extension = _extension;
         var engines = _engines!;
         var failure = _failure;
         _slowWorker.Tell(new SlowWorker.Run("closing the engines", () =>
             {
                 // Otherwise the node could vote again after a restart, as long as the node that knows better is away.
                 if (failure is StaleDirectoryException stale)
-                    extension.TrySave(() => engines.MarkStale(stale));
-                extension.CloseEngines();
-                return Closed.Instance;
+                    owner.TrySave(() => engines.MarkStale(stale));
+                owner.Close();
+                return new Closed();
             }));
     }
 

@@ -5,7 +5,6 @@ using Google.Protobuf;
 using TiKvActors.Actors.Configuration;
 using TiKvActors.Actors.Diagnostics;
 using TiKvActors.Actors.Identity;
-using TiKvActors.Actors.Journal;
 using TiKvActors.Actors.Membership;
 using TiKvActors.Actors.Metrics;
 using TiKvActors.Actors.Network;
@@ -17,9 +16,7 @@ using TiKvActors.Cluster.History;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Regions;
 using TiKvActors.Regions.Monitoring;
-using TiKvActors.Regions.Snapshots;
 using TiKvActors.Storage;
-using TiKvActors.Storage.Engines;
 using TiKvActors.Storage.Resources;
 using TiKvActors.Storage.Stores;
 
@@ -37,32 +34,17 @@ public sealed class Tikv : ExtensionIdProvider<TikvExtension>
     public override TikvExtension CreateExtension(ExtendedActorSystem system) => new(system);
 }
 
-/// <summary>The node of an actor system: its engines, its actors, and what is known about their state.</summary>
+/// <summary>Starts the actors of a node, and lets the layers above reach them and read their status.</summary>
 public sealed class TikvExtension : IExtension
 {
-    /// <summary>
-    /// The least free space with which the engines are opened: RocksDB writes files while it recovers.
-    /// </summary>
-    private const long RecoveryBytes = 16 << 20;
-
     private const string NotServing = "the node's replicas have not started";
 
     private static readonly TimeSpan _handOverGrace = TimeSpan.FromSeconds(1);
 
-    private readonly TaskCompletionSource<StoreEngines> _started = new(
-        TaskCreationOptions.RunContinuationsAsynchronously
-    );
-    private readonly TaskCompletionSource<string> _damaged = new(TaskCreationOptions.RunContinuationsAsynchronously);
-    private readonly TaskCompletionSource<NodeRemoval> _removed = new(
-        TaskCreationOptions.RunContinuationsAsynchronously
-    );
-    private readonly Lock _gate = new();
     private readonly ActorSystem _system;
     private readonly ILoggingAdapter _log;
-    private StoreEngines? _open;
-    private bool _terminated;
-    private bool _hasBeenOpen;
-    private volatile StoreEngines? _serving;
+    private readonly IActorRef _root;
+    private readonly NodeStatus _status = new();
 
     /// <exception cref="ArgumentException">A setting is missing or out of its range.</exception>
     /// <exception cref="Akka.Configuration.ConfigurationException">
@@ -79,17 +61,8 @@ public sealed class TikvExtension : IExtension
         Clients = system.Settings.Setup.Get<ClientAddresses>() is { HasValue: true } setup
             ? setup.Value
             : ClientAddresses.None;
-        if (Settings is { DataDirectory.Length: 0, PdEnabled: true })
-            throw new ArgumentException(
-                "tikv.data-directory is not set: a node that may run PD needs a directory for its member of the meta "
-                    + "group"
-            );
-        var limit = FileDescriptors.Limit;
-        if (limit < FileDescriptors.MinLimit)
-            throw new ArgumentException(
-                $"the process may open only {limit} files, but a node needs {FileDescriptors.MinLimit}: "
-                    + "raise the limit (ulimit -n)"
-            );
+        CheckRequirements();
+        EngineOwner = new EngineOwner(system, Settings, FailPoints, _log);
         RequestMonitor = new RequestMonitor(Address, Settings.RequestMonitor, TimeProvider.System, _log.SlowRequest);
         system.RegisterOnTermination(RequestMonitor.Dispose);
         ResponseMemory = new MemoryQuota(Settings.Gateway.MaxResponsesBytes);
@@ -110,10 +83,8 @@ public sealed class TikvExtension : IExtension
             .AddTask(CoordinatedShutdown.PhaseBeforeServiceUnbind, "tikv-hand-over", HandOverAsync);
         Membership = ClusterMembership.Get(system);
         NodeConnections.Get(system);
-        Root = system.ActorOf(
-            RootActor.Props(Settings, this, new MonotonicClock(NodeRecords.Get(system).Time)),
-            "tikv"
-        );
+        var clock = new MonotonicClock(NodeRecords.Get(system).Time);
+        _root = system.ActorOf(Props.Create(() => new RootActor(this, EngineOwner, _status, clock)), "tikv");
         PublishMetrics(metrics, system);
     }
 
@@ -133,14 +104,11 @@ public sealed class TikvExtension : IExtension
     /// </summary>
     public IReadOnlyList<Protocol.Metapb.Store> KnownStores => Node?.KnownStores ?? [];
 
-    /// <summary><c>/user/tikv</c>.</summary>
-    public IActorRef Root { get; }
-
     /// <summary>
     /// Starts an actor for a layer above this one, next to the node's own actors, at <c>/user/tikv/{name}</c>.
     /// </summary>
     public void AddActor(Props props, string name) =>
-        Root.Tell(new RootActor.AddActor(props, name), ActorRefs.NoSender);
+        _root.Tell(new RootActor.AddActor(props, name), ActorRefs.NoSender);
 
     /// <summary>The node's latest events, which its reports list. Thread-safe.</summary>
     public EventLog Events => NodeRecords.Get(_system).Events;
@@ -154,12 +122,6 @@ public sealed class TikvExtension : IExtension
     /// <summary>The numbers and durations of the node's requests, and its slow log.</summary>
     public RequestMonitor RequestMonitor { get; }
 
-    /// <summary>
-    /// Returns the free bytes on the disk that holds a directory. Tests replace it; that takes effect when the engines
-    /// are opened the next time.
-    /// </summary>
-    public Func<string, long> FreeSpace { get; set; } = DiskSpace.FreeBytes;
-
     internal DiskState Disk { get; } = new();
 
     /// <summary>Named places at which tests let the store fail or wait.</summary>
@@ -170,20 +132,20 @@ public sealed class TikvExtension : IExtension
     /// is in use, belongs to another store, or needs another version of the program). The node keeps trying, but a host
     /// that is just starting should rather give up. Never completes on a node that keeps no data.
     /// </summary>
-    public Task<StoreEngines> Started => _started.Task;
+    public Task<StoreEngines> Started => _status.Started.Task;
 
     /// <summary>
     /// Completes with the reason when the store's files are found to be damaged. The store then stays closed until it
     /// is started again.
     /// </summary>
-    public Task<string> Damaged => _damaged.Task;
+    public Task<string> Damaged => _status.Damaged.Task;
 
     /// <summary>
     /// Completes with the reason and the remedy when the store has been removed from the cluster, or when another
     /// process serves this store or this member of the meta group. The node's own store or member no longer serves
     /// then. The rest of the node keeps running until the system ends.
     /// </summary>
-    public Task<NodeRemoval> Removed => _removed.Task;
+    public Task<NodeRemoval> Removed => _status.Removed.Task;
 
     /// <summary>
     /// Completes with the reason when the process must be restarted, because .NET could not load code while no file
@@ -198,34 +160,29 @@ public sealed class TikvExtension : IExtension
     public long MaxRequestsBytes => Settings.Gateway.MaxRequestsBytes;
 
     /// <summary>The failure after which the engines are closed; null if they are open, or have not failed.</summary>
-    internal string? WhyClosed { get; set; }
+    internal string? WhyClosed => _status.WhyClosed;
 
-    internal NodeState? Node { get; set; }
+    internal NodeState? Node => Parts?.State;
 
-    internal OpenSnapshots Snapshots { get; } = new();
+    internal NodeParts? Parts => _status.Parts;
+
+    internal ServingStore? Store => Node?.Store;
+
+    internal EngineOwner EngineOwner { get; }
 
     /// <summary>Null while the engines are closed.</summary>
-    public StoreEngines? Engines
-    {
-        get => _serving;
-        internal set
-        {
-            _serving = value;
-            if (value is not null)
-                _started.TrySetResult(value);
-        }
-    }
+    public StoreEngines? Engines => Node?.Engines;
 
     /// <summary>
     /// The actor that answers clients' requests, <c>/user/tikv/kv</c>. Null while the engines are closed.
     /// </summary>
-    public IActorRef? Gateway => Node?.Gateway;
+    public IActorRef? Gateway => Parts?.Gateways.First;
 
     /// <summary>Returns one of the gateways, always the same for a key; null while <see cref="Gateway"/> is.</summary>
-    public IActorRef? GatewayFor(ulong key) => Node is { Gateway: not null } node ? node.Gateways?.Of(key) : null;
+    public IActorRef? GatewayFor(ulong key) => Parts?.Gateways.Of(key);
 
     /// <summary>The receiver of <see cref="FeedMessage"/>s; null while the store doesn't serve.</summary>
-    public IActorRef? Feeds => Node?.Feeds;
+    public IActorRef? Feeds => Store?.Feeds;
 
     /// <summary>
     /// PD's time in milliseconds since 1970 UTC, as the node's store knows it; null if the store has not heard from PD.
@@ -241,14 +198,14 @@ public sealed class TikvExtension : IExtension
     public IReadOnlyList<string> AccessWarnings { get; set; } = [];
 
     /// <summary>Returns a region as this node's store has applied it; null if the store has no replica of it.</summary>
-    public Protocol.Metapb.Region? FindRegion(ulong regionId) => Node?.Services?.Ranges.FindOwned(regionId);
+    public Protocol.Metapb.Region? FindRegion(ulong regionId) => Store?.Context.Ranges.FindOwned(regionId);
 
     /// <summary>
     /// Asks the store to resolve the locks of some transactions in a range of region keys, as their primary keys
     /// decide. It does so in the background, unless it is busy.
     /// </summary>
     public void ResolveLocks(ByteString start, ByteString end, IReadOnlySet<ulong> startTimestamps) =>
-        Node?.LockCleaner.Tell(new LockCleaner.Resolve(start, end, startTimestamps), ActorRefs.NoSender);
+        Store?.LockCleaner.Tell(new LockCleaner.Resolve(start, end, startTimestamps), ActorRefs.NoSender);
 
     /// <summary>
     /// Whether PD has registered the node's store, and the meta group has accepted the node's member, as far as the
@@ -262,11 +219,10 @@ public sealed class TikvExtension : IExtension
     /// </summary>
     public IReadOnlyList<string> Refusals => [.. Acceptances.Select(a => a.Refusal).Where(why => why.Length > 0)];
 
-    private IEnumerable<Acceptance> Acceptances =>
-        Node is { } node ? [Membership.Claim, node.StoreAcceptance, node.MemberAcceptance] : [];
+    private IEnumerable<Acceptance> Acceptances => Parts is { } parts ? [Membership.Claim, .. parts.Acceptances] : [];
 
     /// <summary>Null while the store doesn't serve.</summary>
-    public HealthFeedback? Health => Node?.Services?.Health;
+    public HealthFeedback? Health => Node?.Health;
 
     /// <summary>
     /// Describes what the node's replicas, including its member of the meta group, have yet to catch up with since the
@@ -277,8 +233,8 @@ public sealed class TikvExtension : IExtension
     {
         if (!KeepsData)
             return Task.FromResult("");
-        if (ServingNode is { } node)
-            return node.CatchUp.CheckAsync(() => ReplicaSurveys.OfAsync(node));
+        if (ServingParts is { } parts)
+            return parts.CatchUp.CheckAsync(() => ReplicaSurveys.OfAsync(parts.Supervisors));
         return Task.FromResult(NotServing);
     }
 
@@ -292,10 +248,10 @@ public sealed class TikvExtension : IExtension
     {
         if (!KeepsData)
             return [];
-        if (ServingNode is { } node)
+        if (ServingParts is { } parts)
             return
             [
-                .. (await ReplicaSurveys.OfAsync(node).ConfigureAwait(false))
+                .. (await ReplicaSurveys.OfAsync(parts.Supervisors).ConfigureAwait(false))
                     .SelectMany(s => s.WhyUnsafeToStop())
                     .Distinct(),
             ];
@@ -312,12 +268,12 @@ public sealed class TikvExtension : IExtension
     /// cure. A node that doesn't serve, or whose store PD has not accepted, has none.
     /// </returns>
     public async Task<IReadOnlyList<string>> TryReserveStopAsync() =>
-        ServingNode is { StoreAcceptance.IsGiven: true } node
-            ? await ReplicaSurveys.TryReserveStopAsync(node).ConfigureAwait(false)
+        ServingParts is { State.StoreAcceptance.IsGiven: true } parts
+            ? await ReplicaSurveys.TryReserveStopAsync(parts.Supervisors).ConfigureAwait(false)
             : [];
 
-    private NodeState? ServingNode =>
-        Node is { } node && (node.Services is not null || !Settings.StoreEnabled) ? node : null;
+    private NodeParts? ServingParts =>
+        Parts is { } parts && (parts.State.Store is not null || !Settings.StoreEnabled) ? parts : null;
 
     /// <summary>Transfers the leadership of a region from this node to the peer on another store.</summary>
     /// <returns>
@@ -325,7 +281,7 @@ public sealed class TikvExtension : IExtension
     /// has not begun.
     /// </returns>
     public async Task<string?> TransferLeaderAsync(ulong regionId, ulong toStoreId, TimeSpan timeout) =>
-        Node?.Services?.Router.Find(regionId) is { } peer
+        Store?.Router.Find(regionId) is { } peer
             ? await LeaderTransfer.StartAsync(peer, toStoreId, timeout).ConfigureAwait(false)
             : $"this node has no peer of region {regionId}";
 
@@ -335,9 +291,24 @@ public sealed class TikvExtension : IExtension
     /// </summary>
     public bool HandsOver { get; set; } = true;
 
+    private void CheckRequirements()
+    {
+        if (Settings is { DataDirectory.Length: 0, PdEnabled: true })
+            throw new ArgumentException(
+                "tikv.data-directory is not set: a node that may run PD needs a directory for its member of the meta "
+                    + "group"
+            );
+        var limit = FileDescriptors.Limit;
+        if (limit < FileDescriptors.MinLimit)
+            throw new ArgumentException(
+                $"the process may open only {limit} files, but a node needs {FileDescriptors.MinLimit}: "
+                    + "raise the limit (ulimit -n)"
+            );
+    }
+
     private void PublishMetrics(NodeInstruments metrics, ExtendedActorSystem system)
     {
-        AkkaMetrics.Publish(metrics, system, Root);
+        AkkaMetrics.Publish(metrics, system, _root);
         GatewayMetrics.Publish(metrics, () => Node, ResponseMemory);
         metrics.Gauge("tikv.certificate.expiring", "1 if the node's certificate expires soon", () =>
             CertificateExpiry.OfNode(system) is null ? 0 : 1
@@ -348,108 +319,18 @@ public sealed class TikvExtension : IExtension
         new EngineMetrics(() => Engines).Publish(metrics);
         if (!Settings.StoreEnabled)
             return;
-        RaftMetrics.Publish(metrics, () => Node?.Services, Counters);
+        RaftMetrics.Publish(metrics, () => Store, Counters);
         TransactionMetrics.Publish(metrics, () => Node, Counters);
-    }
-
-    /// <summary>
-    /// Whether RocksDB is open. This is also true before the store serves and after it has stopped serving.
-    /// </summary>
-    internal bool HoldsDirectory
-    {
-        get
-        {
-            lock (_gate)
-                return _open is not null;
-        }
-    }
-
-    /// <summary>Null until the engines were opened. Reopened engines keep their cache.</summary>
-    internal SharedBlockCache? BlockCache { get; private set; }
-
-    internal StoreEngines OpenEngines()
-    {
-        lock (_gate)
-        {
-            ObjectDisposedException.ThrowIf(_terminated, _system);
-            var free = FreeSpace(Settings.DataDirectory);
-            if (free < Math.Min(Settings.Disk.ReserveBytes, RecoveryBytes))
-            {
-                throw _hasBeenOpen
-                    ? new StorageException(
-                        $"the disk of {Settings.DataDirectory} has only {free >> 20} MiB free: "
-                            + "free some space, then the store restarts by itself"
-                    )
-                    : DiskSpace.Exhausted(Settings.DataDirectory, free);
-            }
-
-            var storage = StorageExtension.Get(_system);
-            var engines = StoreEngines.Open(
-                Settings.DataDirectory,
-                new StoreEnginesOptions
-                {
-                    Settings = Settings.Storage,
-                    BlockCache = BlockCache ??= new SharedBlockCache(Settings.Storage.BlockCacheBytes),
-                    FailPoints = FailPoints,
-                    Support = Settings.Peer.Raft.ElectionTimeout,
-                    // Only nodes that may run PD are configured with the API mode; other nodes learn it from PD.
-                    Expected = new ExpectedIdentity(ApiVersion: Settings.PdEnabled ? Settings.ApiVersion : null),
-                }
-            );
-            _open = engines;
-            storage.Attach(_open);
-            _hasBeenOpen = true;
-            return _open;
-        }
-    }
-
-    /// <exception cref="StorageException">A read or write has not ended in time. Call the method again.</exception>
-    internal void CloseEngines() => CloseEngines(engines => engines.Dispose());
-
-    /// <summary>
-    /// Closes the engines for a caller that will not try again. Reads and writes that have not ended in time are waited
-    /// for in the background.
-    /// </summary>
-    internal void CloseEnginesEventually() => CloseEngines(engines => engines.CloseEventually());
-
-    private void CloseEngines(Action<StoreEngines> close)
-    {
-        lock (_gate)
-        {
-            if (_open is null)
-                return;
-            if (!_terminated)
-                StorageExtension.Get(_system).Detach();
-            Snapshots.CloseAll();
-            // The disk of a failed engine may hang.
-            if (!_open.Journal.Failed.IsCompleted && !_open.Data.Failed.IsCompleted)
-                TrySave(_open.SaveEvidence);
-            close(_open);
-            _open = null;
-        }
-    }
-
-    /// <summary>Writes a file without which the node can go on, or close. Logs a failure.</summary>
-    internal void TrySave(System.Action save)
-    {
-        try
-        {
-            save();
-        }
-        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
-        {
-            _log.EvidenceNotSaved(Settings.DataDirectory, e);
-        }
     }
 
     private async Task<Done> HandOverAsync()
     {
         var timeout = Settings.HandOverTimeout;
-        if (!HandsOver || timeout == TimeSpan.Zero || Node is not { } node)
+        if (!HandsOver || timeout == TimeSpan.Zero || Parts is not { } parts)
             return Done.Instance;
         await Task.WhenAll(
-                HandOverAsync("store", node.Services?.Store),
-                HandOverAsync("member of the meta group", node.MetaGroup)
+                HandOverAsync("store", Store?.Actor),
+                HandOverAsync("member of the meta group", parts.Member?.Actor)
             )
             .ConfigureAwait(false);
         return Done.Instance;
@@ -462,7 +343,7 @@ public sealed class TikvExtension : IExtension
             {
                 // The actor answers within its timeout, unless it fails in the meantime.
                 await leads
-                    .Ask<PeerSupervisor.HandedOver>(new PeerSupervisor.HandOver(timeout), timeout + _handOverGrace)
+                    .Ask<LeaderHandOver.Ended>(new LeaderHandOver.Begin(timeout), timeout + _handOverGrace)
                     .ConfigureAwait(false);
             }
             catch (AskTimeoutException)
@@ -472,21 +353,9 @@ public sealed class TikvExtension : IExtension
         }
     }
 
-    internal void ReportStartFailure(Exception cause) => _started.TrySetException(cause);
-
-    internal void ReportRemoval(NodeRemoval removal) => _removed.TrySetResult(removal);
-
-    internal void ReportDamage(string why) => _damaged.TrySetResult(why);
-
-    // All actors that used the engines have stopped by now.
     private void OnTerminated()
     {
-        lock (_gate)
-            _terminated = true;
-        // The node's next actor system has a cache of its own, and the garbage collector may not free this one for
-        // hours.
-        BlockCache?.Release();
         ResolveCaches.Release(_system);
-        CloseEnginesEventually();
+        EngineOwner.Terminate();
     }
 }

@@ -8,11 +8,14 @@ using TiKvActors.Actors.Journal;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Eraftpb;
 using TiKvActors.Protocol.RaftServerpb;
+using TiKvActors.Raft;
 using TiKvActors.Regions;
 using TiKvActors.Regions.Apply;
+using TiKvActors.Regions.Liveness;
 using TiKvActors.Regions.Monitoring;
 using TiKvActors.Regions.Peers;
 using TiKvActors.Regions.Peers.Shell;
+using TiKvActors.Regions.Scheduler;
 
 namespace TiKvActors.Actors.Regions;
 
@@ -28,6 +31,7 @@ internal sealed class RegionPeer
         IPeerActor,
         IPeerJournal,
         IPeerApplier,
+        IPeerWorkers,
         IPeerTransport
 {
     // The actor sends this to itself, so that it comes after the messages that are already in the mailbox.
@@ -36,12 +40,14 @@ internal sealed class RegionPeer
         public static readonly Pump Instance = new();
     }
 
-    private sealed class JournalPurged
-    {
-        public static readonly JournalPurged Instance = new();
-    }
+    private sealed record JournalPurged;
 
-    private readonly StoreServices _services;
+    private readonly StoreContext _store;
+    private readonly StoreWorkers _workers;
+    private readonly StoreTransport _transport;
+    private readonly PeerRouter _router;
+    private readonly HangWatch<Peer> _hangWatch;
+    private readonly IActorRef _supervisor = Context.Parent;
     private readonly PeerStart _start;
     private readonly ApplierInbox _applier;
     private readonly ILoggingAdapter _log = LiveLog.Of(Context);
@@ -56,44 +62,48 @@ internal sealed class RegionPeer
 
     /// <summary>Null until the peer serves.</summary>
     private PeerTicks? _ticks;
+    private ReadProgress? _progress;
     private bool _getsTicks;
     private bool _hasLockWaits;
 
-    public RegionPeer(StoreServices services, PeerStart start)
+    public RegionPeer(
+        PeerStart start,
+        StoreContext store,
+        StoreWorkers workers,
+        StoreTransport transport,
+        PeerRouter router,
+        HangWatch<Peer> hangWatch,
+        RequestMonitor monitor
+    )
     {
-        _services = services;
+        _store = store;
+        _workers = workers;
+        _transport = transport;
+        _router = router;
+        _hangWatch = hangWatch;
         _start = start;
         _recovered = new RecoveredLog(start.Apply?.AppliedIndex ?? 0);
-        _applier = services.Appliers.Of(start.RegionId);
+        _applier = workers.ApplierOf(start.RegionId);
         PersistenceId = PeerShell.PersistenceIdOf(start.RegionId, start.Self.Id);
         JournalPluginId = StorageHocon.JournalPluginId;
         SnapshotPluginId = StorageHocon.SnapshotPluginId;
-        var events = new RegionLog(_log, NodeRecords.Get(Context.System).Events, services.StoreId);
-        _monitor = new ReplicaMonitor(services.RequestMonitor, start.RegionId);
-        var context = new PeerContext(
-            services.ClusterId,
-            start.RegionId,
-            start.Self.Id,
-            services.PeerConfig,
-            SplitIdsTimeout: services.Settings.Snapshot.ChunkTimeout,
-            services.Clock,
-            services.Ticks,
-            services.Liveness,
-            services.Engines.Data,
-            services.Ranges,
-            services.Counters,
-            events
+        var events = new RegionLog(_log, NodeRecords.Get(Context.System).Events, store.StoreId);
+        _monitor = new ReplicaMonitor(monitor, start.RegionId);
+        var context = new PeerContext(store, start, events);
+        _shell = new PeerShell(
+            context,
+            start,
+            actor: this,
+            journal: this,
+            applier: this,
+            workers: this,
+            transport: this
         );
-        var workers = new PeerWorkers(services, start.RegionId, Self);
-        _shell = new PeerShell(context, start, actor: this, journal: this, applier: this, workers, transport: this);
     }
 
     public ITimerScheduler Timers { get; set; } = null!;
 
     public override string PersistenceId { get; }
-
-    public static Props Props(StoreServices services, PeerStart start) =>
-        Akka.Actor.Props.Create(() => new RegionPeer(services, start));
 
     protected override void OnRecover(object message)
     {
@@ -123,16 +133,16 @@ internal sealed class RegionPeer
 
     protected override void PostStop()
     {
-        _services.Router.Remove(_start.RegionId, Self);
-        if (_shell.Peer is { } peer)
-            _services.Progress.Remove(_start.RegionId, peer.Requests.Reads.Progress);
+        _router.Remove(_start.RegionId, Self);
+        if (_progress is not null)
+            _store.Progress.Remove(_start.RegionId, _progress);
         _shell.Stopped();
         base.PostStop();
     }
 
     protected override void OnCommand(object message)
     {
-        using var turn = _shell.Peer is { IsLeader: true } leader ? _services.HangWatch.Enter(leader) : null;
+        using var turn = _shell.Peer is { IsLeader: true } leader ? _hangWatch.Enter(leader) : null;
         Monitor(message);
         switch (message)
         {
@@ -187,9 +197,9 @@ internal sealed class RegionPeer
     /// </summary>
     private void NoteLockWaits()
     {
-        var hasWaits = _shell.Peer?.Requests.Scheduler.WaitsForLocks.Count > 0;
+        var hasWaits = _shell.HasLockWaits;
         if (hasWaits != _hasLockWaits)
-            _services.Router.NoteLockWaits(Self, _hasLockWaits = hasWaits);
+            _router.NoteLockWaits(Self, _hasLockWaits = hasWaits);
     }
 
     private void Monitor(object message)
@@ -222,9 +232,9 @@ internal sealed class RegionPeer
             return;
         _getsTicks = _ticks.AreNeeded;
         if (_getsTicks)
-            _services.Router.StartTicks(Self, _ticks);
+            _router.StartTicks(Self, _ticks);
         else
-            _services.Router.StopTicks(Self);
+            _router.StopTicks(Self);
     }
 
     /// <summary>
@@ -261,7 +271,7 @@ internal sealed class RegionPeer
         var metadata = new Akka.Persistence.SnapshotMetadata(
             PersistenceId,
             sequenceNr,
-            new DateTime(_services.Clock.UtcTicks, DateTimeKind.Utc)
+            new DateTime(_store.Clock.UtcTicks, DateTimeKind.Utc)
         );
         SnapshotStore.Tell(new SaveSnapshot(metadata, snapshot), Self);
     }
@@ -277,28 +287,30 @@ internal sealed class RegionPeer
         DeleteSnapshots(new SnapshotSelectionCriteria(toSequenceNr));
 
     void IPeerJournal.Purge() =>
-        _services
+        StorageExtension
+            .Get(Context.System)
             .Engines.Journal.PurgeAsync(PersistenceId)
             .PipeTo(
                 Self,
-                success: () => JournalPurged.Instance,
+                success: () => new JournalPurged(),
                 failure: e => new JobFailed("deleting the log of a removed peer", e)
             );
 
     /// <summary>Reads the journal directly, not through Akka.Persistence, on a worker's thread.</summary>
     void IPeerJournal.ReadLog(LogReadTask task)
     {
-        var storage = _services.Storage;
+        var storage = StorageExtension.Get(Context.System);
         var id = PersistenceId;
-        _services
-            .LogReaders.Of(_start.RegionId)
-            .Tell(new SlowWorker.Run($"reading entries {task.Read.FirstIndex} to {task.Read.LastIndex}", () =>
-                {
-                    var events = storage
-                        .ReadEvents(id, task.FromSequenceNr, task.ToSequenceNr, task.Read.MaxBytes)
-                        .Select(e => (RaftAdvanced)e.Event);
-                    return new PeerMessage.LogEntriesRead(task.Read, RecoveredLog.ReadEntries(events, task.Read));
-                }));
+        _workers.ReadLog(
+            _start.RegionId,
+            new SlowWorker.Run($"reading entries {task.Read.FirstIndex} to {task.Read.LastIndex}", () =>
+            {
+                var events = storage
+                    .ReadEvents(id, task.FromSequenceNr, task.ToSequenceNr, task.Read.MaxBytes)
+                    .Select(e => (RaftAdvanced)e.Event);
+                return new PeerMessage.LogEntriesRead(task.Read, RecoveredLog.ReadEntries(events, task.Read));
+            })
+        );
     }
 
     void IPeerApplier.Register(RegionApplier applier) => _applier.Tell(new Applier.Register(Self, applier), Self);
@@ -310,40 +322,53 @@ internal sealed class RegionPeer
         // Entries that nothing waits for are applied late on purpose, so their time is not measured.
         if (entries.Count > 0 && isAwaited && _shell.Peer is { IsLeader: true })
             _monitor.OnApplying(entries[^1].Index);
-        _services.Queues.Applying.Enter(entries.Count);
-        _applier.Tell(
-            new Applier.Apply(_start.RegionId, entries, isAwaited || _services.Changes.IsWatched(_start.RegionId)),
-            Self
-        );
+        _workers.Apply(Self, _applier, _start.RegionId, entries, isAwaited);
     }
 
-    void IPeerApplier.Resolve(SafeTsQuestion question) => _applier.Tell(question, _services.Store);
+    void IPeerApplier.Resolve(SafeTsQuestion question) => _applier.Tell(question, _supervisor);
+
+    void IPeerWorkers.Read(IReadOnlyList<ReadTask> reads, IReadOnlyList<DecisionTask> decisions) =>
+        _workers.Read(Self, reads, decisions);
+
+    void IPeerWorkers.RunSlow(string what, Func<object> work) => _workers.RunSlow(new(what, work));
+
+    void IPeerWorkers.RunSync(string what, Func<object> work) => _workers.RunSync(new(what, work));
+
+    void IPeerWorkers.RunUpload(string what, Func<object> work) => _workers.RunUpload(_start.RegionId, new(what, work));
+
+    void IPeerWorkers.Measure(Protocol.Metapb.Region region, bool isSearch) => _workers.Measure(region, isSearch);
+
+    void IPeerWorkers.MakeSnapshot(SnapshotRequest request) =>
+        _workers
+            .SnapshotSourceOf(_start.RegionId)
+            .Tell(new SnapshotSource.MakeSnapshot(_start.RegionId, request.To, request.MinIndex));
 
     void IPeerTransport.Send(IReadOnlyList<RaftMessage> messages)
     {
         foreach (var message in messages)
         {
             _monitor.OnSending(message);
-            if (message.ToPeer.StoreId == _services.StoreId)
-                _services.Store.Tell(new StoreMessage.Deliver(message));
+            if (message.ToPeer.StoreId == _store.StoreId)
+                _supervisor.Tell(new StoreMessage.Deliver(message));
             else
-                _services.Send(message);
+                _transport.Send(message);
         }
     }
 
-    void IPeerTransport.TellPd(IMessage message) => _services.Pd.Tell(message, Self);
+    void IPeerTransport.TellPd(IMessage message) => _transport.TellPd(message, Self);
 
-    void IPeerTransport.TellStore(StoreMessage message) => _services.Store.Tell(message, Self);
+    void IPeerTransport.TellStore(StoreMessage message) => _supervisor.Tell(message, Self);
 
     /// <summary>Returns a generator with a seed of its own, so that peers draw different election timeouts.</summary>
     Random IPeerActor.NewRandom() =>
-        new(HashCode.Combine(_start.RegionId, _start.Self.Id, _services.StoreId, _services.Clock.UnixMilliseconds));
+        new(HashCode.Combine(_start.RegionId, _start.Self.Id, _store.StoreId, _store.Clock.UnixMilliseconds));
 
     void IPeerActor.Serve(ReadProgress progress, PeerTicks ticks)
     {
-        _services.Progress.Add(_start.RegionId, progress);
-        _services.Router.Add(_start.RegionId, Self);
+        _store.Progress.Add(_start.RegionId, progress);
+        _router.Add(_start.RegionId, Self);
         _ticks = ticks;
+        _progress = progress;
     }
 
     void IPeerActor.PumpLater() => _mustPump = true;

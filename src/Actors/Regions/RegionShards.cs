@@ -3,6 +3,8 @@ namespace TiKvActors.Actors.Regions;
 /// <summary>Workers among which the regions are divided. A region always uses the same one. Thread-safe.</summary>
 internal sealed class RegionShards<T>(IReadOnlyList<T> workers)
 {
+    public T First => workers[0];
+
     // A split takes one id for the region and one for each peer, so with three replicas ids often differ by four. They
     // have to be hashed, or one of four workers would get all regions.
     public T Of(ulong regionId) => workers[(int)((uint)HashCode.Combine(regionId) % workers.Count)];

@@ -9,10 +9,7 @@ namespace TiKvActors.Actors.Stores;
 /// </summary>
 internal sealed class BacklogWatch(NodeState node) : UntypedActor, IWithTimers
 {
-    private sealed class Poll
-    {
-        public static readonly Poll Instance = new();
-    }
+    private sealed record Poll;
 
     private static readonly TimeSpan _interval = TimeSpan.FromMilliseconds(200);
 
@@ -23,7 +20,7 @@ internal sealed class BacklogWatch(NodeState node) : UntypedActor, IWithTimers
     public static Props Props(NodeState node) =>
         Akka.Actor.Props.Create(() => new BacklogWatch(node)).WithDispatcher("tikv.internal.dispatchers.backlog");
 
-    protected override void PreStart() => Self.Tell(Poll.Instance);
+    protected override void PreStart() => Self.Tell(new Poll());
 
     protected override void OnReceive(object message)
     {
@@ -33,8 +30,8 @@ internal sealed class BacklogWatch(NodeState node) : UntypedActor, IWithTimers
             return;
         }
         var level = _backlog.Measure();
-        node.Services?.PeerConfig.Pressure.OfEngines = level;
+        node.Store?.Pressure.OfEngines = level;
         _backlog.ExcuseStalledWrites();
-        Timers.StartSingleTimer("poll", Poll.Instance, _interval);
+        Timers.StartSingleTimer("poll", new Poll(), _interval);
     }
 }

@@ -56,55 +56,27 @@ internal sealed class DiskState
 /// Measures the free space on a node's disk at regular intervals. Writes are refused while the engines still have room
 /// to flush, merge and compact: RocksDB itself stops only at the first write that finds no space.
 /// </summary>
-internal sealed class DiskWatch : UntypedActor, IWithTimers
+internal sealed class DiskWatch(string directory, DiskSettings settings, StoreEngines engines, DiskState state)
+    : UntypedActor,
+        IWithTimers
 {
-    private sealed class Poll
-    {
-        public static readonly Poll Instance = new();
-    }
+    private sealed record Poll;
 
-    private readonly string _directory;
-    private readonly DiskSettings _settings;
-    private readonly Func<string, long> _freeSpace;
-    private readonly StoreEngines _engines;
-    private readonly DiskState _state;
     private readonly ILoggingAdapter _log = LiveLog.Of(Context);
     private bool _isFreeSpaceUnknown;
     private bool _hasWarnedOfTableFiles;
 
-    public DiskWatch(
-        string directory,
-        DiskSettings settings,
-        Func<string, long> freeSpace,
-        StoreEngines engines,
-        DiskState state
-    )
-    {
-        _directory = directory;
-        _settings = settings;
-        _freeSpace = freeSpace;
-        _engines = engines;
-        _state = state;
-    }
-
     public ITimerScheduler Timers { get; set; } = null!;
 
-    /// <param name="freeSpace">Returns the free bytes on the disk that holds a directory.</param>
-    public static Props Props(
-        string directory,
-        DiskSettings settings,
-        Func<string, long> freeSpace,
-        StoreEngines engines,
-        DiskState state
-    ) =>
+    public static Props Props(string directory, DiskSettings settings, StoreEngines engines, DiskState state) =>
         Akka
-            .Actor.Props.Create(() => new DiskWatch(directory, settings, freeSpace, engines, state))
+            .Actor.Props.Create(() => new DiskWatch(directory, settings, engines, state))
             .WithDispatcher("tikv.internal.dispatchers.slow");
 
     protected override void PreStart()
     {
         Measure();
-        Timers.StartPeriodicTimer("poll", Poll.Instance, _settings.CheckInterval);
+        Timers.StartPeriodicTimer("poll", new Poll(), settings.CheckInterval);
     }
 
     protected override void OnReceive(object message)
@@ -117,43 +89,43 @@ internal sealed class DiskWatch : UntypedActor, IWithTimers
 
     private void CountTableFiles()
     {
-        _state.TableFiles = _engines.Data.Counters.CountTableFiles();
-        if (_state.TableFiles <= _engines.Data.MaxOpenTableFiles || _hasWarnedOfTableFiles)
+        state.TableFiles = engines.Data.Counters.CountTableFiles();
+        if (state.TableFiles <= engines.Data.MaxOpenTableFiles || _hasWarnedOfTableFiles)
             return;
         _hasWarnedOfTableFiles = true;
-        _log.TooManyTableFiles(_state.TableFiles, _engines.Data.MaxOpenTableFiles);
+        _log.TooManyTableFiles(state.TableFiles, engines.Data.MaxOpenTableFiles);
     }
 
     private void Measure()
     {
         CountTableFiles();
-        _state.Used = _engines.UsedBytes;
+        state.Used = engines.UsedBytes;
         long free;
         try
         {
-            free = _freeSpace(_directory);
-            _state.Capacity = DiskSpace.TotalBytes(_directory);
+            free = DiskSpace.FreeBytes(directory);
+            state.Capacity = DiskSpace.TotalBytes(directory);
             _isFreeSpaceUnknown = false;
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
             // Keep the last known state. If the disk is gone, the engines will report it.
             if (!_isFreeSpaceUnknown)
-                _log.FreeSpaceUnknown(_directory, e);
+                _log.FreeSpaceUnknown(directory, e);
             _isFreeSpaceUnknown = true;
             return;
         }
 
-        var wasFull = _state.Full is not null;
-        var isFull = free < _settings.ReserveBytes;
-        _state.Available = Math.Max(0, free - _settings.ReserveBytes);
-        _state.Full = isFull
-            ? $"the disk of {_directory} has {free >> 20} MiB free, "
-                + $"less than the {_settings.ReserveBytes >> 20} MiB of tikv.disk.reserve"
+        var wasFull = state.Full is not null;
+        var isFull = free < settings.ReserveBytes;
+        state.Available = Math.Max(0, free - settings.ReserveBytes);
+        state.Full = isFull
+            ? $"the disk of {directory} has {free >> 20} MiB free, "
+                + $"less than the {settings.ReserveBytes >> 20} MiB of tikv.disk.reserve"
             : null;
         if (isFull && !wasFull)
-            _log.DiskFull(_state.Full!);
+            _log.DiskFull(state.Full!);
         else if (wasFull && !isFull)
-            _log.DiskHasRoom(_directory, free >> 20);
+            _log.DiskHasRoom(directory, free >> 20);
     }
 }

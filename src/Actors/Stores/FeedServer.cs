@@ -6,6 +6,7 @@ using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Metapb;
 using TiKvActors.Regions;
 using TiKvActors.Regions.Feeds;
+using TiKvActors.Regions.Peers.Shell;
 using TiKvActors.Storage.Data;
 using Action = System.Action;
 using TxnInfo = TiKvActors.Protocol.Cdcpb.TxnInfo;
@@ -45,47 +46,53 @@ internal sealed class FeedServer : UntypedActor, IWithTimers, IFeedHost
         Applied,
     }
 
-    private readonly StoreServices _services;
+    private readonly StoreContext _store;
+    private readonly StoreKeys _keys;
+    private readonly FeedSettings _settings;
     private readonly IActorRef _lockCleaner;
     private readonly FeedHub _hub;
     private bool _isWorkScheduled;
     private bool _isUnblocking;
 
-    public FeedServer(StoreServices services, IActorRef lockCleaner)
+    public FeedServer(
+        StoreContext store,
+        StoreKeys keys,
+        ChangeTap changes,
+        StreamTotals totals,
+        FeedSettings settings,
+        IActorRef lockCleaner
+    )
     {
-        _services = services;
+        _store = store;
+        _keys = keys;
+        _settings = settings;
         _lockCleaner = lockCleaner;
-        _hub = new FeedHub(this, services.Changes, services.FeedTotals, services.Settings.Feeds);
+        _hub = new FeedHub(this, changes, totals, settings);
         var self = Self;
-        services.Changes.Announce = () => self.Tell(Signal.Applied);
+        changes.Announce = () => self.Tell(Signal.Applied);
     }
 
     public ITimerScheduler Timers { get; set; } = null!;
 
-    ulong IFeedHost.ClusterId => _services.ClusterId;
+    ulong IFeedHost.ClusterId => _store.ClusterId;
 
-    APIVersion IFeedHost.Mode => _services.ApiVersion;
+    APIVersion IFeedHost.Mode => _keys.ApiVersion;
 
     KeyKind IFeedHost.KeyKind =>
-        _services.ApiVersion switch
+        _keys.ApiVersion switch
         {
             APIVersion.V2 => KeyKind.Unknown,
             APIVersion.V1Ttl => KeyKind.Raw,
-            _ => _services.KeyKind,
+            _ => _keys.KeyKind,
         };
 
-    IDataEngine IFeedHost.Engine => _services.Engines.Data;
+    IDataEngine IFeedHost.Engine => _store.Engine;
 
-    ReadProgressTable IFeedHost.Progress => _services.Progress;
+    ReadProgressTable IFeedHost.Progress => _store.Progress;
 
-    MonotonicClock IFeedHost.Clock => _services.Clock;
+    MonotonicClock IFeedHost.Clock => _store.Clock;
 
-    public static Props Props(StoreServices services, IActorRef lockCleaner) =>
-        Akka
-            .Actor.Props.Create(() => new FeedServer(services, lockCleaner))
-            .WithDispatcher("tikv.internal.dispatchers.feeds");
-
-    void IFeedHost.Advance(IReadOnlyList<ulong> regionIds) => _services.Store.Tell(new RoundWanted(regionIds));
+    void IFeedHost.Advance(IReadOnlyList<ulong> regionIds) => Context.Parent.Tell(new RoundWanted(regionIds));
 
     void IFeedHost.Unblock(IReadOnlyList<Region> regions)
     {
@@ -118,7 +125,7 @@ internal sealed class FeedServer : UntypedActor, IWithTimers, IFeedHost
                     Timers.StartPeriodicTimer(
                         Signal.Tick,
                         Signal.Tick,
-                        _services.Settings.Feeds.ProgressInterval / FeedHub.TicksPerInterval
+                        _settings.ProgressInterval / FeedHub.TicksPerInterval
                     );
                 break;
             case FeedMessage.Request request:

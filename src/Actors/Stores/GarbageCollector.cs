@@ -7,6 +7,7 @@ using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Regions;
 using TiKvActors.Regions.Peers;
+using TiKvActors.Regions.Peers.Shell;
 using TiKvActors.Regions.Stores;
 using TiKvActors.Regions.Transactions.Commands;
 using TiKvActors.Storage.Stores;
@@ -18,7 +19,13 @@ namespace TiKvActors.Actors.Stores;
 /// replicated commands. After each page a walk pauses for twice the time that the page took, unless the store is
 /// behind.
 /// </summary>
-internal sealed class GarbageCollector : UntypedActor, IWithTimers
+internal sealed class GarbageCollector(
+    StoreContext store,
+    StoreKeys keys,
+    PeerRouter router,
+    KnownSafePoints safePoints,
+    DiskState disk
+) : UntypedActor, IWithTimers
 {
     /// <summary>Sent when PD has reported its safe point, even if that hasn't changed.</summary>
     public sealed class SafePointReported
@@ -43,34 +50,26 @@ internal sealed class GarbageCollector : UntypedActor, IWithTimers
     private static readonly TimeSpan _pageTimeout = TimeSpan.FromSeconds(20);
     private static readonly TimeSpan _busyPause = TimeSpan.FromMilliseconds(50);
 
-    private readonly StoreServices _services;
-    private readonly NodeState _node;
-    private readonly GcSchedule _schedule;
+    private readonly StorePressure _pressure = store.Resources.Pressure;
     private readonly ILoggingAdapter _log = LiveLog.Of(Context);
-
-    public GarbageCollector(StoreServices services, NodeState node)
-    {
-        _services = services;
-        _node = node;
-        var minWalks = Math.Max(1, Environment.ProcessorCount / CoresPerWalk);
-        _schedule = new GcSchedule(services.Counters.Leaderships, ReadState, minWalks);
-    }
+    private GcSchedule _schedule = null!;
 
     /// <summary>Each walk is the key of one timer: for its pause, or for the timeout of its page.</summary>
     public ITimerScheduler Timers { get; set; } = null!;
 
-    public static Props Props(StoreServices services, NodeState node) =>
-        Akka
-            .Actor.Props.Create(() => new GarbageCollector(services, node))
-            .WithDispatcher("tikv.internal.dispatchers.slow");
+    protected override void PreStart()
+    {
+        var minWalks = Math.Max(1, Environment.ProcessorCount / CoresPerWalk);
+        _schedule = new GcSchedule(store.Counters.Leaderships, ReadState, minWalks);
+    }
 
     protected override void OnReceive(object message)
     {
         switch (message)
         {
             case SafePointReported:
-                if (_node.SafePoints.Gc > 0 && _services.HasTransactions)
-                    _schedule.Update(_node.SafePoints.Gc, isDiskFull: _node.Disk.Full is not null);
+                if (safePoints.Gc > 0 && keys.HasTransactions)
+                    _schedule.Update(safePoints.Gc, isDiskFull: disk.Full is not null);
                 BeginWalks(TimeSpan.Zero);
                 break;
             case NextPage next:
@@ -78,7 +77,7 @@ internal sealed class GarbageCollector : UntypedActor, IWithTimers
                 break;
             case Page page:
                 if (_schedule.IsUnderWay(page.Walk))
-                    OnPage(page.Walk, page.Response, took: _services.Clock.Now - page.AskedAt);
+                    OnPage(page.Walk, page.Response, took: store.Now - page.AskedAt);
                 break;
             case PageLost lost:
                 End(lost.Walk, TimeSpan.Zero);
@@ -88,14 +87,14 @@ internal sealed class GarbageCollector : UntypedActor, IWithTimers
                 break;
         }
 
-        _services.PeerConfig.Pressure.OfGarbage = _schedule.Pressure;
+        _pressure.OfGarbage = _schedule.Pressure;
     }
 
     private RaftApplyState? ReadState(ulong regionId)
     {
         try
         {
-            return _services.Engines.Data.ReadApplyState(regionId);
+            return store.Engine.ReadApplyState(regionId);
         }
         catch (Exception e) when (DiskErrors.Is(e))
         {
@@ -127,17 +126,17 @@ internal sealed class GarbageCollector : UntypedActor, IWithTimers
 
     private void AskForPage(GcWalk walk)
     {
-        if (_services.Router.Find(walk.RegionId) is not { } peer)
+        if (router.Find(walk.RegionId) is not { } peer)
         {
             End(walk, TimeSpan.Zero);
             return;
         }
 
-        var now = _services.Clock.Now;
+        var now = store.Now;
         var request = walk.NextPage();
         var command = new CollectGarbage(request, request.StartKey, _schedule.PageRecords);
         var responder = new PageResponder(Self, walk, now);
-        var scope = new RequestScope(responder, _services.ApiVersion, int.MaxValue, new RegionLog(_log));
+        var scope = new RequestScope(responder, keys.ApiVersion, int.MaxValue, new RegionLog(_log));
         peer.Tell(
             new PeerMessage.SubmitInternal(context =>
             {
@@ -167,7 +166,7 @@ internal sealed class GarbageCollector : UntypedActor, IWithTimers
         }
 
         walk.Add(page);
-        _services.Counters.AddCollectedRecords(page.Removed);
+        store.Counters.CollectedRecords.Add((long)page.Removed);
         var pause = _schedule.IsBehind ? TimeSpan.Zero : PauseToWorkRatio * took;
         if (!walk.IsComplete)
         {
@@ -175,7 +174,7 @@ internal sealed class GarbageCollector : UntypedActor, IWithTimers
             return;
         }
 
-        _services.Router.Find(walk.RegionId)?.Tell(walk.ToResult());
+        router.Find(walk.RegionId)?.Tell(walk.ToResult());
         if (walk.Removed > 0)
             _log.OldVersionsRemoved(walk.RegionId, walk.Removed, walk.SafePoint);
         End(walk, pause);

@@ -1,6 +1,7 @@
 using Akka.Actor;
 using Akka.Event;
 using Google.Protobuf;
+using TiKvActors.Actors.Configuration;
 using TiKvActors.Actors.Diagnostics;
 using TiKvActors.Actors.Network;
 using TiKvActors.Actors.Regions;
@@ -9,6 +10,7 @@ using TiKvActors.Protocol;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Pdpb;
+using TiKvActors.Regions.Peers.Shell;
 using TiKvActors.Regions.Stores;
 using TiKvActors.Storage.Mvcc;
 using TiKvActors.Storage.Stores;
@@ -36,10 +38,7 @@ internal sealed class LockCleaner : UntypedActor, IWithTimers
     /// </summary>
     public sealed record Resolve(ByteString Start, ByteString End, IReadOnlySet<ulong> StartTimestamps);
 
-    private sealed class Poll
-    {
-        public static readonly Poll Instance = new();
-    }
+    private sealed record Poll;
 
     private sealed record Cleaned(int Locks, Exception? Problem);
 
@@ -51,8 +50,11 @@ internal sealed class LockCleaner : UntypedActor, IWithTimers
 
     private static readonly TimeSpan RequestTimeout = TimeSpan.FromSeconds(10);
 
-    private readonly StoreServices _services;
+    private readonly StoreContext _store;
+    private readonly StoreKeys _keys;
+    private readonly PdTime _pdTime;
     private readonly TimeSpan _interval;
+    private readonly ActorSelection _pd = Context.ActorSelection(NodePaths.LocalPd);
     private readonly RegionCaller _regions;
     private readonly CancellationTokenSource _end = new();
     private readonly ILoggingAdapter _log = LiveLog.Of(Context);
@@ -69,16 +71,18 @@ internal sealed class LockCleaner : UntypedActor, IWithTimers
     /// </summary>
     private ByteString _next = ByteString.Empty;
 
-    public LockCleaner(StoreServices services, TimeSpan interval)
+    public LockCleaner(StoreContext store, StoreKeys keys, PdTime pdTime, TikvSettings settings)
     {
-        _services = services;
-        _interval = interval;
+        _store = store;
+        _keys = keys;
+        _pdTime = pdTime;
+        _interval = settings.LockCheckInterval;
         var transport = new ActorTransport(
             Context.System,
-            services.Pd,
-            services.Settings.Gateway,
-            services.ClusterId,
-            services.StoreId,
+            _pd,
+            settings.Gateway,
+            store.ClusterId,
+            store.StoreId,
             Context.ActorSelection(NodePaths.LocalKv)
         );
         _regions = new RegionCaller(transport, RequestTimeout, _end.Token);
@@ -86,12 +90,7 @@ internal sealed class LockCleaner : UntypedActor, IWithTimers
 
     public ITimerScheduler Timers { get; set; } = null!;
 
-    public static Props Props(StoreServices services, TimeSpan interval) =>
-        Akka
-            .Actor.Props.Create(() => new LockCleaner(services, interval))
-            .WithDispatcher("tikv.internal.dispatchers.slow");
-
-    protected override void PreStart() => Timers.StartPeriodicTimer("poll", Poll.Instance, _interval);
+    protected override void PreStart() => Timers.StartPeriodicTimer("poll", new Poll(), _interval);
 
     protected override void PostStop() => _end.Cancel();
 
@@ -112,7 +111,7 @@ internal sealed class LockCleaner : UntypedActor, IWithTimers
     {
         switch (message)
         {
-            case Poll when _services.HasTransactions:
+            case Poll when _keys.HasTransactions:
                 _isPollDue = _isCleaning;
                 if (!_isCleaning)
                     Clean(Find());
@@ -129,16 +128,16 @@ internal sealed class LockCleaner : UntypedActor, IWithTimers
                 }
 
                 break;
-            case Resolve resolve when !_isCleaning && !_isPollDue && _services.HasTransactions:
+            case Resolve resolve when !_isCleaning && !_isPollDue && _keys.HasTransactions:
                 Clean(FindOf(resolve));
                 break;
             case Poll or Resolve:
                 break;
             case LocklessRangesRequest request:
-                using (var snapshot = _services.Engines.Data.NewSnapshot())
+                using (var snapshot = _store.Engine.NewSnapshot())
                 {
-                    var ranges = _services.HasTransactions
-                        ? LocklessRanges.Find(_services.Progress, snapshot, request.SafePoint)
+                    var ranges = _keys.HasTransactions
+                        ? LocklessRanges.Find(_store.Progress, snapshot, request.SafePoint)
                         : [];
                     Sender.Tell(
                         new LocklessRangesResponse
@@ -166,9 +165,9 @@ internal sealed class LockCleaner : UntypedActor, IWithTimers
 
                 if (cleaned.Locks > 0)
                     _log.LocksResolved(cleaned.Locks);
-                _services.Counters.Locks.Expired.Add(cleaned.Locks);
+                _store.Counters.ExpiredLocks.Add(cleaned.Locks);
                 if (!_next.IsEmpty || _isPollDue)
-                    Self.Tell(Poll.Instance);
+                    Self.Tell(new Poll());
                 break;
             default:
                 Unhandled(message);
@@ -179,14 +178,14 @@ internal sealed class LockCleaner : UntypedActor, IWithTimers
     /// <summary>Returns locks whose TTL has expired, and whose transactions should therefore be checked.</summary>
     private List<LockInfo> Find()
     {
-        if (_services.PdTime.Milliseconds is not { } time)
+        if (_pdTime.Milliseconds is not { } time)
             return [];
         // Most runs find no expired lock.
         var led = new Lazy<List<Protocol.Metapb.Region>>(() =>
-            [.. _services.Ranges.Owned.Where(r => _services.Counters.Leaderships.Contains(r.Id))]
+            [.. _store.Ranges.Owned.Where(r => _store.Counters.Leaderships.Contains(r.Id))]
         );
         var now = time - (long)_interval.TotalMilliseconds;
-        using var snapshot = _services.Engines.Data.NewSnapshot();
+        using var snapshot = _store.Engine.NewSnapshot();
         using var reader = new MvccReader(snapshot);
         var found = reader
             .ReadLocks(_next, ByteString.Empty)
@@ -204,12 +203,12 @@ internal sealed class LockCleaner : UntypedActor, IWithTimers
     private List<LockInfo> FindIn(IReadOnlyList<Protocol.Metapb.Region> regions, Dictionary<ulong, LockRecord> oldest)
     {
         var expired = new List<LockInfo>();
-        var now = _services.PdTime.Milliseconds;
-        using var snapshot = _services.Engines.Data.NewSnapshot();
+        var now = _pdTime.Milliseconds;
+        using var snapshot = _store.Engine.NewSnapshot();
         using var reader = new MvccReader(snapshot);
         // Each transaction gets at most half of the list, so a large live one leaves room for the locks of dead ones.
         var counts = new Dictionary<ulong, int>();
-        foreach (var region in _services.HasTransactions ? regions : [])
+        foreach (var region in _keys.HasTransactions ? regions : [])
         {
             foreach (var (key, found) in reader.ReadLocks(region.StartKey, region.EndKey))
             {
@@ -231,7 +230,7 @@ internal sealed class LockCleaner : UntypedActor, IWithTimers
 
     private List<LockInfo> FindOf(Resolve wanted)
     {
-        using var snapshot = _services.Engines.Data.NewSnapshot();
+        using var snapshot = _store.Engine.NewSnapshot();
         using var reader = new MvccReader(snapshot);
         var found = reader
             .ReadLocks(wanted.Start, wanted.End)
@@ -252,15 +251,14 @@ internal sealed class LockCleaner : UntypedActor, IWithTimers
 
     private async Task<int> CleanAsync(List<LockInfo> abandoned)
     {
-        var header = new RequestHeader { ClusterId = _services.ClusterId, SenderId = _services.StoreId };
-        var issued = await _services.Pd.Ask<TsoResponse>(
-            new TsoRequest { Header = header, Count = 1 },
+        var issued = await _pd.Ask<TsoResponse>(
+            new TsoRequest { Header = _store.PdHeader(), Count = 1 },
             RequestTimeout,
             _end.Token
         );
         if (issued.Header.Error is { } error)
             throw new RegionCallException($"PD did not issue a timestamp: {error.Message}");
         var now = TimestampLayout.Compose(issued.Timestamp.Physical, issued.Timestamp.Logical);
-        return await new OldLocks(_regions, _services.ApiVersion).ResolveAsync(abandoned, (ulong)now);
+        return await new OldLocks(_regions, _keys.ApiVersion).ResolveAsync(abandoned, (ulong)now);
     }
 }

@@ -1,298 +1,173 @@
 using Akka.Actor;
-using Akka.Event;
 using TiKvActors.Actors.Configuration;
 using TiKvActors.Actors.Diagnostics;
-using TiKvActors.Actors.Dispatchers;
-using TiKvActors.Actors.Identity;
-using TiKvActors.Actors.Journal;
-using TiKvActors.Actors.Network;
 using TiKvActors.Actors.Regions;
 using TiKvActors.Protocol;
-using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.RaftServerpb;
-using TiKvActors.Protocol.Tikvpb;
 using TiKvActors.Raft;
 using TiKvActors.Regions;
-using TiKvActors.Regions.Feeds;
 using TiKvActors.Regions.Liveness;
+using TiKvActors.Regions.Monitoring;
 using TiKvActors.Regions.Peers;
 using TiKvActors.Regions.Peers.Shell;
 using TiKvActors.Regions.Snapshots;
 using TiKvActors.Regions.Stores;
 using TiKvActors.Storage;
+using TiKvActors.Storage.Mvcc;
+using TiKvActors.Storage.Resources;
+using Region = TiKvActors.Protocol.Metapb.Region;
 
 namespace TiKvActors.Actors.Stores;
 
 /// <summary>
-/// Supervises peers and the actors that they share, and receives the messages that peers on other nodes send to them.
-/// Carries out the decisions of <see cref="StorePeers{TPeer}"/>. A failed peer has lost its position in the log, so
-/// only the supervisor may restart it.
+/// Starts, ticks and restarts peers as children of the host's actor, and delivers their messages. Carries out the
+/// decisions of <see cref="StorePeers{TPeer}"/>. The actor must stop a peer that fails, because that peer has lost its
+/// position in the log.
 /// </summary>
-internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, IStoreHost<IActorRef>
+internal sealed class PeerSupervisor : IStoreHost<IActorRef>, IDisposable
 {
-    private sealed class TickTimer
-    {
-        public static readonly TickTimer Instance = new();
-    }
-
-    private sealed class NextProbes
-    {
-        public static readonly NextProbes Instance = new();
-    }
+    private sealed record TickTimer;
 
     private sealed record RestartPeer(PeerStart Start);
 
-    /// <summary>
-    /// The time between two probes. The score of the network changes every ten seconds, and needs several in that time.
-    /// </summary>
-    private static readonly TimeSpan _probeInterval = TimeSpan.FromSeconds(3);
+    private sealed record FirstPeerWritten(ulong RegionId, PeerStart? Start);
 
-    private static readonly int _workersOfEachKind = Math.Max(1, Environment.ProcessorCount / 4);
+    /// <summary>These take 512 KiB. The writes during one transaction should not fill them.</summary>
+    private const int ProposedWriteSlots = 1 << 16;
 
-    private readonly SnapshotPulls<IActorRef, IActorRef> _pulls;
-    private readonly HashSet<string> _refusedSenders = [];
+    private readonly HostActor _host;
+    private readonly StoreRole _role;
+    private readonly TikvSettings _settings;
+    private readonly RequestMonitor _monitor;
     private readonly CachedLogShare _cachedLog;
-    private ReplicaHashes? _hashes;
-
-    protected readonly TikvSettings _settings;
-    protected readonly NodeState _node;
-    protected readonly DamagedReplicas _damaged = new();
-    protected readonly ClusterVersionGate _version = ClusterVersionGate.Get(Context.System);
-    protected readonly ILoggingAdapter _log = LiveLog.Of(Context);
-    protected IActorRef _slowWorker = null!;
-
-    // Set by OpenServices.
-    protected StoreServices _services = null!;
-    protected StorePeers<IActorRef> _peers = null!;
-
-    /// <summary>
-    /// A random id of this start of the store.
-    /// </summary>
-    private readonly ulong _incarnation = (ulong)Random.Shared.NextInt64(1, long.MaxValue);
-
-    private readonly KnownSenders _senders;
-
-    private readonly string _actorName;
-
-    private IActorRef _tickBarrier = null!;
+    private readonly StorePeers<IActorRef> _peers;
+    private readonly SnapshotPulls<IActorRef, IActorRef> _pulls;
+    private readonly SnapshotRate _receiveRate;
+    private readonly HangWatch<Peer> _hangWatch;
+    private readonly LeaderHandOver _handOver;
+    private readonly IActorRef _tickBarrier;
+    private bool _isStopReserved;
 
     /// <summary>True until the peers have got their turn after the last tick.</summary>
     private bool _isTickUnderWay;
 
-    /// <param name="actorName">
-    /// The name of this actor below <c>/user/tikv</c>, here and on the nodes that it talks to.
-    /// </param>
-    protected PeerSupervisor(TikvSettings settings, NodeState node, string actorName)
+    public PeerSupervisor(HostActor host, StoreRole role, TikvSettings settings, NodeState node)
     {
+        _host = host;
+        _role = role;
         _settings = settings;
-        _node = node;
-        _actorName = actorName;
+        _monitor = node.RequestMonitor;
         _cachedLog = new CachedLogShare(settings.Budget.CachedLogBytes);
-        // A store sends several heartbeats within an election timeout.
-        _senders = new KnownSenders(2 * settings.Peer.Raft.ElectionTimeout);
+        Events = new RegionLog(host.Log);
+        Store = NewContext(node);
+        Keys = new StoreKeys(role.Ident.ApiVersion, node.Engines);
+        var sendRate = new SnapshotRate(settings.Snapshot, node.RequestsPerCore);
+        Workers = new StoreWorkers(host, settings, Store, Keys, Queues, node.Engines.Data, node.Snapshots, sendRate);
+        Transport = new StoreTransport(host, role, Store, node.Engines, Queues.Linking, settings.CompressesLinks);
+        _peers = new StorePeers<IActorRef>(this, Store.Engine, Store.Ranges, settings.Store, Store.StoreId);
         _pulls = new SnapshotPulls<IActorRef, IActorRef>(
             settings.Snapshot.MaxReceiving,
             settings.Snapshot.ChunkTimeout,
             StartReceiver,
-            Context.Stop,
-            (peer, failed) => peer.Tell(failed, Self)
+            host.Context.Stop,
+            (peer, failed) => peer.Tell(failed, host.Self)
         );
+        _receiveRate = new SnapshotRate(settings.Snapshot, node.RequestsPerCore);
+        _hangWatch = new HangWatch<Peer>(8 + Environment.ProcessorCount, Store.Config.Raft.ElectionTimeoutTicks);
+        _handOver = new LeaderHandOver(host, Router, role.NameOf(Store.StoreId));
+        _tickBarrier = host.ActorOf(TickBarrier.Props().WithDispatcher(role.PeerDispatcher), "tick-barrier");
+        role.Counters.DamagedReplicas = 0;
     }
 
-    public ITimerScheduler Timers { get; set; } = null!;
+    /// <summary>A random id of this start of the store.</summary>
+    public ulong Incarnation { get; } = (ulong)Random.Shared.NextInt64(1, long.MaxValue);
 
-    protected override SupervisorStrategy SupervisorStrategy() => new ChildStrategy(IsRestartable);
+    public StoreContext Store { get; }
 
-    /// <summary>Returns whether a child can begin afresh after a failure. All others are stopped.</summary>
-    protected virtual bool IsRestartable(IActorRef child) => false;
+    public StoreKeys Keys { get; }
 
-    protected override void PreStart()
+    public StoreWorkers Workers { get; }
+
+    public StoreTransport Transport { get; }
+
+    public PeerRouter Router { get; } = new();
+
+    public StoreQueues Queues { get; } = new();
+
+    public DamagedReplicas Damaged { get; } = new();
+
+    public int PeerCount => _peers.Count;
+
+    private StoreContext NewContext(NodeState node)
     {
-        _slowWorker = Context.ActorOf(
-            SlowWorker.Props().WithDispatcher("tikv.internal.dispatchers.slow"),
-            "slow-worker"
-        );
-        _tickBarrier = Context.ActorOf(TickBarrier.Props().WithDispatcher(PeerDispatcher), "tick-barrier");
-    }
-
-    protected override void PostStop() => _hashes?.Dispose();
-
-    protected virtual string PeerDispatcher => "tikv.internal.dispatchers.region";
-
-    /// <summary>
-    /// The id of the meta group that this node is a member of; 0 if it isn't a member, or the group is not known.
-    /// </summary>
-    protected virtual ulong GroupId => 0;
-
-    /// <summary>
-    /// Returns the name of a store, or of a member of the meta group, for messages and for the journal's witness.
-    /// </summary>
-    protected abstract string NameOf(ulong id);
-
-    /// <summary>Requests the addresses of other stores. Called repeatedly while an address is missing.</summary>
-    protected abstract void AskForAddresses();
-
-    /// <summary>Called when the leader of a region here has a heartbeat for PD.</summary>
-    protected virtual void OnHeartbeatDue(ulong regionId) { }
-
-    /// <summary>Called when one more replica here is known to be damaged.</summary>
-    protected virtual void OnDamage() { }
-
-    protected ulong Incarnation => _incarnation;
-
-    /// <summary>Called for every batch of messages from another store.</summary>
-    /// <param name="isAccepted">
-    /// False if the batch is dropped, because messages also arrive from the store's registered address.
-    /// </param>
-    protected virtual void HeardFrom(ulong storeId, bool isAccepted) { }
-
-    /// <summary>Handles the parts of a batch that concern safe timestamps.</summary>
-    protected virtual void OnSafeTs(StoreRaftBatch batch) { }
-
-    protected void OpenServices(ulong clusterId, ulong storeId, APIVersion mode, StoreCounters counters, ICanTell pd)
-    {
-        var clock = _node.Clock;
-        var engines = _node.Engines;
-        var slow = "tikv.internal.dispatchers.slow";
-        var queues = new StoreQueues();
-        var topology = new StoreTopology(storeId, _settings.Store.TickInterval);
-        var source = SnapshotSource.Props(
-            engines.Data,
-            clock,
-            _settings.Snapshot,
-            clusterId,
-            storeId,
-            NewSnapshotRate()
-        );
-        _hashes = new ReplicaHashes(engines.Data, mode, clock);
-        var hasher = Context.ActorOf(SlowWorker.Props().WithDispatcher(slow), "hasher");
-        var changes = new ChangeTap(engines.Data, _settings.Feeds.MemoryBytes);
-        var appliers = Enumerable
-            .Range(1, _settings.Store.Appliers)
-            .Select(i => new ApplierInbox(inbox =>
-                Context.ActorOf(
-                    Applier
-                        .Props(inbox, engines.Data, _settings.Store, queues, _hashes, hasher, changes)
-                        .WithDispatcher("tikv.internal.dispatchers.apply"),
-                    $"applier-{i}"
-                )
-            ));
-        counters.DamagedReplicas = 0;
-        var reader = Reader.Props(clock, queues);
-        var formerSupport = engines.FormerSupportLeft;
-        var raft = _settings.Peer.Raft with
-        {
-            CachedLogShare = _cachedLog,
-            FormerSupportUntil = clock.Now + formerSupport,
-        };
-        var pressure = new StorePressure(_settings.Budget.BacklogBytes);
-        var disk = _node.Disk;
-        var logSpace = new LogSpace(() => disk.Capacity > 0 ? disk.Available : long.MaxValue);
-        var peerConfig = (
-            _settings.Peer with
-            {
-                StoreId = storeId,
-                Raft = raft,
-                Pressure = pressure,
-                LogSpace = logSpace,
-            }
-        ).In(topology);
-        _services = new StoreServices
+        var storeId = _role.Ident.StoreId;
+        var tickInterval = _settings.Store.TickInterval;
+        var disk = node.Disk;
+        var formerSupport = node.Engines.FormerSupportLeft;
+        var config = _settings.Peer with
         {
             StoreId = storeId,
-            ClusterId = clusterId,
-            ApiVersion = mode,
-            Settings = _settings,
-            PeerConfig = peerConfig,
-            Liveness = new StoreLiveness(peerConfig.Raft, _incarnation, () => DateTime.UtcNow.Ticks, LogSupport),
-            HangWatch = new HangWatch<Peer>(8 + Environment.ProcessorCount, peerConfig.Raft.ElectionTimeoutTicks),
-            Engines = engines,
-            Snapshots = _node.Snapshots,
-            Storage = StorageExtension.Get(Context.System),
-            Clock = clock,
-            PdTime = _node.PdTime,
-            Router = new PeerRouter(),
-            Ranges = new RegionRanges(),
-            Counters = counters,
-            Ticks = new StoreTicks(_settings.Store.TickInterval),
-            Queues = queues,
-            Appliers = new([.. appliers]),
-            Changes = changes,
-            Readers = new ReaderPool(
-                Pool(
-                    "point-reader",
-                    _settings.Store.PointReaders,
-                    reader.WithDispatcher("tikv.internal.dispatchers.point-read")
-                ),
-                Pool(
-                    "scan-reader",
-                    _settings.Store.ScanReaders,
-                    reader.WithDispatcher("tikv.internal.dispatchers.scan-read")
-                )
-            ),
-            QuickReads = new QuickReads(() => engines.Data.NewSnapshot(onlyMemory: true), clock),
-            RequestMonitor = _node.RequestMonitor,
-            Syncer = Context.ActorOf(SlowWorker.Props().WithDispatcher(slow), "syncer"),
-            SlowWorker = _slowWorker,
-            Measurer = Context.ActorOf(SlowWorker.Props().WithDispatcher(slow), "measurer"),
-            LogReaders = new(Pool("log-reader", _workersOfEachKind, SlowWorker.Props().WithDispatcher(slow))),
-            FileBuilders = new(Pool("file-builder", _workersOfEachKind, SlowWorker.Props().WithDispatcher(slow))),
-            SnapshotSources = new(Pool("snapshots", _workersOfEachKind, source.WithDispatcher(slow))),
-            ReceiveRate = NewSnapshotRate(),
-            Pd = pd,
-            Store = Self,
-            ActorName = _actorName,
+            Raft = _settings.Peer.Raft with { FormerSupportUntil = node.Clock.Now + formerSupport },
+            SplitIdsTimeout = _settings.Snapshot.ChunkTimeout,
         };
-        _peers = new StorePeers<IActorRef>(this, engines.Data, _services.Ranges, _settings.Store, storeId);
+        var resources = new StoreResources(new ProposedWrites(ProposedWriteSlots))
+        {
+            Topology = new StoreTopology(storeId, tickInterval),
+            Pressure = new StorePressure(_settings.Budget.BacklogBytes),
+            LogSpace = new LogSpace(() => disk.Capacity > 0 ? disk.Available : long.MaxValue),
+            CachedLog = _cachedLog,
+            LockMemory = new MemoryQuota(_settings.Budget.LockBytes),
+        };
+        var liveness = new StoreLiveness(
+            resources.Bind(config.Raft),
+            Incarnation,
+            () => DateTime.UtcNow.Ticks,
+            LogSupport
+        );
+        return new StoreContext(
+            _role.Ident.ClusterId,
+            config,
+            resources,
+            node.Clock,
+            new StoreTicks(tickInterval),
+            liveness,
+            node.Engines.Data,
+            new RegionRanges(),
+            new ReadProgressTable(),
+            _role.Counters
+        );
     }
 
-    private SnapshotRate NewSnapshotRate() =>
-        new(_settings.Snapshot, () => (double)_node.Requests.InFlight / Environment.ProcessorCount);
-
-    private static List<IActorRef> Pool(string name, int count, Props props) =>
-        Enumerable.Range(1, count).Select(i => Context.ActorOf(props, $"{name}-{i}")).ToList();
-
-    protected void StartTicks()
+    /// <summary>Starts the peers that were found on disk, and their ticks.</summary>
+    public void Start(StoreStates states)
     {
-        Timers.StartPeriodicTimer("tick", TickTimer.Instance, _settings.Store.TickInterval);
-        Timers.StartPeriodicTimer("probes", NextProbes.Instance, _probeInterval);
+        _peers.Load(states);
+        _host.Timers.StartPeriodicTimer("tick", new TickTimer(), _settings.Store.TickInterval);
+        Transport.Start();
     }
+
+    public void Dispose() => Workers.Dispose();
 
     // ---- messages
 
     /// <returns>False if the message has nothing to do with peers.</returns>
-    protected bool OnPeerMessage(object message)
+    public bool Receive(object message)
     {
         switch (message)
         {
             case StoreRaftBatch batch:
-                OnRaftBatch(batch);
-                return true;
-            case StoreMessage.HeartbeatDue due:
-                OnHeartbeatDue(due.RegionId);
+                Deliver(batch);
                 return true;
             case TickTimer:
                 Tick();
                 return true;
-            case NextProbes:
-                var probe = new StoreLink.Probe(_services.Clock.Now);
-                foreach (var (otherId, link) in _services.Links)
-                {
-                    _services.Topology.NoteProbe(otherId);
-                    link.Tell(probe);
-                }
-
-                return true;
-            case ActorIdentity { MessageId: long sentAt } answer:
-                OnProbeAnswered(TimeSpan.FromTicks(sentAt), answer.Subject?.Path.Address);
-                return true;
             case TickBarrier.Passed:
                 _isTickUnderWay = false;
                 return true;
-            case SnapshotChunkRequest { Key.ToPeer: not null } request when Accept(request.Header):
-                _services.SnapshotSources.Of(request.Key.RegionId).Forward(request);
+            case SnapshotChunkRequest { Key.ToPeer: not null } request when Transport.Accept(request.Header):
+                Workers.SnapshotSourceOf(request.Key.RegionId).Forward(request);
                 return true;
-            case SnapshotChunkRequest:
+            case SnapshotChunkRequest or StoreMessage.HeartbeatDue:
                 return true;
             case StoreMessage.RegionsCreated created:
                 _peers.StartCreated(created.Regions, created.Campaign);
@@ -304,28 +179,28 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
                 _peers.Deliver(local.Message);
                 return true;
             case StoreMessage.PullSnapshot pull:
-                PullSnapshotFor(Sender, pull.Announcement);
+                PullSnapshotFor(_host.Sender, pull.Announcement);
                 return true;
             case StoreMessage.ExpeditePull:
-                _pulls.Expedite(Sender, _services.Clock.Now)?.Tell(SnapshotReceiver.Expedite.Instance);
+                _pulls.Expedite(_host.Sender, Store.Now)?.Tell(SnapshotReceiver.Expedite.Instance);
                 return true;
             case StoreMessage.CancelPull:
-                _pulls.Cancel(Sender);
+                _pulls.Cancel(_host.Sender);
                 return true;
             case StoreMessage.PeerDestroyed destroyed:
                 _peers.Destroyed(destroyed.RegionId, destroyed.PeerId, destroyed.Region);
-                _services.Router.ForgetFailure(destroyed.RegionId);
-                _damaged.Remove(destroyed.RegionId);
-                _services.Counters.DamagedReplicas = _damaged.Count;
-                OnHandedOver(destroyed.RegionId);
+                Router.ForgetFailure(destroyed.RegionId);
+                Damaged.Remove(destroyed.RegionId);
+                Store.Counters.DamagedReplicas = Damaged.Count;
+                _handOver.NoteDone(destroyed.RegionId);
                 return true;
             case ReplicaSurveys.Start:
-                ReplicaSurveys.AskStoresAsync(Context.System, _services).PipeTo(Sender);
+                ReplicaSurveys.AskStoresAsync(_host, Store.StoreId, Transport.Addresses).PipeTo(_host.Sender);
                 return true;
             case ReplicaSurveyRequest survey:
                 ReplicaSurveys
-                    .AskPeersAsync(survey, _services.StoreId, [.. _peers.Peers], IsStopping || _isStopReserved)
-                    .PipeTo(Sender);
+                    .AskPeersAsync(survey, Store.StoreId, [.. _peers.Peers], _handOver.HasBegun || _isStopReserved)
+                    .PipeTo(_host.Sender);
                 return true;
             case ReplicaSurveys.StopReservation reservation:
                 _isStopReserved = reservation.IsReserved;
@@ -333,23 +208,14 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
             case StoreMessage.ReplicaDamaged damaged:
                 NoteDamage(damaged);
                 return true;
-            case HandOver wanted:
-                BeginHandOver(wanted);
-                return true;
-            case StoreMessage.PeerHandedOver peer:
-                OnHandedOver(peer.RegionId);
-                return true;
-            case HandOverExpired:
-                EndHandOver();
-                return true;
-            case StoreMessage.LinkNeeded wanted:
-                LinkTo(wanted.StoreId);
-                return true;
             case Terminated terminated:
                 OnTerminated(terminated.ActorRef);
                 return true;
             case FailedPeerState read:
                 _peers.StateRead(read);
+                return true;
+            case FirstPeerWritten written:
+                _peers.FirstWritten(written.RegionId, written.Start);
                 return true;
             case RestartPeer restart:
                 _peers.Restart(restart.Start);
@@ -358,8 +224,32 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
                 _peers.Unregistered(unregistered.RegionId);
                 return true;
             default:
-                return false;
+                return Transport.Receive(message) || _handOver.Receive(message);
         }
+    }
+
+    /// <returns>False if the batch was dropped.</returns>
+    public bool Deliver(StoreRaftBatch batch)
+    {
+        if (!Transport.Accept(batch))
+            return false;
+        foreach (var message in Transport.MessagesIn(batch)?.Msgs ?? [])
+            _peers.Deliver(message);
+        return true;
+    }
+
+    /// <summary>
+    /// Creates the store's peer of a region without data, unless the region has no peer here, or has or had one
+    /// already.
+    /// </summary>
+    public void CreateFirstPeer(Region region)
+    {
+        if (region.Peers.FirstOrDefault(p => p.StoreId == Store.StoreId) is not { } self || !_peers.ExpectFirst(region))
+            return;
+        var engine = Store.Engine;
+        _host.RunSlow($"writing the initial state of region {region.Id}", () =>
+            new FirstPeerWritten(region.Id, PeerStates.WriteFirst(engine, region, self))
+        );
     }
 
     /// <summary>
@@ -368,182 +258,49 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
     /// </summary>
     private void Tick()
     {
-        var now = _services.Clock.Now;
-        SendDueHeartbeats();
-        _cachedLog.DivideAmong(_services.Counters.Leaders);
-        if (_isTickUnderWay || !_services.Ticks.Advance(now))
+        var now = Store.Now;
+        Transport.SendDueHeartbeats();
+        _cachedLog.DivideAmong(Store.Counters.Leaders);
+        if (_isTickUnderWay || !Store.Ticks.Advance(now))
             return;
-        foreach (var peer in _services.Router.PeersToTick)
+        foreach (var peer in Router.PeersToTick)
             peer.Tell(PeerMessage.Tick.Instance);
-        foreach (var regionId in _services.Liveness.Tick(now, _settings.Store.ElectionsPerTick))
+        foreach (var regionId in Store.Liveness.Tick(now, _settings.Store.ElectionsPerTick))
             _peers.Find(regionId)?.Tell(PeerMessage.Tick.Instance);
-        foreach (var peer in _services.HangWatch.Tick())
+        foreach (var peer in _hangWatch.Tick())
             Depose(peer);
         _isTickUnderWay = true;
         _tickBarrier.Tell(TickBarrier.Passed.Instance);
-    }
-
-    private void SendDueHeartbeats()
-    {
-        foreach (var storeId in _services.Liveness.TakeDueHeartbeats(_services.Engines.Journal.Stall))
-        {
-            if (_services.Links.TryGetValue(storeId, out var link))
-                link.Tell(StoreLink.HeartbeatDue.Instance);
-            else
-                LinkTo(storeId);
-        }
     }
 
     private void Depose(Peer hung)
     {
         var wasLeader = hung.Liveness.Depose();
         if (wasLeader)
-            _log.LeaderHangs(MetaRegion.Describe(hung.Region.Id));
+            _host.Log.LeaderHangs(MetaRegion.Describe(hung.Region.Id));
     }
 
     private void LogSupport(ulong storeId, bool isSupported)
     {
         if (isSupported)
-            _log.StoreAnswersAgain(NameOf(storeId));
+            _host.Log.StoreAnswersAgain(_role.NameOf(storeId));
         else
-            _log.StoreSilent(NameOf(storeId));
+            _host.Log.StoreSilent(_role.NameOf(storeId));
     }
 
-    private void OnProbeAnswered(TimeSpan sentAt, Address? from)
+    /// <returns>False if the replica was known to be damaged.</returns>
+    public bool NoteDamage(StoreMessage.ReplicaDamaged replica)
     {
-        var now = _services.Clock.Now;
-        var address = $"{from?.Host}:{from?.Port}";
-        _services.Network.Answered(sentAt, now);
-        foreach (var (storeId, _) in _services.Addresses.Where(known => known.Value == address && sentAt <= now))
-            _services.Topology.NoteRoundTrip(storeId, now - sentAt);
-    }
-
-    private void NoteDamage(StoreMessage.ReplicaDamaged replica)
-    {
-        if (!_damaged.Add(replica.RegionId, replica.PeerId, replica.Damage))
-            return;
-        _log.ReplicaDamaged(replica.RegionId, replica.PeerId, replica.Damage);
-        _services.Counters.DamagedReplicas = _damaged.Count;
-        OnDamage();
-    }
-
-    private void OnRaftBatch(StoreRaftBatch batch)
-    {
-        if (!Accept(batch.Header))
-            return;
-        var from = batch.Header.FromStoreId;
-        var now = _services.Clock.Now;
-        var isAccepted = _senders.Accepts(from, Sender.Path.Address, _services.Addresses.GetValueOrDefault(from), now);
-        HeardFrom(from, isAccepted);
-        if (!isAccepted)
-        {
-            if (IsNewRefusal($"{from} {Sender.Path.Address}"))
-                _log.MessagesRefused(
-                    NameOf(from),
-                    $"{Sender.Path.Address}",
-                    $"{NameOf(from)} is registered at {_services.Addresses[from]}, "
-                        + "and another process may run on a copy of its directory"
-                );
-            return;
-        }
-
-        // Raft repeats what is lost until the node has recorded the version.
-        if (!_version.Accepts(batch.ClusterVersion))
-            return;
-        if (batch.Journal is { } report && !_node.Engines.Witness.Accept(NameOf(from), report))
-        {
-            throw new StaleDirectoryException(
-                $"data directory {_node.Engines.Directory} lacks writes that it has acknowledged: "
-                    + $"{NameOf(from)} has seen sync {report.Seen.Number} of its journal. "
-                    + "It is an older copy, a copy has run in its place, or the disk has lost synced writes. It must "
-                    + "not be used again. Start the node with the newer directory, or else with an empty one"
-            );
-        }
-
-        if (batch.Heartbeat is { } heartbeat)
-            _services.Liveness.Receive(from, heartbeat, now);
-        foreach (var message in MessagesIn(batch)?.Msgs ?? [])
-            _peers.Deliver(message);
-        OnSafeTs(batch);
-    }
-
-    private BatchRaftMessage? MessagesIn(StoreRaftBatch batch)
-    {
-        try
-        {
-            return batch.CompressedBatch is { } compressed
-                ? LinkCompression.Expand(compressed, BatchRaftMessage.Parser)
-                : batch.Batch;
-        }
-        catch (InvalidDataException e)
-        {
-            if (IsNewRefusal($"{batch.Header.FromStoreId} {e.Message}"))
-                _log.MessagesRefused(NameOf(batch.Header.FromStoreId), $"{Sender.Path.Address}", e.Message);
-            return null;
-        }
-    }
-
-    /// <summary>
-    /// Returns whether cluster, store and protocol version match. Logs each kind of mismatch once per sender.
-    /// </summary>
-    private bool Accept(StoreHeader? header)
-    {
-        var wrong = header switch
-        {
-            null => "they have no header",
-            { ProtocolVersion: not StoreProtocol.Version } => $"they have protocol version {header.ProtocolVersion}, "
-                + $"but this store uses version {StoreProtocol.Version}",
-            _ when header.ClusterId != _services.ClusterId =>
-                $"they come from cluster {header.ClusterId}, but this store belongs to cluster {_services.ClusterId}",
-            _ when header.GroupId != 0 && GroupId != 0 && header.GroupId != GroupId =>
-                "they come from another meta group",
-            _ when header.ToStoreId != _services.StoreId =>
-                $"they are for {NameOf(header.ToStoreId)}, but this is {NameOf(_services.StoreId)}, "
-                    + "which may have got the other's address",
-            _ => null,
-        };
-        if (wrong is null)
-            return true;
-        if (IsNewRefusal($"{header?.FromStoreId} {wrong}"))
-            _log.MessagesRefused(NameOf(header?.FromStoreId ?? 0), $"{Sender.Path.Address}", wrong);
-        return false;
-    }
-
-    /// <summary>
-    /// Returns whether a refusal has not been logged yet. The number of remembered refusals is limited, so that unknown
-    /// senders can't fill the memory.
-    /// </summary>
-    protected bool IsNewRefusal(string text) => _refusedSenders.Count < 1000 && _refusedSenders.Add(text);
-
-    protected void LinkTo(ulong storeId)
-    {
-        if (!_services.Links.TryGetValue(storeId, out var link))
-        {
-            var witness = _node.Engines.Witness;
-            var name = NameOf(storeId);
-            var props = StoreLink
-                .Props(HeaderTo(storeId), () => witness.ReportFor(name), _services)
-                .WithDispatcher("tikv.internal.dispatchers.store");
-            link = Context.ActorOf(props, $"link-{storeId}");
-            _services.Links[storeId] = link;
-            if (!_services.Addresses.ContainsKey(storeId))
-                AskForAddresses();
-        }
-
-        if (_services.Addresses.TryGetValue(storeId, out var address))
-            link.Tell(new StoreLink.AddressKnown(address));
-    }
-
-    protected StoreHeader HeaderTo(ulong storeId)
-    {
-        var header = StoreProtocol.Header(_services.ClusterId, _services.StoreId, storeId);
-        header.GroupId = GroupId;
-        return header;
+        if (!Damaged.Add(replica.RegionId, replica.PeerId, replica.Damage))
+            return false;
+        _host.Log.ReplicaDamaged(replica.RegionId, replica.PeerId, replica.Damage);
+        Store.Counters.DamagedReplicas = Damaged.Count;
+        return true;
     }
 
     private void OnTerminated(IActorRef actor)
     {
-        if (_pulls.ReceiverStopped(actor, _services.Clock.Now))
+        if (_pulls.ReceiverStopped(actor, Store.Now))
             return;
         _pulls.PeerStopped(actor);
         _peers.Stopped(actor);
@@ -552,8 +309,8 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
     private void PullSnapshotFor(IActorRef peer, RaftMessage announcement)
     {
         var fromStore = SnapshotPull.SourceOf(announcement);
-        if (_services.Addresses.ContainsKey(fromStore))
-            _pulls.Pull(peer, announcement, _services.Clock.Now);
+        if (Transport.Addresses.ContainsKey(fromStore))
+            _pulls.Pull(peer, announcement, Store.Now);
         else
             peer.Tell(
                 new PeerMessage.SnapshotPullFailed(announcement, $"the address of store {fromStore} is not known")
@@ -562,23 +319,27 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
 
     private IActorRef StartReceiver(IActorRef peer, RaftMessage announcement, bool isUrgent)
     {
-        var address = _services.Addresses[SnapshotPull.SourceOf(announcement)];
-        var receiver = Context.ActorOf(SnapshotReceiver.Props(_services, announcement, peer, address, isUrgent));
-        return Context.Watch(receiver);
+        var source = _host.At(Transport.Addresses[SnapshotPull.SourceOf(announcement)]);
+        var settings = _settings.Snapshot;
+        var props = Props.Create(() =>
+            new SnapshotReceiver(Store, settings, _receiveRate, announcement, peer, source, isUrgent)
+        );
+        return _host.Context.Watch(_host.ActorOf(props.WithDispatcher("tikv.internal.dispatchers.slow")));
     }
 
     // ---- IStoreHost: carries out what StorePeers decides
 
-    TimeSpan IStoreHost<IActorRef>.Now => _services.Clock.Now;
+    TimeSpan IStoreHost<IActorRef>.Now => Store.Now;
 
-    IRegionEvents IStoreHost<IActorRef>.Events { get; } = new RegionLog(LiveLog.Of(Context));
+    public IRegionEvents Events { get; }
 
     IActorRef IStoreHost<IActorRef>.Start(PeerStart start)
     {
-        var props = RegionPeer.Props(_services, start).WithDispatcher(PeerDispatcher);
-        var actor = Context.Watch(Context.ActorOf(props, $"region-{start.RegionId}-{start.Self.Id}"));
-        if (IsHandingOver)
-            HandOverFrom(actor, start.RegionId);
+        var props = Props
+            .Create(() => new RegionPeer(start, Store, Workers, Transport, Router, _hangWatch, _monitor))
+            .WithDispatcher(_role.PeerDispatcher);
+        var actor = _host.Context.Watch(_host.ActorOf(props, $"region-{start.RegionId}-{start.Self.Id}"));
+        _handOver.Include(start.RegionId, actor);
         return actor;
     }
 
@@ -588,35 +349,27 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
 
     void IStoreHost<IActorRef>.EndMerged(IActorRef peer) => peer.Tell(PeerMessage.MergedAway.Instance);
 
-    void IStoreHost<IActorRef>.Send(RaftMessage message) => _services.Send(message);
+    void IStoreHost<IActorRef>.Send(RaftMessage message) => Transport.Send(message);
 
     void IStoreHost<IActorRef>.UnregisterApplier(ulong regionId)
     {
-        _services.Appliers.Of(regionId).Tell(new Applier.Unregister(regionId), Self);
+        Workers.ApplierOf(regionId).Tell(new Applier.Unregister(regionId), _host.Self);
         // The peer has failed, so it is no longer a leader.
-        OnHandedOver(regionId);
+        _handOver.NoteDone(regionId);
     }
 
     void IStoreHost<IActorRef>.ReadStateOfFailed(ulong regionId, IReadOnlySet<ulong> known)
     {
-        var engine = _services.Engines.Data;
-        var storeId = _services.StoreId;
-        _slowWorker.Tell(
-            new SlowWorker.Run($"reading the state of region {regionId}", () =>
-                PeerStates.ReadFailedPeer(engine, storeId, regionId, known)
-            )
+        var engine = Store.Engine;
+        var storeId = Store.StoreId;
+        _host.RunSlow($"reading the state of region {regionId}", () =>
+            PeerStates.ReadFailedPeer(engine, storeId, regionId, known)
         );
     }
 
     void IStoreHost<IActorRef>.RestartLater(PeerStart start, TimeSpan backoff)
     {
-        _services.Router.NoteFailure(start.RegionId);
-        Timers.StartSingleTimer($"restart-{start.RegionId}", new RestartPeer(start), backoff);
-    }
-
-    private sealed class ChildStrategy(Func<IActorRef, bool> isRestartable) : OneForOneStrategy(_ => Directive.Stop)
-    {
-        protected override Directive Handle(IActorRef child, Exception exception) =>
-            isRestartable(child) && exception is not ActorInitializationException ? Directive.Restart : Directive.Stop;
+        Router.NoteFailure(start.RegionId);
+        _host.Timers.StartSingleTimer($"restart-{start.RegionId}", new RestartPeer(start), backoff);
     }
 }

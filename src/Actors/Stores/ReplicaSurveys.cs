@@ -26,18 +26,17 @@ internal static class ReplicaSurveys
     private static readonly TimeSpan _surveyTimeout = TimeSpan.FromSeconds(2.5);
 
     /// <summary>Surveys a node's store and its member of the meta group, as far as it has them.</summary>
-    public static Task<ReplicaSurvey[]> OfAsync(NodeState node) =>
+    public static Task<ReplicaSurvey[]> OfAsync(List<IActorRef> supervisors) =>
         Task.WhenAll(
-            SupervisorsOf(node)
-                .Select(async supervisor =>
-                    await AskAsync<ReplicaSurvey>(supervisor, Start.Instance, _surveyTimeout).ConfigureAwait(false)
-                    ?? new ReplicaSurvey(0, [])
-                )
+            supervisors.Select(async supervisor =>
+                await AskAsync<ReplicaSurvey>(supervisor, Start.Instance, _surveyTimeout).ConfigureAwait(false)
+                ?? new ReplicaSurvey(0, [])
+            )
         );
 
     /// <summary>Reserves the stop of a node if the cluster can spare it.</summary>
     /// <returns>Why the node should wait; empty if its stop is reserved.</returns>
-    public static async Task<IReadOnlyList<string>> TryReserveStopAsync(NodeState node)
+    public static async Task<IReadOnlyList<string>> TryReserveStopAsync(List<IActorRef> supervisors)
     {
         // A node that has to wait anyway reserves nothing, because that would keep other nodes waiting, too.
         if (await WhyWaitAsync().ConfigureAwait(false) is { Count: > 0 } before)
@@ -51,34 +50,37 @@ internal static class ReplicaSurveys
         return reasons;
 
         void Reserve(bool isReserved) =>
-            SupervisorsOf(node).ForEach(supervisor => supervisor.Tell(new StopReservation(isReserved)));
+            supervisors.ForEach(supervisor => supervisor.Tell(new StopReservation(isReserved)));
 
         async Task<List<string>> WhyWaitAsync() =>
             [
-                .. (await OfAsync(node).ConfigureAwait(false))
+                .. (await OfAsync(supervisors).ConfigureAwait(false))
                     .SelectMany(survey => survey.WhyStopShouldWait())
                     .Distinct(),
             ];
     }
 
     /// <summary>Asks this store, and all others that it knows and can reach.</summary>
-    public static async Task<ReplicaSurvey> AskStoresAsync(ActorSystem system, StoreServices services)
+    public static async Task<ReplicaSurvey> AskStoresAsync(
+        HostActor host,
+        ulong storeId,
+        IReadOnlyDictionary<ulong, string> addresses
+    )
     {
-        var request = new ReplicaSurveyRequest { StoreId = services.StoreId };
-        var asked = services
-            .Addresses.Select(store => AskStoreAsync(store.Key, store.Value))
-            .Append(AskAsync<ReplicaSurveyResponse>(services.Store, request, _storeTimeout));
+        var request = new ReplicaSurveyRequest { StoreId = storeId };
+        var asked = addresses
+            .Select(store => AskStoreAsync(store.Key, store.Value))
+            .Append(AskAsync<ReplicaSurveyResponse>(host.Self, request, _storeTimeout));
         return new ReplicaSurvey(
-            services.StoreId,
+            storeId,
             [.. (await Task.WhenAll(asked).ConfigureAwait(false)).OfType<ReplicaSurveyResponse>()]
         );
 
         async Task<ReplicaSurveyResponse?> AskStoreAsync(ulong id, string address)
         {
-            if (NodeConnections.Get(system).LossOf(address) is not { } loss)
+            if (NodeConnections.Get(host.System).LossOf(address) is not { } loss)
                 return null;
-            var store = system.ActorSelection(NodePaths.UserActor(system, address, services.ActorName));
-            var answer = await AskAsync<ReplicaSurveyResponse>(store, request, _storeTimeout, loss)
+            var answer = await AskAsync<ReplicaSurveyResponse>(host.At(address), request, _storeTimeout, loss)
                 .ConfigureAwait(false);
             // Another store may have got the address.
             return answer?.StoreId == id ? answer : null;
@@ -106,9 +108,6 @@ internal static class ReplicaSurveys
             IsStopping = isStopping,
         };
     }
-
-    private static List<IActorRef> SupervisorsOf(NodeState node) =>
-        [.. new[] { node.Services?.Store, node.MetaGroup }.OfType<IActorRef>()];
 
     /// <returns>Null if there is no answer in time, or the connection is lost.</returns>
     private static async Task<T?> AskAsync<T>(

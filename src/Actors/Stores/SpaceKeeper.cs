@@ -9,6 +9,7 @@ using TiKvActors.Regions.Space;
 using TiKvActors.Storage;
 using TiKvActors.Storage.Data;
 using TiKvActors.Storage.Raw;
+using TiKvActors.Storage.Resources;
 using TiKvActors.Storage.Stores;
 using Region = TiKvActors.Protocol.Metapb.Region;
 
@@ -21,10 +22,7 @@ namespace TiKvActors.Actors.Stores;
 /// </summary>
 internal sealed class SpaceKeeper : UntypedActor, IWithTimers, IReclaimerHost
 {
-    private sealed class Work
-    {
-        public static readonly Work Instance = new();
-    }
+    private sealed record Work;
 
     /// <param name="Pause">The time until the next work.</param>
     private sealed record Worked(TimeSpan Pause);
@@ -39,7 +37,6 @@ internal sealed class SpaceKeeper : UntypedActor, IWithTimers, IReclaimerHost
 
     private readonly NodeState _node;
     private readonly DiskSettings _settings;
-    private readonly Func<string, long> _freeSpace;
     private readonly CancellationTokenSource _end = new();
     private readonly ILoggingAdapter _log = LiveLog.Of(Context);
     private readonly Reclaimer _reclaimer;
@@ -56,19 +53,17 @@ internal sealed class SpaceKeeper : UntypedActor, IWithTimers, IReclaimerHost
     private TimeSpan _nextRoundAt;
     private List<ReclaimStep> _compactionSteps = [];
 
-    public SpaceKeeper(NodeState node, DiskSettings settings, Func<string, long> freeSpace)
+    public SpaceKeeper(NodeState node, DiskSettings settings)
     {
         _node = node;
         _settings = settings;
-        _freeSpace = freeSpace;
         _reclaimer = new Reclaimer(node.Engines, this, _end.Token);
     }
 
     public ITimerScheduler Timers { get; set; } = null!;
 
-    /// <param name="freeSpace">Returns the free bytes on the disk that holds a directory.</param>
-    public static Props Props(NodeState node, DiskSettings settings, Func<string, long> freeSpace) =>
-        Akka.Actor.Props.Create(() => new SpaceKeeper(node, settings, freeSpace));
+    public static Props Props(NodeState node, DiskSettings settings) =>
+        Akka.Actor.Props.Create(() => new SpaceKeeper(node, settings));
 
     protected override void PreStart() => WorkAfter(_settings.ReclaimInterval);
 
@@ -108,7 +103,7 @@ internal sealed class SpaceKeeper : UntypedActor, IWithTimers, IReclaimerHost
     /// </summary>
     private CompactStoreResponse Answer(CompactStoreRequest request)
     {
-        if (_node.Services is null)
+        if (_node.Store is null)
             return new CompactStoreResponse { HasEnded = true, Error = "the store does not serve" };
         var number = request.Number is 0 || request.Number > _wanted ? ++_wanted : request.Number;
         if (number <= _compaction.Number)
@@ -117,7 +112,7 @@ internal sealed class SpaceKeeper : UntypedActor, IWithTimers, IReclaimerHost
         return new CompactStoreResponse { Number = number };
     }
 
-    private void WorkAfter(TimeSpan pause) => Timers.StartSingleTimer("work", Work.Instance, pause);
+    private void WorkAfter(TimeSpan pause) => Timers.StartSingleTimer("work", new Work(), pause);
 
     private void WorkIfIdle()
     {
@@ -213,21 +208,21 @@ internal sealed class SpaceKeeper : UntypedActor, IWithTimers, IReclaimerHost
         }
     }
 
-    IReadOnlyList<Region>? IReclaimerHost.Regions => _node.Services?.Ranges.Owned;
+    IReadOnlyList<Region>? IReclaimerHost.Regions => _node.Store?.Context.Ranges.Owned;
 
     RegionChanges IReclaimerHost.Changes => _node.Counters.Changes;
 
     ExpiryRule IReclaimerHost.Expiry =>
-        _node.Services is { } services ? new ExpiryRule(services.ApiVersion, _node.PdTime.DropExpiredBefore) : default;
+        _node.Store?.Keys is { } keys ? new ExpiryRule(keys.ApiVersion, _node.PdTime.DropExpiredBefore) : default;
 
     long IReclaimerHost.ReserveBytes => _settings.ReserveBytes;
 
-    long IReclaimerHost.FreeBytes() => _freeSpace(_node.Engines.Directory);
+    long IReclaimerHost.FreeBytes() => DiskSpace.FreeBytes(_node.Engines.Directory);
 
     void IReclaimerHost.Counted(ulong regionId, ulong version, RangeSize size)
     {
         if (_node.Counters.Leaderships.Contains(regionId))
-            _node.Services?.Router.Find(regionId)?.Tell(new PeerMessage.Counted(version, size), ActorRefs.NoSender);
+            _node.Store?.Router.Find(regionId)?.Tell(new PeerMessage.Counted(version, size), ActorRefs.NoSender);
     }
 
     void IReclaimerHost.Compacted(string what, long bytesBefore, long bytesAfter) =>

@@ -1,11 +1,17 @@
+using System.Diagnostics;
 using Akka.Actor;
 using TiKvActors.Actors.Configuration;
 using TiKvActors.Actors.Diagnostics;
-using TiKvActors.Actors.Dispatchers;
+using TiKvActors.Actors.Identity;
 using TiKvActors.Actors.Network;
+using TiKvActors.Actors.Regions;
 using TiKvActors.Protocol;
+using TiKvActors.Protocol.Metapb;
+using TiKvActors.Protocol.Pdpb;
 using TiKvActors.Protocol.RaftServerpb;
+using TiKvActors.Regions.Feeds;
 using TiKvActors.Regions.Peers;
+using TiKvActors.Regions.Peers.Shell;
 using TiKvActors.Regions.Stores;
 
 namespace TiKvActors.Actors.Stores;
@@ -19,136 +25,314 @@ namespace TiKvActors.Actors.Stores;
 /// A directory that already belongs to a store doesn't wait for PD. If a peer fails, only that peer stops. A failure of
 /// the journal is handled by the node.
 /// </summary>
-internal sealed partial class Store : PeerSupervisor
+internal sealed class Store(
+    TikvSettings settings,
+    NodeState node,
+    LocalStoreStatus status,
+    StoresFile storesFile,
+    string address,
+    ClientAddresses clients
+) : UntypedActor, IWithTimers
 {
-    private readonly ICanTell _pd;
-    private readonly string _address;
-    private readonly ClientAddresses _clients;
-    private IActorRef _collector = ActorRefs.Nobody;
+    private sealed record Ask;
 
-    public Store(TikvSettings settings, NodeState node, string address, ClientAddresses clients)
-        : base(settings, node, NodePaths.StoreName)
+    private sealed record IdentWritten(StoreIdent Ident);
+
+    /// <summary>Restarts the children that can begin afresh after a failure, and stops all others.</summary>
+    private sealed class ChildStrategy() : OneForOneStrategy(_ => Directive.Stop)
     {
-        _address = address;
-        _clients = clients;
-        _pd = Context.ActorSelection(NodePaths.LocalPd);
+        protected override Directive Handle(IActorRef child, Exception exception) =>
+            child.Path.Name is FeedsName or LocksName && exception is not ActorInitializationException
+                ? Directive.Restart
+                : Directive.Stop;
     }
 
-    public static Props Props(TikvSettings settings, NodeState node, string address, ClientAddresses clients) =>
-        Akka
-            .Actor.Props.Create(() => new Store(settings, node, address, clients))
-            .WithDispatcher("tikv.internal.dispatchers.store");
+    private const string FeedsName = "feeds";
+    private const string LocksName = "locks";
 
-    protected override bool IsRestartable(IActorRef child) =>
-        child.Equals(_node.Feeds) || child.Equals(_node.LockCleaner);
+    private HostActor _host = null!;
+
+    /// <summary>Has only zeros until a new directory has joined.</summary>
+    private StoreIdent _ident = new();
+
+    // Set when the store begins to serve.
+    private PeerSupervisor _peers = null!;
+    private StoreResolver _resolver = null!;
+    private StoreHeartbeats _heartbeats = null!;
+    private StoreRegistration _registration = null!;
+    private SafeTsRounds _rounds = null!;
+    private KeyKindRecorder _keyKind = null!;
+    private UnsafeRecovery _recovery = null!;
+    private IActorRef _lockCleaner = null!;
+
+    public ITimerScheduler Timers { get; set; } = null!;
+
+    /// <summary>
+    /// Whether the sender is PD. Any process that can connect to the port can send messages that look like PD's
+    /// answers.
+    /// </summary>
+    private bool IsFromPd => PdSingleton.IsPdPath(Sender.Path);
+
+    protected override SupervisorStrategy SupervisorStrategy() => new ChildStrategy();
 
     protected override void PreStart()
     {
-        base.PreStart();
-        if (_node.Engines.Ident is { } ident)
+        _host = new HostActor(Context, Timers, Context.ActorSelection(NodePaths.LocalPd));
+        if (node.Engines.Ident is { } ident)
             Load(ident);
         else
-            Join();
+            Timers.StartPeriodicTimer("ask", new Ask(), TimeSpan.Zero, settings.Store.PdRetryInterval);
     }
-
-    protected override string NameOf(ulong id) => $"store {id}";
 
     protected override void PostStop()
     {
-        _node.Services = null;
-        _node.Feeds = null;
-        base.PostStop();
+        status.Serving = null;
+        _peers?.Dispose();
     }
 
     protected override void OnReceive(object message) => Joining(message);
 
-    // ---- Loading
+    private void Joining(object message)
+    {
+        switch (message)
+        {
+            case IPdResponse when !IsFromPd:
+                break;
+            case Ask when _ident.ClusterId == 0:
+                _host.TellPd(new GetClusterIdentityRequest { Header = new RequestHeader() });
+                break;
+            case Ask:
+                _host.TellPd(
+                    new AllocIDRequest
+                    {
+                        Header = new() { ClusterId = _ident.ClusterId },
+                        Count = 1,
+                    }
+                );
+                break;
+            case GetClusterIdentityResponse { Header: { Error: null, ClusterId: not 0 } } identity
+                when _ident.ClusterId == 0:
+                _ident.ClusterId = identity.Header.ClusterId;
+                _ident.ApiVersion = identity.ApiVersion;
+                Self.Tell(new Ask());
+                break;
+            case AllocIDResponse { Header.Error: null } allocated:
+                // If a second answer arrives, its id stays unused.
+                Timers.Cancel("ask");
+                Become(WritingIdent);
+                var ident = new StoreIdent(_ident) { StoreId = allocated.Id };
+                var engines = node.Engines;
+                _host.RunSlow("writing the store's identity", () =>
+                {
+                    engines.SetIdent(ident);
+                    return new IdentWritten(ident);
+                });
+                break;
+            case StoreRaftBatch or SnapshotChunkRequest or GetClusterIdentityResponse or AllocIDResponse:
+                break;
+            default:
+                Unhandled(message);
+                break;
+        }
+    }
+
+    private void WritingIdent(object message)
+    {
+        switch (message)
+        {
+            case IdentWritten written:
+                Load(written.Ident);
+                break;
+            case JobFailed failed:
+                throw new PeerFailedException(failed.What, failed.Cause);
+        }
+    }
 
     private void Load(StoreIdent ident)
     {
-        OpenServices(ident.ClusterId, ident.StoreId, ident.ApiVersion, _node.Counters, _pd);
-        _services.KeyKind = _node.Engines.KeyKind;
-        _node.Identity.SetCluster(ident.ClusterId);
-        _log.NodeOpened(_node.Engines.Directory, ident.StoreId, ident.ClusterId);
+        _ident = ident;
+        node.Identity.SetCluster(ident.ClusterId);
+        _host.Log.NodeOpened(node.Engines.Directory, ident.StoreId, ident.ClusterId);
         Become(Loading);
-        var engine = _node.Engines.Data;
-        _slowWorker.Tell(
-            new SlowWorker.Run("reading the states of the store's regions", () =>
-                PeerStates.ReadAll(engine, ident.StoreId)
-            )
-        );
+        var engine = node.Engines.Data;
+        _host.RunSlow("reading the states of the store's regions", () => PeerStates.ReadAll(engine, ident.StoreId));
     }
 
     private void Loading(object message)
     {
         switch (message)
         {
-            case StoreStates read:
-                _peers.Load(read);
-                _log.StoreStartedRegions(_services.StoreId, read.Peers.Count);
-                Serve();
+            case StoreStates states:
+                Serve(states);
                 break;
             case JobFailed failed:
-                throw new PeerFailedException($"store {_services.StoreId}: {failed.What} failed", failed.Cause);
-            default:
-                if (!OnPlacement(message) && message is not (StoreRaftBatch or SnapshotChunkRequest))
-                    Unhandled(message);
+                throw new PeerFailedException($"store {_ident.StoreId}: {failed.What} failed", failed.Cause);
+            case not (StoreRaftBatch or SnapshotChunkRequest or IPdResponse):
+                Unhandled(message);
                 break;
         }
     }
 
-    // ---- Serving
-
-    private void Serve()
+    private void Serve(StoreStates states)
     {
         Become(Serving);
-        _node.Services = _services;
-        _collector = Context.ActorOf(GarbageCollector.Props(_services, _node), "garbage");
-        _node.LockCleaner = Context.ActorOf(LockCleaner.Props(_services, _settings.LockCheckInterval), "locks");
-        _node.Feeds = Context.ActorOf(FeedServer.Props(_services, _node.LockCleaner), "feeds");
-        StartTicks();
-        BeginRegistration();
-        _node.Engines.Data.Damaged.PipeTo(Self, success: _ => Heartbeat.Instance);
-        BeginRounds();
+        var role = new StoreRole(
+            _ident,
+            node.Counters,
+            "tikv.internal.dispatchers.region",
+            id => $"store {id}",
+            GroupId: () => 0
+        );
+        _peers = new PeerSupervisor(_host, role, settings, node);
+        _peers.Start(states);
+        _host.Log.StoreStartedRegions(_ident.StoreId, states.Peers.Count);
+
+        var store = _peers.Store;
+        var keys = _peers.Keys;
+        var router = _peers.Router;
+        var transport = _peers.Transport;
+        var feedTotals = new StreamTotals();
+        var collector = _host.ActorOf(
+            () => new GarbageCollector(store, keys, router, node.SafePoints, node.Disk),
+            "tikv.internal.dispatchers.slow",
+            "garbage"
+        );
+        _lockCleaner = _host.ActorOf(
+            () => new LockCleaner(store, keys, node.PdTime, settings),
+            "tikv.internal.dispatchers.slow",
+            LocksName
+        );
+        var feeds = _host.ActorOf(
+            () => new FeedServer(store, keys, _peers.Workers.Changes, feedTotals, settings.Feeds, _lockCleaner),
+            "tikv.internal.dispatchers.feeds",
+            FeedsName
+        );
+        status.Serving = new ServingStore(
+            Self,
+            store,
+            keys,
+            router,
+            transport,
+            _peers.Queues,
+            _lockCleaner,
+            feeds,
+            feedTotals
+        );
+
+        var retryInterval = settings.Store.PdRetryInterval;
+        _keyKind = new KeyKindRecorder(_host, store, keys, node.Engines);
+        _recovery = new UnsafeRecovery(_host, store, _peers, router, storesFile);
+        _resolver = new StoreResolver(_host, store, transport, storesFile, status, retryInterval);
+        _heartbeats = new StoreHeartbeats(_host, store, _peers, node, settings, address, collector);
+        _registration = new StoreRegistration(
+            _host,
+            store,
+            _peers,
+            _resolver,
+            _heartbeats,
+            node,
+            status,
+            Describe(),
+            retryInterval,
+            Stop
+        );
+        _rounds = new SafeTsRounds(_host, store, router, transport, settings.Store.SafeTsInterval);
+        _resolver.Start();
+        _registration.Start();
+        _heartbeats.Start();
+        _rounds.Start();
     }
 
     private void Serving(object message)
     {
         switch (message)
         {
+            case StoreRaftBatch batch:
+                if (_peers.Deliver(batch))
+                    _rounds.OnBatch(batch);
+                break;
+            case IPdResponse when !IsFromPd:
+                break;
+            case StoreHeartbeats.Due:
+                _heartbeats.Send();
+                _resolver.Refresh();
+                _keyKind.AskIfUnknown();
+                _heartbeats.AskForSafePoints();
+                break;
+            case GetAllStoresResponse { Header.Error: null } response:
+                _resolver.OnStores(response.Stores);
+                break;
+            case StoreMessage.ReplicaDamaged replica:
+                if (_peers.NoteDamage(replica))
+                    _heartbeats.Send();
+                break;
+            case LeaderHandOver.Begin:
+                _heartbeats.ReportStopping();
+                _peers.Receive(message);
+                break;
             case JobFailed failed:
                 // The job would not be tried again. Fail, so that the node reopens the engines and the store restarts
                 // from their contents.
-                throw new PeerFailedException($"store {_services.StoreId}: {failed.What} failed", failed.Cause);
+                throw new PeerFailedException($"store {_ident.StoreId}: {failed.What} failed", failed.Cause);
             case StoreStatisticsRequest:
                 Sender.Tell(Statistics());
                 break;
             case LocklessRangesRequest:
-                _node.LockCleaner.Forward(message);
+                _lockCleaner.Forward(message);
                 break;
             default:
-                if (!OnPeerMessage(message) && !OnRound(message) && !OnPlacement(message))
+                var isHandled =
+                    _heartbeats.Receive(message)
+                    || _peers.Receive(message)
+                    || _rounds.Receive(message)
+                    || _registration.Receive(message)
+                    || _keyKind.Receive(message)
+                    || _recovery.Receive(message);
+                // The parts leave PD's errors alone, because they repeat their requests.
+                if (!isHandled && message is not (IPdResponse or StoresFile.Written))
                     Unhandled(message);
                 break;
         }
     }
 
+    /// <summary>Stops serving, and ignores all messages until the node's owner stops the node.</summary>
+    private void Stop(NodeRemoval removal)
+    {
+        Become(_ => { });
+        status.Serving = null;
+        _host.StopTimersAndChildren();
+        node.ReportRemoval(removal);
+    }
+
+    private Protocol.Metapb.Store Describe() =>
+        new()
+        {
+            Id = _ident.StoreId,
+            Address = address,
+            ClientAddress = clients.Store,
+            StatusAddress = clients.Status,
+            State = StoreState.Up,
+            Version = TikvVersion.Text,
+            NodeState = Protocol.Metapb.NodeState.Serving,
+            Labels = { settings.Store.Labels },
+        };
+
     private StoreStatistics Statistics()
     {
-        var journal = _services.Engines.Journal.Statistics;
-        var process = _node.ReadProcess();
+        var journal = node.Engines.Journal.Statistics;
+        using var process = Process.GetCurrentProcess();
         return new StoreStatistics
         {
-            StoreId = _services.StoreId,
-            Regions = (uint)_peers.Count,
-            Leaders = (uint)Math.Max(0, _services.Counters.Leaders),
+            StoreId = _ident.StoreId,
+            Regions = (uint)_peers.PeerCount,
+            Leaders = (uint)Math.Max(0, node.Counters.Leaders),
             JournalBatches = (ulong)journal.Batches,
             JournalSyncs = (ulong)journal.Syncs,
             JournalEvents = (ulong)journal.Events,
-            AcknowledgedWrites = (ulong)_services.Counters.AcknowledgedWrites,
-            ProcessId = process.Id,
-            ProcessCpuMicros = process.CpuMicros,
-            ProcessMemoryBytes = process.MemoryBytes,
+            AcknowledgedWrites = (ulong)node.Counters.AcknowledgedWrites.Value,
+            ProcessId = (ulong)process.Id,
+            ProcessCpuMicros = (ulong)process.TotalProcessorTime.TotalMicroseconds,
+            ProcessMemoryBytes = (ulong)process.WorkingSet64,
         };
     }
 }

@@ -1,8 +1,6 @@
-using Akka.Actor;
-using Akka.Event;
 using Google.Protobuf;
 using TiKvActors.Actors.Diagnostics;
-using TiKvActors.Actors.Dispatchers;
+using TiKvActors.Actors.Regions;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Serialization;
 
@@ -36,10 +34,7 @@ internal sealed class StoresFile
     /// </summary>
     public Dictionary<ulong, long> HeardAt { get; private init; } = [];
 
-    private sealed class Written
-    {
-        public static readonly Written Instance = new();
-    }
+    public sealed record Written;
 
     /// <summary>Loads the file. Blocks while it reads the disk.</summary>
     /// <exception cref="IOException"/>
@@ -63,30 +58,23 @@ internal sealed class StoresFile
 
     public IReadOnlyList<Protocol.Metapb.Store> Read() => _atStart;
 
-    public void Write(
-        IReadOnlyList<Protocol.Metapb.Store> stores,
-        IActorRef slowWorker,
-        IActorRef sender,
-        ILoggingAdapter log
-    )
+    public void Write(IReadOnlyList<Protocol.Metapb.Store> stores, HostActor host)
     {
         var bytes = new KnownStores { Stores = { stores }, HeardAt = { HeardAt } }.ToByteArray();
-        slowWorker.Tell(new SlowWorker.Run("writing the table of stores", () =>
+        host.RunSlow("writing the table of stores", () =>
+        {
+            try
             {
-                try
-                {
-                    var temporary = _file + ".tmp";
-                    File.WriteAllBytes(temporary, bytes);
-                    File.Move(temporary, _file, overwrite: true);
-                }
-                catch (Exception e) when (e is IOException or UnauthorizedAccessException)
-                {
-                    log.StoresFileNotWritten(_file, e);
-                }
+                var temporary = _file + ".tmp";
+                File.WriteAllBytes(temporary, bytes);
+                File.Move(temporary, _file, overwrite: true);
+            }
+            catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+            {
+                host.Log.StoresFileNotWritten(_file, e);
+            }
 
-                return Written.Instance;
-            }), sender);
+            return new Written();
+        });
     }
-
-    public static bool IsWritten(object message) => message is Written;
 }

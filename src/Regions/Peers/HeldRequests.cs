@@ -8,7 +8,7 @@ namespace TiKvActors.Regions.Peers;
 /// Holds requests during a transfer or an election, which usually ends within milliseconds. Then this peer serves them,
 /// or names the new leader. Clients that were refused at once would pause, and guess which peer to ask next.
 /// </summary>
-internal sealed class HeldRequests(RaftNode raft, PeerConfig config)
+internal sealed class HeldRequests(RaftNode raft, PeerConfig config, StoreTopology topology)
 {
     /// <summary>
     /// Requests that have had no effect yet. Invariant: at most <see cref="PeerConfig.MaxPendingRequests"/>.
@@ -32,7 +32,7 @@ internal sealed class HeldRequests(RaftNode raft, PeerConfig config)
     public bool MustRelease => _held is not null && !ExpectsLeader;
 
     /// <summary>The number of ticks without a leader after which this peer refuses requests.</summary>
-    private int MaxHoldTicks => 2 + config.Topology.ExtraTicks;
+    private int MaxHoldTicks => 2 + topology.ExtraTicks;
 
     private bool IsBetweenLeaders => raft.LeaderId == 0 || raft.IsTransferring;
 

@@ -7,7 +7,7 @@ namespace TiKvActors.Regions.Peers;
 /// <summary>
 /// Gives the leadership to another voter: on request, before a shutdown, or after an error of the disk.
 /// </summary>
-internal sealed class LeadershipTransfer(Replica replica, RaftNode raft, PeerRequests requests)
+internal sealed class LeadershipTransfer(Replica replica, RaftNode raft, PeerRequests requests, StoreTopology topology)
 {
     /// <summary>A voter that lacks more committed entries is the last choice in a hand-over, wherever it is.</summary>
     private const ulong MaxHandOverLag = 256;
@@ -73,8 +73,8 @@ internal sealed class LeadershipTransfer(Replica replica, RaftNode raft, PeerReq
     /// </summary>
     private TimeSpan HandOverRank(ulong peerId)
     {
-        if (RegionState.FindPeer(replica.Region, peerId) is { StoreId: var id } && replica.Config.Topology.IsRemote(id))
-            return replica.Config.Topology.RoundTripTo(id);
+        if (RegionState.FindPeer(replica.Region, peerId) is { StoreId: var id } && topology.IsRemote(id))
+            return topology.RoundTripTo(id);
         if (raft.Term == _handOverTerm)
             return TimeSpan.MinValue;
         return TimeSpan.MaxValue;

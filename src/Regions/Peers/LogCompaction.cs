@@ -8,7 +8,13 @@ namespace TiKvActors.Regions.Peers;
 /// Decides when a leader proposes to compact the log, and how far. Each replica's <see cref="PeerStorage"/> then
 /// truncates its own copy.
 /// </summary>
-internal sealed class LogCompaction(Replica replica, RaftNode raft, LogSegments segments, PeerMerge merge)
+internal sealed class LogCompaction(
+    Replica replica,
+    RaftNode raft,
+    LogSegments segments,
+    PeerMerge merge,
+    LogSpace logSpace
+)
 {
     /// <summary>No compaction that is applied has removed entries above this index from any replica's log.</summary>
     private ulong _compactedIndex = replica.AppliedIndex;
@@ -83,7 +89,7 @@ internal sealed class LogCompaction(Replica replica, RaftNode raft, LogSegments 
                 || follower.PendingSnapshotIndex != 0
                 || follower.SilentChecks < 2;
             var limit =
-                isCatchingUp && !replica.Config.LogSpace.IsExhausted
+                isCatchingUp && !logSpace.IsExhausted
                     ? Math.Max(replica.Config.LogLimitBytes, replica.Config.CatchUpLogLimitBytes)
                     : replica.Config.LogLimitBytes;
             // The follower may be unable to install its snapshot, because that would skip a merge.

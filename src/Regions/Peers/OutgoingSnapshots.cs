@@ -18,7 +18,7 @@ namespace TiKvActors.Regions.Peers;
 /// announces. So the leader could have made the same snapshot itself. It does so after any failure of the delegate.
 /// </para>
 /// </summary>
-public sealed class OutgoingSnapshots(Replica replica, RaftNode raft, PeerConfig config)
+public sealed class OutgoingSnapshots(Replica replica, RaftNode raft, PeerConfig config, StoreTopology topology)
 {
     /// <summary>
     /// The number of election timeouts for which the leader waits for an offer, and then for each sign of life.
@@ -90,14 +90,14 @@ public sealed class OutgoingSnapshots(Replica replica, RaftNode raft, PeerConfig
         if (
             _requests.Remove(to)
             || RegionState.FindPeer(replica.Region, to) is not { CopiesLeader: false } follower
-            || !config.Topology.IsRemote(follower.StoreId)
+            || !topology.IsRemote(follower.StoreId)
             || replica.Region.MergeIsUnsettled
         )
             return false;
         var near = raft
             .Followers.Where(f => f is { State: ReplicationState.Replicate, SilentChecks: < 2 })
             .Select(f => RegionState.FindPeer(replica.Region, f.Id))
-            .FirstOrDefault(p => p is not null && config.Topology.ShareSite(p.StoreId, follower.StoreId));
+            .FirstOrDefault(p => p is not null && topology.ShareSite(p.StoreId, follower.StoreId));
         if (near is null)
             return false;
         var question = new DelegatedSnapshot
@@ -132,10 +132,7 @@ public sealed class OutgoingSnapshots(Replica replica, RaftNode raft, PeerConfig
             else
             {
                 request.WaitedTicks++;
-                if (
-                    request.WaitedTicks
-                    > MaxElectionTimeouts * config.Raft.ElectionTimeoutTicks + config.Topology.ExtraTicks
-                )
+                if (request.WaitedTicks > MaxElectionTimeouts * config.Raft.ElectionTimeoutTicks + topology.ExtraTicks)
                     End(request, delivered: false);
                 else
                     Send(request.Delegate, request.Question);

@@ -26,6 +26,7 @@ namespace TiKvActors.Regions.Peers;
 public sealed class Peer
 {
     private readonly RaftSender _sender;
+    private readonly PeerBacklog _backlog;
 
     private SoftState _soft;
 
@@ -34,6 +35,7 @@ public sealed class Peer
     /// </param>
     public Peer(
         PeerConfig config,
+        StoreResources store,
         PeerInitialState initial,
         StoreLiveness liveness,
         Random random,
@@ -45,7 +47,7 @@ public sealed class Peer
             _sender!.Find(id)?.StoreId ?? 0
         );
         Raft = new RaftNode(
-            config.Raft with
+            store.Bind(config.Raft) with
             {
                 Id = initial.Self.Id,
                 Name = $"{MetaRegion.Describe(initial.Region.Id)}, peer {initial.Self.Id}",
@@ -68,19 +70,19 @@ public sealed class Peer
         );
         _soft = new SoftState(Raft.LeaderId, Raft.Role, Raft.Term);
         Replica = new Replica(config, Raft, initial);
-        OutgoingSnapshots = new OutgoingSnapshots(Replica, Raft, config);
+        OutgoingSnapshots = new OutgoingSnapshots(Replica, Raft, config, store.Topology);
         _sender = new RaftSender(Replica, Raft, OutgoingSnapshots, initial.Segments);
         Storage = new PeerStorage(Replica, Raft, _sender, initial);
-        Backlog = new PeerBacklog(Raft, config.Pressure, Storage.Segments, config.LogSpace);
+        _backlog = new PeerBacklog(Raft, store.Pressure, Storage.Segments, store.LogSpace);
         Validator = new RequestValidator(Replica, Raft);
-        Requests = new PeerRequests(Replica, Raft, Validator, _sender, random);
+        Requests = new PeerRequests(Replica, Raft, Validator, _sender, store, random);
         IncomingSnapshot = new IncomingSnapshot(Replica, Raft, Requests);
-        Transfer = new LeadershipTransfer(Replica, Raft, Requests);
+        Transfer = new LeadershipTransfer(Replica, Raft, Requests, store.Topology);
         Removal = new PeerRemoval(Replica, Raft, Requests);
         Split = new PeerSplit(Replica, Validator, Requests.Proposer);
         Merge = new PeerMerge(Replica, Raft, Validator, Requests.Proposer, Removal, initial.Merge);
         Membership = new PeerMembership(Replica, Raft, Requests.Proposer, Merge);
-        Compaction = new LogCompaction(Replica, Raft, Storage.Segments, Merge);
+        Compaction = new LogCompaction(Replica, Raft, Storage.Segments, Merge, store.LogSpace);
     }
 
     public RaftNode Raft { get; }
@@ -96,8 +98,6 @@ public sealed class Peer
     internal IncomingSnapshot IncomingSnapshot { get; }
 
     public OutgoingSnapshots OutgoingSnapshots { get; }
-
-    internal PeerBacklog Backlog { get; }
 
     internal PeerSplit Split { get; }
 
@@ -121,7 +121,43 @@ public sealed class Peer
 
     public bool HasOutput => Replica.HasOutput || Raft.HasReady || Requests.HasOutput;
 
+    internal PeerStatus Status =>
+        new(
+            Region,
+            Self,
+            Replica.Leader,
+            Raft.Term,
+            Replica.AppliedIndex,
+            Raft.CommittedIndex,
+            Raft.LastIndex,
+            Raft.TruncatedIndex,
+            Storage.Segments.TotalBytes,
+            Replica.State
+        )
+        {
+            PendingWrites = Requests.Proposals.PendingWrites,
+            PendingWriteBytes = Requests.Proposals.PendingWriteBytes,
+            PendingReads = Requests.Reads.Pending,
+            Followers = Raft.Followers,
+        };
+
     // ---- requests and messages
+
+    /// <summary>Sets the conditions of the store and the region under which requests are admitted.</summary>
+    internal void SetAdmission(string? diskFull, ulong txnSafePoint, double splitPressure)
+    {
+        Validator.DiskFull = diskFull;
+        Requests.Scheduler.TxnSafePoint = txnSafePoint;
+        Requests.Throttle.SplitPressure = splitPressure;
+    }
+
+    /// <summary>Gives up the peer's leadership and quotas, and fails all requests that still wait.</summary>
+    internal void Stop(string why)
+    {
+        Liveness.StepDown();
+        _backlog.Stop();
+        Requests.FailAll(why);
+    }
 
     public void Submit(RegionRequest request, TimeSpan now) => Submit(request, now, wasThrottled: false);
 
@@ -199,6 +235,28 @@ public sealed class Peer
         }
     }
 
+    /// <summary>Handles the store's messages that need no worker. Returns false for all others.</summary>
+    internal bool Receive(object message)
+    {
+        switch (message)
+        {
+            case PeerMessage.IgnoreStores lost:
+                Membership.IgnoreStores(lost.Epoch, lost.StoreIds, lost.MinVersion, lost.IsHeir);
+                return true;
+            case PeerMessage.GiveUp last:
+                Removal.GiveUp(last.Epoch);
+                return true;
+            case PeerMessage.LogEntriesRead read:
+                Storage.ProvideEntries(read.Read, read.Entries);
+                return true;
+            case PeerMessage.MergedAway:
+                Removal.BecomeTombstone();
+                return true;
+            default:
+                return false;
+        }
+    }
+
     /// <summary>
     /// Handles a message for this region. Any message may be lost, late, repeated or meant for an earlier peer.
     /// </summary>
@@ -240,7 +298,7 @@ public sealed class Peer
             Removal.ResetLeaderSilence();
 
         _sender.Remember(message.FromPeer);
-        if (Backlog.MustDrop(message.Message))
+        if (_backlog.MustDrop(message.Message))
             return;
         if (message.Message.MsgType == MessageType.MsgSnapshot)
             IncomingSnapshot.OnAnnounced(message, now);
@@ -348,7 +406,7 @@ public sealed class Peer
             HandleReady(Raft.TakeReady(), now);
         IncomingSnapshot.ForgetIfUnused(couldPersist);
 
-        Backlog.Update();
+        _backlog.Update();
         var output = Replica.TakeOutput();
         output.Transactions = Requests.Scheduler.TakeOutput();
         return output;
@@ -411,7 +469,7 @@ public sealed class Peer
     {
         Requests.Proposals.EnterStage(Storage.InFlight?.Entries ?? [], RequestStage.Commit);
         Storage.Persisted(sequenceNr);
-        Backlog.Update();
+        _backlog.Update();
     }
 
     /// <summary>
@@ -435,7 +493,7 @@ public sealed class Peer
         Requests.Proposals.OnSnapshotInstalled();
         IncomingSnapshot.OnInstalled();
         Storage.Installed(sequenceNr);
-        Backlog.Update();
+        _backlog.Update();
     }
 
     /// <summary>
@@ -458,7 +516,7 @@ public sealed class Peer
         Replica.AppliedIndex = appliedIndex;
         Raft.AdvanceApplied(appliedIndex);
         Requests.OnApplied(effects, locks, now);
-        Backlog.Update();
+        _backlog.Update();
         ReleaseThrottled(now);
     }
 

@@ -20,16 +20,23 @@ public sealed class PeerRequests : IReplicatedRegion
     private readonly RaftNode _raft;
     private readonly RequestValidator _validator;
 
-    public PeerRequests(Replica replica, RaftNode raft, RequestValidator validator, RaftSender sender, Random random)
+    public PeerRequests(
+        Replica replica,
+        RaftNode raft,
+        RequestValidator validator,
+        RaftSender sender,
+        StoreResources store,
+        Random random
+    )
     {
         _replica = replica;
         _raft = raft;
         _validator = validator;
-        Held = new HeldRequests(raft, replica.Config);
-        Scheduler = new TxnScheduler(this, replica.Config);
+        Held = new HeldRequests(raft, replica.Config, store.Topology);
+        Scheduler = new TxnScheduler(this, replica.Config, store);
         Reads = new PeerReads(replica, raft, validator, Scheduler, sender, random);
         Proposals = new ProposalQueue(replica, raft, Scheduler);
-        Throttle = new WriteThrottle(replica, Proposals);
+        Throttle = new WriteThrottle(replica, Proposals, store.Pressure);
         Proposer = new Proposer(replica, raft, Scheduler, Proposals);
     }
 

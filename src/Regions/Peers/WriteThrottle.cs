@@ -7,7 +7,7 @@ namespace TiKvActors.Regions.Peers;
 /// write holds its sender back, whereas a refused one is sent again. So a write is refused only if it has waited too
 /// long. All other requests pass.
 /// </summary>
-internal sealed class WriteThrottle(Replica replica, ProposalQueue proposals)
+internal sealed class WriteThrottle(Replica replica, ProposalQueue proposals, StorePressure store)
 {
     /// <summary>Requests that have had no effect yet. The gateway limits their size.</summary>
     private readonly Queue<Waiting> _waiting = new();
@@ -19,15 +19,13 @@ internal sealed class WriteThrottle(Replica replica, ProposalQueue proposals)
 
     public bool IsEmpty => _waiting.Count == 0;
 
-    private StorePressure Store => replica.Config.Pressure;
-
     /// <returns>True if the request may go on. Otherwise it waits here, or was refused.</returns>
     public bool Admit(RegionRequest request, TimeSpan now)
     {
         var bytes = request.AddedBytes;
         if (bytes == 0)
             return true;
-        var isUnwantedImport = request is WriteRequest { IsImport: true } && Store.RefusesImports;
+        var isUnwantedImport = request is WriteRequest { IsImport: true } && store.RefusesImports;
         if (isUnwantedImport || _waiting.Count >= replica.Config.MaxPendingRequests)
         {
             Refuse(request);
@@ -78,10 +76,10 @@ internal sealed class WriteThrottle(Replica replica, ProposalQueue proposals)
     /// <returns>Null without pressure, so that the peers of a store that keeps up share no lock.</returns>
     private WritePace? SlowestPace()
     {
-        var ofStore = Store.Level;
+        var ofStore = store.Level;
         if (SplitPressure > ofStore)
             return _splitPace ??= new WritePace(() => SplitPressure);
-        return ofStore > 0 ? Store.Pace : null;
+        return ofStore > 0 ? store.Pace : null;
     }
 
     private bool MayGoOn(Waiting write, TimeSpan now) =>
@@ -91,10 +89,10 @@ internal sealed class WriteThrottle(Replica replica, ProposalQueue proposals)
 
     private string Reason()
     {
-        if (SplitPressure > Store.Level)
+        if (SplitPressure > store.Level)
             return $"{replica.RegionName} is too large, and waits for its split";
-        return Store.Level > 0
-            ? Store.Reason
+        return store.Level > 0
+            ? store.Reason
             : $"{replica.RegionName} already has {proposals.PendingWriteBytes} bytes of waiting writes";
     }
 

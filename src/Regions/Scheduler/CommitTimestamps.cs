@@ -11,7 +11,7 @@ namespace TiKvActors.Regions.Scheduler;
 /// back to two-phase commit after a read far ahead of PD's clock, which comes from a client with a wrong clock: the
 /// next leader's timestamp from PD might be below the commits that follow such a read.
 /// </summary>
-internal sealed class CommitTimestamps(PeerConfig config)
+internal sealed class CommitTimestamps(PeerConfig config, ProposedWrites proposed)
 {
     private readonly Dictionary<LatchedRequest, ulong> _asyncCommits = new(ReferenceEqualityComparer.Instance);
     private ulong _highestReadTs;
@@ -51,7 +51,7 @@ internal sealed class CommitTimestamps(PeerConfig config)
     public void NoteUnknownWrites(ulong timestamp)
     {
         _highestUnknownTs = Math.Max(_highestUnknownTs, timestamp);
-        _knownWrites = new KnownWrites(config.ProposedWrites, _highestUnknownTs);
+        _knownWrites = new KnownWrites(proposed, _highestUnknownTs);
     }
 
     /// <returns>

@@ -6,6 +6,7 @@ using TiKvActors.Protocol.Metapb;
 using TiKvActors.Protocol.RaftCmdpb;
 using TiKvActors.Storage;
 using TiKvActors.Storage.Mvcc;
+using TiKvActors.Storage.Resources;
 
 namespace TiKvActors.Regions.Scheduler;
 
@@ -14,7 +15,7 @@ namespace TiKvActors.Regions.Scheduler;
 /// term only: another leader may have given the keys to other transactions. So each method gets the current term, and
 /// drops the locks of an earlier one.
 /// </summary>
-internal sealed class MemoryLocks(PeerConfig config)
+internal sealed class MemoryLocks(PeerConfig config, MemoryQuota quota)
 {
     /// <summary>The estimated memory of a lock besides its keys.</summary>
     private const int LockOverheadBytes = 200;
@@ -63,7 +64,7 @@ internal sealed class MemoryLocks(PeerConfig config)
             locks[key] = held;
         }
 
-        if (_bytes + bytes > config.MaxLockBytes || !config.LockMemory.TryTake(bytes))
+        if (_bytes + bytes > config.MaxLockBytes || !quota.TryTake(bytes))
             return false;
         _bytes += bytes;
         _locks = locks.ToImmutable();
@@ -96,7 +97,7 @@ internal sealed class MemoryLocks(PeerConfig config)
                 continue;
             var bytes = BytesOf(key, held);
             _bytes -= bytes;
-            config.LockMemory.Release(bytes);
+            quota.Release(bytes);
             _locks = _locks.Remove(key);
         }
     }
@@ -107,7 +108,7 @@ internal sealed class MemoryLocks(PeerConfig config)
 
     public void Clear(ulong term)
     {
-        config.LockMemory.Release(_bytes);
+        quota.Release(_bytes);
         _locks = _noLocks;
         _atLastCheck = _noLocks;
         _bytes = 0;

@@ -23,7 +23,7 @@ namespace TiKvActors.Regions.Scheduler;
 /// Like <see cref="Peer"/>, it is pure and deterministic. Not thread-safe.
 /// </para>
 /// </summary>
-public sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig config)
+public sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig config, StoreResources store)
 {
     private static readonly string _writeFamily = ColumnFamilies.NameOf(ColumnFamily.Write);
     private static readonly string _lockFamily = ColumnFamilies.NameOf(ColumnFamily.Lock);
@@ -34,8 +34,8 @@ public sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig co
     private readonly Dictionary<LatchedRequest, LatchedState> _latched = new(ReferenceEqualityComparer.Instance);
 
     private readonly OwnLocks _ownLocks = new();
-    private readonly MemoryLocks _memoryLocks = new(config);
-    private readonly CommitTimestamps _timestamps = new(config);
+    private readonly MemoryLocks _memoryLocks = new(config, store.LockMemory);
+    private readonly CommitTimestamps _timestamps = new(config, store.ProposedWrites);
     private readonly TimestampWaits _timestampWaits = new(config.TimestampWaitLimit);
     private readonly RegionSafePoint _safePoint = new();
     private readonly PendingErasures _erasures = new();
@@ -259,11 +259,11 @@ public sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig co
         foreach (var mutation in mutations)
         {
             if (mutation.Put is { } put && put.Cf == _writeFamily)
-                config.ProposedWrites.Add(put.Key.Span);
+                store.ProposedWrites.Add(put.Key.Span);
             if (mutation.PutRows?.Cf != _writeFamily)
                 continue;
             foreach (var row in PackedRow.All(mutation.PutRows.Rows.Span))
-                config.ProposedWrites.Add(row.Key);
+                store.ProposedWrites.Add(row.Key);
         }
     }
 

@@ -202,16 +202,9 @@ public sealed class StoreEngines : IDisposable
 
     /// <summary>
     /// The kind of keys in the cluster, raw or transactional. Known only in API mode V1, after the store has learned of
-    /// the first write.
+    /// the first write. Never blocks.
     /// </summary>
-    public KeyKind KeyKind
-    {
-        get
-        {
-            lock (_identityGate)
-                return _identity.KeyKind;
-        }
-    }
+    public KeyKind KeyKind => _identity.KeyKind;
 
     /// <summary>Stores the kind of keys; durable on return. Setting the same kind again changes nothing.</summary>
     /// <exception cref="StorageException">The other kind is already set.</exception>

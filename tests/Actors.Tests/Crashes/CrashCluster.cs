@@ -358,7 +358,7 @@ public sealed class CrashCluster : IAsyncLifetime
     /// <summary>Requests a change once, and does not wait for the result.</summary>
     private static async Task ChangeAsync(TestCluster.Leadership leader, ConfChangeType type, Peer peer)
     {
-        if (leader.Node.Tikv.Node?.Services?.Router.Find(leader.Status.Region.Id) is not { } actor)
+        if (leader.Node.Tikv.Store?.Router.Find(leader.Status.Region.Id) is not { } actor)
             return;
         var change = new MembershipChange(leader.Status, new ChangePeerRequest { ChangeType = type, Peer = peer });
         actor.Tell(new PeerMessage.Submit([change]), ActorRefs.NoSender);

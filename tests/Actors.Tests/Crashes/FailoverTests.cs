@@ -167,8 +167,8 @@ public sealed class FailoverTests
         Assert.True(installations >= 1, "no snapshot was installed");
         // More than 400 rows of 1000 bytes, 8 KiB a chunk.
         Assert.True(
-            away.Tikv.Counters.ReceivedSnapshotChunks >= 40,
-            $"{away.Tikv.Counters.ReceivedSnapshotChunks} chunks were received"
+            away.Tikv.Counters.ReceivedSnapshotChunks.Value >= 40,
+            $"{away.Tikv.Counters.ReceivedSnapshotChunks.Value} chunks were received"
         );
         foreach (var node in cluster.Nodes)
             Assert.True(Assert.Single(await node.PeersAsync()).LogBytes < 256 << 10);

@@ -26,7 +26,7 @@ public sealed partial class PeerFailureTests
         await using var cluster = await StartAsync();
         var store = cluster.Node(2);
         var other = await PrepareAsync(cluster, leads);
-        var router = store.Tikv.Node!.Services!.Router;
+        var router = store.Tikv.Store!.Router;
         var regionId = (await cluster.LeaderOfAsync("a")).Status.Region.Id;
         var engines = store.Tikv.Engines;
         var otherPeer = router.Find(other.Status.Region.Id);
@@ -66,7 +66,7 @@ public sealed partial class PeerFailureTests
         await using var cluster = await StartAsync();
         var store = cluster.Node(2);
         var other = await PrepareAsync(cluster, leads: true);
-        var router = store.Tikv.Node!.Services!.Router;
+        var router = store.Tikv.Store!.Router;
         var regionId = (await cluster.LeaderOfAsync("a")).Status.Region.Id;
         var engines = store.Tikv.Engines;
         var otherPeer = router.Find(other.Status.Region.Id);

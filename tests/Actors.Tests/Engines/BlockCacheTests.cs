@@ -22,7 +22,7 @@ public sealed class BlockCacheTests
         await cluster.LeaderOfAsync("key");
         await using (var tikv = await ActorClient.ConnectAsync($"127.0.0.1:{node.Port}"))
             Assert.NotNull(await tikv.Raw.GetAsync("key"));
-        var cache = node.Tikv.BlockCache!;
+        var cache = node.Tikv.EngineOwner.BlockCache!;
         Assert.InRange(cache.UsedBytes, ValueBytes, long.MaxValue);
 
         await node.StopAsync();

@@ -152,7 +152,7 @@ public sealed class DamageTests
         Assert.NotEqual(store.Number, failing.Node.Number);
         Assert.NotEqual(failing.Status.Region.Id, other.Status.Region.Id);
         var engines = store.Tikv.Engines;
-        var router = store.Tikv.Node!.Services!.Router;
+        var router = store.Tikv.Store!.Router;
         var failingPeer = router.Find(failing.Status.Region.Id);
         var otherPeer = router.Find(other.Status.Region.Id)!;
 
@@ -199,7 +199,7 @@ public sealed class DamageTests
             await cluster.Client.SplitAsync(key);
         var journals = cluster.Nodes.Select(n => n.Tikv.Engines!.Journal).ToList();
         var before = journals.Select(j => j.Statistics).ToList();
-        var acknowledgedBefore = cluster.Nodes.Sum(n => n.Tikv.Counters.AcknowledgedWrites);
+        var acknowledgedBefore = cluster.Nodes.Sum(n => n.Tikv.Counters.AcknowledgedWrites.Value);
 
         await using var load = new WriteLoad(cluster.Client, writers: writers);
         // Each sync lasts until every writer waits for a put. So the number of puts that share a sync does not depend
@@ -212,7 +212,7 @@ public sealed class DamageTests
         await load.StopAsync();
 
         Assert.True(
-            cluster.Nodes.Sum(n => n.Tikv.Counters.AcknowledgedWrites) - acknowledgedBefore >= load.Acknowledged
+            cluster.Nodes.Sum(n => n.Tikv.Counters.AcknowledgedWrites.Value) - acknowledgedBefore >= load.Acknowledged
         );
         for (var i = 0; i < journals.Count; i++)
         {

@@ -44,7 +44,7 @@ public sealed class SpaceTests
         await Eventually.TrueAsync(
             async () =>
                 (await cluster.Client.RegionsAsync()).Count >= 4
-                && cluster.Nodes.All(n => n.Tikv.Node!.Services!.Router is { Serving: >= 4, Active: 0 }),
+                && cluster.Nodes.All(n => n.Tikv.Store!.Router is { Serving: >= 4, Active: 0 }),
             "the regions have split, and are idle"
         );
         Assert.All(cluster.Nodes, node => Assert.InRange(BytesOf(node), Keys * ValueBytes, long.MaxValue));

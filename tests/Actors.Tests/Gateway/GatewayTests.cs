@@ -193,7 +193,7 @@ public sealed class GatewayTests(OneNode shared)
             data.Write(batch);
         }
 
-        var peers = _cluster.Node(1).Tikv.Node!.Services!.Router.Peers.ToHashSet();
+        var peers = _cluster.Node(1).Tikv.Store!.Router.Peers.ToHashSet();
         var key = Key("bad");
         var start = Key("a");
         var end = Key("z");
@@ -223,7 +223,7 @@ public sealed class GatewayTests(OneNode shared)
         Assert.Equal("good", await Client.GetAsync(Own("bad")));
         // The row is the same on every store, so a peer that stopped because of it could not be replaced by another
         // one.
-        Assert.Superset(peers, _cluster.Node(1).Tikv.Node!.Services!.Router.Peers.ToHashSet());
+        Assert.Superset(peers, _cluster.Node(1).Tikv.Store!.Router.Peers.ToHashSet());
 
         async Task ToldByRegionErrorAsync(IRegionRequest request)
         {

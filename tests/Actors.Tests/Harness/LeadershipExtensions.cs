@@ -48,7 +48,7 @@ internal static class LeadershipExtensions
     /// <summary>Requests a leader transfer once, and does not wait for the result.</summary>
     public static void AskToTransfer(this TestCluster.Leadership now, Protocol.Metapb.Peer target)
     {
-        if (now.Node.IsRunning && now.Node.Tikv.Node?.Services?.Router.Find(now.Status.Region.Id) is { } peer)
+        if (now.Node.IsRunning && now.Node.Tikv.Store?.Router.Find(now.Status.Region.Id) is { } peer)
             peer.Tell(new PeerMessage.Submit([new Request(now.Status, target)]), ActorRefs.NoSender);
     }
 

@@ -57,7 +57,7 @@ internal sealed class TestNode(int number, int port, string directory, string ex
 
     public NodeLog Log { get; } = new();
 
-    public ulong StoreId => Tikv.Node?.Services?.StoreId ?? 0;
+    public ulong StoreId => Tikv.Store?.StoreId ?? 0;
 
     public void Start()
     {
@@ -181,7 +181,7 @@ internal sealed class TestNode(int number, int port, string directory, string ex
             _ = system.Terminate();
         await system.WhenTerminated;
         // Without a coordinated shutdown the directory is closed a moment later.
-        await Eventually.TrueAsync(() => !tikv.HoldsDirectory, $"node {number} has closed its directory");
+        await Eventually.TrueAsync(() => !tikv.EngineOwner.HoldsDirectory, $"node {number} has closed its directory");
     }
 
     /// <summary>
@@ -251,7 +251,7 @@ internal sealed class TestNode(int number, int port, string directory, string ex
     public async Task<List<PeerStatus>> PeersAsync()
     {
         var peers = new List<PeerStatus>();
-        if (!IsRunning || Tikv.Node?.Services is not { } services)
+        if (!IsRunning || Tikv.Store is not { } services)
             return peers;
         foreach (var (_, peer) in services.Router.Peers)
         {

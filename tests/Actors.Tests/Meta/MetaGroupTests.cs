@@ -200,7 +200,7 @@ public sealed class MetaGroupTests : IAsyncLifetime
         Eventually.NotNullAsync(
             async () =>
             {
-                foreach (var node in _group.Nodes.Where(n => n.IsRunning && n.Tikv.Node?.MetaGroup is not null))
+                foreach (var node in _group.Nodes.Where(n => n.IsRunning && n.Tikv.Parts?.Member is not null))
                 {
                     if (await AskAsync(node, request) is { Error: null } response)
                         return response;

@@ -19,7 +19,7 @@ public sealed class ClusterVersionTests
         await using var cluster = await TestCluster.StartAsync(1);
         var peer = (await cluster.LeaderOfAsync("a")).Status;
         var node = cluster.Node(1);
-        var services = node.Tikv.Node!.Services!;
+        var services = node.Tikv.Store!;
         var gate = ClusterVersionGate.Get(node.System);
         var store = cluster.Client.Selection(node, "store");
 

@@ -175,7 +175,7 @@ public sealed class NodeReportTests(ThreeNodes shared)
         );
         node.Tikv.FailPoints.Set(FailPoints.JournalCommit, () => throw new IOException("the disk is on fire"));
         await cluster.Client.PutAsync("a", "1");
-        await Eventually.TrueAsync(() => !node.Tikv.HoldsDirectory, "the engines are closed");
+        await Eventually.TrueAsync(() => !node.Tikv.EngineOwner.HoldsDirectory, "the engines are closed");
 
         var report = await cluster.ReportAsync(
             node,

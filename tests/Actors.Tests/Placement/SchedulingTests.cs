@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using System.Diagnostics;
 using Akka.Actor;
+using TiKvActors.Actors.Regions;
 using TiKvActors.Actors.Stores;
 using TiKvActors.Actors.Tests.Harness;
 using TiKvActors.Protocol;
@@ -42,13 +43,15 @@ public sealed class SchedulingTests
     public async Task Slow_round_trips_to_another_store_raise_the_slow_score()
     {
         await using var cluster = await TestCluster.StartAsync(2);
-        var services = cluster.Node(1).Tikv.Node!.Services!;
+        var services = cluster.Node(1).Tikv.Store!;
         await Eventually.TrueAsync(
             () =>
             {
-                foreach (var link in services.Links.Values)
-                    link.Tell(new StoreLink.Probe(services.Clock.Now - TimeSpan.FromSeconds(1)));
-                return services.Health.SlowScore > 1;
+                foreach (
+                    var link in cluster.Nodes.Select(n => services.Transport.FindLink(n.StoreId)).OfType<IActorRef>()
+                )
+                    link.Tell(new StoreLink.Probe(services.Context.Now - TimeSpan.FromSeconds(1)));
+                return cluster.Node(1).Tikv.Health!.SlowScore > 1;
             },
             "the slow score rises"
         );

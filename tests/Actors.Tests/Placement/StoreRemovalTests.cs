@@ -39,7 +39,7 @@ public sealed class StoreRemovalTests
         await node.StopAsync();
         node.Start();
         Assert.Contains("has been removed", (await node.Tikv.Removed.WaitAsync(TimeSpan.FromSeconds(60))).Reason);
-        Assert.Null(node.Tikv.Node!.Services);
+        Assert.Null(node.Tikv.Node!.Store);
         await node.StopAsync();
 
         // The replacement has another store id, and the same address.

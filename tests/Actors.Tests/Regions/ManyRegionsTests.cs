@@ -74,10 +74,10 @@ public sealed class ManyRegionsTests(ITestOutputHelper output)
         await Eventually.TrueAsync(() => ServesAsync(node), "the loaded region serves");
         output.WriteLine(
             $"first write after {watch.Elapsed.TotalSeconds:0.0} s, "
-                + $"with {node.Tikv.Node!.Services!.Router.Peers.Count} peers recovered"
+                + $"with {node.Tikv.Store!.Router.Peers.Count} peers recovered"
         );
         await Eventually.TrueAsync(
-            () => node.Tikv.Node?.Services is { } services && services.Router.Peers.Count == IdleRegions + 2,
+            () => node.Tikv.Store is { } services && services.Router.Peers.Count == IdleRegions + 2,
             "all peers have recovered"
         );
         output.WriteLine(
@@ -118,7 +118,7 @@ public sealed class ManyRegionsTests(ITestOutputHelper output)
                 + $"{{ executor = \"{typeof(DedicatedThreads).AssemblyQualifiedName}\", threads = 1 }}"
         );
         var node = cluster.Node(1);
-        var ticks = node.Tikv.Node!.Services!.Ticks;
+        var ticks = node.Tikv.Store!.Context.Ticks;
         var isOccupied = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         var isFree = new TaskCompletionSource();
         node.System.ActorOf(
@@ -205,7 +205,7 @@ public sealed class ManyRegionsTests(ITestOutputHelper output)
         var all = keys.Select(TestClient.RegionKey).ToList();
         var leader = await cluster.LeaderOfAsync("z");
         var split = new Split(leader.Status, all);
-        leader.Node.Tikv.Node!.Services!.Router.Find(leader.Status.Region.Id)!.Tell(new PeerMessage.Submit([split]));
+        leader.Node.Tikv.Store!.Router.Find(leader.Status.Region.Id)!.Tell(new PeerMessage.Submit([split]));
         Assert.Null(await split.Done.WaitAsync(TimeSpan.FromSeconds(60)));
     }
 

@@ -108,7 +108,7 @@ public sealed class MembershipTests
                 var leader = await cluster.LeaderOfAsync("a");
                 var request = new MembershipChange(leader.Status, change(leader.Status.Region));
                 leader
-                    .Node.Tikv.Node!.Services!.Router.Find(leader.Status.Region.Id)!
+                    .Node.Tikv.Store!.Router.Find(leader.Status.Region.Id)!
                     .Tell(new PeerMessage.Submit([request]), Akka.Actor.ActorRefs.NoSender);
                 return await request.Done.WaitAsync(TimeSpan.FromSeconds(20)) is null;
             },

@@ -107,7 +107,7 @@ public sealed class MergeTests
     /// </summary>
     private static void AskToMerge(TestCluster.Leadership source, Protocol.Metapb.Region target)
     {
-        var services = source.Node.Tikv.Node!.Services!;
+        var services = source.Node.Tikv.Store!;
         services
             .Router.Find(source.Status.Region.Id)
             ?.Tell(

@@ -194,7 +194,7 @@ public sealed class RegionSplitTests
     private static async Task<StoreStats?> StatsAsync(TestCluster cluster)
     {
         var node = cluster.Node(1);
-        var header = new RequestHeader { ClusterId = node.Tikv.Node!.Services!.ClusterId };
+        var header = new RequestHeader { ClusterId = node.Tikv.Store!.ClusterId };
         return (
             await cluster
                 .Client.Selection(node, "pd")

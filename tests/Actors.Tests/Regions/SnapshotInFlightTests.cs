@@ -128,7 +128,10 @@ public sealed class SnapshotInFlightTests
         var other = cluster.Running.Single(n => n.Number != 1);
         await cluster.MoveLeadershipAsync("a", stopsSender ? other : cluster.Node(1));
         away.Start();
-        await Eventually.TrueAsync(() => away.Tikv.Counters.ReceivedSnapshotChunks > 0, "the snapshot is on its way");
+        await Eventually.TrueAsync(
+            () => away.Tikv.Counters.ReceivedSnapshotChunks.Value > 0,
+            "the snapshot is on its way"
+        );
 
         await other.StopAsync();
         await load.ProgressAsync(50);

@@ -142,7 +142,7 @@ public sealed class OverloadTests
             var refused = asked.Where(a => a.IsCompleted).Select(a => a.Result).Where(a => a.RegionError is not null);
             Assert.All(refused.Where(a => a.RegionError.Kind() == RegionErrorKind.ServerIsBusy), AsksToWait);
             await QueuesAreWithinTheirBoundsAsync(cluster);
-            Assert.InRange(leader.Node.Tikv.Node!.Services!.Queues.Applying.Now, 0, 2 * MaxPending);
+            Assert.InRange(leader.Node.Tikv.Store!.Queues.Applying.Now, 0, 2 * MaxPending);
             goesOn.Set();
             answers = await Task.WhenAll(asked);
         }
@@ -250,21 +250,21 @@ public sealed class OverloadTests
             var state = node.Tikv.Node!;
             Assert.InRange(state.Requests.Peak, 0, MaxRequests);
             Assert.InRange(state.RoutedRequests.Peak, 0, MaxRouted);
-            if (state.Services is not { } services)
+            if (state.Store is not { } services)
                 continue;
             // A read is still counted here for a moment after its response has made room for the next request at the
             // gateway.
             Assert.InRange(services.Queues.Reading.Most, 0, 2 * MaxRequests);
             // Raft limits the messages in flight to each of the two followers. Each message may have a response.
-            Assert.InRange(services.Queues.Linking.Most, 0, 4 * services.PeerConfig.Raft.MaxInflightMessages);
+            Assert.InRange(services.Queues.Linking.Most, 0, 4 * services.Context.Config.Raft.MaxInflightMessages);
             // A peer has one journal write at a time, and log compaction adds a snapshot and a deletion. On PD's node,
             // PD writes to the journal, too.
-            Assert.InRange(services.Engines.Journal.Statistics.LargestBatch, 0, 32);
+            Assert.InRange(state.Engines.Journal.Statistics.LargestBatch, 0, 32);
             foreach (var peer in await node.PeersAsync())
             {
                 Assert.InRange(peer.PendingWrites, 0, MaxPending);
                 Assert.InRange(peer.PendingReads, 0, MaxPending);
-                Assert.InRange(peer.PendingWriteBytes, 0, services.PeerConfig.MaxPendingBytes);
+                Assert.InRange(peer.PendingWriteBytes, 0, services.Context.Config.MaxPendingBytes);
             }
         }
     }

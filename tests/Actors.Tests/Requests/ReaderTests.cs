@@ -20,10 +20,10 @@ public sealed class ReaderTests
         await using var cluster = await TestCluster.StartAsync();
         await cluster.Client.PutAsync("a", "1");
         var leader = await cluster.LeaderOfAsync("a");
-        var services = leader.Node.Tikv.Node!.Services!;
+        var services = leader.Node.Tikv.Store!;
         using var release = new ManualResetEventSlim();
         var scans = Enumerable
-            .Range(0, services.Settings.Store.ScanReaders)
+            .Range(0, leader.Node.Tikv.Settings.Store.ScanReaders)
             .Select(_ => new HeldScan(leader.Status, release))
             .ToList();
         try
@@ -58,10 +58,10 @@ public sealed class ReaderTests
         await using var cluster = await TestCluster.StartAsync();
         await cluster.Client.PutAsync("a", "1");
         var leader = await cluster.LeaderOfAsync("a");
-        var services = leader.Node.Tikv.Node!.Services!;
+        var services = leader.Node.Tikv.Store!;
         using var release = new ManualResetEventSlim();
         var searches = Enumerable
-            .Range(0, services.Settings.Store.PointReaders)
+            .Range(0, leader.Node.Tikv.Settings.Store.PointReaders)
             .Select(_ => new HeldSearch(leader.Status, release))
             .ToList();
         try
@@ -89,7 +89,7 @@ public sealed class ReaderTests
         await cluster.Client.PutAsync("a", "1");
         var leader = await cluster.LeaderOfAsync("a");
         var engines = leader.Node.Tikv.Engines;
-        var router = leader.Node.Tikv.Node!.Services!.Router;
+        var router = leader.Node.Tikv.Store!.Router;
         var read = new DamagedRead(leader.Status);
         router.Find(leader.Status.Region.Id)!.Tell(new PeerMessage.Submit([read]), ActorRefs.NoSender);
 

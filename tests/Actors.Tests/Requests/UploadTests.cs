@@ -29,7 +29,7 @@ public sealed class UploadTests
 
         await cluster.AllReplicasAreEqualAsync();
         await Eventually.TrueAsync(
-            () => cluster.Node(3).Tikv.Counters.Raft.SnapshotsInstalled.Value == (isDamaged ? 1 : 0),
+            () => cluster.Node(3).Tikv.Counters.SnapshotsInstalled.Value == (isDamaged ? 1 : 0),
             "it has installed a snapshot only if that was necessary"
         );
         Assert.Equal("b", await cluster.Client.GetAsync("b"));
@@ -50,10 +50,7 @@ public sealed class UploadTests
         await OpenAsync(cluster);
 
         await Eventually.TrueAsync(() => node.Log.Of("TKA250").Count == 1, "the replica is reported as damaged");
-        await Eventually.TrueAsync(
-            () => node.Tikv.Counters.Raft.SnapshotsInstalled.Value > 0,
-            "a new replica has its rows"
-        );
+        await Eventually.TrueAsync(() => node.Tikv.Counters.SnapshotsInstalled.Value > 0, "a new replica has its rows");
         await cluster.AllReplicasAreEqualAsync();
         Assert.Empty(node.Tikv.Engines!.Data.Staging.List());
     }

@@ -33,7 +33,7 @@ public sealed class HostilePortTests
 
         var random = new Random(Seed);
         using var stranger = new Stranger();
-        var cluster1 = cluster.Node(1).Tikv.Node!.Services!;
+        var cluster1 = cluster.Node(1).Tikv.Store!;
         for (var round = 0; round < 10; round++)
         {
             foreach (var node in cluster.Nodes)

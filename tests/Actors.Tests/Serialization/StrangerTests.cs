@@ -34,8 +34,8 @@ public sealed class StrangerTests
     {
         await using var cluster = await TestCluster.StartAsync(1);
         await using var other = await TestCluster.StartAsync(1);
-        var here = cluster.Node(1).Tikv.Node!.Services!.ClusterId;
-        var there = other.Node(1).Tikv.Node!.Services!.ClusterId;
+        var here = cluster.Node(1).Tikv.Store!.ClusterId;
+        var there = other.Node(1).Tikv.Store!.ClusterId;
         var stray = other.Node(1);
         await stray.StopAsync();
         stray.Config = TestCluster.JoinList([cluster.Node(1).Port]);
@@ -70,7 +70,7 @@ public sealed class StrangerTests
     {
         await using var cluster = await TestCluster.StartAsync(1);
         var node = cluster.Node(1);
-        var services = node.Tikv.Node!.Services!;
+        var services = node.Tikv.Store!;
         var store = cluster.Client.Selection(node, "store");
         store.Tell(
             new StoreRaftBatch

@@ -17,12 +17,12 @@ public sealed class GarbageCollectionTests
 {
     private const int Keys = 30;
     private const string ByHand =
-        "tikv.gc { life-time = 1h, run-interval = 1s }, tikv.internal.gc.lock-check-interval = 1h";
+        "tikv.gc { life-time = 1h, run-interval = 1s }\ntikv.internal.gc.lock-check-interval = 1h";
 
     // If a transaction sets a lock later than the life time after its start, the last run may miss that lock. Then only
     // the stores' own search for locks would find it, which doesn't run during these tests.
     private const string Quick =
-        "tikv.gc { life-time = 5s, run-interval = 300ms }, tikv.internal.gc.lock-check-interval = 1h";
+        "tikv.gc { life-time = 5s, run-interval = 300ms }\ntikv.internal.gc.lock-check-interval = 1h";
 
     private static readonly TikvClientOptions _registersSoon = new() { RegisterAfter = TimeSpan.FromMilliseconds(100) };
 

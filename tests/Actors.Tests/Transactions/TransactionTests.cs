@@ -152,13 +152,10 @@ public sealed class TransactionTests(ThreeNodes shared)
             "the second one waits"
         );
         Assert.Equal((second, first, Key("k")), (wait.WaitingTs, wait.HolderTs, wait.Key));
-        Assert.Single(node.Tikv.Node!.Services!.Router.PeersWithLockWaits);
+        Assert.Single(node.Tikv.Store!.Router.PeersWithLockWaits);
         await UnlockAsync(first, "k");
         await waiting;
-        await Eventually.TrueAsync(
-            () => !node.Tikv.Node!.Services!.Router.PeersWithLockWaits.Any(),
-            "no peer has to be asked"
-        );
+        await Eventually.TrueAsync(() => !node.Tikv.Store!.Router.PeersWithLockWaits.Any(), "no peer has to be asked");
     }
 
     [Fact]

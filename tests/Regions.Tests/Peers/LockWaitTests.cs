@@ -168,7 +168,11 @@ public sealed class LockWaitTests
     public void Released_lock_frees_all_the_memory_that_it_used()
     {
         var memory = new MemoryQuota(10_000);
-        var cluster = new PeerCluster(1, c => c with { MaxLockBytes = 10_000, LockMemory = memory });
+        var cluster = new PeerCluster(
+            1,
+            c => c with { MaxLockBytes = 10_000 },
+            resources: r => r with { LockMemory = memory }
+        );
         var leader = cluster.Elect();
         cluster.Submit(leader, new TestPessimisticLock(leader.Context(), "a", "a", isNew: true, times: 2));
         Assert.InRange(memory.Bytes, 1, 1000);

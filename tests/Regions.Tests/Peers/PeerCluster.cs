@@ -32,11 +32,18 @@ internal sealed class PeerCluster
     private readonly HashSet<ulong> _cutOff = [];
     private readonly HashSet<ulong> _heldJournals = [];
     private readonly Func<PeerConfig, PeerConfig> _configure;
+    private readonly Func<StoreResources, StoreResources> _resources;
     private int _seed = 1;
 
-    public PeerCluster(int stores, Func<PeerConfig, PeerConfig>? configure = null, ulong regionId = 1)
+    public PeerCluster(
+        int stores,
+        Func<PeerConfig, PeerConfig>? configure = null,
+        ulong regionId = 1,
+        Func<StoreResources, StoreResources>? resources = null
+    )
     {
         _configure = configure ?? (c => c);
+        _resources = resources ?? (r => r);
         Liveness = new TestStores(new RaftConfig { Id = 1 })
         {
             IsCut = (from, to) => _cutOff.Contains(from) || _cutOff.Contains(to),
@@ -251,11 +258,12 @@ internal sealed class PeerCluster
                 {
                     StoreId = store,
                     Raft = new RaftConfig { Id = 1, MaxPendingBytes = 64 << 20 },
-                    ProposedWrites = new ProposedWrites(100),
                 }
             );
+            Resources = cluster._resources(new StoreResources(new ProposedWrites(100)));
             Peer = new PeerMachine(
                 config,
+                Resources,
                 log.ToInitialState(start, journal.LastSequenceNr),
                 cluster.Liveness[store],
                 random,
@@ -283,6 +291,8 @@ internal sealed class PeerCluster
             };
 
         public ulong StoreId { get; }
+
+        public StoreResources Resources { get; }
 
         public PeerMachine Peer { get; }
 

@@ -113,13 +113,15 @@ public sealed class PeerLifeTests
             Segments = segments,
             LastSequenceNr = 2,
         };
-        var config = new PeerConfig
-        {
-            StoreId = 1,
-            Raft = raft,
-            ProposedWrites = new(100),
-        };
-        var peer = new PeerMachine(config, initial, new StoreLiveness(raft, 1, () => 0), new Random(1), TimeSpan.Zero);
+        var config = new PeerConfig { StoreId = 1, Raft = raft };
+        var peer = new PeerMachine(
+            config,
+            new StoreResources(new(100)),
+            initial,
+            new StoreLiveness(raft, 1, () => 0),
+            new Random(1),
+            TimeSpan.Zero
+        );
         // A restarted peer may not campaign at once.
         var now = raft.ElectionTimeout;
         peer.Raft.Campaign(now);
@@ -397,7 +399,7 @@ public sealed class PeerLifeTests
     public void Log_is_kept_for_a_snapshot_only_while_all_logs_of_the_store_have_space(long otherLogBytes, bool isKept)
     {
         var (cluster, leader, behind) = PullingFollower(availableBytes: 1_000_000);
-        leader.Peer.Replica.Config.LogSpace.UsedBytes.Add(otherLogBytes);
+        leader.Resources.LogSpace.UsedBytes.Add(otherLogBytes);
         Write(cluster, leader, 100);
         Assert.Equal(isKept, leader.Peer.Raft.TruncatedIndex <= behind.HeldPulls[0].Message.Snapshot.Metadata.Index);
     }
@@ -595,14 +597,10 @@ public sealed class PeerLifeTests
         long availableBytes = long.MaxValue
     )
     {
-        var cluster = new PeerCluster(3, c =>
-            c with
-            {
-                LogCompactionThresholdBytes = 2_000,
-                LogLimitBytes = 8_000,
-                CatchUpLogLimitBytes = 80_000,
-                LogSpace = new LogSpace(() => availableBytes),
-            }
+        var cluster = new PeerCluster(
+            3,
+            c => c with { LogCompactionThresholdBytes = 2_000, LogLimitBytes = 8_000, CatchUpLogLimitBytes = 80_000 },
+            resources: r => r with { LogSpace = new LogSpace(() => availableBytes) }
         );
         var leader = cluster.Elect();
         var behind = cluster.Replicas.First(r => !r.Peer.IsLeader);

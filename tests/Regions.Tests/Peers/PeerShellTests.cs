@@ -297,7 +297,7 @@ public sealed class PeerShellTests : IDisposable
         var last = _host.Shell.Peer!.Raft.LastIndex;
         _host.TickFor(TimeSpan.FromMinutes(1));
         Assert.Equal(last, _host.Shell.Peer.Compaction.CompactedIndex);
-        Assert.Equal(0, _host.Counters.Raft.Ticks.Value);
+        Assert.Equal(0, _host.Counters.Ticks.Value);
     }
 
     [Fact]
@@ -331,7 +331,7 @@ public sealed class PeerShellTests : IDisposable
     {
         _host.Shell.Receive(new PeerMessage.ReadFailed(DiskFaults.Of(error)));
         Assert.Equal(isDamage ? [error] : [], _host.Damage);
-        Assert.Equal(1, _host.Counters.FailedReads);
+        Assert.Equal(1, _host.Counters.FailedReads.Value);
         var put = new TestWrite(Host.Context, TimeSpan.MaxValue, Requests.Put("a", "1"));
         _host.Submit(put);
         _host.Pump();
@@ -416,23 +416,21 @@ public sealed class PeerShellTests : IDisposable
             {
                 StoreId = 1,
                 Raft = new RaftConfig { Id = 1 },
-                ProposedWrites = new(100),
             };
             _clock = new MonotonicClock(this);
-            var context = new PeerContext(
+            var store = new StoreContext(
                 ClusterId: 1,
-                start.RegionId,
-                start.Self.Id,
                 config,
-                SplitIdsTimeout: TimeSpan.MaxValue,
+                new StoreResources(new(100)),
                 _clock,
                 Ticks,
                 new StoreLiveness(config.Raft, 1, () => 0),
                 engine,
                 Ranges,
-                Counters,
-                Decisions
+                new ReadProgressTable(),
+                Counters
             );
+            var context = new PeerContext(store, start, Decisions);
             Now = TimeSpan.FromSeconds(10);
             Shell = new PeerShell(context, start, this, this, this, this, this);
             Shell.Start(new RecoveredLog());

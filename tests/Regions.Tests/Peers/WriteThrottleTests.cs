@@ -10,12 +10,17 @@ public sealed class WriteThrottleTests
     /// <summary>A put of this value is slightly larger than what a store at pressure 1 accepts in a tick.</summary>
     private static readonly string _value = new('v', 105_000);
 
-    private readonly PeerCluster _cluster = new(3, c => c with { Pressure = new StorePressure(BacklogBytes) });
+    private readonly PeerCluster _cluster = new(3, resources: r =>
+        r with
+        {
+            Pressure = new StorePressure(BacklogBytes),
+        }
+    );
     private readonly PeerCluster.Replica _leader;
 
     public WriteThrottleTests() => _leader = _cluster.Elect();
 
-    private StorePressure Pressure => _leader.Peer.Replica.Config.Pressure;
+    private StorePressure Pressure => _leader.Resources.Pressure;
 
     [Theory]
     [InlineData(1.0, 11)]
@@ -125,7 +130,7 @@ public sealed class WriteThrottleTests
     {
         var term = _leader.Peer.Raft.Term;
         var slow = _cluster.Replicas.Where(r => r != _leader).Take(count).ToList();
-        var backlog = slow[0].Peer.Replica.Config.Pressure.FollowerBacklog;
+        var backlog = slow[0].Resources.Pressure.FollowerBacklog;
         slow.ForEach(r => r.HoldApply = true);
         Load(ticks: 30);
         _cluster.Tick(40);

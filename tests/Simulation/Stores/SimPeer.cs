@@ -37,20 +37,7 @@ internal sealed class SimPeer : IPeerActor, IPeerJournal, IPeerApplier, IPeerTra
         Start = start;
         _mailbox = store.NewMailbox();
         _persistenceId = PeerShell.PersistenceIdOf(start.RegionId, start.Self.Id);
-        var context = new PeerContext(
-            StoreCluster.ClusterId,
-            start.RegionId,
-            start.Self.Id,
-            store.Cluster.PeerConfigs[store.Id],
-            SplitIdsTimeout: store.Cluster.Snapshots.ChunkTimeout,
-            store.Clock,
-            store.Ticks,
-            store.Liveness,
-            store.Engine,
-            store.Ranges,
-            store.Counters,
-            store.Events
-        );
+        var context = new PeerContext(store.Context, start, store.Events);
         Shell = new PeerShell(context, start, this, this, this, this, this);
         if (World.IsTracing)
             World.Trace(
@@ -268,7 +255,7 @@ internal sealed class SimPeer : IPeerActor, IPeerJournal, IPeerApplier, IPeerTra
             () =>
             {
                 using var snapshot = _store.Engine.NewSnapshot();
-                return SplitKeySearch.Run(snapshot, region, _store.Cluster.PeerConfigs[_store.Id].Split, key =>
+                return SplitKeySearch.Run(snapshot, region, _store.Cluster.PeerConfig.Split, key =>
                     key[0] is not ((byte)'k' or RawKeySpace.RawPrefix)
                 );
             },

@@ -98,6 +98,8 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
 
     public StoreTicks Ticks { get; private set; } = null!;
 
+    public StoreContext Context { get; private set; } = null!;
+
     public StoreLiveness Liveness { get; private set; } = null!;
 
     public HangWatch<Peer> HangWatch { get; private set; } = null!;
@@ -154,7 +156,7 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
         Ranges = new RegionRanges();
         Progress = new ReadProgressTable();
         Counters = new StoreCounters();
-        Cluster.PeerConfigs[Id] = Cluster.PeerConfigs[Id] with
+        var resources = Cluster.Resources[Id] with
         {
             Pressure = new StorePressure(Cluster.Profile.BacklogBytes),
             // Every third store is short of space.
@@ -192,10 +194,25 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
         );
         _peers = new StorePeers<SimPeer>(this, Engine, Ranges, Cluster.Settings, Id);
         Liveness = new StoreLiveness(
-            Cluster.PeerConfigs[Id].Raft,
+            resources.Bind(Cluster.Raft),
             (ulong)World.Random.NextInt64(1, long.MaxValue),
             () => World.Now.Ticks,
             OnSupportChanged
+        );
+        Context = new StoreContext(
+            StoreCluster.ClusterId,
+            Cluster.PeerConfig with
+            {
+                StoreId = Id,
+            },
+            resources,
+            Clock,
+            Ticks,
+            Liveness,
+            Engine,
+            Ranges,
+            Progress,
+            Counters
         );
         HangWatch = new HangWatch<Peer>(threads: 1, Cluster.Raft.ElectionTimeoutTicks);
         _reports = new RegionReports(Counters.Leaderships, SendReport);
@@ -398,7 +415,7 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
 
     private void Tick()
     {
-        var pressure = Cluster.PeerConfigs[Id].Pressure;
+        var pressure = Context.Resources.Pressure;
         if (pressure.Level > 1)
             World.Coverage.Count("overload: leaders are full");
         if (pressure.AreFollowersFull)

@@ -69,11 +69,11 @@ internal sealed class StoreCluster
         for (var id = 1ul; id <= (ulong)members; id++)
             FirstRegion.Peers.Add(new MetaPeer { Id = Pd.NextId(), StoreId = id });
         Pd.Regions.Put(FirstRegion);
-        var template = new PeerConfig
+        PeerConfig = new PeerConfig
         {
             StoreId = 0,
             Raft = Raft,
-            ProposedWrites = null!,
+            SplitIdsTimeout = Snapshots.ChunkTimeout,
             MaxPendingRequests = world.Pick([2, 1000]),
             MaxPendingBytes = world.Pick([200L, 1 << 20]),
             MaxProposalBytes = world.Pick([1, 100, 1 << 20]),
@@ -90,9 +90,9 @@ internal sealed class StoreCluster
         };
         for (var id = 1ul; id <= (ulong)stores; id++)
         {
-            PeerConfigs[id] = template with { StoreId = id, ProposedWrites = new ProposedWrites(100) };
+            Resources[id] = new StoreResources(new ProposedWrites(100));
             if (profile.HasSites)
-                PeerConfigs[id] = PeerConfigs[id].In(SimSites.TopologyOf(this, id, stores));
+                Resources[id] = Resources[id] with { Topology = SimSites.TopologyOf(this, id, stores) };
             Stores.Add(new SimStore(this, id));
         }
 
@@ -145,7 +145,9 @@ internal sealed class StoreCluster
     public ImportRun? Imports { get; }
     public IngestionRun? Ingestions { get; }
     public WatchRun? Watches { get; }
-    public Dictionary<ulong, PeerConfig> PeerConfigs { get; } = [];
+    public PeerConfig PeerConfig { get; }
+
+    public Dictionary<ulong, StoreResources> Resources { get; } = [];
     public List<SimStore> Stores { get; } = [];
     public IReadOnlyList<StoreClient> Clients { get; }
 

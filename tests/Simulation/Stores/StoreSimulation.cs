@@ -162,7 +162,7 @@ internal sealed class StoreSimulation
         var since = _world.Now;
         RunUntil(goal, () =>
         {
-            var activity = _cluster.Network.RegionMessages + _cluster.Stores.Sum(s => s.Counters.Raft.Ticks.Value);
+            var activity = _cluster.Network.RegionMessages + _cluster.Stores.Sum(s => s.Counters.Ticks.Value);
             if (activity != count)
                 since = _world.Now;
             count = activity;

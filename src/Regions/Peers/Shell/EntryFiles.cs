@@ -1,6 +1,7 @@
 using TiKvActors.Protocol.Commands;
 using TiKvActors.Protocol.Eraftpb;
 using TiKvActors.Protocol.RaftServerpb;
+using TiKvActors.Raft;
 using TiKvActors.Storage;
 using TiKvActors.Storage.Tables;
 using State = TiKvActors.Protocol.RaftServerpb.StagingMessage.Types.State;
@@ -11,7 +12,16 @@ namespace TiKvActors.Regions.Peers.Shell;
 /// Pulls, keeps and deletes the imported files of one replica (docs/internals/table-files.md). Invariant: an entry
 /// enters the replica's log only when its files are durable here, and they stay until it is durably applied.
 /// </summary>
-internal sealed class EntryFiles(PeerContext context, Peer peer, IPeerWorkers workers, IPeerTransport transport)
+internal sealed class EntryFiles(
+    PeerContext context,
+    Peer peer,
+    Replica replica,
+    RaftNode raft,
+    IncomingSnapshot snapshot,
+    PeerMerge merge,
+    IPeerWorkers workers,
+    IPeerTransport transport
+)
 {
     private sealed record Deleted;
 
@@ -102,7 +112,7 @@ internal sealed class EntryFiles(PeerContext context, Peer peer, IPeerWorkers wo
             case State.Wanted when Has(files):
                 Send(from, files, State.Staged);
                 break;
-            case State.Wanted when files.Term == peer.Raft.Term && peer.Replica.IsInitialized:
+            case State.Wanted when files.Term == raft.Term && replica.IsInitialized:
                 Pull(from, files);
                 break;
             case State.Failed when _logged.ContainsKey(IdOf(files)) && !_isChecking:
@@ -112,7 +122,7 @@ internal sealed class EntryFiles(PeerContext context, Peer peer, IPeerWorkers wo
     }
 
     public void Send(MetaPeer to, ImportedFiles files, State state) =>
-        transport.Send([NewMessage(peer.Self, to, files, state)]);
+        transport.Send([NewMessage(replica.Self, to, files, state)]);
 
     /// <returns>False if the message is not the result of a job for imported files.</returns>
     public bool Receive(object message)
@@ -144,8 +154,8 @@ internal sealed class EntryFiles(PeerContext context, Peer peer, IPeerWorkers wo
         if (_logged.Count + _waiting.Count == 0)
             return;
         var gone = _logged.Where(entry =>
-            entry.Value <= peer.Replica.AppliedIndex
-            && (entry.Value <= peer.Raft.TruncatedIndex || peer.Raft.TermAt(entry.Value) != entry.Key.Term)
+            entry.Value <= replica.AppliedIndex
+            && (entry.Value <= raft.TruncatedIndex || raft.TermAt(entry.Value) != entry.Key.Term)
         );
         var expired = _waiting.Where(files => files.Value <= context.Now);
         Delete([.. gone.Select(entry => entry.Key), .. expired.Select(files => files.Key)]);
@@ -154,17 +164,17 @@ internal sealed class EntryFiles(PeerContext context, Peer peer, IPeerWorkers wo
     /// <summary>Returns whether Raft may add the message's entries to the log.</summary>
     private bool Appends(RaftMessage envelope) =>
         envelope is { FromPeer: not null, Message: { MsgType: MessageType.MsgAppend } append }
-        && envelope.ToPeer?.Id == peer.Self.Id
-        && append.Term >= peer.Raft.Term
-        && append.Index >= peer.Raft.CommittedIndex
-        && peer.Raft.TermAt(append.Index) == append.LogTerm;
+        && envelope.ToPeer?.Id == replica.Self.Id
+        && append.Term >= raft.Term
+        && append.Index >= raft.CommittedIndex
+        && raft.TermAt(append.Index) == append.LogTerm;
 
     private void Pull(MetaPeer from, ImportedFiles files)
     {
         // The leader repeats its message.
-        if (_pull is not null || _deletions > 0 || peer.IncomingSnapshot.IsPulling)
+        if (_pull is not null || _deletions > 0 || snapshot.IsPulling)
             return;
-        _pull = NewMessage(from, peer.Self, files, State.Wanted);
+        _pull = NewMessage(from, replica.Self, files, State.Wanted);
         // A client waits for an import, and limits its rate.
         _pull.SnapshotIsUrgent = true;
         transport.TellStore(new StoreMessage.PullSnapshot(_pull));
@@ -177,7 +187,7 @@ internal sealed class EntryFiles(PeerContext context, Peer peer, IPeerWorkers wo
         _pull = null;
         _held = null;
         Send(pull.FromPeer, pull.Staging.Files, isStaged ? State.Staged : State.Failed);
-        if (isStaged && held is not null && peer.Replica.State == PeerState.Normal)
+        if (isStaged && held is not null && replica.State == PeerState.Normal)
             Step(held);
     }
 
@@ -206,8 +216,8 @@ internal sealed class EntryFiles(PeerContext context, Peer peer, IPeerWorkers wo
         if (result.Damage is null || !_logged.TryGetValue(result.Folder, out var index))
             return;
         // No snapshot may skip a merge.
-        if (index <= peer.Replica.AppliedIndex && !peer.Merge.MustKeepLog)
-            peer.Raft.SkipBySnapshot(result.FollowerId, index);
+        if (index <= replica.AppliedIndex && !merge.MustKeepLog)
+            raft.SkipBySnapshot(result.FollowerId, index);
         else
             transport.TellStore(context.DamageOf(result.Damage)!);
     }
@@ -239,7 +249,7 @@ internal sealed class EntryFiles(PeerContext context, Peer peer, IPeerWorkers wo
             RegionId = context.RegionId,
             FromPeer = from,
             ToPeer = to,
-            RegionEpoch = peer.Region.RegionEpoch,
+            RegionEpoch = replica.Region.RegionEpoch,
             Staging = new StagingMessage { Files = files, State = state },
         };
 

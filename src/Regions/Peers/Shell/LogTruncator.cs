@@ -57,10 +57,13 @@ internal sealed class LogTruncator(PeerContext context, PeerStorage storage, IPe
     /// The error, if the truncation failed. It does no harm: the log keeps the events, and the next truncation deletes
     /// them.
     /// </param>
-    public void End(Exception? failure)
+    /// <param name="isRunning">False if the peer is installing a snapshot, or being destroyed.</param>
+    public void End(Exception? failure, bool isRunning)
     {
         if (failure is not null)
             context.Events.LogTruncationFailed(context.RegionId, context.PeerId, failure);
         SequenceNr = null;
+        if (isRunning)
+            storage.Truncated();
     }
 }

@@ -6,30 +6,47 @@ using TiKvActors.Storage.Stores;
 
 namespace TiKvActors.Regions.Peers.Shell;
 
-/// <summary>The ids of a peer, and the settings and objects that it shares with the other peers of its store.</summary>
-/// <param name="SplitIdsTimeout">How long a split waits for its ids from PD.</param>
-public sealed record PeerContext(
+/// <summary>A store as its peers see it: its identity, its clock, its data, and the tables of its regions.</summary>
+public record StoreContext(
     ulong ClusterId,
-    ulong RegionId,
-    ulong PeerId,
     PeerConfig Config,
-    TimeSpan SplitIdsTimeout,
+    StoreResources Resources,
     MonotonicClock Clock,
     StoreTicks Ticks,
     StoreLiveness Liveness,
     IDataEngine Engine,
     RegionRanges Ranges,
-    StoreCounters Counters,
-    IRegionEvents Events
+    ReadProgressTable Progress,
+    StoreCounters Counters
 )
 {
+    public ulong StoreId { get; } = Config.StoreId;
+
     public FailPoints FailPoints { get; } = Engine.FailPoints;
 
     public TimeSpan Now => Clock.Now;
 
-    public string Name => $"{MetaRegion.Describe(RegionId)}, peer {PeerId}";
+    public RequestHeader PdHeader() => new() { ClusterId = ClusterId, SenderId = StoreId };
+}
 
-    public RequestHeader PdHeader() => new() { ClusterId = ClusterId, SenderId = Config.StoreId };
+/// <summary>A store's context, with the identity of one of its peers.</summary>
+public sealed record PeerContext : StoreContext
+{
+    public PeerContext(StoreContext store, PeerStart start, IRegionEvents events)
+        : base(store)
+    {
+        RegionId = start.RegionId;
+        PeerId = start.Self.Id;
+        Events = events;
+    }
+
+    public ulong RegionId { get; }
+
+    public ulong PeerId { get; }
+
+    public IRegionEvents Events { get; }
+
+    public string Name => $"{MetaRegion.Describe(RegionId)}, peer {PeerId}";
 
     /// <summary>
     /// Returns the report that has the replica replaced, if the error comes from a damaged file. Other errors of the

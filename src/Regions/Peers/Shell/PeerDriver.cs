@@ -3,6 +3,7 @@ using TiKvActors.Protocol.Errors;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Pdpb;
 using TiKvActors.Protocol.RaftServerpb;
+using TiKvActors.Raft;
 using TiKvActors.Regions.Apply;
 using TiKvActors.Regions.Scheduler;
 using TiKvActors.Regions.Splits;
@@ -13,7 +14,7 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 namespace TiKvActors.Regions.Peers.Shell;
 
 /// <summary>
-/// Drives a running <see cref="Peers.Peer"/>. <see cref="Receive"/> passes messages in. <see cref="Pump"/> takes one
+/// Drives a running <see cref="Peer"/>. <see cref="Receive"/> passes messages in. <see cref="Pump"/> takes one
 /// output for many of them, and has it persisted, sent, applied and read, with a fail point between any two steps.
 /// </summary>
 internal sealed class PeerDriver
@@ -25,10 +26,26 @@ internal sealed class PeerDriver
     private readonly IPeerTransport _transport;
     private readonly RegionLoad _load;
     private readonly SizeWatch _size;
-    private readonly PeerGauges _gauges;
     private readonly SplitIdRequests _splitIds;
     private readonly SplitChecker _splitChecker;
     private readonly TxnPdRequests _transactions;
+    private readonly PeerReporter _reporter;
+    private readonly RangeChanges _rangeChanges;
+    private readonly MergeJobs _merges;
+    private readonly SnapshotTransfers _snapshots;
+    private readonly LogTruncator _truncator;
+    private readonly EntryFiles _files;
+    private readonly Ingestions _ingestions;
+    private readonly Uploads _uploads;
+
+    // The peer, and those of its parts that the driver calls.
+    private readonly Peer _peer;
+    private readonly RaftNode _raft;
+    private readonly Replica _replica;
+    private readonly TxnScheduler _scheduler;
+    private readonly PeerReads _reads;
+    private readonly LeadershipTransfer _transfer;
+    private readonly LogCompaction _compaction;
 
     /// <summary>The ranges without values that the region's applier knows; null if no applier is registered.</summary>
     private ClearedRanges? _cleared;
@@ -37,13 +54,21 @@ internal sealed class PeerDriver
     public PeerDriver(
         PeerContext context,
         Peer peer,
+        LogTruncator truncator,
         IPeerJournal journal,
         IPeerApplier applier,
         IPeerWorkers workers,
         IPeerTransport transport
     )
     {
-        Peer = peer;
+        var requests = peer.Requests;
+        _peer = peer;
+        _raft = peer.Raft;
+        _replica = peer.Replica;
+        _scheduler = requests.Scheduler;
+        _reads = requests.Reads;
+        _transfer = peer.Transfer;
+        _compaction = peer.Compaction;
         _context = context;
         _journal = journal;
         _applier = applier;
@@ -51,79 +76,93 @@ internal sealed class PeerDriver
         _transport = transport;
         _load = new RegionLoad(context.Counters);
         _size = new SizeWatch(context.Config.Split);
-        _gauges = new PeerGauges(context.Counters, context.Clock, peer.Replica, peer.Raft, _load);
-        Reporter = new PdReporter(context, peer.Replica, peer.Raft, _size, _gauges, transport);
-        _splitIds = new SplitIdRequests(context, peer.Replica, peer.Split, transport);
-        _splitChecker = new SplitChecker(context, peer, _size, _load, _splitIds, Reporter, workers);
-        _transactions = new TxnPdRequests(context, peer.Raft, peer.Requests.Scheduler, transport);
-        RangeChanges = new RangeChanges(context, peer.Raft, transport);
-        Merges = new MergeJobs(context, peer.Merge, workers);
-        Snapshots = new SnapshotTransfers(
+        _reporter = new PeerReporter(context, _replica, _raft, _size, _load, transport);
+        _splitIds = new SplitIdRequests(context, _replica, peer.Split, transport);
+        _splitChecker = new SplitChecker(context, peer, _replica, _size, _load, _splitIds, _reporter, workers);
+        _transactions = new TxnPdRequests(context, _raft, _scheduler, transport);
+        _rangeChanges = new RangeChanges(context, _raft, transport);
+        _merges = new MergeJobs(context, peer.Merge, workers);
+        _snapshots = new SnapshotTransfers(
             context,
-            peer.Replica,
+            _replica,
             peer.IncomingSnapshot,
             peer.OutgoingSnapshots,
             workers,
             transport
         );
-        Truncator = new LogTruncator(context, peer.Storage, journal, workers);
-        Files = new EntryFiles(context, peer, workers, transport);
-        Ingestions = new Ingestions(context, peer.Replica, applier, workers);
-        Uploads = new Uploads(context, peer, Files, workers);
+        _truncator = truncator;
+        _files = new EntryFiles(context, peer, _replica, _raft, peer.IncomingSnapshot, peer.Merge, workers, transport);
+        _ingestions = new Ingestions(context, _replica, applier, workers);
+        _uploads = new Uploads(
+            context,
+            _replica,
+            _raft,
+            peer.Validator,
+            requests,
+            requests.Proposer,
+            context.Resources.Pressure,
+            _files,
+            workers
+        );
     }
 
-    public Peer Peer { get; }
-
-    public PdReporter Reporter { get; }
-
-    public RangeChanges RangeChanges { get; }
-
-    public MergeJobs Merges { get; }
-
-    public SnapshotTransfers Snapshots { get; }
-
-    public LogTruncator Truncator { get; }
-
-    public EntryFiles Files { get; }
-
-    public Ingestions Ingestions { get; }
-
-    public Uploads Uploads { get; }
-
     /// <inheritdoc cref="Peer.IdleTicks"/>
-    public int IdleTicks => _splitChecker.NeedsTicks || Files.NeedsTicks || Uploads.NeedsTicks ? 0 : Peer.IdleTicks;
+    public int IdleTicks => _splitChecker.NeedsTicks || _files.NeedsTicks || _uploads.NeedsTicks ? 0 : _peer.IdleTicks;
 
     /// <inheritdoc cref="SplitChecker.NeedsCheck"/>
     public bool NeedsSizeCheck => _splitChecker.NeedsCheck;
 
+    public bool NeedsLogCheck => _compaction.NeedsCheck;
+
+    /// <summary>Whether the peer has transferred its leadership, and has sent all messages for that.</summary>
+    public bool HasHandedOver => _transfer.HasHandedOver && !_peer.HasOutput;
+
+    public bool HasLockWaits => _scheduler.WaitsForLocks.Count > 0;
+
     public PeerStatus Status =>
-        new(
-            Peer.Region,
-            Peer.Self,
-            Peer.Replica.Leader,
-            Peer.Raft.Term,
-            Peer.Replica.AppliedIndex,
-            Peer.Raft.CommittedIndex,
-            Peer.Raft.LastIndex,
-            Peer.Raft.TruncatedIndex,
-            Peer.Storage.Segments.TotalBytes,
-            Peer.Replica.State
-        )
+        _peer.Status with
         {
-            PendingWrites = Peer.Requests.Proposals.PendingWrites,
-            PendingWriteBytes = Peer.Requests.Proposals.PendingWriteBytes,
-            PendingReads = Peer.Requests.Reads.Pending,
-            WaitsForLocks = [.. Peer.Requests.Scheduler.WaitsForLocks.Select(_transactions.ToEntry)],
+            WaitsForLocks = [.. _scheduler.WaitsForLocks.Select(_transactions.ToEntry)],
             IsIdle = IdleTicks == int.MaxValue,
-            Followers = Peer.Raft.Followers,
         };
+
+    /// <summary>Registers the peer with its applier and its store, after which it gets requests.</summary>
+    public void Start(PeerStart stored, PeerInitialState initial, IPeerActor actor, PeerTicks ticks)
+    {
+        _files.Start(initial.Entries, stored.ImportedFiles);
+        if (stored.State is not null)
+            RegisterApplier(initial.Region, stored.Apply!, initial.Merge);
+        _context.FailPoints.Hit(RegionFailPoints.Started);
+        _reads.PublishProgress();
+        actor.Serve(_reads.Progress, ticks);
+        _context.Events.PeerStarted(
+            _context.RegionId,
+            _context.PeerId,
+            _raft.Term,
+            initial.AppliedIndex,
+            _raft.LastIndex
+        );
+        if (stored.Campaign)
+            _raft.Campaign(_context.Now);
+    }
+
+    public void HandOver() => _transfer.HandOver();
+
+    /// <summary>Stops applying entries, before a snapshot is installed or the peer is destroyed.</summary>
+    public void ReleaseApplier(bool isForSnapshot)
+    {
+        if (isForSnapshot)
+            _ingestions.Clear();
+        _uploads.AbortAll();
+        _applier.Unregister();
+    }
 
     public void RegisterApplier(Region region, RaftApplyState apply, MergeState? merge = null)
     {
         var applier = new RegionApplier(
             region,
             _context.PeerId,
-            _context.Config.StoreId,
+            _context.StoreId,
             apply.AppliedIndex,
             apply.TruncatedState ?? new RaftTruncatedState(),
             merge
@@ -139,8 +178,8 @@ internal sealed class PeerDriver
     /// <returns>The output, of which installation and destruction are left to the caller.</returns>
     public PeerOutput Pump()
     {
-        var output = Peer.TakeOutput(_context.Now);
-        Peer.Requests.Reads.PublishProgress();
+        var output = _peer.TakeOutput(_context.Now);
+        _reads.PublishProgress();
         if (output.Persist is { } advanced)
         {
             _context.FailPoints.Hit(RegionFailPoints.BeforePersist);
@@ -156,7 +195,7 @@ internal sealed class PeerDriver
         if (output.Apply.Count > 0 || output.AwaitsApplication)
         {
             _context.FailPoints.Hit(RegionFailPoints.BeforeApply);
-            Ingestions.Apply(output.Apply, output.AwaitsApplication);
+            _ingestions.Apply(output.Apply, output.AwaitsApplication);
         }
 
         if (output.Reads.Count > 0 || output.Decisions.Count > 0)
@@ -172,8 +211,8 @@ internal sealed class PeerDriver
 
         if (output.Transactions is { } transactions)
             _transactions.CarryOut(transactions);
-        RangeChanges.CarryOut(output);
-        Merges.CarryOut(output);
+        _rangeChanges.CarryOut(output);
+        _merges.CarryOut(output);
         if (output.Replies.Count > 0)
         {
             _context.FailPoints.Hit(RegionFailPoints.BeforeReply);
@@ -186,21 +225,21 @@ internal sealed class PeerDriver
             _journal.ReadLog(read);
         }
 
-        Snapshots.CarryOut(output);
+        _snapshots.CarryOut(output);
         if (output.SyncData is { } sync)
-            Truncator.SyncData(sync);
+            _truncator.SyncData(sync);
         if (output.Truncate is { } truncate)
-            Truncator.Truncate(truncate);
+            _truncator.Truncate(truncate);
         foreach (var split in output.SplitIdsWanted)
             _splitIds.Add(split);
         foreach (var part in output.Uploads)
-            Uploads.Add(part);
-        Files.DeleteUnused();
-        _gauges.Update(Peer.Requests.Scheduler);
-        if (_gauges.CountsAsLeader != Peer.IsLeader)
+            _uploads.Add(part);
+        _files.DeleteUnused();
+        _reporter.Update(_scheduler);
+        if (_reporter.CountsAsLeader != _peer.IsLeader)
             OnRoleChange();
         if (output.ReportToPd)
-            Reporter.ReportRegion();
+            _reporter.ReportRegion();
         return output;
     }
 
@@ -220,24 +259,24 @@ internal sealed class PeerDriver
         }
 
         if (acknowledged > 0)
-            _context.Counters.AddAcknowledgedWrites(acknowledged);
+            _context.Counters.AcknowledgedWrites.Add(acknowledged);
     }
 
     private void OnRoleChange()
     {
-        if (!Peer.IsLeader)
+        if (!_peer.IsLeader)
         {
-            _gauges.EndLeadership();
+            _reporter.EndLeadership();
             return;
         }
 
-        _gauges.BeginLeadership();
-        _context.Counters.Raft.ElectionsWon.Add(1);
+        _reporter.BeginLeadership();
+        _context.Counters.ElectionsWon.Add(1);
         _context.Events.BecameLeader(
             _context.RegionId,
             _context.PeerId,
-            Peer.Raft.Term,
-            isFirst: Peer.Raft.Term <= RegionState.InitialLogTerm + 1
+            _raft.Term,
+            isFirst: _raft.Term <= RegionState.InitialLogTerm + 1
         );
         _size.Reset();
         _splitChecker.MeasureIfDue();
@@ -249,10 +288,8 @@ internal sealed class PeerDriver
         if (_isStopped)
             return;
         _isStopped = true;
-        Peer.Liveness.StepDown();
-        Peer.Backlog.Stop();
-        Peer.Requests.FailAll($"store {_context.Config.StoreId} stopped the peer before it could confirm the write");
-        var left = Peer.TakeOutput(_context.Now);
+        _peer.Stop($"store {_context.StoreId} stopped the peer before it could confirm the write");
+        var left = _peer.TakeOutput(_context.Now);
         Deliver(left.Replies);
         var undone = left
             .Reads.Select(r => (RegionRequest)r.Request)
@@ -260,11 +297,11 @@ internal sealed class PeerDriver
             .Concat(_splitIds.Waiting)
             .Concat(left.Uploads)
             .Concat(left.MergesWanted)
-            .Concat(Merges.Waiting);
+            .Concat(_merges.Waiting);
         foreach (var request in undone)
             request.Fail(RegionErrors.NotLeader(_context.RegionId, null));
-        Uploads.AbortAll();
-        _gauges.Stop();
+        _uploads.AbortAll();
+        _reporter.Stop();
     }
 
     // ---- messages
@@ -276,103 +313,135 @@ internal sealed class PeerDriver
         {
             case PeerMessage.Submit submit:
                 var now = _context.Now;
-                Peer.Validator.DiskFull = submit.DiskFull;
-                Peer.Requests.Scheduler.TxnSafePoint = submit.TxnSafePoint;
-                Peer.Requests.Throttle.SplitPressure = _size.SplitPressure;
+                _peer.SetAdmission(submit.DiskFull, submit.TxnSafePoint, _size.SplitPressure);
                 _splitChecker.CountRequests(submit.Requests);
                 foreach (var request in submit.Requests)
-                    Peer.Submit(request, now);
+                    _peer.Submit(request, now);
                 _splitChecker.SplitByLoad(now);
                 break;
             case PeerMessage.SubmitInternal own:
-                Peer.Submit(own.Build(Peer.Replica.CurrentContext()), _context.Now);
+                _peer.Submit(own.Build(_replica.CurrentContext()), _context.Now);
                 break;
             case RaftMessage { Staging: { Files: not null } staging, FromPeer: { } from, ToPeer: { } to }
-                when to.Id == Peer.Self.Id:
-                Files.Step(from, staging);
-                Uploads.Step(from, staging);
+                when to.Id == _context.PeerId:
+                _files.Step(from, staging);
+                _uploads.Step(from, staging);
                 break;
             case RaftMessage raft:
-                Files.Step(raft);
-                Reporter.FollowReplicas();
+                _files.Step(raft);
+                _reporter.FollowReplicas();
                 break;
             case PeerMessage.Applied applied:
                 OnApplied(applied);
                 break;
             case Ingestions.Ingested:
-                Ingestions.OnIngested();
+                _ingestions.OnIngested();
                 break;
             case PeerMessage.Tick:
                 OnTick();
                 break;
             case PeerMessage.CheckLog:
-                Peer.Compaction.CheckSmallLog();
+                _compaction.CheckSmallLog();
                 break;
             case PeerMessage.CheckSize:
                 _splitChecker.MeasureIfDue();
                 break;
-            case PeerMessage.IgnoreStores lost:
-                Peer.Membership.IgnoreStores(lost.Epoch, lost.StoreIds, lost.MinVersion, lost.IsHeir);
-                break;
-            case PeerMessage.GiveUp last:
-                Peer.Removal.GiveUp(last.Epoch);
-                break;
-            case PeerMessage.Resolve when Ingestions.HoldsEntries:
+            case PeerMessage.Resolve when _ingestions.HoldsEntries:
                 // The applier would answer without the committed entries that it lacks.
                 break;
             case PeerMessage.Resolve resolve:
-                if (Peer.Requests.Reads.Resolve(resolve.Timestamp) is { } bound)
-                    _applier.Resolve(new SafeTsQuestion(_context.RegionId, resolve.Timestamp, Peer.Raft.Term, bound));
+                if (_reads.Resolve(resolve.Timestamp) is { } bound)
+                    _applier.Resolve(new SafeTsQuestion(_context.RegionId, resolve.Timestamp, _raft.Term, bound));
                 break;
             case PeerMessage.Decided decided:
                 OnDecided(decided);
                 break;
             case RegionMeasured measured:
                 _splitChecker.OnMeasured(measured);
-                _gauges.UpdateLeadership(_size);
+                _reporter.UpdateLeadership();
                 break;
             case PeerMessage.Counted counted:
                 _splitChecker.OnCounted(counted);
-                _gauges.UpdateLeadership(_size);
+                _reporter.UpdateLeadership();
                 break;
             case LogTruncator.DataSynced synced:
-                Truncator.OnDataSynced(synced);
-                break;
-            case PeerMessage.LogEntriesRead read:
-                Peer.Storage.ProvideEntries(read.Read, read.Entries);
+                _truncator.OnDataSynced(synced);
                 break;
             case PeerMessage.ReadFailed failed:
                 OnReadFailed(failed.Cause);
                 break;
             case RegionToVerify wanted:
-                Peer.Submit(new HashRequest(Peer.Replica.CurrentContext(), wanted, _context.Events), _context.Now);
+                _peer.Submit(new HashRequest(_replica.CurrentContext(), wanted, _context.Events), _context.Now);
                 break;
             case MergeJobs.MergeStored stored:
-                Merges.OnStored(stored);
+                _merges.OnStored(stored);
                 break;
             case MergeJobs.MergeCompared compared:
-                Merges.OnCompared(compared);
+                _merges.OnCompared(compared);
                 break;
             case PeerMessage.MergedAway:
                 _context.FailPoints.Hit(MergeFailPoints.MergedAway);
-                Peer.Removal.BecomeTombstone();
+                _peer.Receive(message);
                 break;
             default:
                 var isKnown =
-                    Files.Receive(message)
-                    || Uploads.Receive(message)
-                    || Snapshots.Receive(message)
+                    _peer.Receive(message)
+                    || _files.Receive(message)
+                    || _uploads.Receive(message)
+                    || _snapshots.Receive(message)
                     || ReceiveFromPd(message);
                 if (!isKnown)
                     return false;
                 break;
         }
 
-        Peer.Requests.Reads.PublishProgress();
+        _reads.PublishProgress();
         return true;
     }
 
-    public bool ReceiveFromPd(object message)
+    public bool ReceiveWhileInstalling(object message)
+    {
+        var isAboutImport = _files.Receive(message) || _uploads.Receive(message);
+        if (isAboutImport)
+            return true;
+
+        switch (message)
+        {
+            case PeerMessage.Submit submit:
+                foreach (var request in submit.Requests)
+                    request.Fail(RegionErrors.NotLeader(_context.RegionId, _replica.Leader));
+                return true;
+            case PeerMessage.Applied last:
+                _rangeChanges.Finish(last);
+                return true;
+            case MergeJobs.MergeCompared:
+                _merges.DropComparison();
+                return true;
+            case PeerMessage.Decided or PeerMessage.ReadFailed or PeerMessage.LogEntriesRead or PeerMessage.ApplyFailed:
+            case PeerMessage.SnapshotMade or PeerMessage.SnapshotDelivered or PeerMessage.SnapshotPullFailed:
+            case LogTruncator.DataSynced or MergeJobs.MergeStored or RegionMeasured or RegionToVerify:
+            case Ingestions.Ingested or PeerMessage.SubmitInternal or PeerMessage.Tick or RaftMessage:
+                // Answers that the installation has made obsolete, and messages that Raft repeats.
+                return true;
+            default:
+                return ReceiveFromPd(message);
+        }
+    }
+
+    /// <summary>Finishes the work that was under way when the destruction began. Ignores all other messages.</summary>
+    public void ReceiveWhileDestroying(object message)
+    {
+        if (message is PeerMessage.Applied last)
+            _rangeChanges.Finish(last);
+        else if (message is PeerMessage.SnapshotStaged { Announcement.Message.Snapshot: { } staged })
+            _snapshots.DeleteUnused(staged.Metadata);
+    }
+
+    public void OnHashed(PeerMessage.Hashed hashed) => _reporter.ReportHash(hashed);
+
+    public void OnMergeTargetRead(MergeJobs.MergeTargetRead read) => _merges.OnTargetRead(read);
+
+    private bool ReceiveFromPd(object message)
     {
         switch (message)
         {
@@ -383,7 +452,7 @@ internal sealed class PeerDriver
                 RunPdStep(response);
                 return true;
             case PeerMessage.ReportToPd:
-                Reporter.ReportRegion();
+                _reporter.ReportRegion();
                 return true;
             case TsoResponse response:
                 _transactions.OnTimestamp(response);
@@ -412,53 +481,53 @@ internal sealed class PeerDriver
             Peer = response.TargetPeer,
         };
         if (response.TransferLeader?.Peer is { } to)
-            Peer.Submit(new PdTransferLeaderRequest(context, to, _context.Events), _context.Now);
+            _peer.Submit(new PdTransferLeaderRequest(context, to, _context.Events), _context.Now);
         else if (response.ChangePeerV2 is { } changes)
-            Peer.Submit(new PdChangePeersRequest(context, changes, _context.Events), _context.Now);
+            _peer.Submit(new PdChangePeersRequest(context, changes, _context.Events), _context.Now);
         else if (response.SplitRegion is { } split)
-            Peer.Submit(new PdSplitRequest(context, split.Keys, _context.Events), _context.Now);
+            _peer.Submit(new PdSplitRequest(context, split.Keys, _context.Events), _context.Now);
         else if (response.Merge?.Target is { } target)
-            Peer.Submit(new PdMergeRequest(context, target, _context.Events), _context.Now);
+            _peer.Submit(new PdMergeRequest(context, target, _context.Events), _context.Now);
     }
 
     /// <summary>Does what is due after a tick, which the shell has passed to the peer.</summary>
     private void OnTick()
     {
-        _context.Counters.Raft.Ticks.Add(1);
-        Reporter.FollowReplicas();
+        _context.Counters.Ticks.Add(1);
+        _reporter.FollowReplicas();
         _splitChecker.MeasureIfDue();
         _splitIds.Expire(_context.Now);
-        Uploads.Tick();
-        Files.DeleteUnused();
+        _uploads.Tick();
+        _files.DeleteUnused();
     }
 
     private void OnApplied(PeerMessage.Applied applied)
     {
-        var version = Peer.Region.RegionEpoch.Version;
-        Peer.Applied(applied.AppliedIndex, applied.Effects, applied.Locks, _context.Now);
-        if (Peer.Region.RegionEpoch.Version != version)
+        var version = _replica.Region.RegionEpoch.Version;
+        _peer.Applied(applied.AppliedIndex, applied.Effects, applied.Locks, _context.Now);
+        if (_replica.Region.RegionEpoch.Version != version)
         {
             // The region was split or merged, or the answer to a measurement that is under way will be ignored.
             _size.Reset();
-            _context.Ranges.UpdateVersion(Peer.Region);
+            _context.Ranges.UpdateVersion(_replica.Region);
         }
         _splitChecker.CountWritten(applied.Written);
-        _gauges.UpdateLeadership(_size);
+        _reporter.UpdateLeadership();
         _splitChecker.MeasureIfDue();
         foreach (var effect in applied.Effects)
             OnEffect(effect);
-        Snapshots.OfferSnapshots();
-        Ingestions.BeginIfDue();
+        _snapshots.OfferSnapshots();
+        _ingestions.BeginIfDue();
     }
 
     private void OnEffect(ApplyEffect effect)
     {
         switch (effect)
         {
-            case ApplyEffect.MergePrepared prepared when Peer.IsLeader:
+            case ApplyEffect.MergePrepared prepared when _peer.IsLeader:
                 _context.Events.MergePrepared(_context.RegionId, prepared.Merge.Target.Id);
                 break;
-            case ApplyEffect.MergeEnded { IsRolledBack: true } when Peer.IsLeader:
+            case ApplyEffect.MergeEnded { IsRolledBack: true } when _peer.IsLeader:
                 _context.Events.MergeRolledBack(_context.RegionId);
                 break;
             case ApplyEffect.Merged:
@@ -475,19 +544,16 @@ internal sealed class PeerDriver
         {
             if (failure is null)
             {
-                Peer.Requests.Scheduler.Decided(request, _context.Now);
+                _scheduler.Decided(request, _context.Now);
             }
             else if (DiskErrors.IsLocal(failure))
             {
-                Peer.Requests.Scheduler.EndStep(request, RegionErrors.Unreadable(_context.RegionId, failure.Message));
+                _scheduler.EndStep(request, RegionErrors.Unreadable(_context.RegionId, failure.Message));
                 broken = failure;
             }
             else
             {
-                Peer.Requests.Scheduler.DecisionFailed(
-                    request,
-                    $"region {_context.RegionId} could not be read: {failure.Message}"
-                );
+                _scheduler.DecisionFailed(request, $"region {_context.RegionId} could not be read: {failure.Message}");
             }
         }
 
@@ -500,9 +566,9 @@ internal sealed class PeerDriver
     /// </summary>
     private void OnReadFailed(Exception cause)
     {
-        _context.Counters.AddFailedRead();
+        _context.Counters.FailedReads.Add(1);
         if (_context.DamageOf(cause) is { } damage)
             _transport.TellStore(damage);
-        Peer.Transfer.StepAside();
+        _transfer.StepAside();
     }
 }

@@ -45,6 +45,7 @@ public sealed class PeerShell(
     private readonly PeerTicks _ticks = new(context.Ticks);
     private Phase _phase = Phase.Recovering;
     private PeerDriver? _driver;
+    private LogTruncator? _truncator;
     private SnapshotInstaller? _installer;
     private PeerDestroyer? _destroyer;
     private bool _pumping;
@@ -53,7 +54,9 @@ public sealed class PeerShell(
     private bool _isSizeCheckScheduled;
 
     /// <summary>The peer; null before it has started, and if it is damaged.</summary>
-    public Peer? Peer => _driver?.Peer;
+    public Peer? Peer { get; private set; }
+
+    public bool HasLockWaits => _driver is { HasLockWaits: true };
 
     /// <summary>The peer's status; null unless it is running or installing a snapshot.</summary>
     public PeerStatus? Status => _phase is Phase.Running or Phase.Installing ? Driver.Status : null;
@@ -63,7 +66,7 @@ public sealed class PeerShell(
 
     private PeerDriver Driver => _driver ?? throw new InvalidOperationException($"{context.Name} has not started");
 
-    private bool IsTruncating => _driver?.Truncator.SequenceNr is not null;
+    private bool IsTruncating => _truncator?.SequenceNr is not null;
 
     /// <summary>Returns the persistence id of a peer's journal.</summary>
     public static string PersistenceIdOf(ulong regionId, ulong peerId) => $"region/{regionId}/{peerId}";
@@ -71,7 +74,7 @@ public sealed class PeerShell(
     /// <inheritdoc cref="Peer.Report"/>
     public ReplicaReport Report() =>
         _phase is Phase.Running or Phase.Installing
-            ? Driver.Peer.Report()
+            ? Peer!.Report()
             : new() { RegionId = context.RegionId, IsOutOfService = true };
 
     // ---- start and stop
@@ -107,28 +110,21 @@ public sealed class PeerShell(
         }
 
         var initial = log.ToInitialState(stored, journal.LastSequenceNr);
-        var peer = new Peer(context.Config, initial, context.Liveness, actor.NewRandom(), context.Now, e =>
-            context.Events.RaftDecided(context.RegionId, context.PeerId, e)
+        Peer = new Peer(
+            context.Config,
+            context.Resources,
+            initial,
+            context.Liveness,
+            actor.NewRandom(),
+            context.Now,
+            e => context.Events.RaftDecided(context.RegionId, context.PeerId, e)
         );
-        _driver = new PeerDriver(context, peer, journal, applier, workers, transport);
-        _driver.Files.Start(initial.Entries, stored.ImportedFiles);
+        _truncator = new LogTruncator(context, Peer.Storage, journal, workers);
+        _driver = new PeerDriver(context, Peer, _truncator, journal, applier, workers, transport);
         _phase = Phase.Running;
-        if (stored.State is not null)
-            _driver.RegisterApplier(initial.Region, stored.Apply!, initial.Merge);
-        context.FailPoints.Hit(RegionFailPoints.Started);
-        peer.Requests.Reads.PublishProgress();
-        actor.Serve(peer.Requests.Reads.Progress, _ticks);
-        context.Events.PeerStarted(
-            context.RegionId,
-            context.PeerId,
-            peer.Raft.Term,
-            initial.AppliedIndex,
-            peer.Raft.LastIndex
-        );
-        if (start.Campaign)
-            peer.Raft.Campaign(context.Now);
+        _driver.Start(stored, initial, actor, _ticks);
         if (_handsOver)
-            peer.Transfer.HandOver();
+            _driver.HandOver();
         PumpLater();
         // The ticks during the recovery don't count.
         _ticks.TakePassed();
@@ -147,7 +143,7 @@ public sealed class PeerShell(
         _handsOver = true;
         if (_phase == Phase.Running)
         {
-            Driver.Peer.Transfer.HandOver();
+            Driver.HandOver();
             PumpLater();
         }
 
@@ -158,7 +154,7 @@ public sealed class PeerShell(
     {
         if (
             !_handsOver
-            || (_phase == Phase.Running && (!Driver.Peer.Transfer.HasHandedOver || Driver.Peer.HasOutput))
+            || (_phase == Phase.Running && !Driver.HasHandedOver)
             || (_phase == Phase.Recovering && start.Campaign)
         )
             return;
@@ -192,7 +188,7 @@ public sealed class PeerShell(
             return;
         var now = context.Now;
         for (; ticks > 0; ticks--)
-            Driver.Peer.Tick(now);
+            Peer!.Tick(now);
     }
 
     private void AskForTick()
@@ -210,7 +206,7 @@ public sealed class PeerShell(
     /// <summary>Schedules the work that follows a write much later, when the peer may get no ticks any more.</summary>
     private void ScheduleChecks()
     {
-        if (!_isLogCheckScheduled && Driver.Peer.Compaction.NeedsCheck)
+        if (!_isLogCheckScheduled && Driver.NeedsLogCheck)
         {
             _isLogCheckScheduled = true;
             actor.TellLater(PeerMessage.CheckLog.Instance, context.Config.IdleCompactionInterval);
@@ -250,7 +246,7 @@ public sealed class PeerShell(
                 return true;
             case PeerMessage.Hashed hashed:
                 ReportIfDamage(hashed.Failure);
-                Driver.Reporter.ReportHash(hashed);
+                Driver.OnHashed(hashed);
                 return true;
             case PeerMessage.ApplyFailed { Cause: DamagedFileException damage } when _phase == Phase.Running:
                 // Another incarnation would fail at the same entry, before it could learn that it is replaced.
@@ -262,7 +258,7 @@ public sealed class PeerShell(
                 throw new PeerFailedException($"{context.Name}: committed entries cannot be applied", failed.Cause);
             case MergeJobs.MergeTargetRead read:
                 // The request is answered in every phase.
-                Driver.Merges.OnTargetRead(read);
+                Driver.OnMergeTargetRead(read);
                 PumpLater();
                 return true;
         }
@@ -290,7 +286,7 @@ public sealed class PeerShell(
 
     private void PumpLater()
     {
-        if (_pumping || !Driver.Peer.HasOutput)
+        if (_pumping || !Peer!.HasOutput)
             return;
         _pumping = true;
         actor.PumpLater();
@@ -300,7 +296,7 @@ public sealed class PeerShell(
     public void Pump()
     {
         _pumping = false;
-        if (_phase != Phase.Running || !Driver.Peer.HasOutput)
+        if (_phase != Phase.Running || !Peer!.HasOutput)
             return;
         var output = Driver.Pump();
         if (output.Destroy)
@@ -331,7 +327,7 @@ public sealed class PeerShell(
     public void Persisted(long sequenceNr)
     {
         context.FailPoints.Hit(RegionFailPoints.Persisted);
-        Driver.Peer.Persisted(sequenceNr);
+        Peer!.Persisted(sequenceNr);
         if (_phase == Phase.Running)
             PumpLater();
         else
@@ -343,10 +339,10 @@ public sealed class PeerShell(
     /// <param name="failure">The error; null if the snapshot is durable.</param>
     public void SnapshotSaved(long sequenceNr, Exception? failure)
     {
-        if (sequenceNr != _driver?.Truncator.SequenceNr)
+        if (sequenceNr != _truncator?.SequenceNr)
             _installer?.OnSnapshotSaved(sequenceNr, failure);
         else if (_phase == Phase.Running && failure is null)
-            Driver.Truncator.OnSnapshotSaved(sequenceNr);
+            _truncator.OnSnapshotSaved(sequenceNr);
         else
             EndTruncation(failure);
     }
@@ -355,23 +351,22 @@ public sealed class PeerShell(
     /// <param name="failure">The error; null if the events are durably deleted.</param>
     public void EventsDeleted(long toSequenceNr, Exception? failure)
     {
-        if (toSequenceNr != _driver?.Truncator.SequenceNr)
+        if (toSequenceNr != _truncator?.SequenceNr)
         {
             _installer?.OnEventsDeleted(toSequenceNr, failure);
             return;
         }
 
         if (failure is null)
-            Driver.Truncator.OnEventsDeleted(toSequenceNr);
+            _truncator.OnEventsDeleted(toSequenceNr);
         EndTruncation(failure);
     }
 
     private void EndTruncation(Exception? failure)
     {
-        Driver.Truncator.End(failure);
+        _truncator!.End(failure, isRunning: _phase == Phase.Running);
         if (_phase == Phase.Running)
         {
-            Driver.Peer.Storage.Truncated();
             PumpLater();
         }
         else if (_installer is { IsRecorded: true })
@@ -395,17 +390,11 @@ public sealed class PeerShell(
         context.Events.SnapshotInstalling(context.RegionId, context.PeerId, at.Index, at.Term);
         _installer = new SnapshotInstaller(context, journal, workers, install.Record, install.Region);
         _phase = Phase.Installing;
-        Driver.Ingestions.Clear();
-        Driver.Uploads.AbortAll();
-        applier.Unregister();
+        Driver.ReleaseApplier(isForSnapshot: true);
     }
 
     private bool Installing(object message)
     {
-        var isAboutImport = Driver.Files.Receive(message) || Driver.Uploads.Receive(message);
-        if (isAboutImport)
-            return true;
-
         switch (message)
         {
             case PeerMessage.ApplierReleased:
@@ -421,24 +410,8 @@ public sealed class PeerShell(
             case SnapshotInstaller.InstallFinished finished:
                 FinishInstall(finished.Region, finished.Snapshot);
                 return true;
-            case PeerMessage.Submit submit:
-                foreach (var request in submit.Requests)
-                    request.Fail(RegionErrors.NotLeader(context.RegionId, Driver.Peer.Replica.Leader));
-                return true;
-            case PeerMessage.Applied last:
-                Driver.RangeChanges.Finish(last);
-                return true;
-            case MergeJobs.MergeCompared:
-                Driver.Merges.DropComparison();
-                return true;
-            case PeerMessage.Decided or PeerMessage.ReadFailed or PeerMessage.LogEntriesRead or PeerMessage.ApplyFailed:
-            case PeerMessage.SnapshotMade or PeerMessage.SnapshotDelivered or PeerMessage.SnapshotPullFailed:
-            case LogTruncator.DataSynced or MergeJobs.MergeStored or RegionMeasured or RegionToVerify:
-            case Ingestions.Ingested or PeerMessage.SubmitInternal or PeerMessage.Tick or RaftMessage:
-                // Answers that the installation has made obsolete, and messages that Raft repeats.
-                return true;
             default:
-                return Driver.ReceiveFromPd(message);
+                return Driver.ReceiveWhileInstalling(message);
         }
     }
 
@@ -447,10 +420,10 @@ public sealed class PeerShell(
         context.FailPoints.Hit(RegionFailPoints.InstallFinished);
         _installer = null;
         context.Ranges.Own(region);
-        Driver.Peer.Installed(region, journal.LastSequenceNr);
+        Peer!.Installed(region, journal.LastSequenceNr);
         Driver.RegisterApplier(region, new RaftApplyState { AppliedIndex = at.Index, TruncatedState = at });
         context.Events.SnapshotInstalled(context.RegionId, context.PeerId, at.Index);
-        context.Counters.Raft.SnapshotsInstalled.Add(1);
+        context.Counters.SnapshotsInstalled.Add(1);
         // The peer's acknowledgement has to leave, even if a pump was skipped during the installation.
         _pumping = false;
         _phase = Phase.Running;
@@ -514,7 +487,7 @@ public sealed class PeerShell(
                     request.Fail(
                         RegionErrors.Other(
                             $"peer {context.PeerId} of region {context.RegionId} is damaged: "
-                                + $"see the log of store {context.Config.StoreId}"
+                                + $"see the log of store {context.StoreId}"
                         )
                     );
                 break;
@@ -547,8 +520,7 @@ public sealed class PeerShell(
     {
         context.FailPoints.Hit(RegionFailPoints.DestroyBegun);
         _phase = Phase.Destroying;
-        Driver.Uploads.AbortAll();
-        applier.Unregister();
+        Driver.ReleaseApplier(isForSnapshot: false);
     }
 
     private bool Destroying(object message)
@@ -558,8 +530,8 @@ public sealed class PeerShell(
             case PeerMessage.ApplierReleased:
                 context.FailPoints.Hit(RegionFailPoints.DestroySettled);
                 var data = context.Engine;
-                var seen = Driver.Peer.Region;
-                var self = Driver.Peer.Self;
+                var seen = Peer!.Region;
+                var self = Peer.Self;
                 DestroyData(() => RegionState.TombstoneOf(data, seen, self), isDurable: false);
                 return true;
             case PeerDestroyer.DataDestroyed destroyed:
@@ -574,14 +546,8 @@ public sealed class PeerShell(
                 foreach (var request in submit.Requests)
                     request.Fail(RegionErrors.RegionNotFound(context.RegionId));
                 return true;
-            case PeerMessage.Applied last:
-                Driver.RangeChanges.Finish(last);
-                return true;
-            case PeerMessage.SnapshotStaged { Announcement.Message.Snapshot: { } staged }:
-                Driver.Snapshots.DeleteUnused(staged.Metadata);
-                return true;
             default:
-                // Ticks, messages and answers that were sent before the destruction began.
+                _driver?.ReceiveWhileDestroying(message);
                 return true;
         }
     }

@@ -45,7 +45,7 @@ internal sealed class RangeChanges(PeerContext context, RaftNode raft, IPeerTran
             [.. split.Regions.Select(r => r.Id)],
             isLeader: split.Campaign
         );
-        context.Counters.Raft.Splits.Add(1);
+        context.Counters.Splits.Add(1);
         if (split.Campaign)
             transport.TellPd(new ReportBatchSplitRequest { Header = context.PdHeader(), Regions = { split.Regions } });
     }
@@ -67,6 +67,6 @@ internal sealed class RangeChanges(PeerContext context, RaftNode raft, IPeerTran
         context.FailPoints.Hit(MergeFailPoints.MergeOwned);
         transport.TellStore(new StoreMessage.RegionMerged(merge.Source, merge.PreparedAt));
         context.Events.RegionMerged(context.RegionId, context.PeerId, merge.Source.Id, raft.IsLeader);
-        context.Counters.Raft.Merges.Add(1);
+        context.Counters.Merges.Add(1);
     }
 }

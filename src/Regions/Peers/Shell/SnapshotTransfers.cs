@@ -48,7 +48,7 @@ internal sealed class SnapshotTransfers(
                 context.FailPoints.Hit(RegionFailPoints.SnapshotMade);
                 _snapshotsMade.Add(made);
                 if (made.Region is not null)
-                    context.Counters.Raft.SnapshotsMade.Add(1);
+                    context.Counters.SnapshotsMade.Add(1);
                 OfferSnapshots();
                 return true;
             case PeerMessage.SnapshotDelivered delivered:
@@ -60,7 +60,7 @@ internal sealed class SnapshotTransfers(
                 return true;
             case PeerMessage.SnapshotPullFailed failed:
                 context.FailPoints.Hit(RegionFailPoints.PullFailed);
-                context.Counters.Raft.SnapshotsNotReceived.Add(1);
+                context.Counters.SnapshotsNotReceived.Add(1);
                 if (incoming.PullFailed(failed.Announcement))
                     context.Ranges.CancelReservation(context.RegionId);
                 return true;

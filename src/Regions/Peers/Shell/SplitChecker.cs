@@ -12,10 +12,11 @@ namespace TiKvActors.Regions.Peers.Shell;
 internal sealed class SplitChecker(
     PeerContext context,
     Peer peer,
+    Replica replica,
     SizeWatch size,
     RegionLoad load,
     SplitIdRequests splitIds,
-    PdReporter reporter,
+    PeerReporter reporter,
     IPeerWorkers workers
 )
 {
@@ -80,13 +81,13 @@ internal sealed class SplitChecker(
             return;
         var next = size.Next(context.Now);
         if (next != Measurement.None)
-            workers.Measure(peer.Region, isSearch: next == Measurement.Search);
+            workers.Measure(replica.Region, isSearch: next == Measurement.Search);
     }
 
     public void OnMeasured(RegionMeasured result)
     {
         // The region's range may have changed meanwhile, so it is measured again.
-        if (result.Version != peer.Region.RegionEpoch.Version)
+        if (result.Version != replica.Region.RegionEpoch.Version)
             return;
         var wasKnown = size.IsKnown;
         size.Measured(result, context.Now);
@@ -109,7 +110,7 @@ internal sealed class SplitChecker(
 
     public void OnCounted(PeerMessage.Counted counted)
     {
-        if (!peer.IsLeader || counted.Version != peer.Region.RegionEpoch.Version)
+        if (!peer.IsLeader || counted.Version != replica.Region.RegionEpoch.Version)
             return;
         size.LowerTo(counted.Size);
     }
@@ -134,6 +135,6 @@ internal sealed class SplitChecker(
     private void Split(IReadOnlyList<ByteString> keys, SplitReason reason, string why)
     {
         context.Events.SplitRequested(context.RegionId, context.PeerId, keys.Count + 1, why);
-        peer.Submit(new AutoSplitRequest(peer.Replica.CurrentContext(), keys, reason, context.Events), context.Now);
+        peer.Submit(new AutoSplitRequest(replica.CurrentContext(), keys, reason, context.Events), context.Now);
     }
 }

@@ -63,7 +63,7 @@ internal sealed class SplitIdRequests(
     /// </summary>
     public void Expire(TimeSpan now)
     {
-        if (!_splitsAtPd.TryPeek(out var split) || now - _splitAskedAt < context.SplitIdsTimeout)
+        if (!_splitsAtPd.TryPeek(out var split) || now - _splitAskedAt < context.Config.SplitIdsTimeout)
             return;
         _splitsAtPd.Dequeue();
         peerSplit.Propose(split, null, "PD does not answer");

@@ -103,7 +103,7 @@ internal sealed class TxnPdRequests(
                 DeadlockKeyHash = held.KeyHash,
                 WaitChain = { cycle.WaitChain, cycle.Wait },
             };
-            context.Counters.Locks.Deadlocks.Add(1);
+            context.Counters.Deadlocks.Add(1);
             scheduler.DeadlockFound(cycle.Wait.Txn, RegionKeys.FromTxnKey(cycle.Wait.Key), deadlock);
         }
     }

@@ -14,7 +14,17 @@ namespace TiKvActors.Regions.Peers.Shell;
 /// Takes the uploads of an import on a region's leader: has table files built from their parts → asks the followers
 /// to pull them → proposes to ingest them. If anything changes meanwhile, the client has to begin again.
 /// </summary>
-internal sealed class Uploads(PeerContext context, Peer peer, EntryFiles entryFiles, IPeerWorkers workers)
+internal sealed class Uploads(
+    PeerContext context,
+    Replica replica,
+    RaftNode raft,
+    RequestValidator validator,
+    PeerRequests requests,
+    Proposer proposer,
+    StorePressure pressure,
+    EntryFiles entryFiles,
+    IPeerWorkers workers
+)
 {
     /// <param name="Files">Null unless the part was the last one.</param>
     private sealed record PartWritten(Upload Upload, ImportedFiles? Files, Exception? Failure);
@@ -37,7 +47,7 @@ internal sealed class Uploads(PeerContext context, Peer peer, EntryFiles entryFi
     public void Add(UploadRequest request)
     {
         var upload = _uploads.Find(known => known.Id == request.Part.UploadId);
-        var error = peer.Validator.Check(request) ?? CheckTurn(request, upload);
+        var error = validator.Check(request) ?? CheckTurn(request, upload);
         if (error is not null)
         {
             request.Fail(error);
@@ -67,8 +77,8 @@ internal sealed class Uploads(PeerContext context, Peer peer, EntryFiles entryFi
         foreach (var upload in _uploads.ToArray())
         {
             upload.Ticks++;
-            if (!peer.IsLeader)
-                Abort(upload, peer.Replica.NotLeader());
+            if (!raft.IsLeader)
+                Abort(upload, replica.NotLeader());
             else if (upload.Ticks > TimeoutsOf(upload) * context.Config.Raft.ElectionTimeoutTicks)
                 Abort(upload, Lost("it has taken too long"));
             else if (upload.Files is not null)
@@ -100,23 +110,24 @@ internal sealed class Uploads(PeerContext context, Peer peer, EntryFiles entryFi
     {
         if (request.Part.Number != (upload?.NextPart ?? 0) || upload?.Request is not null)
             return Lost($"part {request.Part.Number} is out of turn");
-        if (context.Config.Pressure.RefusesImports)
-            return peer.Replica.Busy(context.Config.Pressure.Reason);
+        if (pressure.RefusesImports)
+            return replica.Busy(pressure.Reason);
         if (upload is null)
-            return _uploads.Count < MaxUploads ? null : peer.Replica.Busy($"{context.Name} has too many uploads");
+            return _uploads.Count < MaxUploads ? null : replica.Busy($"{context.Name} has too many uploads");
         var isSame =
-            upload.Region.RegionEpoch.Version == peer.Region.RegionEpoch.Version && upload.CommitTs == request.CommitTs;
+            upload.Region.RegionEpoch.Version == replica.Region.RegionEpoch.Version
+            && upload.CommitTs == request.CommitTs;
         return isSame ? null : Lost("the region or the commit timestamp has changed");
     }
 
     private Upload Begin(UploadRequest first)
     {
         _lastNumber++;
-        var folder = new StagingId(StagingKind.Import, context.RegionId, peer.Raft.Term, _lastNumber);
+        var folder = new StagingId(StagingKind.Import, context.RegionId, raft.Term, _lastNumber);
         var upload = new Upload(
             first.Part.UploadId,
             first.CommitTs,
-            peer.Region,
+            replica.Region,
             new FileBuilder(context.Engine.Staging, folder)
         );
         _uploads.Add(upload);
@@ -172,15 +183,15 @@ internal sealed class Uploads(PeerContext context, Peer peer, EntryFiles entryFi
     /// </summary>
     private void Distribute(Upload upload)
     {
-        var awaited = peer
-            .Raft.Followers.Where(f =>
+        var awaited = raft
+            .Followers.Where(f =>
                 f.State != ReplicationState.Snapshot && f.SilentChecks < 2 && !upload.Answers.ContainsKey(f.Id)
             )
-            .Select(f => RegionState.FindPeer(peer.Region, f.Id))
+            .Select(f => RegionState.FindPeer(replica.Region, f.Id))
             .OfType<MetaPeer>()
             .ToList();
-        var hasMajority = peer.Raft.IsMajority(id =>
-            id == peer.Self.Id || upload.Answers.GetValueOrDefault(id) == State.Staged
+        var hasMajority = raft.IsMajority(id =>
+            id == replica.Self.Id || upload.Answers.GetValueOrDefault(id) == State.Staged
         );
         var isLate = upload.Ticks > TimeoutsForAll * context.Config.Raft.ElectionTimeoutTicks;
         if (hasMajority && (awaited.Count == 0 || isLate))
@@ -193,7 +204,7 @@ internal sealed class Uploads(PeerContext context, Peer peer, EntryFiles entryFi
 
     private void Propose(Upload upload, ImportedFiles files)
     {
-        var error = entryFiles.Has(files) ? peer.Validator.Check(upload.Request!) : Lost("it has taken too long");
+        var error = entryFiles.Has(files) ? validator.Check(upload.Request!) : Lost("it has taken too long");
         if (error is not null)
         {
             Abort(upload, error);
@@ -204,13 +215,13 @@ internal sealed class Uploads(PeerContext context, Peer peer, EntryFiles entryFi
         if (upload.Request!.IsToOpenRegion)
         {
             // Without a timestamp from PD, the next tick tries again.
-            if (peer.Requests.TakeTimestampAbove(upload.CommitTs, context.Clock.Now) is not { } timestamp)
+            if (requests.TakeTimestampAbove(upload.CommitTs, context.Clock.Now) is not { } timestamp)
                 return;
             ingestion = Erasures.OfIngestion(upload.Keys, upload.CommitTs, timestamp);
         }
 
         _uploads.Remove(upload);
-        var result = peer.Requests.Proposer.ProposeIngestion(upload.Request, files, ingestion);
+        var result = proposer.ProposeIngestion(upload.Request, files, ingestion);
         if (result.Accepted)
             entryFiles.NoteEntry(files, result.Index);
     }

@@ -1,7 +1,7 @@
 using Akka.Actor;
 using TiKvActors.Actors.Network;
 
-namespace TiKvActors.Actors.Stores;
+namespace TiKvActors.Actors.Regions;
 
 /// <summary>
 /// Decides whether a message that claims to be from a store is accepted. A second process with the store's identity,

@@ -3,21 +3,30 @@ using Akka.Event;
 using TiKvActors.Actors.Diagnostics;
 using TiKvActors.Actors.Identity;
 using TiKvActors.Actors.Network;
-using TiKvActors.Actors.Regions;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Protocol.Tikvpb;
+using TiKvActors.Regions;
+using TiKvActors.Regions.Peers.Shell;
 using TiKvActors.Regions.Stores;
 
-namespace TiKvActors.Actors.Stores;
+namespace TiKvActors.Actors.Regions;
 
 /// <summary>
 /// Sends the messages of this store's peers to one other store. All waiting messages are sent as one (TiKV's
 /// <c>BatchRaftMessage</c> with an additional header). Raft tolerates lost messages, so nothing is acknowledged or
 /// repeated. As long as the store's address is unknown, the queue is bounded, and drops the oldest messages first.
 /// </summary>
-internal sealed class StoreLink : UntypedActor
+/// <param name="report">Returns the report that goes with every batch. Called on the link's thread.</param>
+/// <param name="queue">Senders must add all Raft messages to it before they send them here.</param>
+internal sealed class StoreLink(
+    StoreHeader header,
+    Func<JournalReport> report,
+    StoreContext store,
+    QueueLength queue,
+    bool compresses
+) : UntypedActor
 {
     /// <summary>The maximum size of the Raft messages in one remote message.</summary>
     private const int BatchBytes = 1 << 20;
@@ -52,29 +61,13 @@ internal sealed class StoreLink : UntypedActor
     }
 
     private readonly Queue<RaftMessage> _waiting = new();
-    private readonly StoreHeader _header;
-    private readonly Func<JournalReport> _report;
-    private readonly StoreServices _services;
+    private readonly StoreTopology _topology = store.Resources.Topology;
     private readonly ClusterVersionGate _version = ClusterVersionGate.Get(Context.System);
     private readonly ILoggingAdapter _log = LiveLog.Of(Context);
     private string? _address;
-    private ActorSelection? _store;
+    private ActorSelection? _remote;
     private bool _flushing;
     private long _dropped;
-
-    public StoreLink(StoreHeader header, Func<JournalReport> report, StoreServices services)
-    {
-        _header = header;
-        _report = report;
-        _services = services;
-    }
-
-    /// <param name="report">Returns the report that goes with every batch. Called on the link's thread.</param>
-    /// <param name="services">
-    /// Senders must add all messages to <see cref="StoreQueues.Linking"/> before they send them here.
-    /// </param>
-    public static Props Props(StoreHeader header, Func<JournalReport> report, StoreServices services) =>
-        Akka.Actor.Props.Create(() => new StoreLink(header, report, services));
 
     protected override void OnReceive(object message)
     {
@@ -89,7 +82,7 @@ internal sealed class StoreLink : UntypedActor
                     Send(new StoreRaftBatch());
                 break;
             case Probe probe:
-                _store?.Tell(new Identify(probe.SentAt.Ticks), Context.Parent);
+                _remote?.Tell(new Identify(probe.SentAt.Ticks), Context.Parent);
                 break;
             case WantsSafeTs:
                 Send(new StoreRaftBatch { WantsSafeTs = true });
@@ -106,11 +99,11 @@ internal sealed class StoreLink : UntypedActor
                 break;
             case AddressKnown known when known.Address != _address:
                 _address = known.Address;
-                _store = Context.ActorSelection(
-                    NodePaths.UserActor(Context.System, known.Address, _services.ActorName)
+                _remote = Context.ActorSelection(
+                    NodePaths.UserActor(Context.System, known.Address, Context.Parent.Path.Name)
                 );
                 // If one of the two stores has lost writes, it should learn that before it votes for a third one.
-                if (_report().Seen is not null)
+                if (report().Seen is not null)
                     Send(new StoreRaftBatch());
                 SendWaiting();
                 break;
@@ -125,7 +118,7 @@ internal sealed class StoreLink : UntypedActor
     private void Enqueue(RaftMessage message)
     {
         _waiting.Enqueue(message);
-        if (_store is null)
+        if (_remote is null)
         {
             LimitWaiting();
             return;
@@ -143,27 +136,27 @@ internal sealed class StoreLink : UntypedActor
         if (_waiting.Count <= MaxWaiting)
             return;
         _waiting.Dequeue();
-        _services.Queues.Linking.Leave(1);
+        queue.Leave(1);
         _dropped++;
         if (_dropped == 1)
-            _log.MessagesDropped(_header.ToStoreId, _dropped);
+            _log.MessagesDropped(header.ToStoreId, _dropped);
     }
 
     private void Send(StoreRaftBatch batch)
     {
-        batch.Header = _header;
-        batch.Journal = _report();
-        batch.Heartbeat = _services.Liveness.HeartbeatTo(_header.ToStoreId, _services.Clock.Now);
+        batch.Header = header;
+        batch.Journal = report();
+        batch.Heartbeat = store.Liveness.HeartbeatTo(header.ToStoreId, store.Now);
         batch.ClusterVersion = _version.Current;
-        _store?.Tell(batch);
+        _remote?.Tell(batch);
     }
 
     private void SendWaiting()
     {
-        if (_store is null)
+        if (_remote is null)
             return;
         if (_dropped > 1)
-            _log.MessagesDropped(_header.ToStoreId, _dropped);
+            _log.MessagesDropped(header.ToStoreId, _dropped);
         _dropped = 0;
         while (_waiting.Count > 0)
         {
@@ -177,10 +170,10 @@ internal sealed class StoreLink : UntypedActor
                 batch.Msgs.Add(_waiting.Dequeue());
             }
 
-            _services.Queues.Linking.Leave(batch.Msgs.Count);
+            queue.Leave(batch.Msgs.Count);
             Send(
-                _services.Settings.CompressesLinks
-                && _services.Topology.IsRemote(_header.ToStoreId)
+                compresses
+                && _topology.IsRemote(header.ToStoreId)
                 && LinkCompression.TryCompress(batch) is { } compressed
                     ? new StoreRaftBatch { CompressedBatch = compressed }
                     : new StoreRaftBatch { Batch = batch }

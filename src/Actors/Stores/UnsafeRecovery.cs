@@ -1,14 +1,21 @@
 using System.Collections.Concurrent;
-using TiKvActors.Actors.Dispatchers;
+using TiKvActors.Actors.Regions;
 using TiKvActors.Protocol;
 using TiKvActors.Regions.Peers;
+using TiKvActors.Regions.Peers.Shell;
 using TiKvActors.Regions.Stores;
 using Region = TiKvActors.Protocol.Metapb.Region;
 
 namespace TiKvActors.Actors.Stores;
 
-/// <summary>The part of the store that helps PD to recover regions after other stores were lost for good.</summary>
-internal sealed partial class Store
+/// <summary>Helps PD to recover regions after other stores were lost for good.</summary>
+internal sealed class UnsafeRecovery(
+    HostActor host,
+    StoreContext store,
+    PeerSupervisor peers,
+    PeerRouter router,
+    StoresFile file
+)
 {
     /// <param name="Number">The number of PD's question.</param>
     private sealed record RegionsRead(
@@ -25,41 +32,56 @@ internal sealed partial class Store
     /// <summary>The number of the question that the store is working on; 0 if there is none.</summary>
     private ulong _currentRecoveryRequest;
 
+    public bool Receive(object message)
+    {
+        switch (message)
+        {
+            case StorePeersResponse { Header.Error: null } recovery:
+                OnRecovery(recovery);
+                return true;
+            case RegionsRead read:
+                ReportRegions(read);
+                return true;
+            default:
+                return false;
+        }
+    }
+
     private void OnRecovery(StorePeersResponse wanted)
     {
         foreach (var region in wanted.Regions.Where(r => r.IsHeir))
             _inherited[region.RegionId] = region.Epoch;
         foreach (var region in wanted.Regions)
-            _services
-                .Router.Find(region.RegionId)
+            router
+                .Find(region.RegionId)
                 ?.Tell(
                     new PeerMessage.IgnoreStores(region.Epoch, wanted.LostStoreIds, region.MinVersion, region.IsHeir),
-                    Self
+                    host.Self
                 );
         foreach (var peer in wanted.GivenUp)
-            _services.Router.Find(peer.RegionId)?.Tell(new PeerMessage.GiveUp(peer.Epoch), Self);
+            router.Find(peer.RegionId)?.Tell(new PeerMessage.GiveUp(peer.Epoch), host.Self);
         foreach (var region in wanted.Created)
-            CreateFirstPeer(region);
+            peers.CreateFirstPeer(region);
         // PD repeats its question if the answer takes long.
         if (wanted.Number == 0 || wanted.Number == _currentRecoveryRequest)
             return;
         _currentRecoveryRequest = wanted.Number;
-        var engine = _services.Engines.Data;
-        var storeId = _services.StoreId;
-        _slowWorker.Tell(new SlowWorker.Run("reading the regions for PD", () =>
-            {
-                var regions = PeerStates.RegionsIn(engine);
-                var indices = regions
-                    .Where(r => r.Peers.Any(p => p.StoreId == storeId && p.Role == Protocol.Metapb.PeerRole.Learner))
-                    .ToDictionary(
-                        r => r.Id,
-                        r =>
-                            r.RegionEpoch.Equals(_inherited.GetValueOrDefault(r.Id))
-                                ? ulong.MaxValue
-                                : engine.ReadApplyState(r.Id)?.AppliedIndex ?? 0
-                    );
-                return new RegionsRead(wanted.Number, regions, indices);
-            }), Self);
+        var engine = store.Engine;
+        var storeId = store.StoreId;
+        host.RunSlow("reading the regions for PD", () =>
+        {
+            var regions = PeerStates.RegionsIn(engine);
+            var indices = regions
+                .Where(r => r.Peers.Any(p => p.StoreId == storeId && p.Role == Protocol.Metapb.PeerRole.Learner))
+                .ToDictionary(
+                    r => r.Id,
+                    r =>
+                        r.RegionEpoch.Equals(_inherited.GetValueOrDefault(r.Id))
+                            ? ulong.MaxValue
+                            : engine.ReadApplyState(r.Id)?.AppliedIndex ?? 0
+                );
+            return new RegionsRead(wanted.Number, regions, indices);
+        });
     }
 
     /// <summary>Sends the regions in messages of limited size. A store without regions sends an empty one.</summary>
@@ -69,17 +91,16 @@ internal sealed partial class Store
             _currentRecoveryRequest = 0;
         for (var sent = 0; sent == 0 || sent < read.Regions.Count; sent += RegionReports.MaxRegions)
         {
-            _pd.Tell(
+            host.TellPd(
                 new StorePeersRequest
                 {
-                    Header = PdHeader(),
+                    Header = store.PdHeader(),
                     Number = read.Number,
                     Regions = { read.Regions.Skip(sent).Take(RegionReports.MaxRegions) },
                     LearnerIndices = { read.LearnerIndices.Skip(sent).Take(RegionReports.MaxRegions).ToDictionary() },
-                    HeardAt = { _node.StoresFile.HeardAt },
+                    HeardAt = { file.HeardAt },
                     Total = (uint)read.Regions.Count,
-                },
-                Self
+                }
             );
         }
     }

@@ -1,27 +1,72 @@
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Pdpb;
 using TiKvActors.Raft;
+using TiKvActors.Regions.Scheduler;
 using TiKvActors.Regions.Splits;
 
 namespace TiKvActors.Regions.Peers.Shell;
 
 /// <summary>
-/// Reports a leader's region to PD after a change. The store sends the short heartbeats, from the
-/// <see cref="Leadership"/>.
+/// Reports a peer's state to its store's counters, and a leader's region to PD after a change. The store sends the
+/// short heartbeats, from the <see cref="Leadership"/>.
 /// </summary>
-internal sealed class PdReporter(
+internal sealed class PeerReporter(
     PeerContext context,
     Replica replica,
     RaftNode raft,
     SizeWatch size,
-    PeerGauges gauges,
+    RegionLoad load,
     IPeerTransport transport
 )
 {
+    private readonly Leaderships _leaderships = context.Counters.Leaderships;
+    private readonly TallyShare _leaderless = new(context.Counters.Leaderless);
+    private readonly TallyShare _waiting = new(context.Counters.LockWaiters);
+    private readonly TallyShare _waits = new(context.Counters.LockWaits);
+
     /// <summary>
     /// The peers to which this leader cannot append yet, because they lack data or have not responded.
     /// </summary>
     private MetaPeer[] _pending = [];
+
+    /// <summary>Null unless the peer leads.</summary>
+    private Leadership? _leadership;
+
+    public bool CountsAsLeader => _leadership is not null;
+
+    public void Update(TxnScheduler scheduler)
+    {
+        _leaderless.Set(replica.IsInitialized && raft.LeaderId == 0 ? 1 : 0);
+        _waiting.Set(scheduler.WaitsForLocks.Count);
+        _waits.Set(scheduler.LockWaitsBegun);
+    }
+
+    public void BeginLeadership() => _leadership = _leaderships.Begin(replica.Region, load, context.Now);
+
+    public void EndLeadership()
+    {
+        _leaderships.End(replica.Region.Id);
+        _leadership = null;
+    }
+
+    /// <summary>Shows a leader's present range and size to other threads.</summary>
+    public void UpdateLeadership()
+    {
+        if (_leadership is null)
+            return;
+        if (_leadership.Version != replica.Region.RegionEpoch.Version)
+            BeginLeadership();
+        _leadership.SetSize(size.IsKnown ? size.Size : null);
+    }
+
+    /// <summary>Removes what only a running peer counts for.</summary>
+    public void Stop()
+    {
+        _leaderless.Set(0);
+        _waiting.Set(0);
+        if (CountsAsLeader)
+            EndLeadership();
+    }
 
     public void ReportRegion()
     {
@@ -48,7 +93,7 @@ internal sealed class PdReporter(
     /// </summary>
     public void FollowReplicas()
     {
-        if (!raft.IsLeader || gauges.Leadership is not { } leadership)
+        if (!raft.IsLeader || _leadership is not { } leadership)
             return;
         leadership.LogLag = (long)raft.LogLag;
         var hasCaughtUp = _pending.Length > 0 && !_pending.All(p => raft.IsPending(p.Id));
@@ -61,7 +106,7 @@ internal sealed class PdReporter(
     /// <summary>Tells PD the size. The heartbeats of a new leader don't contain it until it is measured.</summary>
     public void ReportSize()
     {
-        gauges.UpdateLeadership(size);
+        UpdateLeadership();
         SendHeartbeat();
     }
 
@@ -84,7 +129,7 @@ internal sealed class PdReporter(
     private void UpdateHeartbeat()
     {
         _pending = [.. replica.Region.Peers.Where(p => raft.IsPending(p.Id))];
-        gauges.Leadership?.SetHeartbeat(
+        _leadership?.SetHeartbeat(
             new RegionHeartbeat
             {
                 RegionId = context.RegionId,

@@ -1,0 +1,233 @@
+using Akka.Actor;
+using TiKvActors.Actors.Configuration;
+using TiKvActors.Actors.Dispatchers;
+using TiKvActors.Protocol.Eraftpb;
+using TiKvActors.Regions;
+using TiKvActors.Regions.Feeds;
+using TiKvActors.Regions.Peers;
+using TiKvActors.Regions.Peers.Shell;
+using TiKvActors.Regions.Scheduler;
+using TiKvActors.Regions.Snapshots;
+using TiKvActors.Regions.Space;
+using TiKvActors.Regions.Splits;
+using TiKvActors.Regions.Stores;
+using TiKvActors.Storage.Data;
+using TiKvActors.Storage.Stores;
+using Region = TiKvActors.Protocol.Metapb.Region;
+
+namespace TiKvActors.Actors.Regions;
+
+/// <summary>
+/// The actors that apply, read and run slow jobs for a store's peers. Results go to the calling actor. Thread-safe.
+/// </summary>
+internal sealed class StoreWorkers : IDisposable
+{
+    private static readonly int _workersOfEachKind = Math.Max(1, Environment.ProcessorCount / 4);
+
+    private readonly DataEngine _engine;
+    private readonly SplitSettings _split;
+    private readonly StoreKeys _keys;
+    private readonly StoreQueues _queues;
+    private readonly OpenSnapshots _snapshots;
+    private readonly ReplicaHashes _hashes;
+    private readonly QuickReads _quickReads;
+    private readonly IActorRef[] _pointReaders;
+    private readonly IActorRef[] _scanReaders;
+    private readonly IActorRef _slowWorker;
+    private readonly IActorRef _measurer;
+    private readonly RegionShards<ApplierInbox> _appliers;
+    private readonly RegionShards<IActorRef> _snapshotSources;
+    private readonly RegionShards<IActorRef> _logReaders;
+    private readonly RegionShards<IActorRef> _fileBuilders;
+
+    /// <summary>Syncs the data engine. It runs nothing else, so syncs never wait for other jobs.</summary>
+    private readonly IActorRef _syncer;
+
+    // Two counters: with a common one, alternating gets and scans would always reach the same readers.
+    private uint _nextPoint;
+    private uint _nextScan;
+
+    public StoreWorkers(
+        HostActor host,
+        TikvSettings settings,
+        StoreContext store,
+        StoreKeys keys,
+        StoreQueues queues,
+        DataEngine engine,
+        OpenSnapshots snapshots,
+        SnapshotRate sendRate
+    )
+    {
+        _engine = engine;
+        _split = store.Config.Split;
+        _keys = keys;
+        _queues = queues;
+        _snapshots = snapshots;
+        _slowWorker = host.Worker;
+        _syncer = host.ActorOf(SlowWorker.Props(), "syncer");
+        _measurer = host.ActorOf(SlowWorker.Props(), "measurer");
+        _logReaders = new(Pool("log-reader", _workersOfEachKind, SlowWorker.Props()));
+        _fileBuilders = new(Pool("file-builder", _workersOfEachKind, SlowWorker.Props()));
+
+        _hashes = new ReplicaHashes(_engine, keys.ApiVersion, store.Clock);
+        Changes = new ChangeTap(_engine, settings.Feeds.MemoryBytes);
+        var hasher = host.ActorOf(SlowWorker.Props(), "hasher");
+        _appliers = new([.. Enumerable.Range(1, settings.Store.Appliers).Select(StartApplier)]);
+
+        var reader = Props.Create(() => new Reader(store.Clock, queues.Reading));
+        _pointReaders = Pool(
+            "point-reader",
+            settings.Store.PointReaders,
+            reader.WithDispatcher("tikv.internal.dispatchers.point-read")
+        );
+        _scanReaders = Pool(
+            "scan-reader",
+            settings.Store.ScanReaders,
+            reader.WithDispatcher("tikv.internal.dispatchers.scan-read")
+        );
+        _quickReads = new QuickReads(() => _engine.NewSnapshot(onlyMemory: true), store.Clock);
+
+        var source = SnapshotSource.Props(
+            _engine,
+            store.Clock,
+            settings.Snapshot,
+            store.ClusterId,
+            store.StoreId,
+            sendRate
+        );
+        _snapshotSources = new(
+            Pool("snapshots", _workersOfEachKind, source.WithDispatcher("tikv.internal.dispatchers.slow"))
+        );
+
+        IActorRef[] Pool(string name, int count, Props props) =>
+            [.. Enumerable.Range(1, count).Select(i => host.ActorOf(props, $"{name}-{i}"))];
+
+        ApplierInbox StartApplier(int number) =>
+            new(inbox =>
+            {
+                var props = Applier.Props(inbox, _engine, settings.Store, queues, _hashes, hasher, Changes);
+                return host.ActorOf(props.WithDispatcher("tikv.internal.dispatchers.apply"), $"applier-{number}");
+            });
+    }
+
+    public ChangeTap Changes { get; }
+
+    public ApplierInbox ApplierOf(ulong regionId) => _appliers.Of(regionId);
+
+    public IActorRef SnapshotSourceOf(ulong regionId) => _snapshotSources.Of(regionId);
+
+    public void Apply(
+        IActorRef peer,
+        ApplierInbox applier,
+        ulong regionId,
+        IReadOnlyList<Entry> entries,
+        bool isAwaited
+    )
+    {
+        _queues.Applying.Enter(entries.Count);
+        applier.Tell(new Applier.Apply(regionId, entries, isAwaited || Changes.IsWatched(regionId)), peer);
+    }
+
+    /// <summary>
+    /// Takes one snapshot of the data engine for all reads and decisions that need a reader. It is taken on the peer's
+    /// thread, at the moment when the reads were found to be linearizable, and before the peer can destroy or replace
+    /// the data.
+    /// </summary>
+    public void Read(IActorRef peer, IReadOnlyList<ReadTask> reads, IReadOnlyList<DecisionTask> decisions)
+    {
+        reads = _quickReads.Answer(reads);
+        decisions = _quickReads.Decide(decisions, out var decided);
+        // The result comes back as a message, as a reader's does.
+        if (decided is not null)
+            peer.Tell(decided);
+        if (reads.Count + decisions.Count == 0)
+            return;
+        _queues.Reading.Enter(reads.Count + decisions.Count);
+        var points = new List<ReadTask>(reads.Count);
+        var scans = 0;
+        foreach (var task in reads)
+        {
+            if (task.Request.IsScan)
+                scans++;
+            else
+                points.Add(task);
+        }
+
+        var lookups = new List<DecisionTask>(decisions.Count);
+        foreach (var task in decisions)
+        {
+            if (task.Request.IsScan)
+                scans++;
+            else
+                lookups.Add(task);
+        }
+
+        var users = scans + (points.Count > 0 ? 1 : 0) + (lookups.Count > 0 ? 1 : 0);
+        var snapshot = new SharedSnapshot(_engine.NewSnapshot(), users, _snapshots);
+        if (points.Count > 0)
+            NextPointReader().Tell(new Reader.Read(snapshot, points, peer));
+        if (lookups.Count > 0)
+            NextPointReader().Tell(new Reader.Decide(snapshot, lookups, peer));
+        if (scans == 0)
+            return;
+        foreach (var task in reads)
+        {
+            if (task.Request.IsScan)
+                NextScanReader().Tell(new Reader.Read(snapshot, [task], peer));
+        }
+
+        foreach (var task in decisions)
+        {
+            if (task.Request.IsScan)
+                NextScanReader().Tell(new Reader.Decide(snapshot, [task], peer));
+        }
+    }
+
+    public void Measure(Region region, bool isSearch)
+    {
+        _measurer.Tell(new SlowWorker.Run("measuring the region's data", () =>
+            {
+                try
+                {
+                    return Measure();
+                }
+                catch (Exception e) when (DiskErrors.IsLocalDamage(e))
+                {
+                    // A restart would not help, and a region without other replicas should serve what it can.
+                    return new PeerMessage.DamageFound(e);
+                }
+            }));
+
+        RegionMeasured Measure()
+        {
+            // Without the kind of keys, a split could separate the versions of a transactional key. The search is
+            // repeated later.
+            if (!isSearch || !_keys.KnowsKeyKind)
+                return new RegionMeasured(
+                    region.RegionEpoch.Version,
+                    SavedSurveys.FindSize(_engine, region)
+                        ?? _engine.EstimateSize(region.StartKey.Span, region.EndKey.Span),
+                    IsExact: false,
+                    []
+                );
+            using var snapshot = _engine.NewSnapshot();
+            return SplitKeySearch.Run(snapshot, region, _split, _keys.IsTransactional);
+        }
+    }
+
+    public void RunSlow(SlowWorker.Run job) => _slowWorker.Tell(job);
+
+    public void RunSync(SlowWorker.Run job) => _syncer.Tell(job);
+
+    public void RunUpload(ulong regionId, SlowWorker.Run job) => _fileBuilders.Of(regionId).Tell(job);
+
+    public void ReadLog(ulong regionId, SlowWorker.Run job) => _logReaders.Of(regionId).Tell(job);
+
+    public void Dispose() => _hashes.Dispose();
+
+    private IActorRef NextPointReader() =>
+        _pointReaders[Interlocked.Increment(ref _nextPoint) % (uint)_pointReaders.Length];
+
+    private IActorRef NextScanReader() =>
+        _scanReaders[Interlocked.Increment(ref _nextScan) % (uint)_scanReaders.Length];
+}

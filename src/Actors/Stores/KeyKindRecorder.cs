@@ -1,0 +1,77 @@
+using Akka.Actor;
+using TiKvActors.Actors.Regions;
+using TiKvActors.Protocol;
+using TiKvActors.Regions.Peers.Shell;
+using TiKvActors.Storage.Stores;
+
+namespace TiKvActors.Actors.Stores;
+
+/// <summary>
+/// Decides between raw and transactional keys. In API mode v1 a cluster has only one kind, because neither could tell
+/// its rows from the other's. The first write decides. PD records the kind, then this store records it, and only then
+/// the write is accepted. Other stores learn the kind with their next heartbeat, or at their own first write.
+/// </summary>
+internal sealed class KeyKindRecorder(HostActor host, StoreContext store, StoreKeys keys, StoreEngines engines)
+{
+    /// <summary>
+    /// Sent by the gateway before the first write. Answered once PD and this store have recorded the kind.
+    /// </summary>
+    public sealed record Choose(KeyKind Kind);
+
+    /// <param name="Kind">The kind that was chosen first, on any store.</param>
+    public sealed record Known(KeyKind Kind);
+
+    /// <summary>
+    /// The last sender of <see cref="Choose"/>. One is enough: there is only one gateway, and it asks again
+    /// after a timeout.
+    /// </summary>
+    private IActorRef? _requester;
+
+    public bool Receive(object message)
+    {
+        switch (message)
+        {
+            case Choose choice:
+                _requester = host.Sender;
+                if (keys.KnowsKeyKind)
+                    Reply();
+                else
+                    host.TellPd(new ChooseKeyKindRequest { Header = store.PdHeader(), KeyKind = choice.Kind });
+                return true;
+            case ChooseKeyKindResponse { Header.Error: null } response:
+                Record(response.KeyKind);
+                return true;
+            case GetClusterIdentityResponse identity when identity.Header.ClusterId == store.ClusterId:
+                Record(identity.KeyKind);
+                return true;
+            case Known:
+                Reply();
+                return true;
+            default:
+                return false;
+        }
+    }
+
+    public void AskIfUnknown()
+    {
+        if (!keys.KnowsKeyKind)
+            host.TellPd(new GetClusterIdentityRequest { Header = new() });
+    }
+
+    private void Record(KeyKind kind)
+    {
+        if (kind == KeyKind.Unknown || keys.KnowsKeyKind)
+            return;
+        host.RunSlow("recording which keys the cluster has", () =>
+        {
+            engines.SetKeyKind(kind);
+            return new Known(kind);
+        });
+    }
+
+    private void Reply()
+    {
+        _requester?.Tell(new Known(keys.KeyKind));
+        _requester = null;
+    }
+}

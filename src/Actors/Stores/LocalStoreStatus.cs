@@ -1,0 +1,37 @@
+using Akka.Actor;
+using TiKvActors.Actors.Identity;
+using TiKvActors.Actors.Regions;
+using TiKvActors.Regions;
+using TiKvActors.Regions.Feeds;
+using TiKvActors.Regions.Peers.Shell;
+using TiKvActors.Regions.Stores;
+
+namespace TiKvActors.Actors.Stores;
+
+/// <summary>What the store's actor publishes. Other actors can only read it, through <see cref="NodeState"/>.</summary>
+internal sealed class LocalStoreStatus(Acceptance acceptance, IReadOnlyList<Protocol.Metapb.Store> knownStores)
+{
+    public volatile ServingStore? Serving;
+    public volatile Acceptance Acceptance = acceptance;
+    public volatile IReadOnlyList<Protocol.Metapb.Store> KnownStores = knownStores;
+}
+
+/// <summary>A store that serves, as the gateway, the metrics and the node's owner see it.</summary>
+internal sealed record ServingStore(
+    IActorRef Actor,
+    StoreContext Context,
+    StoreKeys Keys,
+    PeerRouter Router,
+    StoreTransport Transport,
+    StoreQueues Queues,
+    IActorRef LockCleaner,
+    IActorRef Feeds,
+    StreamTotals FeedTotals
+)
+{
+    public ulong ClusterId => Context.ClusterId;
+
+    public ulong StoreId => Context.StoreId;
+
+    public StorePressure Pressure => Context.Resources.Pressure;
+}
