@@ -5,7 +5,7 @@ using TiKvActors.Protocol.Kvrpcpb;
 namespace TiKvActors.Placement;
 
 /// <summary>Creates the first events of a cluster, and checks its API mode.</summary>
-public static class Founding
+internal static class Founding
 {
     /// <param name="version">
     /// The oldest cluster version that the founder supports. PD raises it once all nodes have reported.

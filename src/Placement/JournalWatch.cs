@@ -6,7 +6,7 @@ namespace TiKvActors.Placement;
 /// Thread-safe.
 /// </summary>
 /// <param name="clock">The monotonic clock that PD on this node uses, too.</param>
-public sealed class JournalWatch(Func<TimeSpan> clock)
+internal sealed class JournalWatch(Func<TimeSpan> clock)
 {
     private sealed record Event(long Number, TimeSpan Seen);
 

@@ -11,7 +11,7 @@ namespace TiKvActors.Placement;
 /// <param name="ApiVersion">Null: the cluster's existing API mode, or v2 for a new cluster.</param>
 /// <param name="IdWindow">The number of ids that one journal event reserves.</param>
 /// <param name="Address">The host:port of the node on which this PD runs.</param>
-public sealed record PdConfig(int InitialStores, APIVersion? ApiVersion, uint IdWindow = 1000, string Address = "")
+internal sealed record PdConfig(int InitialStores, APIVersion? ApiVersion, uint IdWindow = 1000, string Address = "")
 {
     /// <summary>The number of replicas that regions get as stores arrive; 0 if they keep theirs.</summary>
     public uint MaxReplicas { get; init; }

@@ -31,7 +31,7 @@ namespace TiKvActors.Placement;
 /// class that decides. <see cref="Apply"/> changes the durable state, both at run time and on replay. What
 /// <see cref="ToSnapshot"/> leaves out, such as leaders, sizes and operators, is lost on a restart.
 /// </summary>
-public sealed class PdState
+internal sealed class PdState
 {
     /// <summary>What a request needs before its handler runs. Each value includes those before it.</summary>
     private enum Needs

@@ -12,7 +12,7 @@ namespace TiKvActors.Placement;
 /// <param name="MaxWaiting">
 /// The maximum number of requests that wait for the journal. Further requests are refused.
 /// </param>
-public sealed record TimestampOracleConfig(
+internal sealed record TimestampOracleConfig(
     TimeSpan Window,
     TimeSpan Lease,
     double DriftBound = 0.1,
@@ -27,7 +27,7 @@ public sealed record TimestampOracleConfig(
 /// which may jump). After every input it calls <see cref="Prepare"/>, then <see cref="TakeAnswers"/> with the time read
 /// again, then <see cref="ExtendWindow"/>.
 /// </summary>
-public sealed class TimestampOracle<TCaller>(TimestampOracleConfig config)
+internal sealed class TimestampOracle<TCaller>(TimestampOracleConfig config)
 {
     /// <summary>
     /// How many milliseconds a window extends beyond the last timestamp if the clock is behind that timestamp. Small,

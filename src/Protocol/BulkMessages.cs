@@ -3,25 +3,25 @@ using TiKvActors.Protocol.Kvrpcpb;
 namespace TiKvActors.Protocol;
 
 /// <summary>A request of the service <c>Bulk</c>, which serves raw and transactional keys alike.</summary>
-public interface IBulkRequest : IRegionRequest
+internal interface IBulkRequest : IRegionRequest
 {
     KeyKind Kind { get; }
 }
 
-public sealed partial class ExportRowsRequest : IBulkRequest
+internal sealed partial class ExportRowsRequest : IBulkRequest
 {
     public KeyKind Kind => Space?.Kind ?? KeyKind.Unknown;
 }
 
-public sealed partial class ExportRowsResponse : IKeyErrorResponse;
+internal sealed partial class ExportRowsResponse : IKeyErrorResponse;
 
-public sealed partial class ImportRowsRequest : IBulkRequest
+internal sealed partial class ImportRowsRequest : IBulkRequest
 {
     public KeyKind Kind => Space?.Kind ?? KeyKind.Unknown;
 }
 
-public sealed partial class ImportRowsResponse : IErrorTextResponse;
+internal sealed partial class ImportRowsResponse : IErrorTextResponse;
 
-public sealed partial class FenceRegionRequest : IBulkRequest;
+internal sealed partial class FenceRegionRequest : IBulkRequest;
 
-public sealed partial class FenceRegionResponse : IErrorTextResponse;
+internal sealed partial class FenceRegionResponse : IErrorTextResponse;

@@ -4,8 +4,7 @@ namespace TiKvActors.Protocol;
 /// The cluster versions. Each one adds features that nodes without it would not understand, and nodes use these only
 /// once the cluster has reached it. See "Add a feature that older nodes don't understand" in CONTRIBUTING.md.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class ClusterVersions
+internal static class ClusterVersions
 {
     /// <summary>The features of the first release. Every cluster has at least this version.</summary>
     public const uint First = 1;

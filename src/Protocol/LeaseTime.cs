@@ -6,8 +6,7 @@ namespace TiKvActors.Protocol;
 /// A node that waits for another node's lease to expire must use only the monotonic clock.
 /// </summary>
 /// <param name="Wall">The machine's own wall clock. The time on which the nodes agree would hide a suspension.</param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public readonly record struct LeaseTime(TimeSpan Monotonic, DateTimeOffset Wall)
+internal readonly record struct LeaseTime(TimeSpan Monotonic, DateTimeOffset Wall)
 {
     /// <summary>Reads both clocks.</summary>
     public static LeaseTime Read(TimeProvider time) => new(time.GetElapsedTime(0), time.GetUtcNow());

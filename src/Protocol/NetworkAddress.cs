@@ -9,8 +9,7 @@ namespace TiKvActors.Protocol;
 /// user gives is brought into the form that Akka uses: names in lower case, and IPv6 addresses in their shortest form
 /// and in brackets.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class NetworkAddress
+internal static class NetworkAddress
 {
     /// <param name="host">
     /// A name, an IP address with or without brackets, or the path of a Unix socket, which stays as it is.

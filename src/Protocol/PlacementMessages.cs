@@ -2,168 +2,168 @@ using TiKvActors.Protocol.Pdpb;
 
 namespace TiKvActors.Protocol;
 
-public sealed partial class GetClusterIdentityRequest : IPdRequest;
+internal sealed partial class GetClusterIdentityRequest : IPdRequest;
 
-public sealed partial class GetClusterIdentityResponse : IPdResponse;
+internal sealed partial class GetClusterIdentityResponse : IPdResponse;
 
-public sealed partial class GetPrevRegionRequest : IPdRequest;
+internal sealed partial class GetPrevRegionRequest : IPdRequest;
 
-public sealed partial class GetStoreStatusRequest : IPdRequest;
+internal sealed partial class GetStoreStatusRequest : IPdRequest;
 
-public sealed partial class GetStoreStatusResponse : IPdResponse;
+internal sealed partial class GetStoreStatusResponse : IPdResponse;
 
-public sealed partial class RemoveStoreRequest : IPdRequest;
+internal sealed partial class RemoveStoreRequest : IPdRequest;
 
-public sealed partial class RemoveStoreResponse : IPdResponse;
+internal sealed partial class RemoveStoreResponse : IPdResponse;
 
-public sealed partial class CancelStoreRemovalRequest : IPdRequest;
+internal sealed partial class CancelStoreRemovalRequest : IPdRequest;
 
-public sealed partial class CancelStoreRemovalResponse : IPdResponse;
+internal sealed partial class CancelStoreRemovalResponse : IPdResponse;
 
-public sealed partial class RecoverRegionsRequest : IPdRequest;
+internal sealed partial class RecoverRegionsRequest : IPdRequest;
 
-public sealed partial class RecoverRegionsResponse : IPdResponse;
+internal sealed partial class RecoverRegionsResponse : IPdResponse;
 
-public sealed partial class StorePeersRequest : IPdRequest;
+internal sealed partial class StorePeersRequest : IPdRequest;
 
-public sealed partial class StorePeersResponse : IPdResponse;
+internal sealed partial class StorePeersResponse : IPdResponse;
 
-public sealed partial class SetReplicasRequest : IPdRequest;
+internal sealed partial class SetReplicasRequest : IPdRequest;
 
-public sealed partial class SetReplicasResponse : IPdResponse;
+internal sealed partial class SetReplicasResponse : IPdResponse;
 
-public sealed partial class ReportVersionRequest : IPdRequest;
+internal sealed partial class ReportVersionRequest : IPdRequest;
 
-public sealed partial class HoldClusterVersionRequest : IPdRequest;
+internal sealed partial class HoldClusterVersionRequest : IPdRequest;
 
-public sealed partial class ClusterVersionResponse : IPdResponse;
+internal sealed partial class ClusterVersionResponse : IPdResponse;
 
-public sealed partial class RegionHeartbeatsRequest : IPdRequest;
+internal sealed partial class RegionHeartbeatsRequest : IPdRequest;
 
-public sealed partial class RegionHeartbeatsResponse : IPdResponse;
+internal sealed partial class RegionHeartbeatsResponse : IPdResponse;
 
-public sealed partial class CreateKeyspaceRequest : IPdRequest;
+internal sealed partial class CreateKeyspaceRequest : IPdRequest;
 
-public sealed partial class CreateKeyspaceResponse : IPdResponse;
+internal sealed partial class CreateKeyspaceResponse : IPdResponse;
 
-public sealed partial class ChooseKeyKindRequest : IPdRequest;
+internal sealed partial class ChooseKeyKindRequest : IPdRequest;
 
-public sealed partial class ChooseKeyKindResponse : IPdResponse;
+internal sealed partial class ChooseKeyKindResponse : IPdResponse;
 
-public sealed partial class ReportLockWaitsRequest : IPdRequest;
+internal sealed partial class ReportLockWaitsRequest : IPdRequest;
 
-public sealed partial class ReportLockWaitsResponse : IPdResponse;
+internal sealed partial class ReportLockWaitsResponse : IPdResponse;
 
-public sealed partial class ListRegionsRequest : IPdRequest;
+internal sealed partial class ListRegionsRequest : IPdRequest;
 
-public sealed partial class ListRegionsResponse : IPdResponse;
+internal sealed partial class ListRegionsResponse : IPdResponse;
 
-public sealed partial class CheckRegionsRequest : IPdRequest;
+internal sealed partial class CheckRegionsRequest : IPdRequest;
 
-public sealed partial class CheckRegionsResponse : IPdResponse;
+internal sealed partial class CheckRegionsResponse : IPdResponse;
 
-public sealed partial class ExplainRegionRequest : IPdRequest;
+internal sealed partial class ExplainRegionRequest : IPdRequest;
 
-public sealed partial class ExplainRegionResponse : IPdResponse;
+internal sealed partial class ExplainRegionResponse : IPdResponse;
 
-public sealed partial class VerifyRegionRequest : IPdRequest;
+internal sealed partial class VerifyRegionRequest : IPdRequest;
 
-public sealed partial class VerifyRegionResponse : IPdResponse;
+internal sealed partial class VerifyRegionResponse : IPdResponse;
 
-public sealed partial class ReplaceReplicasRequest : IPdRequest;
+internal sealed partial class ReplaceReplicasRequest : IPdRequest;
 
-public sealed partial class ReplaceReplicasResponse : IPdResponse;
+internal sealed partial class ReplaceReplicasResponse : IPdResponse;
 
-public sealed partial class ReportHashRequest : IPdRequest;
+internal sealed partial class ReportHashRequest : IPdRequest;
 
-public sealed partial class ReportHashResponse : IPdResponse;
+internal sealed partial class ReportHashResponse : IPdResponse;
 
-public sealed partial class ListOperatorsRequest : IPdRequest;
+internal sealed partial class ListOperatorsRequest : IPdRequest;
 
-public sealed partial class ListOperatorsResponse : IPdResponse;
+internal sealed partial class ListOperatorsResponse : IPdResponse;
 
-public sealed partial class AddOperatorRequest : IPdRequest;
+internal sealed partial class AddOperatorRequest : IPdRequest;
 
-public sealed partial class AddOperatorResponse : IPdResponse;
+internal sealed partial class AddOperatorResponse : IPdResponse;
 
-public sealed partial class CancelOperatorRequest : IPdRequest;
+internal sealed partial class CancelOperatorRequest : IPdRequest;
 
-public sealed partial class CancelOperatorResponse : IPdResponse;
+internal sealed partial class CancelOperatorResponse : IPdResponse;
 
-public sealed partial class ListSchedulersRequest : IPdRequest;
+internal sealed partial class ListSchedulersRequest : IPdRequest;
 
-public sealed partial class ListSchedulersResponse : IPdResponse;
+internal sealed partial class ListSchedulersResponse : IPdResponse;
 
-public sealed partial class ChangeSchedulerRequest : IPdRequest;
+internal sealed partial class ChangeSchedulerRequest : IPdRequest;
 
-public sealed partial class ChangeSchedulerResponse : IPdResponse;
+internal sealed partial class ChangeSchedulerResponse : IPdResponse;
 
-public sealed partial class GetSettingsRequest : IPdRequest;
+internal sealed partial class GetSettingsRequest : IPdRequest;
 
-public sealed partial class GetSettingsResponse : IPdResponse;
+internal sealed partial class GetSettingsResponse : IPdResponse;
 
-public sealed partial class ChangeSettingRequest : IPdRequest;
+internal sealed partial class ChangeSettingRequest : IPdRequest;
 
-public sealed partial class ChangeSettingResponse : IPdResponse;
+internal sealed partial class ChangeSettingResponse : IPdResponse;
 
-public sealed partial class ListPlacementRulesRequest : IPdRequest;
+internal sealed partial class ListPlacementRulesRequest : IPdRequest;
 
-public sealed partial class ListPlacementRulesResponse : IPdResponse;
+internal sealed partial class ListPlacementRulesResponse : IPdResponse;
 
-public sealed partial class ChangePlacementRuleRequest : IPdRequest;
+internal sealed partial class ChangePlacementRuleRequest : IPdRequest;
 
-public sealed partial class ChangePlacementRuleResponse : IPdResponse;
+internal sealed partial class ChangePlacementRuleResponse : IPdResponse;
 
-public sealed partial class BeginImportRequest : IPdRequest;
+internal sealed partial class BeginImportRequest : IPdRequest;
 
-public sealed partial class ImportResponse : IPdResponse;
+internal sealed partial class ImportResponse : IPdResponse;
 
-public sealed partial class AdvanceImportRequest : IPdRequest;
+internal sealed partial class AdvanceImportRequest : IPdRequest;
 
-public sealed partial class EndImportRequest : IPdRequest;
+internal sealed partial class EndImportRequest : IPdRequest;
 
-public sealed partial class ListImportsRequest : IPdRequest;
+internal sealed partial class ListImportsRequest : IPdRequest;
 
-public sealed partial class ListImportsResponse : IPdResponse;
+internal sealed partial class ListImportsResponse : IPdResponse;
 
-public sealed partial class PauseRangesRequest : IPdRequest;
+internal sealed partial class PauseRangesRequest : IPdRequest;
 
-public sealed partial class PauseRangesResponse : IPdResponse;
+internal sealed partial class PauseRangesResponse : IPdResponse;
 
-public sealed partial class RaiseTimestampsRequest : IPdRequest;
+internal sealed partial class RaiseTimestampsRequest : IPdRequest;
 
-public sealed partial class RaiseTimestampsResponse : IPdResponse;
+internal sealed partial class RaiseTimestampsResponse : IPdResponse;
 
-public sealed partial class GetTimelineRequest : IPdRequest;
+internal sealed partial class GetTimelineRequest : IPdRequest;
 
-public sealed partial class GetTimelineResponse : IPdResponse;
+internal sealed partial class GetTimelineResponse : IPdResponse;
 
-public sealed partial class AddBackupScheduleRequest : IPdRequest;
+internal sealed partial class AddBackupScheduleRequest : IPdRequest;
 
-public sealed partial class BackupScheduleResponse : IPdResponse;
+internal sealed partial class BackupScheduleResponse : IPdResponse;
 
-public sealed partial class ChangeBackupScheduleRequest : IPdRequest;
+internal sealed partial class ChangeBackupScheduleRequest : IPdRequest;
 
-public sealed partial class ListBackupSchedulesRequest : IPdRequest;
+internal sealed partial class ListBackupSchedulesRequest : IPdRequest;
 
-public sealed partial class ListBackupSchedulesResponse : IPdResponse;
+internal sealed partial class ListBackupSchedulesResponse : IPdResponse;
 
-public sealed partial class CreateFeedRequest : IPdRequest;
+internal sealed partial class CreateFeedRequest : IPdRequest;
 
-public sealed partial class FeedResponse : IPdResponse;
+internal sealed partial class FeedResponse : IPdResponse;
 
-public sealed partial class ChangeFeedRequest : IPdRequest;
+internal sealed partial class ChangeFeedRequest : IPdRequest;
 
-public sealed partial class ListFeedsRequest : IPdRequest;
+internal sealed partial class ListFeedsRequest : IPdRequest;
 
-public sealed partial class ListFeedsResponse : IPdResponse;
+internal sealed partial class ListFeedsResponse : IPdResponse;
 
-public sealed partial class GetAccessRequest : IPdRequest;
+internal sealed partial class GetAccessRequest : IPdRequest;
 
-public sealed partial class GetAccessResponse : IPdResponse;
+internal sealed partial class GetAccessResponse : IPdResponse;
 
-public sealed partial class RestoreAccessRequest : IPdRequest;
+internal sealed partial class RestoreAccessRequest : IPdRequest;
 
-public sealed partial class ChangeAccessRequest : IPdRequest;
+internal sealed partial class ChangeAccessRequest : IPdRequest;
 
-public sealed partial class ChangeAccessResponse : IPdResponse;
+internal sealed partial class ChangeAccessResponse : IPdResponse;

@@ -2,7 +2,7 @@ using TiKvActors.Protocol.Metapb;
 
 namespace TiKvActors.Protocol;
 
-public sealed partial class PlacementRule
+internal sealed partial class PlacementRule
 {
     /// <summary>The id of the rule that a new cluster has.</summary>
     public const string DefaultId = "default";

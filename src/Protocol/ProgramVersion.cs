@@ -3,8 +3,7 @@ using System.Reflection;
 namespace TiKvActors.Protocol;
 
 /// <summary>A release of the program, and the range of cluster versions that it supports.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed record ProgramVersion(string Release, uint Oldest, uint Newest)
+internal sealed record ProgramVersion(string Release, uint Oldest, uint Newest)
 {
     private const string Guide = "docs/operating/upgrades.md";
 

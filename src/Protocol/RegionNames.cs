@@ -1,8 +1,7 @@
 namespace TiKvActors.Protocol;
 
 /// <summary>Names regions in messages.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class RegionNames
+internal static class RegionNames
 {
     /// <summary>The region id that is reserved for the meta group.</summary>
     public const ulong MetaGroupId = ulong.MaxValue;

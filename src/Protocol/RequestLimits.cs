@@ -6,8 +6,7 @@ namespace TiKvActors.Protocol;
 /// The limits of requests. The client checks them before it sends a request, and the store before it proposes one.
 /// Every check returns null if the input is allowed, and otherwise a sentence that names the input and the limit.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class RequestLimits
+internal static class RequestLimits
 {
     /// <summary>The maximum size of a user key.</summary>
     public const int MaxKeyBytes = 8 * 1024;

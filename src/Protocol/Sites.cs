@@ -5,8 +5,7 @@ namespace TiKvActors.Protocol;
 /// <summary>
 /// How nodes say in which site they are. A site is a place that can fail as a whole, such as a data centre.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class Sites
+internal static class Sites
 {
     /// <summary>The label of a store that names its site. TiDB and TiKV's clients use the same one.</summary>
     public const string Label = "zone";

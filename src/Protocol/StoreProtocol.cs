@@ -1,8 +1,7 @@
 namespace TiKvActors.Protocol;
 
 /// <summary>What all messages between stores have in common.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class StoreProtocol
+internal static class StoreProtocol
 {
     /// <summary>
     /// The version of the protocol between stores. Messages of another version are refused. New features don't

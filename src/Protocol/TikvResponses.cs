@@ -6,8 +6,7 @@ using TiKvActors.Protocol.Tikvpb;
 namespace TiKvActors.Protocol;
 
 /// <summary>Finds the response type of a request, using the service's descriptor.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class TikvResponses
+internal static class TikvResponses
 {
     private static readonly FrozenDictionary<Type, MessageParser> ByRequest = TikvpbReflection
         .Descriptor.Services[0]

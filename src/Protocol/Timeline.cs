@@ -5,13 +5,12 @@ namespace TiKvActors.Protocol;
 /// <summary>
 /// A durable place in a cluster's history. A cluster that has the mark has everything that was read before it was made.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public readonly record struct TimelineMark(ulong Era, ulong Number);
+internal readonly record struct TimelineMark(ulong Era, ulong Number);
 
 /// <summary>
 /// Says what belongs to a cluster's history, and converts timestamps and times of day (docs/internals/timeline.md).
 /// </summary>
-public sealed partial class Timeline
+internal sealed partial class Timeline
 {
     /// <summary>The reason that errors give for a position from another history.</summary>
     public const string SetBack = "the cluster was set back to an earlier state";

@@ -4,8 +4,7 @@ namespace TiKvActors.Protocol;
 /// The layout of TiKV's timestamps: milliseconds since 1970 UTC in the high bits, and a counter in the low 18 bits. A
 /// higher number is a later timestamp.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class TimestampLayout
+internal static class TimestampLayout
 {
     public const int LogicalBits = 18;
 

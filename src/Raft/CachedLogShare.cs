@@ -1,7 +1,7 @@
 namespace TiKvActors.Raft;
 
 /// <summary>Divides the memory for cached log entries among the leaders of a store. Thread-safe.</summary>
-public sealed class CachedLogShare(long totalBytes)
+internal sealed class CachedLogShare(long totalBytes)
 {
     private int _leaders;
 

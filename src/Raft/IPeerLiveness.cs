@@ -5,7 +5,7 @@ namespace TiKvActors.Raft;
 /// this one, and a place for promises that outlives the node. See docs/internals/leases.md.
 /// <para>The answers may change at any time. The shell then reads <see cref="RaftNode.IdleTicks"/> again.</para>
 /// </summary>
-public interface IPeerLiveness
+internal interface IPeerLiveness
 {
     /// <summary>The leader to which this peer has promised not to campaign or vote; 0 if there is none.</summary>
     ulong PromisedLeader { get; }
@@ -44,7 +44,7 @@ public interface IPeerLiveness
 /// <param name="WallUntil">
 /// The same time by <see cref="IPeerLiveness.WallTicks"/>, which also counts while the machine is suspended.
 /// </param>
-public sealed record StoreSupport(ulong Epoch, TimeSpan Until, long WallUntil)
+internal sealed record StoreSupport(ulong Epoch, TimeSpan Until, long WallUntil)
 {
     public static readonly StoreSupport None = new(0, TimeSpan.MinValue, long.MinValue);
 }

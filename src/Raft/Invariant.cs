@@ -6,7 +6,7 @@ namespace TiKvActors.Raft;
 /// <summary>
 /// Checks that also run in release builds. A failed check is a bug or damaged data, and stops the peer that found it.
 /// </summary>
-public static class Invariant
+internal static class Invariant
 {
     /// <exception cref="InvariantViolationException">
     /// <paramref name="holds"/> is false; the message is formatted only then.
@@ -47,4 +47,4 @@ public static class Invariant
 /// Thrown when a condition that the code relies on does not hold, because of a bug or damaged data. It must not be
 /// caught in order to continue.
 /// </summary>
-public sealed class InvariantViolationException(string message) : Exception(message);
+internal sealed class InvariantViolationException(string message) : Exception(message);

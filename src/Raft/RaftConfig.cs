@@ -1,7 +1,7 @@
 namespace TiKvActors.Raft;
 
 /// <summary>The settings of one <see cref="RaftNode"/>. Immutable; checked by <see cref="Validate"/>.</summary>
-public sealed record RaftConfig
+internal sealed record RaftConfig
 {
     /// <summary>The peer's id, unique in its group for ever; never 0.</summary>
     public required ulong Id { get; init; }

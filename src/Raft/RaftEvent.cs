@@ -11,7 +11,7 @@ namespace TiKvActors.Raft;
 /// The sender of <paramref name="Message"/>, or the target of a leader transfer; 0 if no other peer is concerned.
 /// </param>
 /// <param name="Message">The message that led to the decision, if there is one.</param>
-public readonly record struct RaftEvent(
+internal readonly record struct RaftEvent(
     RaftEventKind Kind,
     string Reason,
     SoftState State,
@@ -20,7 +20,7 @@ public readonly record struct RaftEvent(
 );
 
 /// <summary>What a <see cref="RaftNode"/> decided.</summary>
-public enum RaftEventKind
+internal enum RaftEventKind
 {
     /// <summary>It refused a vote or a pre-vote.</summary>
     VoteRefused,

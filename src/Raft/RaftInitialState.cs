@@ -3,7 +3,7 @@ using TiKvActors.Protocol.Eraftpb;
 namespace TiKvActors.Raft;
 
 /// <summary>The durable state of a peer from which its <see cref="RaftNode"/> is built.</summary>
-public sealed record RaftInitialState
+internal sealed record RaftInitialState
 {
     /// <summary>
     /// The last durable hard state. If its commit index is below <see cref="AppliedIndex"/>, the latter counts.

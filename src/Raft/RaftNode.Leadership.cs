@@ -10,7 +10,7 @@ namespace TiKvActors.Raft;
 //   Follower ------------------> PreCandidate ---------------------> Candidate ------------------> Leader
 //      ^  ^--------- majority says no, or a leader is heard ----------------|                         |
 //      |---------------------- a higher term, or no majority heard for an election timeout -----------|
-public sealed partial class RaftNode
+internal sealed partial class RaftNode
 {
     private const string JustStarted = "it was started a moment ago and may have forgotten a promise";
     private const string HasPromised = "it has promised to follow its leader";

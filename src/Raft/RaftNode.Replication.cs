@@ -4,7 +4,7 @@ using TiKvActors.Protocol.Eraftpb;
 namespace TiKvActors.Raft;
 
 // What is in the log: proposals, their replication and commit, snapshots, and changes of the membership.
-public sealed partial class RaftNode
+internal sealed partial class RaftNode
 {
     /// <summary>Marks a snapshot from a peer that does not lead.</summary>
     private static readonly ByteString _peerSnapshot = ByteString.CopyFromUtf8("PassedOn");

@@ -24,7 +24,7 @@ namespace TiKvActors.Raft;
 /// afterwards.
 /// </para>
 /// </summary>
-public sealed partial class RaftNode
+internal sealed partial class RaftNode
 {
     /// <summary>
     /// Marks the vote requests of a leader transfer, and those of the old leader after a failed one. Voters consider
@@ -590,7 +590,7 @@ public sealed partial class RaftNode
 /// The number of quorum checks for which the follower has owed an answer; at least 3 if its store is silent. There is
 /// one check in each election timeout.
 /// </param>
-public readonly record struct FollowerStatus(
+internal readonly record struct FollowerStatus(
     ulong Id,
     bool IsLearner,
     ReplicationState State,
@@ -604,7 +604,7 @@ public readonly record struct FollowerStatus(
 }
 
 /// <summary>How a leader sends entries to one follower.</summary>
-public enum ReplicationState
+internal enum ReplicationState
 {
     /// <summary>One append at a time, to find where the logs agree.</summary>
     Probe,

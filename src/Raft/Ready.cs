@@ -14,7 +14,7 @@ namespace TiKvActors.Raft;
 /// <see cref="RaftNode.AdvanceApplied"/> as they are done.</item>
 /// </list>
 /// </summary>
-public sealed record Ready
+internal sealed record Ready
 {
     /// <summary>Rises by one with every Ready of a node.</summary>
     public required ulong Number { get; init; }
@@ -72,10 +72,10 @@ public sealed record Ready
 
 /// <summary>What is known about the leadership; volatile.</summary>
 /// <param name="LeaderId">0 while there is no known leader.</param>
-public readonly record struct SoftState(ulong LeaderId, RaftRole Role, ulong Term);
+internal readonly record struct SoftState(ulong LeaderId, RaftRole Role, ulong Term);
 
 /// <summary>The role of a peer in its group.</summary>
-public enum RaftRole
+internal enum RaftRole
 {
     Follower,
     PreCandidate,
@@ -87,7 +87,7 @@ public enum RaftRole
 /// The read <paramref name="RequestId"/> is linearizable from a state machine that has applied <paramref name="Index"/>
 /// or more.
 /// </summary>
-public readonly record struct ReadState(ulong RequestId, ulong Index);
+internal readonly record struct ReadState(ulong RequestId, ulong Index);
 
 /// <summary>
 /// Requests a range of durable entries that are no longer in memory. At most one request for each
@@ -97,7 +97,7 @@ public readonly record struct ReadState(ulong RequestId, ulong Index);
 /// <param name="FirstIndex">First index wanted; the answer must begin with it.</param>
 /// <param name="LastIndex">Last index wanted, inclusive; the answer may end earlier.</param>
 /// <param name="MaxBytes">The answer may stop at this size, but holds at least one entry.</param>
-public readonly record struct LogRead(ulong For, ulong FirstIndex, ulong LastIndex, long MaxBytes);
+internal readonly record struct LogRead(ulong For, ulong FirstIndex, ulong LastIndex, long MaxBytes);
 
 /// <summary>
 /// Requests a snapshot for the peer <paramref name="To"/>, which needs entries that are already compacted, or has no
@@ -106,4 +106,4 @@ public readonly record struct LogRead(ulong For, ulong FirstIndex, ulong LastInd
 /// <param name="MinIndex">
 /// The lowest index that the snapshot may have. Any index from there up to the applied index is right.
 /// </param>
-public readonly record struct SnapshotRequest(ulong To, ulong MinIndex);
+internal readonly record struct SnapshotRequest(ulong To, ulong MinIndex);

@@ -3,7 +3,7 @@ namespace TiKvActors.Raft;
 /// <summary>
 /// Why a proposal, a configuration change, a read or a transfer was not accepted. Nothing was queued.
 /// </summary>
-public enum Refusal
+internal enum Refusal
 {
     None,
 
@@ -45,7 +45,7 @@ public enum Refusal
 /// <summary>
 /// The entry's place in the log. It is committed if, and only if, the entry applied at this index has this term.
 /// </summary>
-public readonly record struct ProposeResult(Refusal Refusal, ulong Index, ulong Term)
+internal readonly record struct ProposeResult(Refusal Refusal, ulong Index, ulong Term)
 {
     public bool Accepted => Refusal == Refusal.None;
 
@@ -53,7 +53,7 @@ public readonly record struct ProposeResult(Refusal Refusal, ulong Index, ulong 
 }
 
 /// <summary>How a leader proves that it still leads before it serves a read.</summary>
-public enum ReadMode
+internal enum ReadMode
 {
     /// <summary>Uses the lease if it holds, else a round of heartbeats.</summary>
     Lease,

@@ -5,7 +5,7 @@ namespace TiKvActors.Regions;
 /// time that was last agreed goes on by the monotonic clock. So a clock that jumps is ignored from the first moment.
 /// Thread-safe.
 /// </summary>
-public sealed class AgreedTime(TimeProvider machine) : TimeProvider
+internal sealed class AgreedTime(TimeProvider machine) : TimeProvider
 {
     /// <summary>Clocks that differ by no more than this agree.</summary>
     public static readonly TimeSpan Tolerance = TimeSpan.FromSeconds(1);

@@ -6,7 +6,7 @@ namespace TiKvActors.Regions;
 /// The events that regions, their peers and the store's workers report. They know no logger: the node logs these
 /// events, the simulation ignores them. Thread-safe.
 /// </summary>
-public interface IRegionEvents
+internal interface IRegionEvents
 {
     /// <summary>Ignores all events.</summary>
     static readonly IRegionEvents None = new Ignored();

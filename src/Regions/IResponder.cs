@@ -3,7 +3,7 @@ using Google.Protobuf;
 namespace TiKvActors.Regions;
 
 /// <summary>Sends the response to one request. <see cref="Respond"/> is called only once, on any thread.</summary>
-public interface IResponder
+internal interface IResponder
 {
     void Respond(IMessage response);
 

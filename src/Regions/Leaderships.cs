@@ -4,7 +4,7 @@ using TiKvActors.Protocol.Metapb;
 namespace TiKvActors.Regions;
 
 /// <summary>The regions that a store leads. Each region is changed only by its own peer. Thread-safe.</summary>
-public sealed class Leaderships
+internal sealed class Leaderships
 {
     /// <summary>The most ended leaderships that are kept until the next call of <see cref="TakeAll"/>.</summary>
     private const int MaxEnded = 10_000;

@@ -2,7 +2,7 @@ namespace TiKvActors.Regions;
 
 /// <summary>The disk space of all Raft logs of a store. All of its peers share it. Thread-safe.</summary>
 /// <param name="availableBytes">Returns the bytes that the store may still fill.</param>
-public sealed class LogSpace(Func<long> availableBytes)
+internal sealed class LogSpace(Func<long> availableBytes)
 {
     /// <summary>The size of the logs of leaders and followers, with the files that their entries ingest.</summary>
     internal Tally UsedBytes { get; } = new();

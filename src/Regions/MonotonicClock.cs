@@ -3,7 +3,7 @@ namespace TiKvActors.Regions;
 /// <summary>
 /// Time as the cores take it: a monotonic reading with an origin of its own, and the wall clock for expiry.
 /// </summary>
-public sealed class MonotonicClock(TimeProvider time)
+internal sealed class MonotonicClock(TimeProvider time)
 {
     private readonly long _origin = time.GetTimestamp();
 

@@ -6,7 +6,7 @@ namespace TiKvActors.Regions;
 /// The settings of a region's peer. They are read from the configuration once; reference.conf says what each of them
 /// costs.
 /// </summary>
-public sealed record PeerConfig
+internal sealed record PeerConfig
 {
     public required ulong StoreId { get; init; }
 

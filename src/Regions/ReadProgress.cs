@@ -12,7 +12,7 @@ namespace TiKvActors.Regions;
 /// the region at or below its timestamp do so by entries up to its index. That stays true whoever leads, so the peer
 /// may use the timestamp as soon as it has applied that index. Thread-safe.
 /// </summary>
-public sealed class ReadProgress(MetaPeer self)
+internal sealed class ReadProgress(MetaPeer self)
 {
     private readonly Lock _gate = new();
     private Region _region = new();
@@ -191,7 +191,7 @@ public sealed class ReadProgress(MetaPeer self)
 }
 
 /// <summary>The read progress of all running peers of a store. Thread-safe.</summary>
-public sealed class ReadProgressTable
+internal sealed class ReadProgressTable
 {
     private readonly ConcurrentDictionary<ulong, ReadProgress> _byRegion = new();
     private readonly Lock _gate = new();

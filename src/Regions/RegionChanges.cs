@@ -15,7 +15,7 @@ internal readonly record struct RowChanges(RangeSize Stored, long DeletedRows)
 /// <summary>
 /// Collects the writes to a store's regions, from which the store concludes where there may be garbage. Thread-safe.
 /// </summary>
-public sealed class RegionChanges
+internal sealed class RegionChanges
 {
     private readonly Lock _gate = new();
     private Dictionary<ulong, RowChanges> _byRegion = [];

@@ -4,7 +4,7 @@ namespace TiKvActors.Regions;
 /// Counts the requests and data that a region's peer has served since it started. The readers add what they have read,
 /// so that part is thread-safe. Only the peer's thread adds the rest. Any thread may read the totals.
 /// </summary>
-public sealed class RegionLoad(StoreCounters store)
+internal sealed class RegionLoad(StoreCounters store)
 {
     private long _readBytes;
     private long _readRows;
@@ -58,7 +58,7 @@ public sealed class RegionLoad(StoreCounters store)
     public void AddScanTime(TimeSpan time) => Interlocked.Add(ref _scanTicks, time.Ticks);
 }
 
-public readonly record struct LoadTotals(
+internal readonly record struct LoadTotals(
     long WrittenBytes,
     long WrittenRows,
     long ReadBytes,

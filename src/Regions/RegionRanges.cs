@@ -7,7 +7,7 @@ namespace TiKvActors.Regions;
 /// <summary>
 /// Tracks which key ranges of a store belong to a region. Updated by the store and its peers. Thread-safe.
 /// </summary>
-public sealed class RegionRanges
+internal sealed class RegionRanges
 {
     // The ranges whose rows are here, and the ranges of snapshots that are being received. A peer that is being
     // replaced by a snapshot with a narrower range has both. The installation deletes the old range, so no other region

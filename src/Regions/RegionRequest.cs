@@ -20,7 +20,7 @@ namespace TiKvActors.Regions;
 /// </summary>
 /// <param name="context">The region, epoch and peer that the caller sent the request to.</param>
 /// <param name="deadline">The monotonic time at which the caller stops waiting for an answer.</param>
-public abstract class RegionRequest(Context context, TimeSpan deadline)
+internal abstract class RegionRequest(Context context, TimeSpan deadline)
 {
     public Context Context { get; } = context;
 
@@ -65,7 +65,7 @@ public abstract class RegionRequest(Context context, TimeSpan deadline)
 }
 
 /// <summary>A read. It is answered from a snapshot of the data engine that is known to be linearizable.</summary>
-public abstract class ReadRequest(Context context, TimeSpan deadline) : RegionRequest(context, deadline)
+internal abstract class ReadRequest(Context context, TimeSpan deadline) : RegionRequest(context, deadline)
 {
     /// <summary>
     /// True if the request reads many rows. Scans run on readers of their own, so that a get never waits behind one.
@@ -150,7 +150,7 @@ internal abstract class IndexRequest(Context context, TimeSpan deadline) : ReadR
 /// <summary>
 /// Blind writes: they are proposed without reading anything, and answered once they are certain to be applied.
 /// </summary>
-public abstract class WriteRequest(Context context, TimeSpan deadline) : RegionRequest(context, deadline)
+internal abstract class WriteRequest(Context context, TimeSpan deadline) : RegionRequest(context, deadline)
 {
     /// <summary>
     /// The writes. Keys and values are as the data engine stores them, but keys have no <c>z</c> prefix.
@@ -214,7 +214,7 @@ internal abstract class EraseRequest(Context context, TimeSpan deadline) : Write
 /// Reads keys, decides what to write, and writes it, atomically with respect to all other writes to these keys. A
 /// request has one step or several. Each step latches its keys, reads and writes anew.
 /// </summary>
-public abstract class LatchedRequest(Context context, TimeSpan deadline) : RegionRequest(context, deadline)
+internal abstract class LatchedRequest(Context context, TimeSpan deadline) : RegionRequest(context, deadline)
 {
     private const int QuickKeys = 8;
 
@@ -330,7 +330,7 @@ public abstract class LatchedRequest(Context context, TimeSpan deadline) : Regio
 }
 
 /// <summary>What a <see cref="LatchedRequest"/> wants to do after it has decided.</summary>
-public abstract record LatchedStep
+internal abstract record LatchedStep
 {
     /// <param name="Mutations">Empty if the step has nothing to write.</param>
     /// <param name="Bytes">The total size of keys and values.</param>
@@ -377,7 +377,7 @@ public abstract record LatchedStep
 /// A command for PD's Raft group. It gets a log entry of its own and is answered with the result that the group's state
 /// machine computed.
 /// </summary>
-public abstract class MetaWriteRequest(Context context, TimeSpan deadline, MetaCommand command)
+internal abstract class MetaWriteRequest(Context context, TimeSpan deadline, MetaCommand command)
     : RegionRequest(context, deadline)
 {
     public MetaCommand Command => command;
@@ -436,7 +436,7 @@ internal abstract class MergeRequest(Context context, TimeSpan deadline) : Regio
 /// Changes the region's members: one change at once, several through joint consensus. A request without changes leaves
 /// a joint configuration.
 /// </summary>
-public abstract class ChangePeersRequest(Context context, TimeSpan deadline) : RegionRequest(context, deadline)
+internal abstract class ChangePeersRequest(Context context, TimeSpan deadline) : RegionRequest(context, deadline)
 {
     public abstract Protocol.RaftCmdpb.ChangePeerV2Request Changes { get; }
 
@@ -451,7 +451,7 @@ public abstract class ChangePeersRequest(Context context, TimeSpan deadline) : R
 /// Starts a transfer of the leadership. Success means only that the transfer has begun; the region's next leader shows
 /// whether it worked.
 /// </summary>
-public abstract class TransferLeaderRequest(Context context, TimeSpan deadline) : RegionRequest(context, deadline)
+internal abstract class TransferLeaderRequest(Context context, TimeSpan deadline) : RegionRequest(context, deadline)
 {
     public abstract MetaPeer To { get; }
 
@@ -532,4 +532,4 @@ internal sealed class HashRequest(Context context, RegionToVerify wanted, IRegio
 }
 
 /// <param name="IsNew">The key had no lock before.</param>
-public readonly record struct TakenLock(ByteString Key, LockRecord Lock, bool IsNew);
+internal readonly record struct TakenLock(ByteString Key, LockRecord Lock, bool IsNew);

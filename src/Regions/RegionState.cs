@@ -14,7 +14,7 @@ namespace TiKvActors.Regions;
 /// The rules by which configuration changes, splits and merges change a region. All functions are pure. A
 /// <see cref="Region"/> is treated as immutable everywhere: a change makes a new one.
 /// </summary>
-public static class RegionState
+internal static class RegionState
 {
     /// <summary>
     /// Index and term at which every region's log begins (TiKV's RAFT_INIT_LOG_INDEX and RAFT_INIT_LOG_TERM).

@@ -11,7 +11,7 @@ namespace TiKvActors.Regions;
 /// </summary>
 /// <param name="Mode">The API mode of the cluster.</param>
 /// <param name="MaxResponseBytes">The maximum size of the response that the caller accepts.</param>
-public sealed record RequestScope(IResponder Responder, APIVersion Mode, int MaxResponseBytes, IRegionEvents Events)
+internal sealed record RequestScope(IResponder Responder, APIVersion Mode, int MaxResponseBytes, IRegionEvents Events)
 {
     /// <summary>
     /// The limit for callers that do not set one. It fits Akka's default frame size of 128,000 bytes.

@@ -2,7 +2,7 @@ namespace TiKvActors.Regions;
 
 /// <param name="MaxRate">The most bytes per second that a store sends, and the most that it receives.</param>
 /// <param name="MinRate">The bytes per second that snapshots get however busy the store is.</param>
-public sealed record SnapshotSettings(
+internal sealed record SnapshotSettings(
     int MaxReceiving,
     TimeSpan ChunkTimeout,
     long MaxRate = int.MaxValue,

@@ -1,7 +1,7 @@
 namespace TiKvActors.Regions;
 
 /// <summary>When a region is split without a request. reference.conf explains the settings.</summary>
-public sealed record SplitSettings
+internal sealed record SplitSettings
 {
     public long Bytes { get; init; } = 256L << 20;
 

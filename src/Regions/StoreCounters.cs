@@ -1,7 +1,7 @@
 namespace TiKvActors.Regions;
 
 /// <summary>Counters of a store's work since it was opened.</summary>
-public sealed class StoreCounters
+internal sealed class StoreCounters
 {
     private int _damagedReplicas;
 

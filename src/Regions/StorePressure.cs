@@ -4,7 +4,7 @@ namespace TiKvActors.Regions;
 /// How far a store is behind the writes that it has accepted. All of its peers share it. See
 /// docs/internals/overload.md. Thread-safe.
 /// </summary>
-public sealed class StorePressure
+internal sealed class StorePressure
 {
     private readonly double _backlogBytes;
     private double _ofEngines;

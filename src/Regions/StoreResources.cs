@@ -5,7 +5,7 @@ using TiKvActors.Storage.Resources;
 namespace TiKvActors.Regions;
 
 /// <summary>The quotas and tables that all peers of a store share. Each of them is thread-safe.</summary>
-public sealed record StoreResources(ProposedWrites ProposedWrites)
+internal sealed record StoreResources(ProposedWrites ProposedWrites)
 {
     public StoreTopology Topology { get; init; } = new(0, TimeSpan.MaxValue);
 

@@ -2,7 +2,7 @@ using TiKvActors.Protocol.Metapb;
 
 namespace TiKvActors.Regions;
 
-public sealed record StoreSettings(
+internal sealed record StoreSettings(
     TimeSpan TickInterval,
     TimeSpan PdHeartbeatInterval,
     TimeSpan RegionHeartbeatInterval,

@@ -5,7 +5,7 @@ namespace TiKvActors.Regions;
 /// <summary>
 /// Where the other stores are, as one store knows it: their sites, and the round trips to them. Thread-safe.
 /// </summary>
-public sealed class StoreTopology(ulong storeId, TimeSpan tickInterval)
+internal sealed class StoreTopology(ulong storeId, TimeSpan tickInterval)
 {
     /// <summary>
     /// The number of round trips kept for each store. The shortest counts, because load inflates the longer ones.

@@ -1,7 +1,7 @@
 namespace TiKvActors.Regions;
 
 /// <summary>A number to which any thread may add.</summary>
-public sealed class Tally
+internal sealed class Tally
 {
     private long _value;
 

@@ -1,7 +1,7 @@
 namespace TiKvActors.Storage;
 
 /// <summary>The column families of the data engine. Names and uses are TiKV's.</summary>
-public enum ColumnFamily
+internal enum ColumnFamily
 {
     /// <summary>Raw values, and transactional values too long for a write record.</summary>
     Default,
@@ -23,7 +23,7 @@ public enum ColumnFamily
 }
 
 /// <summary>Names the column families, and lists those that hold data.</summary>
-public static class ColumnFamilies
+internal static class ColumnFamilies
 {
     private static readonly IReadOnlyList<ColumnFamily> OfMeta = [ColumnFamily.Meta];
 

@@ -7,7 +7,7 @@ namespace TiKvActors.Storage;
 /// <see cref="Hit"/> costs one read. Each store has its own instance, so that stores in one process don't disturb each
 /// other.
 /// </summary>
-public sealed class FailPoints
+internal sealed class FailPoints
 {
     /// <summary>Before a batch of the journal is written; on the journal's writer thread.</summary>
     public const string JournalCommit = "journal-commit";

@@ -17,7 +17,7 @@ namespace TiKvActors.Storage;
 /// 05 name                           MetaRecord
 /// </code>
 /// </summary>
-public static class MetaRegion
+internal static class MetaRegion
 {
     /// <summary>
     /// The region id of the meta group. PD never gives it to another region, because it counts up from small numbers.

@@ -5,7 +5,7 @@ namespace TiKvActors.Storage;
 /// <summary>
 /// Thrown when a store's directory cannot be used as requested. The message says why, and what to do.
 /// </summary>
-public class StorageException : Exception
+internal class StorageException : Exception
 {
     public StorageException(string message)
         : base(message) { }
@@ -18,13 +18,13 @@ public class StorageException : Exception
 /// Thrown when a directory is intact, but the cluster has gone on without it: it lacks writes that it has acknowledged,
 /// or its meta group was replaced. The directory must never be used again.
 /// </summary>
-public sealed class StaleDirectoryException(string message) : StorageException(message);
+internal sealed class StaleDirectoryException(string message) : StorageException(message);
 
 /// <summary>Thrown for a staged table file that must not be ingested. Other replicas are not affected.</summary>
-public sealed class DamagedFileException(string file) : StorageException($"{file} is damaged or missing");
+internal sealed class DamagedFileException(string file) : StorageException($"{file} is damaged or missing");
 
 /// <summary>Thrown when the bytes read from disk are not what the store wrote.</summary>
-public sealed class CorruptionException : StorageException
+internal sealed class CorruptionException : StorageException
 {
     /// <summary>The advice for a store that cannot go on because of damage.</summary>
     public const string Remedy =
@@ -49,4 +49,4 @@ public sealed class CorruptionException : StorageException
 /// Reports that a write to the journal or the data engine failed or timed out, so it is unknown what is on disk. The
 /// engine accepts no more writes until the store has reopened it. The peers then recover from their Raft logs.
 /// </summary>
-public sealed class EngineFailedException(string message, Exception? cause) : Exception(message, cause);
+internal sealed class EngineFailedException(string message, Exception? cause) : Exception(message, cause);

@@ -4,7 +4,7 @@ namespace TiKvActors.Storage;
 /// The settings under <c>tikv.storage</c>. The reference.conf in Actors/Journal explains their effects. A node
 /// derives the sizes of caches and buffers from its memory, instead of using the defaults here.
 /// </summary>
-public sealed record StorageSettings
+internal sealed record StorageSettings
 {
     public static StorageSettings Default { get; } = new();
 
@@ -41,7 +41,7 @@ public sealed record StorageSettings
 }
 
 /// <summary>The settings of one RocksDB instance.</summary>
-public sealed record EngineSettings
+internal sealed record EngineSettings
 {
     /// <summary>The number of write buffers of a column family. If all are full, writes wait for the disk.</summary>
     public const int MaxWriteBuffers = 4;

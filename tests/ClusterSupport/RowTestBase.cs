@@ -61,7 +61,7 @@ public abstract class RowTestBase
         ]);
 
     /// <summary>Sends a request that the client has no call for to the region of a request key.</summary>
-    protected static Task SendAsync(
+    private protected static Task SendAsync(
         TikvClient client,
         ByteString key,
         IRegionRequest request,

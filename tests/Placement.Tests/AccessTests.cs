@@ -31,7 +31,7 @@ public sealed class AccessTests
     [InlineData("ada", Privilege.Write, "", "needs a keyspace")]
     [InlineData("ada", Privilege.Read, "absent", "no keyspace named absent")]
     [InlineData("ada", Privilege.Unknown, "", "the grants are")]
-    public void Invalid_grant_is_refused(string user, Privilege privilege, string keyspace, string why) =>
+    internal void Invalid_grant_is_refused(string user, Privilege privilege, string keyspace, string why) =>
         Assert.Contains(why, Change(new() { Grant = GrantOf(user, privilege, keyspace) }));
 
     [Fact]

@@ -15,8 +15,8 @@ public class RegionErrorsTests
         RegionEpoch = new RegionEpoch { ConfVer = 2, Version = 5 },
     };
 
-    public static TheoryData<RegionErrorKind, Error> Made =>
-        new()
+    public static IEnumerable<object[]> Made =>
+        new TheoryData<RegionErrorKind, Error>
         {
             { RegionErrorKind.StoreNotMatch, RegionErrors.StoreNotMatch(1, 2) },
             { RegionErrorKind.RegionNotFound, RegionErrors.RegionNotFound(7) },
@@ -36,7 +36,7 @@ public class RegionErrorsTests
         };
 
     [Theory, MemberData(nameof(Made))]
-    public void Every_region_error_sets_one_field_and_a_message(RegionErrorKind kind, Error error)
+    internal void Every_region_error_sets_one_field_and_a_message(RegionErrorKind kind, Error error)
     {
         Assert.Equal(kind, error.Kind());
         Assert.NotEmpty(error.Message);

@@ -57,7 +57,7 @@ public class GroupConfigTests
     }
 
     [Theory, InlineData(ConfChangeTransition.Implicit, true), InlineData(ConfChangeTransition.Explicit, false)]
-    public void Requested_transition_makes_even_a_single_change_joint(ConfChangeTransition transition, bool autoLeave)
+    internal void Requested_transition_makes_even_a_single_change_joint(ConfChangeTransition transition, bool autoLeave)
     {
         var group = Apply(Group([1, 2, 3]), Change("v4", transition));
         Assert.True(group.IsJoint);

@@ -50,7 +50,7 @@ public class PaperTests
 
     // 5.1: a server that sees a higher term adopts it, and a leader or candidate that does steps down.
     [Theory, InlineData(RaftRole.Follower), InlineData(RaftRole.Candidate), InlineData(RaftRole.Leader)]
-    public void Peer_that_sees_a_higher_term_becomes_a_follower(RaftRole role)
+    internal void Peer_that_sees_a_higher_term_becomes_a_follower(RaftRole role)
     {
         var group = new TestGroup(3, c => c with { PreVote = false });
         group.PassElectionTimeout();

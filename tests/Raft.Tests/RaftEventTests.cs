@@ -186,7 +186,7 @@ public class RaftEventTests
         },
     };
 
-    public static TheoryData<RaftEventKind, string> Reasons
+    public static IEnumerable<object[]> Reasons
     {
         get
         {
@@ -198,7 +198,7 @@ public class RaftEventTests
     }
 
     [Theory, MemberData(nameof(Reasons))]
-    public void Node_explains_its_decision(RaftEventKind kind, string reason)
+    internal void Node_explains_its_decision(RaftEventKind kind, string reason)
     {
         var events = new List<RaftEvent>();
         _situations[(kind, reason)](Group(events));

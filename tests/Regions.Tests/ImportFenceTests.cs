@@ -21,7 +21,7 @@ public sealed class ImportFenceTests
     [InlineData(true, Change.Open, 6, "unchanged")]
     [InlineData(true, Change.Discard, 4, "unchanged")]
     [InlineData(true, Change.Discard, 5, "opened by 5", true)]
-    public void Region_obeys_only_its_import_or_a_later_one(
+    internal void Region_obeys_only_its_import_or_a_later_one(
         bool isClosed,
         Change change,
         ulong id,

@@ -59,7 +59,7 @@ public class IsolationCheckerTests
     [InlineData(Anomaly.LockedWriteSkew, "A x! y! x+1", "B x! y! y+2")]
     [InlineData(Anomaly.LockedWriteSkew, "A x! y! x+1", "B x= y= y+2")]
     [InlineData(Anomaly.LockedWriteSkew, "A x! y! x+1", "B y! z! y+2", "C z! x! z+3")]
-    public void Forbidden_anomaly_is_found(Anomaly anomaly, params string[] history)
+    internal void Forbidden_anomaly_is_found(Anomaly anomaly, params string[] history)
     {
         var finding = Check(history);
         Assert.Equal(anomaly, finding?.Anomaly);
@@ -69,7 +69,7 @@ public class IsolationCheckerTests
     [Theory]
     [InlineData(4, null)]
     [InlineData(6, Anomaly.StaleRead)]
-    public void Transaction_that_begins_after_a_commit_must_see_it(long began, Anomaly? anomaly)
+    internal void Transaction_that_begins_after_a_commit_must_see_it(long began, Anomaly? anomaly)
     {
         var writer = Parse("A x= x+1") with { Began = 1, Ended = 5 };
         var reader = Parse("R x=") with { Began = began, Ended = 9 };

@@ -5,7 +5,7 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Actors.Backups;
 
 /// <summary>A backup in a location. It is complete, damaged, or else unfinished.</summary>
-public sealed record StoredBackup(
+internal sealed record StoredBackup(
     string Name,
     bool IsComplete,
     long Keys = 0,
@@ -18,7 +18,7 @@ public sealed record StoredBackup(
 /// <summary>
 /// The calls of the backup library that PD needs. The node's host implements them, because they need a client.
 /// </summary>
-public interface IBackupClient
+internal interface IBackupClient
 {
     Task<IReadOnlyList<StoredBackup>> ListAsync(string location, CancellationToken cancellationToken);
 
@@ -45,7 +45,7 @@ public interface IBackupClient
 }
 
 /// <summary>Holds the <see cref="IBackupClient"/> of an actor system.</summary>
-public sealed class NodeBackups : IExtension
+internal sealed class NodeBackups : IExtension
 {
     /// <summary>Set before the node starts. Null if the node has no ports for clients.</summary>
     public IBackupClient? Client { get; set; }

@@ -4,7 +4,7 @@ using Akka.Configuration.Hocon;
 namespace TiKvActors.Actors.Configuration;
 
 /// <summary>Lists the settings of a configuration for people.</summary>
-public static class ConfigValues
+internal static class ConfigValues
 {
     /// <summary>
     /// Returns the value in force of each setting under <c>akka</c> and <c>tikv</c>, by its path. Secrets are included.

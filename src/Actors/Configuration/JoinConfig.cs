@@ -5,7 +5,7 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Actors.Configuration;
 
 /// <summary>Reads the settings by which a node finds its cluster.</summary>
-public static class JoinConfig
+internal static class JoinConfig
 {
     public const string ListPath = "tikv.cluster.join";
     public const string ServicePath = "tikv.cluster.join-service";

@@ -22,7 +22,7 @@ using TiKvActors.Storage.Resources;
 namespace TiKvActors.Actors.Configuration;
 
 /// <summary>The settings under <c>tikv</c>. reference.conf explains them, with their units and consequences.</summary>
-public sealed partial record TikvSettings
+internal sealed partial record TikvSettings
 {
     /// <summary>The path of the options that only this project's tests and tools set.</summary>
     public const string InternalPath = "tikv.internal";

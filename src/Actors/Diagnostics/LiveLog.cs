@@ -7,7 +7,7 @@ namespace TiKvActors.Actors.Diagnostics;
 /// Creates logging adapters that follow changes of the log level. Akka's own adapters keep the level that they were
 /// created with. Asking whether a level is enabled still only compares a field.
 /// </summary>
-public static class LiveLog
+internal static class LiveLog
 {
     /// <summary>Returns the log of an actor.</summary>
     public static ILoggingAdapter Of(IActorContext context) =>

@@ -10,7 +10,7 @@ namespace TiKvActors.Actors.Diagnostics;
 /// What a node remembers about itself: its history, its events, and a changed log level. A host that restarts the
 /// node's actor system keeps them by passing the same instance as a setup to each system. Thread-safe.
 /// </summary>
-public sealed class NodeRecords : Setup, IExtension
+internal sealed class NodeRecords : Setup, IExtension
 {
     internal long StartedMillis { get; } = TimeProvider.System.GetUtcNow().ToUnixTimeMilliseconds();
 

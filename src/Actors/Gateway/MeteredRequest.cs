@@ -10,7 +10,7 @@ namespace TiKvActors.Actors.Gateway;
 /// single request with its response.
 /// </summary>
 /// <param name="Memory">The sender's account of the node's <see cref="MemoryQuota"/> for responses.</param>
-public sealed record MeteredRequest(IMessage Request, MemoryAccount Memory)
+internal sealed record MeteredRequest(IMessage Request, MemoryAccount Memory)
 {
     /// <summary>
     /// When the message was made, as a timestamp of <see cref="TimeProvider.System"/>. Requests are timed from here.
@@ -20,4 +20,4 @@ public sealed record MeteredRequest(IMessage Request, MemoryAccount Memory)
 
 /// <summary>Responses to the batches of <see cref="MeteredRequest"/>s.</summary>
 /// <param name="ReservedBytes">The bytes to release from the account when the responses have left the process.</param>
-public sealed record MeteredResponses(BatchCommandsResponse Batch, long ReservedBytes);
+internal sealed record MeteredResponses(BatchCommandsResponse Batch, long ReservedBytes);

@@ -4,7 +4,7 @@ using TiKvActors.Storage.Resources;
 namespace TiKvActors.Actors.Journal;
 
 /// <summary>Reads a node's <see cref="ResourceBudget"/> from the configuration of its actor system.</summary>
-public static class ResourceBudgetReader
+internal static class ResourceBudgetReader
 {
     private const long MinMemoryBytes = 128 << 20;
 

@@ -7,7 +7,7 @@ namespace TiKvActors.Actors.Journal;
 /// Reads the settings below a path. A value that is malformed or out of range causes a
 /// <see cref="ConfigurationException"/> with the setting's full name.
 /// </summary>
-public sealed class SettingsSection(Config root, string path)
+internal sealed class SettingsSection(Config root, string path)
 {
     private readonly Config _config = root.GetConfig(path) ?? Config.Empty;
 

@@ -13,7 +13,7 @@ namespace TiKvActors.Actors.Membership;
 /// says whether a member is safe to stop, and removes members on request.
 /// </summary>
 /// <param name="whyUnsafeToStop">Returns the reasons why this node should not stop now.</param>
-public sealed class ClusterAdministration(Func<Task<IReadOnlyList<string>>> whyUnsafeToStop) : UntypedActor
+internal sealed class ClusterAdministration(Func<Task<IReadOnlyList<string>>> whyUnsafeToStop) : UntypedActor
 {
     private readonly AkkaCluster _cluster = AkkaCluster.Get(Context.System);
 

@@ -17,7 +17,7 @@ namespace TiKvActors.Actors.Membership;
 /// be restarted. <see cref="Tikv"/> starts it. A system without a store, such as a client's, has to start it itself.
 /// Thread-safe.
 /// </summary>
-public sealed class ClusterMembership : IExtension
+internal sealed class ClusterMembership : IExtension
 {
     /// <summary>
     /// The name of every member's actor system. Akka delivers messages only to a system with the name in their address.

@@ -3,7 +3,7 @@ using Akka.Actor.Setup;
 namespace TiKvActors.Actors.Membership;
 
 /// <summary>What the owner of a node, which restarts its actor system, tells each of these systems.</summary>
-public sealed class NodeOwnerSetup : Setup
+internal sealed class NodeOwnerSetup : Setup
 {
     /// <summary>
     /// Whether the owner gives the node the role pd, or takes it away, when the node asks for that with

@@ -4,7 +4,7 @@ using Akka.Cluster.Tools.Client;
 namespace TiKvActors.Actors.Membership;
 
 /// <summary>Lets Akka's <see cref="ClusterClient"/> reach the actors of the actor protocol.</summary>
-public static class Receptionist
+internal static class Receptionist
 {
     /// <summary>The names of the actors below <c>/user/tikv</c> that take requests from other actor systems.</summary>
     private static readonly string[] _services = ["kv", "txn", "watch"];

@@ -13,7 +13,7 @@ namespace TiKvActors.Actors.Meta;
 /// there is one, so that a node with an old join list finds the group after a restart. It is only a hint, so the file
 /// is replaced as a whole and not synced. Thread-safe.
 /// </summary>
-public sealed class MemberCache
+internal sealed class MemberCache
 {
     /// <param name="Members">Empty until the node has found its cluster.</param>
     public sealed record Contents(MetaMemberBook Book, IReadOnlyList<MetaMember> Members);

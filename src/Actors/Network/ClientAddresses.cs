@@ -9,7 +9,7 @@ namespace TiKvActors.Actors.Network;
 /// <param name="pd">host:port of PD's port.</param>
 /// <param name="store">host:port of the store's port.</param>
 /// <param name="status">host:port of the store's status port.</param>
-public sealed class ClientAddresses(string pd, string store, string status, bool usesTls) : Setup
+internal sealed class ClientAddresses(string pd, string store, string status, bool usesTls) : Setup
 {
     internal static ClientAddresses None { get; } = new("", "", "", usesTls: false);
 

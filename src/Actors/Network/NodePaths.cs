@@ -3,7 +3,7 @@ using Akka.Actor;
 namespace TiKvActors.Actors.Network;
 
 /// <summary>The paths of a node's actors, as other nodes see them.</summary>
-public static class NodePaths
+internal static class NodePaths
 {
     public const string StoreName = "store";
     public const string MetaName = "meta";

@@ -6,7 +6,7 @@ using TiKvActors.Actors.Tls;
 namespace TiKvActors.Actors.Nodes;
 
 /// <summary>Warns of certificates that are in their last 30 days, or in the last fifth of a shorter life.</summary>
-public static class CertificateExpiry
+internal static class CertificateExpiry
 {
     private static readonly TimeSpan _notice = TimeSpan.FromDays(30);
 

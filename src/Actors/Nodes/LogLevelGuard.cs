@@ -9,7 +9,7 @@ namespace TiKvActors.Actors.Nodes;
 /// <param name="whyNot">
 /// Returns why the node can't log at a level, with the remedy; null if it can. Called on any thread.
 /// </param>
-public sealed class LogLevelGuard(Func<LogLevel, string?> whyNot) : Setup
+internal sealed class LogLevelGuard(Func<LogLevel, string?> whyNot) : Setup
 {
     internal string? WhyNot(LogLevel level) => whyNot(level);
 }

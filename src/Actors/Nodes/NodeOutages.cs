@@ -4,7 +4,7 @@ using TiKvActors.Storage.Resources;
 namespace TiKvActors.Actors.Nodes;
 
 /// <summary>Describes failures and shortages that keep a running node from serving. Thread-safe.</summary>
-public static class NodeOutages
+internal static class NodeOutages
 {
     /// <summary>Returns the reasons why a node can't serve; empty if there is none.</summary>
     public static IReadOnlyList<string> Of(TikvExtension node) => [.. Find(node).Select(outage => outage.Reason)];

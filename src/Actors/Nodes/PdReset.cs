@@ -34,7 +34,7 @@ namespace TiKvActors.Actors.Nodes;
 /// (docs/internals/adr/0001-meta-group.md, "Loss of the majority"). A member keeps its copy of PD's state. Any other
 /// store founds a new group, whose PD knows only what that store knows. Blocks on the disk. Not thread-safe.
 /// </summary>
-public sealed class PdReset
+internal sealed class PdReset
 {
     /// <summary>Puts epochs and revisions above all that the lost members can have reached without this one.</summary>
     private const ulong SkippedRevisions = 1_000_000;

@@ -12,7 +12,7 @@ namespace TiKvActors.Actors.Nodes;
 /// <param name="other">
 /// The origin of values that no source has, because the host has computed them from its options.
 /// </param>
-public sealed class SettingOrigins(IReadOnlyList<SettingSource> sources, string other) : Setup
+internal sealed class SettingOrigins(IReadOnlyList<SettingSource> sources, string other) : Setup
 {
     public const string Default = "default";
     public const string CommandLine = "command line";
@@ -41,4 +41,4 @@ public sealed class SettingOrigins(IReadOnlyList<SettingSource> sources, string 
 /// <summary>A part of a node's configuration.</summary>
 /// <param name="Origin">The name of a file, or a constant of <see cref="SettingOrigins"/>.</param>
 /// <param name="Config">The settings that come from there.</param>
-public sealed record SettingSource(string Origin, Config Config);
+internal sealed record SettingSource(string Origin, Config Config);

@@ -8,7 +8,7 @@ namespace TiKvActors.Actors.Nodes;
 /// Decides which values of a node's settings may be shown. Plugins and applications keep secrets under any name, so a
 /// value is hidden unless it is known to be harmless. Immutable.
 /// </summary>
-public sealed partial class ShownSettings
+internal sealed partial class ShownSettings
 {
     private const string Hidden = "(not shown)";
 

@@ -27,7 +27,7 @@ namespace TiKvActors.Actors.Nodes;
 /// <c>/user/tikv</c>. The system's configuration needs <see cref="TikvSettings.Reference"/> as a fallback. The engines
 /// are closed when the system has terminated.
 /// </summary>
-public sealed class Tikv : ExtensionIdProvider<TikvExtension>
+internal sealed class Tikv : ExtensionIdProvider<TikvExtension>
 {
     public static new TikvExtension Get(ActorSystem system) => system.WithExtension<TikvExtension, Tikv>();
 
@@ -35,7 +35,7 @@ public sealed class Tikv : ExtensionIdProvider<TikvExtension>
 }
 
 /// <summary>Starts the actors of a node, and lets the layers above reach them and read their status.</summary>
-public sealed class TikvExtension : IExtension
+internal sealed class TikvExtension : IExtension
 {
     private const string NotServing = "the node's replicas have not started";
 

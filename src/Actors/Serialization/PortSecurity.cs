@@ -11,7 +11,7 @@ namespace TiKvActors.Actors.Serialization;
 /// Checks that ports without TLS are reachable only through the loopback interface, unless <c>tikv.allow-plaintext</c>
 /// is on.
 /// </summary>
-public static class PortSecurity
+internal static class PortSecurity
 {
     private const string ActorProtocol = "akka.remote.dot-netty.tcp";
     private const string Transports = "akka.remote.enabled-transports";

@@ -16,7 +16,7 @@ namespace TiKvActors.Actors.Stores;
 /// <summary>
 /// The messages with which a client's stream uses <c>/user/tikv/store/feeds</c>. They don't leave the process.
 /// </summary>
-public abstract record FeedMessage(IFeedClient Client)
+internal abstract record FeedMessage(IFeedClient Client)
 {
     public sealed record Open(IFeedClient Client) : FeedMessage(Client);
 

@@ -13,7 +13,7 @@ namespace TiKvActors.Actors.Tls;
 /// akka.remote.dot-netty.tcp.enable-ssl.
 /// </summary>
 /// <param name="current">Returns the node's certificates, on any thread.</param>
-public sealed class ActorTls(Func<NodeCertificates> current) : Setup
+internal sealed class ActorTls(Func<NodeCertificates> current) : Setup
 {
     private const string ForClients = "1.3.6.1.5.5.7.3.2";
 

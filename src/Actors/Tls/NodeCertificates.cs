@@ -6,7 +6,7 @@ namespace TiKvActors.Actors.Tls;
 /// <summary>What the files of <c>tikv.tls</c> contained at one moment.</summary>
 /// <param name="Own">The node's certificate and the intermediate ones, which it sends in a handshake.</param>
 /// <param name="ClientPolicy">The policy for certificates of clients; null if they need none.</param>
-public sealed record NodeCertificates(SslStreamCertificateContext Own, X509ChainPolicy? ClientPolicy)
+internal sealed record NodeCertificates(SslStreamCertificateContext Own, X509ChainPolicy? ClientPolicy)
 {
     /// <summary>Why the files that have replaced these can't be used; null if there are none.</summary>
     public string? RenewalProblem { get; init; }

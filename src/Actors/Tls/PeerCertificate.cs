@@ -6,7 +6,7 @@ namespace TiKvActors.Actors.Tls;
 /// <summary>
 /// The certificate that the other end of a connection has shown, with the chain that came with it. Immutable.
 /// </summary>
-public sealed class PeerCertificate(X509Certificate2 shown, X509Chain? sent)
+internal sealed class PeerCertificate(X509Certificate2 shown, X509Chain? sent)
 {
     internal const string ForServers = "1.3.6.1.5.5.7.3.1";
 

@@ -11,7 +11,7 @@ namespace TiKvActors.Actors.Workarounds;
 /// would close the connection, and with it end every other call.
 /// The fault is the client's (grpc/grpc#19655, grpc/grpc#38758). This class can go when clients with it are out of use.
 /// </summary>
-public sealed class IdleResets(PipeReader inner) : PipeReader
+internal sealed class IdleResets(PipeReader inner) : PipeReader
 {
     private const int HeaderBytes = 9;
     private const int PrefaceBytes = 24;

@@ -10,7 +10,7 @@ namespace TiKvActors.Actors.Workarounds;
 /// it is reached again.
 /// These events differ from others only by their text. The filter can go when Akka.Remote can turn them off.
 /// </summary>
-public static partial class RemotingLog
+internal static partial class RemotingLog
 {
     /// <summary>The log filter that every node's actor system uses.</summary>
     public static LogFilterSetup WithoutLostConnections { get; } =

@@ -10,7 +10,7 @@ namespace TiKvActors.Actors.Workarounds;
 /// leaves alone.
 /// It can go when Kestrel has such a setting.
 /// </summary>
-public sealed class ZeroEscapes(PipeReader inner) : PipeReader
+internal sealed class ZeroEscapes(PipeReader inner) : PipeReader
 {
     private const string Masked = "%_0";
 

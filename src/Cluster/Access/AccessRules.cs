@@ -6,7 +6,7 @@ using Privilege = TiKvActors.Protocol.Grant.Types.Privilege;
 namespace TiKvActors.Cluster.Access;
 
 /// <summary>One version of the policy, in a form for quick answers. Immutable.</summary>
-public sealed class AccessRules
+internal sealed class AccessRules
 {
     private readonly HashSet<(string User, Permission Permission)> _granted = [];
     private readonly Dictionary<uint, KeyspaceLimit> _limits = [];

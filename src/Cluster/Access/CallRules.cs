@@ -5,12 +5,12 @@ using TiKvActors.Protocol.Etcdserverpb;
 namespace TiKvActors.Cluster.Access;
 
 /// <summary>The level of access that a call needs, and whether the audit log records the call as a change.</summary>
-public readonly record struct CallRule(Level Level, bool IsAudited = false);
+internal readonly record struct CallRule(Level Level, bool IsAudited = false);
 
 /// <summary>
 /// The rules for gRPC methods. Requests to regions are not listed here, but in <see cref="StoreRequest"/>.
 /// </summary>
-public static class CallRules
+internal static class CallRules
 {
     private const string Pd = "pdpb.PD";
     private const string Administration = "tikvactors.Administration";

@@ -3,7 +3,7 @@ using System.Net;
 namespace TiKvActors.Cluster.Access;
 
 /// <summary>What the certificate of a connection proves.</summary>
-public enum CallerKind
+internal enum CallerKind
 {
     /// <summary>A certificate for clients only. Its grants decide.</summary>
     User,
@@ -20,7 +20,7 @@ public enum CallerKind
 /// <summary>The sender of a call.</summary>
 /// <param name="Name">The common name of its certificate; empty if there is none.</param>
 /// <param name="Address">Null for a caller in the node's process.</param>
-public sealed record Caller(CallerKind Kind, string Name, IPAddress? Address = null)
+internal sealed record Caller(CallerKind Kind, string Name, IPAddress? Address = null)
 {
     /// <summary>The kind and the name, such as "user shop".</summary>
     public string Title =>

@@ -1,7 +1,7 @@
 namespace TiKvActors.Cluster.Access;
 
 /// <summary>The rules for the HTTP endpoints of all ports.</summary>
-public static class EndpointRules
+internal static class EndpointRules
 {
     /// <summary>
     /// Returns who may make a request. An endpoint that is not named here needs the grant monitor, and a change needs

@@ -4,7 +4,7 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 namespace TiKvActors.Cluster.Access;
 
 /// <summary>What <see cref="StoreGuard"/> needs of a node's store. No member blocks. Thread-safe.</summary>
-public interface IGuardedStore
+internal interface IGuardedStore
 {
     /// <summary>PD's time in milliseconds since 1970 UTC; null if the store has not heard from PD.</summary>
     long? PdTime { get; }

@@ -5,7 +5,7 @@ namespace TiKvActors.Cluster.Access;
 
 /// <summary>Finds the one keyspace that has all keys and ranges of a request. Not thread-safe.</summary>
 /// <param name="hasKeyspaces">False in API mode v1, where the keyspace DEFAULT stands for all keys.</param>
-public sealed class KeyspaceFinder(bool hasKeyspaces)
+internal sealed class KeyspaceFinder(bool hasKeyspaces)
 {
     private uint? _first;
     private bool _isOutside;

@@ -10,7 +10,7 @@ namespace TiKvActors.Cluster.Access;
 /// timestamps, and never goes back, so a flood of them would expire all locks. And PD persists every change of a
 /// barrier. Thread-safe.
 /// </summary>
-public sealed class PdPace
+internal sealed class PdPace
 {
     private const int TimestampsPerSecond = 1_000_000;
     private const int BarrierChangesPerSecond = 20;

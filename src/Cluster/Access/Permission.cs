@@ -1,7 +1,7 @@
 namespace TiKvActors.Cluster.Access;
 
 /// <summary>Which callers may make a call.</summary>
-public enum Level
+internal enum Level
 {
     /// <summary>Only nodes. This is the default, so it applies to every call that has not been classified.</summary>
     Node,
@@ -25,4 +25,4 @@ public enum Level
 
 /// <summary>What a call needs of its caller.</summary>
 /// <param name="Keyspace">The id of the keyspace, for <see cref="Level.Read"/> and <see cref="Level.Write"/>.</param>
-public readonly record struct Permission(Level Level, uint Keyspace = 0);
+internal readonly record struct Permission(Level Level, uint Keyspace = 0);

@@ -3,7 +3,7 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Cluster.Access;
 
 /// <summary>Tracks how long ago PD confirmed a node's policy. Thread-safe.</summary>
-public sealed class PolicyAge(TimeSpan limit)
+internal sealed class PolicyAge(TimeSpan limit)
 {
     private volatile Confirmation? _last;
 

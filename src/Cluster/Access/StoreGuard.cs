@@ -10,7 +10,7 @@ namespace TiKvActors.Cluster.Access;
 /// <summary>
 /// Checks the requests to one store against the caller's grants, and against the limits of their keyspace. Thread-safe.
 /// </summary>
-public sealed class StoreGuard(IGuardedStore store)
+internal sealed class StoreGuard(IGuardedStore store)
 {
     private readonly ConcurrentDictionary<uint, TokenBucket> _buckets = new();
     private readonly ReaderLocks _readerLocks = new(store);

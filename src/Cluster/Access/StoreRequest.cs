@@ -9,7 +9,7 @@ namespace TiKvActors.Cluster.Access;
 /// be forged.
 /// </summary>
 /// <param name="Keys">Null unless the level is <see cref="Level.Read"/> or <see cref="Level.Write"/>.</param>
-public readonly record struct StoreRequest(Level Level, KeyspaceFinder? Keys = null)
+internal readonly record struct StoreRequest(Level Level, KeyspaceFinder? Keys = null)
 {
     /// <returns>A level that admits only nodes if the request is not classified.</returns>
     public static StoreRequest Of(IRegionRequest request, bool hasKeyspaces)

@@ -10,7 +10,7 @@ namespace TiKvActors.Cluster.Access;
 /// share the safe points. So a user's barriers get a prefix, which keeps the user away from those of others, and hold
 /// garbage collection back for a day at most.
 /// </summary>
-public static class UserBarriers
+internal static class UserBarriers
 {
     private const long MaxTtlSeconds = 600;
 

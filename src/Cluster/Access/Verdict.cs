@@ -7,7 +7,7 @@ namespace TiKvActors.Cluster.Access;
 /// <summary>What becomes of a request to a region. By default it goes on to the store.</summary>
 /// <param name="Answer">The response that the client gets instead.</param>
 /// <param name="Denial">The error, if the caller lacks a grant.</param>
-public readonly record struct Verdict(IRegionResponse? Answer, string? Denial = null)
+internal readonly record struct Verdict(IRegionResponse? Answer, string? Denial = null)
 {
     private static readonly TimeSpan _backoff = TimeSpan.FromMilliseconds(50);
 

@@ -6,7 +6,7 @@ namespace TiKvActors.Cluster.Diagnosis;
 /// Checks a report of the cluster. One cause gives one finding: a node that is away has no further findings for PD and
 /// for regions, and nodes that fail the same check share one.
 /// </summary>
-public static class ClusterDiagnosis
+internal static class ClusterDiagnosis
 {
     /// <summary>Fills the report's findings and its lists of checks.</summary>
     public static void AddFindings(ClusterReport report, ClusterLayout layout)

@@ -10,7 +10,7 @@ namespace TiKvActors.Cluster.Diagnosis;
 /// <param name="Stores">All stores but tombstones.</param>
 /// <param name="PdNodes">The host:port of each voter of the meta group.</param>
 /// <param name="VoterSets">The stores on which the regions have their voters. Null if that is unknown.</param>
-public sealed record ClusterLayout(
+internal sealed record ClusterLayout(
     IReadOnlyList<Store> Stores,
     IReadOnlyList<string> PdNodes,
     IReadOnlyList<VoterSet>? VoterSets

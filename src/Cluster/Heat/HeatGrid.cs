@@ -4,7 +4,7 @@ using TiKvActors.Protocol.Keys;
 namespace TiKvActors.Cluster.Heat;
 
 /// <summary>Joins the records of all stores into a <see cref="HeatMap"/>.</summary>
-public static class HeatGrid
+internal static class HeatGrid
 {
     public const int MaxRows = 200;
     public const int MaxColumns = 120;

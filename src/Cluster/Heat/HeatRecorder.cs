@@ -8,7 +8,7 @@ namespace TiKvActors.Cluster.Heat;
 /// Records the load and size of the regions that one store leads, in about 4 MiB at most. Records end at multiples of
 /// <see cref="IntervalMillis"/> of the wall clock, so those of all stores line up. Single-threaded.
 /// </summary>
-public sealed class HeatRecorder
+internal sealed class HeatRecorder
 {
     public const long IntervalMillis = 10_000;
 

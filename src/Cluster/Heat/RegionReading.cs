@@ -4,7 +4,7 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Cluster.Heat;
 
 /// <summary>The load of a region since the last reading, and its size now.</summary>
-public readonly record struct RegionReading(
+internal readonly record struct RegionReading(
     ByteString StartKey,
     ByteString EndKey,
     long ReadKeys,

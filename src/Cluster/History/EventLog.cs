@@ -6,7 +6,7 @@ namespace TiKvActors.Cluster.History;
 /// The latest events of a node. Each kind has a ring of its own, so elections in thousands of regions push out only
 /// other elections. Thread-safe.
 /// </summary>
-public sealed class EventLog(TimeProvider time)
+internal sealed class EventLog(TimeProvider time)
 {
     internal const int MaxPerKind = 250;
     internal const int MaxTextLength = 500;

@@ -3,7 +3,7 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Cluster.History;
 
 /// <summary>The samples of a node's last hour. Thread-safe.</summary>
-public sealed class NodeHistory
+internal sealed class NodeHistory
 {
     /// <summary>The time between two samples.</summary>
     public const int IntervalMillis = 2000;

@@ -5,7 +5,7 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Cluster.History;
 
 /// <summary>Makes a node's report small enough to be sent.</summary>
-public static class ReportSize
+internal static class ReportSize
 {
     /// <summary>
     /// Halves the largest list of a report until the report fits. The newest entries and the longest lock waits remain.

@@ -4,7 +4,7 @@ namespace TiKvActors.Cluster.Membership;
 /// Keeps a cluster from depending on a node that would bootstrap a second cluster if it lost its directory. Only the
 /// node's settings survive that loss, so they must make it ask another node of the cluster. Does no I/O.
 /// </summary>
-public static class BootstrapGuard
+internal static class BootstrapGuard
 {
     /// <returns>Why the node's cluster can't take the joiner, with the remedy; null if it can.</returns>
     public static string? CheckGrowth(JoinSettings settings, LocalNode node, string joiner) =>

@@ -15,7 +15,7 @@ namespace TiKvActors.Cluster.Membership;
 /// to join, because the node it asked may have restarted in another one by then. The caller passes in the time and
 /// random numbers. Actions to carry out are collected in <see cref="Actions"/>.
 /// </summary>
-public sealed class ClusterFormation
+internal sealed class ClusterFormation
 {
     public static readonly RestartReason Downed = new(
         RestartCause.Downed,

@@ -13,7 +13,7 @@ namespace TiKvActors.Cluster.Membership;
 /// The caller passes in the monotonic time. Actions to carry out are collected in <see cref="Actions"/>.
 /// </summary>
 /// <param name="hasServed">Whether an earlier actor system of this process has been in the cluster.</param>
-public sealed class ClusterJoin(JoinSettings settings, FormationSettings timing, bool hasServed)
+internal sealed class ClusterJoin(JoinSettings settings, FormationSettings timing, bool hasServed)
 {
     private static readonly TimeSpan _discoveryInterval = TimeSpan.FromSeconds(1);
 

@@ -3,7 +3,7 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Cluster.Membership;
 
 /// <summary>What a node with an empty directory does next.</summary>
-public abstract record SearchResult
+internal abstract record SearchResult
 {
     public sealed record Wait(string Reason) : SearchResult;
 
@@ -19,7 +19,7 @@ public abstract record SearchResult
 /// looks like a new one, so a bootstrap needs proof that there is no cluster: every listed node responds, and is new,
 /// too. Silence proves nothing. Does no I/O.
 /// </summary>
-public static class ClusterSearch
+internal static class ClusterSearch
 {
     /// <param name="pending">The directory's member that was never admitted; null if it has none.</param>
     /// <param name="hasListened">

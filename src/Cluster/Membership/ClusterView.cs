@@ -3,7 +3,7 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Cluster.Membership;
 
 /// <summary>The state of an actor system's membership. An actor system joins a cluster only once in its life.</summary>
-public enum MemberPhase
+internal enum MemberPhase
 {
     Outside,
 
@@ -24,7 +24,7 @@ public enum MemberPhase
 /// <summary>The state of the Akka cluster as this system sees it.</summary>
 /// <param name="Members">The members of the cluster, including this system, except those that are down.</param>
 /// <param name="Clients">The members that only use the cluster.</param>
-public sealed record ClusterView(
+internal sealed record ClusterView(
     MemberPhase Phase,
     IReadOnlySet<SystemAddress> Members,
     IReadOnlySet<SystemAddress> Clients

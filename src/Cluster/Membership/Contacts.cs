@@ -3,7 +3,7 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Cluster.Membership;
 
 /// <summary>What another node has reported about itself.</summary>
-public sealed record Contact(string Address, ClusterIdentity Identity, JoinState State)
+internal sealed record Contact(string Address, ClusterIdentity Identity, JoinState State)
 {
     public bool HasData => !IdentityCheck.IsBlank(Identity);
 
@@ -15,7 +15,7 @@ public sealed record Contact(string Address, ClusterIdentity Identity, JoinState
 /// <param name="Listed">The join list, which may include the node itself.</param>
 /// <param name="Silent">The probed nodes without a recent response.</param>
 /// <param name="IsComplete">Whether all probed nodes have responded, or have had the time to.</param>
-public sealed record Contacts(
+internal sealed record Contacts(
     IReadOnlyList<string> Listed,
     IReadOnlyList<Contact> Responders,
     IReadOnlyList<string> Silent,

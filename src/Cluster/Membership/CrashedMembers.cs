@@ -3,7 +3,7 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Cluster.Membership;
 
 /// <summary>An action that <see cref="CrashedMembers"/> requests.</summary>
-public abstract record CrashAction(SystemAddress Member)
+internal abstract record CrashAction(SystemAddress Member)
 {
     /// <summary>Find out whether the member's process still listens. The result must always be reported.</summary>
     public sealed record Probe(SystemAddress Member) : CrashAction(Member);
@@ -24,7 +24,7 @@ public abstract record CrashAction(SystemAddress Member)
 /// </code>
 /// The caller carries out the <see cref="Actions"/>.
 /// </summary>
-public sealed class CrashedMembers
+internal sealed class CrashedMembers
 {
     private enum Step
     {

@@ -1,7 +1,7 @@
 namespace TiKvActors.Cluster.Membership;
 
 /// <summary>The intervals and timeouts of cluster formation.</summary>
-public sealed record FormationSettings
+internal sealed record FormationSettings
 {
     /// <summary>The time between two rounds of a node that isn't Up.</summary>
     public TimeSpan RetryInterval { get; init; } = TimeSpan.FromMilliseconds(100);

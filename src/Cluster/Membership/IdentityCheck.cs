@@ -2,7 +2,7 @@ using TiKvActors.Protocol;
 
 namespace TiKvActors.Cluster.Membership;
 
-public enum IdentityVerdict
+internal enum IdentityVerdict
 {
     /// <summary>The node must neither join nor form a cluster before other nodes have responded.</summary>
     Waits,
@@ -15,13 +15,13 @@ public enum IdentityVerdict
 }
 
 /// <param name="Reason">The reason and the remedy in words, unless the verdict is Confirmed.</param>
-public sealed record IdentityDecision(IdentityVerdict Verdict, string Reason = "");
+internal sealed record IdentityDecision(IdentityVerdict Verdict, string Reason = "");
 
 /// <summary>
 /// Decides whether a node that has data may start, by the clusters that other nodes' directories belong to
 /// (docs/internals/adr/0002-cluster-formation.md, "Identity"). Does no I/O.
 /// </summary>
-public static class IdentityCheck
+internal static class IdentityCheck
 {
     /// <returns>Whether both belong to the same cluster; null if the identities don't contain enough to tell.</returns>
     public static bool? AreSame(ClusterIdentity a, ClusterIdentity b)

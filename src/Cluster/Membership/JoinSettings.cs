@@ -7,7 +7,7 @@ namespace TiKvActors.Cluster.Membership;
 /// <param name="Addresses">
 /// The join list, which may include the node. Empty with discovery, and on a single node.
 /// </param>
-public sealed record JoinSettings(string Self, IReadOnlyList<string> Addresses)
+internal sealed record JoinSettings(string Self, IReadOnlyList<string> Addresses)
 {
     /// <summary>The name of the join list in messages, for both the command line and applications.</summary>
     public const string Option = "--join (Join)";

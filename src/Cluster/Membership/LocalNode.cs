@@ -5,7 +5,7 @@ namespace TiKvActors.Cluster.Membership;
 /// <summary>What a node knows about itself at one moment: the input of <see cref="ClusterJoin"/>.</summary>
 /// <param name="Identity">The cluster that the data directory belongs to.</param>
 /// <param name="Book">The newest known table of the meta group's members. It has no table if none is known.</param>
-public sealed record LocalNode(ClusterIdentity Identity, MetaMemberBook Book)
+internal sealed record LocalNode(ClusterIdentity Identity, MetaMemberBook Book)
 {
     /// <summary>The directory's member of the meta group, even if it was never admitted; null if it has none.</summary>
     public MetaMembership? Membership { get; init; }

@@ -3,7 +3,7 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Cluster.Membership;
 
 /// <summary>Decides whether a node of a running cluster becomes a member of the meta group. Does no I/O.</summary>
-public static class MemberClaim
+internal static class MemberClaim
 {
     /// <param name="isStarting">
     /// Only a starting node fills a vacancy. Otherwise running nodes would undo every removal of a member.

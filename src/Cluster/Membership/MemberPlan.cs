@@ -14,7 +14,7 @@ namespace TiKvActors.Cluster.Membership;
 /// <param name="Self">The leader's id.</param>
 /// <param name="Matches">For each follower, the index up to which its log is known to match the leader's.</param>
 /// <param name="Living">The leader, and the members that it has recently heard from in this term.</param>
-public sealed record MemberView(
+internal sealed record MemberView(
     Region Region,
     ulong Self,
     ulong LastIndex,
@@ -42,7 +42,7 @@ public sealed record MemberView(
 }
 
 /// <summary>A step that brings the configuration closer to the table of members.</summary>
-public abstract record MemberStep
+internal abstract record MemberStep
 {
     public sealed record Change(ChangePeerV2Request Changes) : MemberStep;
 
@@ -58,7 +58,7 @@ public abstract record MemberStep
 /// none. Each step depends only on the table and the state of the group, so a new leader can continue where the last
 /// one stopped. Does no I/O.
 /// </summary>
-public static class MemberPlan
+internal static class MemberPlan
 {
     /// <summary>
     /// How many log entries a learner may lack when it becomes a voter. So few are replicated before its vote is

@@ -7,7 +7,7 @@ namespace TiKvActors.Cluster.Membership;
 
 /// <param name="Why">The reason, unless the change was accepted.</param>
 /// <param name="Table">The changed table; the same instance if nothing changes.</param>
-public sealed record MemberDecision(Verdict Verdict, string Why, MetaMemberTable Table);
+internal sealed record MemberDecision(Verdict Verdict, string Why, MetaMemberTable Table);
 
 /// <param name="Refused">Why the member is refused; null if it isn't.</param>
 /// <param name="Waits">Why the member has to wait; null if it needn't.</param>
@@ -15,14 +15,14 @@ public sealed record MemberDecision(Verdict Verdict, string Why, MetaMemberTable
 /// The table with the member's token, which is valid once the table is recorded. The same instance if it already
 /// contained the token.
 /// </param>
-public sealed record MemberAdmission(string? Refused, string? Waits, MetaMemberTable Table);
+internal sealed record MemberAdmission(string? Refused, string? Waits, MetaMemberTable Table);
 
 /// <summary>
 /// Decides which members the meta group should have. The table is stored as the record <see cref="Record"/>, and the
 /// leader adjusts the group's configuration to it (<see cref="MemberPlan"/>). A changed table must replace the revision
 /// from which it was decided, so of two concurrent changes one is decided again. Does no I/O; tables are immutable.
 /// </summary>
-public static class MemberTable
+internal static class MemberTable
 {
     public const string Record = "members";
 

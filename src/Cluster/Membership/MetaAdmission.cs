@@ -13,7 +13,7 @@ namespace TiKvActors.Cluster.Membership;
 /// member that lost its directory no longer knows its votes and acknowledged entries. It comes with a new token, and is
 /// refused. Does no I/O.
 /// </summary>
-public sealed class MetaAdmission
+internal sealed class MetaAdmission
 {
     private readonly IReadOnlyList<MetaMember> _members;
     private readonly ulong _self;

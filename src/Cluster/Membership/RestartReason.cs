@@ -1,7 +1,7 @@
 namespace TiKvActors.Cluster.Membership;
 
 /// <summary>Why a node has to restart its actor system.</summary>
-public enum RestartCause
+internal enum RestartCause
 {
     /// <summary>Other members have removed this system from the cluster.</summary>
     Downed,
@@ -33,4 +33,4 @@ public enum RestartCause
 /// <summary>
 /// Why an actor system has to be restarted. It can't be a member any more, but a new system on the same directory can.
 /// </summary>
-public sealed record RestartReason(RestartCause Cause, string Why);
+internal sealed record RestartReason(RestartCause Cause, string Why);

@@ -3,7 +3,7 @@ using TiKvActors.Protocol.Errorpb;
 
 namespace TiKvActors.Cluster.Meta;
 
-public static class MetaCallTimes
+internal static class MetaCallTimes
 {
     /// <summary>
     /// How long a call is tried. Must be longer than an election, and below the plugins' circuit-breaker.call-timeout.
@@ -24,7 +24,7 @@ public static class MetaCallTimes
 /// of the same writer would be fenced. The caller passes in the time. Messages to send are collected in
 /// <see cref="Attempts"/>, results for callers in <see cref="Outcomes"/>.
 /// </summary>
-public sealed class MetaCalls<TCaller>
+internal sealed class MetaCalls<TCaller>
 {
     public sealed record Attempt(MetaMember To, MetaRequest Request);
 

@@ -4,9 +4,9 @@ namespace TiKvActors.Cluster.Meta;
 /// The meta group has not carried out a request. If a command got no answer in time, it is unknown whether the command
 /// was executed.
 /// </summary>
-public class MetaGroupException(string message) : Exception(message);
+internal class MetaGroupException(string message) : Exception(message);
 
 /// <summary>
 /// Another incarnation of the persistent actor has written first. Nothing was stored, and this incarnation must stop.
 /// </summary>
-public sealed class FencedException(string message) : MetaGroupException(message);
+internal sealed class FencedException(string message) : MetaGroupException(message);

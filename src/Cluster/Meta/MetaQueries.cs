@@ -6,7 +6,7 @@ using Query = TiKvActors.Protocol.MetaQuery.Types;
 namespace TiKvActors.Cluster.Meta;
 
 /// <summary>Answers queries from a consistent view of the meta group's rows. Reads the disk.</summary>
-public static class MetaQueries
+internal static class MetaQueries
 {
     /// <exception cref="ArgumentException">The query is of an unknown kind, probably from a newer version.</exception>
     /// <exception cref="CorruptionException"/>

@@ -5,7 +5,7 @@ using TiKvActors.Storage.Data;
 namespace TiKvActors.Cluster.Meta;
 
 /// <summary>The meta group's rows in a snapshot of the data engine.</summary>
-public sealed class MetaSnapshotView(IDataSnapshot snapshot) : IMetaView
+internal sealed class MetaSnapshotView(IDataSnapshot snapshot) : IMetaView
 {
     public byte[]? Get(byte[] key) => snapshot.Get(ColumnFamily.Meta, key);
 

@@ -4,7 +4,7 @@ namespace TiKvActors.Cluster.Meta;
 /// Chooses the site in which PD serves, for as long as a member leads the meta group. PD leaves a failed site at once,
 /// but returns to a better one only when that has been usable for a while. Does no I/O.
 /// </summary>
-public sealed class PdSiteChooser
+internal sealed class PdSiteChooser
 {
     private static readonly TimeSpan _settlingTime = TimeSpan.FromSeconds(5);
 

@@ -3,31 +3,31 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Placement.Backups;
 
 /// <summary>Work that PD gives to its node.</summary>
-public abstract record BackupOrder;
+internal abstract record BackupOrder;
 
 /// <summary>
 /// Asks for one attempt to make or resume a backup. The node reports <see cref="BackupEnded"/> in any case.
 /// </summary>
-public sealed record StartBackup(string Name, BackupScheduleSpec Spec, BackupSeries Series) : BackupOrder;
+internal sealed record StartBackup(string Name, BackupScheduleSpec Spec, BackupSeries Series) : BackupOrder;
 
-public sealed record StopBackup(string Name) : BackupOrder;
+internal sealed record StopBackup(string Name) : BackupOrder;
 
 /// <summary>
 /// Asks to open the ranges of an import whose client has gone. PD repeats it until the import has ended.
 /// </summary>
-public sealed record FinishImport(Import Import) : BackupOrder;
+internal sealed record FinishImport(Import Import) : BackupOrder;
 
-public sealed record BackupProgressed(string Name, BackupRunProgress Progress);
+internal sealed record BackupProgressed(string Name, BackupRunProgress Progress);
 
 /// <param name="Outcome">
 /// Whether the backup is complete, its sizes, and the error. The other fields are not set.
 /// </param>
-public sealed record BackupEnded(string Name, BackupRun Outcome);
+internal sealed record BackupEnded(string Name, BackupRun Outcome);
 
 /// <summary>Asks what a location has. The node reports <see cref="LocationChecked"/> in any case.</summary>
 /// <param name="Expected">The backups that schedules have completed there.</param>
 /// <param name="KnownFolders">If the location has just these folders, the node reads no manifests.</param>
-public sealed record CheckLocation(
+internal sealed record CheckLocation(
     string Location,
     ulong ClusterId,
     Timeline Timeline,
@@ -36,14 +36,14 @@ public sealed record CheckLocation(
 ) : BackupOrder;
 
 /// <param name="Status">Null if the folders are the known ones.</param>
-public sealed record LocationChecked(string Location, IReadOnlyList<string> Folders, BackupLocationStatus? Status);
+internal sealed record LocationChecked(string Location, IReadOnlyList<string> Folders, BackupLocationStatus? Status);
 
 /// <summary>Asks to run a feed from its checkpoint. The node reports <see cref="FeedEnded"/> in any case.</summary>
-public sealed record StartFeed(FeedRecord Feed) : BackupOrder;
+internal sealed record StartFeed(FeedRecord Feed) : BackupOrder;
 
-public sealed record StopFeed(string Name) : BackupOrder;
+internal sealed record StopFeed(string Name) : BackupOrder;
 
-public sealed record FeedProgressed(string Name, FeedProgress Progress);
+internal sealed record FeedProgressed(string Name, FeedProgress Progress);
 
 /// <param name="Error">Null if the feed was stopped.</param>
-public sealed record FeedEnded(string Name, string? Error);
+internal sealed record FeedEnded(string Name, string? Error);

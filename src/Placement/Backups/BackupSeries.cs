@@ -11,7 +11,7 @@ namespace TiKvActors.Placement.Backups;
 /// use, too. It looks only at backups before its current one, so a PD that was superseded deletes nothing that its
 /// successor has begun.
 /// </summary>
-public sealed class BackupSeries(ulong clusterId, BackupScheduleSpec spec)
+internal sealed class BackupSeries(ulong clusterId, BackupScheduleSpec spec)
 {
     private const string TimeFormat = "yyyyMMdd-HHmmss";
 

@@ -7,7 +7,7 @@ namespace TiKvActors.Placement.Backups;
 /// Checks a new schedule or feed, or the backup that a job asks a node to use. A refusal never repeats the location or
 /// the key's source, which may contain a secret.
 /// </summary>
-public static partial class BackupValidation
+internal static partial class BackupValidation
 {
     private const int MaxBytes = 4096;
     private const long MaxKeepMillis = 36_500 * TimeSpan.MillisecondsPerDay;

@@ -12,7 +12,7 @@ namespace TiKvActors.Placement.Checkers;
 /// </summary>
 /// <param name="splitBytes">The size at which stores split a region.</param>
 /// <param name="splitRows">The number of rows at which they do.</param>
-public sealed class MergeChecker(long splitBytes, long splitRows)
+internal sealed class MergeChecker(long splitBytes, long splitRows)
 {
     public const string Name = "merge-region";
 

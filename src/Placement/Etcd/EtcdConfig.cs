@@ -2,7 +2,7 @@ namespace TiKvActors.Placement.Etcd;
 
 /// <param name="QuotaBytes">The maximum size of the current keys, values and leases.</param>
 /// <param name="HistoryBytes">The size at which the oldest events are compacted.</param>
-public sealed record EtcdConfig(long QuotaBytes = 4 << 20, long HistoryBytes = 8 << 20)
+internal sealed record EtcdConfig(long QuotaBytes = 4 << 20, long HistoryBytes = 8 << 20)
 {
     /// <summary>
     /// The largest quota. One revision can change every key. It has to fit into a Raft entry, and with the previous

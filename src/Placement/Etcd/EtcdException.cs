@@ -3,7 +3,7 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Placement.Etcd;
 
 /// <summary>Ends a request with an error for its client.</summary>
-public sealed class EtcdException(EtcdError error) : Exception(error.ToString())
+internal sealed class EtcdException(EtcdError error) : Exception(error.ToString())
 {
     public EtcdError Error => error;
 

@@ -11,7 +11,7 @@ namespace TiKvActors.Placement.Etcd;
 /// <param name="store">The state that was recovered from the journal.</param>
 /// <param name="header">The header of responses, without a revision.</param>
 /// <param name="startedAt">The time of day at which this incarnation begins.</param>
-public sealed class EtcdServer<TCaller>(EtcdStore store, ResponseHeader header, DateTimeOffset startedAt)
+internal sealed class EtcdServer<TCaller>(EtcdStore store, ResponseHeader header, DateTimeOffset startedAt)
 {
     /// <summary>
     /// How often <see cref="TryBeginRound"/> has to be called while <see cref="NeedsTicks"/> is true.

@@ -9,7 +9,7 @@ namespace TiKvActors.Placement.Etcd;
 /// results, not requests, so a recovery doesn't depend on settings, time or random numbers.
 /// </summary>
 /// <param name="random">The source of the ids of leases.</param>
-public sealed class EtcdStore(EtcdConfig config, Random random)
+internal sealed class EtcdStore(EtcdConfig config, Random random)
 {
     private const long MinTtlSeconds = 2;
     private const long MaxTtlSeconds = 9_000_000_000;

@@ -7,7 +7,7 @@ namespace TiKvActors.Placement.Etcd;
 /// <summary>
 /// Looks for the next events of a stream's watches. While the poll waits, it looks at each new event once.
 /// </summary>
-public sealed class EventPoll(EtcdPoll poll)
+internal sealed class EventPoll(EtcdPoll poll)
 {
     /// <summary>How long a poll waits for an event. Its sender then knows that the server is alive.</summary>
     public static readonly TimeSpan MaxWait = TimeSpan.FromSeconds(2);

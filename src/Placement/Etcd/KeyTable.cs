@@ -10,7 +10,7 @@ namespace TiKvActors.Placement.Etcd;
 /// revision is read by undoing the later events. Stored messages are shared with answers and snapshots, and are never
 /// modified.
 /// </summary>
-public sealed class KeyTable
+internal sealed class KeyTable
 {
     private readonly Dictionary<ByteString, KeyValue> _current = [];
     private readonly SortedSet<ByteString> _sorted = new(KeyInterval.Order);

@@ -6,7 +6,7 @@ using static TiKvActors.Placement.Etcd.EtcdException;
 namespace TiKvActors.Placement.Etcd;
 
 /// <summary>The rules for requests that don't depend on the stored keys.</summary>
-public static class RequestRules
+internal static class RequestRules
 {
     /// <summary>The maximum size of a request, as in etcd.</summary>
     public const int MaxBytes = 1536 << 10;

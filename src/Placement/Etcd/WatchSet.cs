@@ -11,7 +11,7 @@ namespace TiKvActors.Placement.Etcd;
 /// watch needs next. So no event is lost or repeated if a poll gets no answer, or if PD moves.
 /// </summary>
 /// <param name="streamId">A random number other than 0.</param>
-public sealed class WatchSet(long streamId)
+internal sealed class WatchSet(long streamId)
 {
     public const int MaxWatches = 1000;
 

@@ -11,7 +11,7 @@ namespace TiKvActors.Placement.Identity;
 /// </summary>
 /// <param name="initialMode">The API mode that the cluster gets when it is founded.</param>
 /// <param name="clientUrl">The URL of this node's PD port for clients; empty if it has none.</param>
-public sealed class ClusterInfo(
+internal sealed class ClusterInfo(
     int initialStores,
     APIVersion initialMode,
     string clientUrl,

@@ -9,7 +9,7 @@ namespace TiKvActors.Placement.Identity;
 /// Issues the ids of stores, regions and peers. One event reserves a window of ids, so most ids need no write.
 /// </summary>
 /// <param name="windowSize">The number of ids that one event reserves.</param>
-public sealed class IdAllocator(uint windowSize)
+internal sealed class IdAllocator(uint windowSize)
 {
     /// <summary>
     /// Invariant: <c>_nextId &lt;= WindowEnd + 1</c> once the events of the last answer are applied. Not durable.

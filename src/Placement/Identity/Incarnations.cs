@@ -9,7 +9,7 @@ namespace TiKvActors.Placement.Identity;
 /// </summary>
 /// <param name="self">The id of this incarnation. Must be new.</param>
 /// <param name="address">The host:port of its node.</param>
-public sealed class Incarnations(ByteString self, string address)
+internal sealed class Incarnations(ByteString self, string address)
 {
     public ByteString Self => self;
 

@@ -6,7 +6,7 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Placement.Identity;
 
 /// <summary>Records the cluster's <see cref="Timeline"/> (docs/internals/timeline.md).</summary>
-public sealed class TimelineTable(Incarnations incarnations)
+internal sealed class TimelineTable(Incarnations incarnations)
 {
     /// <summary>
     /// The number of eras, and of spans, that are kept. Older positions and times of day are refused.

@@ -5,7 +5,7 @@ using TiKvActors.Protocol.Pdpb;
 namespace TiKvActors.Placement.Operators;
 
 /// <summary>An operator: a change of one region that PD has begun, with its goal and its progress.</summary>
-public sealed class RegionOperator(RegionGoal goal, TimeSpan began)
+internal sealed class RegionOperator(RegionGoal goal, TimeSpan began)
 {
     /// <summary>How long an operator goes on after the last heartbeat from the region's leader.</summary>
     private static readonly TimeSpan _silenceLimit = TimeSpan.FromMinutes(1);
@@ -74,7 +74,7 @@ public sealed class RegionOperator(RegionGoal goal, TimeSpan began)
 }
 
 /// <summary>The running operators, at most one for each region, and the last ones that ended. Not durable.</summary>
-public sealed class OperatorTable
+internal sealed class OperatorTable
 {
     private const int MaxEnded = 1000;
 

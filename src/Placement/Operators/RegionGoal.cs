@@ -3,7 +3,7 @@ using TiKvActors.Placement.Tables;
 namespace TiKvActors.Placement.Operators;
 
 /// <summary>The setting that limits how many operators run at the same time.</summary>
-public enum OperatorLimit
+internal enum OperatorLimit
 {
     /// <summary>An administrator's operators have no limit.</summary>
     None,
@@ -19,7 +19,7 @@ public enum OperatorLimit
 /// configuration, so neither a lost step nor a new PD leaves anything half done.
 /// </summary>
 /// <param name="Kind">The name of the scheduler or checker that has this goal, or admin.</param>
-public sealed record RegionGoal(ulong RegionId, string Kind, string Reason, OperatorLimit Limit)
+internal sealed record RegionGoal(ulong RegionId, string Kind, string Reason, OperatorLimit Limit)
 {
     public const string Admin = "admin";
 

@@ -3,10 +3,10 @@ using Google.Protobuf;
 namespace TiKvActors.Placement.Requests;
 
 /// <param name="Address">The host:port of the store.</param>
-public sealed record StoreCall(string Address, IMessage Message);
+internal sealed record StoreCall(string Address, IMessage Message);
 
 /// <summary>The result of a command: the events to persist, and the answer to send once they are durable.</summary>
-public readonly record struct PdDecision(IMessage Answer, IReadOnlyList<IMessage> Events)
+internal readonly record struct PdDecision(IMessage Answer, IReadOnlyList<IMessage> Events)
 {
     /// <summary>The host:port of a store that PD has to ask for a sign of life; null if there is none.</summary>
     public string? StoreToProbe { get; init; }

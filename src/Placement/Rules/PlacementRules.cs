@@ -11,7 +11,7 @@ namespace TiKvActors.Placement.Rules;
 /// its group, and a group that overrides cancels the earlier groups. Among rules with the same index, a narrower one
 /// comes later.
 /// </summary>
-public sealed class PlacementRules
+internal sealed class PlacementRules
 {
     private static readonly Comparer<ByteString> _keyOrder = Comparer<ByteString>.Create(KeyRanges.Compare);
     private static readonly Comparer<ByteString> _endOrder = Comparer<ByteString>.Create(

@@ -12,7 +12,7 @@ namespace TiKvActors.Placement.Rules;
 /// Clients scan a keyspace region by region, and some expect the last region to end with the keyspace.
 /// </summary>
 /// <param name="splitsKeyspaces">Whether keyspaces get regions of their own in API mode v2.</param>
-public sealed class RegionBorders(
+internal sealed class RegionBorders(
     ClusterInfo cluster,
     KeyspaceTable keyspaces,
     PlacementRules placement,

@@ -10,13 +10,13 @@ namespace TiKvActors.Placement.SafePoints;
 /// point is 0 if there is nothing to do. Otherwise all locks older than it have to be resolved before the GC safe point
 /// may follow.
 /// </summary>
-public sealed class BeginGc
+internal sealed class BeginGc
 {
     public static readonly BeginGc Instance = new();
 }
 
 /// <param name="Problem">Why the last run failed; empty if it succeeded.</param>
-public sealed record GcEnded(string Problem);
+internal sealed record GcEnded(string Problem);
 
 /// <summary>
 /// Advances the safe point according to <see cref="GcPolicy"/> when the GC worker asks for its next run. Progress is

@@ -4,7 +4,7 @@ namespace TiKvActors.Placement.SafePoints;
 
 /// <param name="LifeTime">How far back in time clients can read.</param>
 /// <param name="Interval">The time between two advances of the safe point.</param>
-public sealed record GcPolicy(TimeSpan LifeTime, TimeSpan Interval)
+internal sealed record GcPolicy(TimeSpan LifeTime, TimeSpan Interval)
 {
     /// <summary>
     /// How long a new PD waits before it advances the safe point. Barriers may have expired while no PD was running;

@@ -11,7 +11,7 @@ namespace TiKvActors.Placement.SafePoints;
 /// <param name="OldestStartTs">
 /// No transaction of a running TiDB, in any keyspace, has begun before this timestamp. Null if none has reported.
 /// </param>
-public sealed record TidbPresence(bool MovesSafePoints, ulong? OldestStartTs = null)
+internal sealed record TidbPresence(bool MovesSafePoints, ulong? OldestStartTs = null)
 {
     /// <summary>A TiDB in a keyspace adds a prefix to this key.</summary>
     private static readonly ByteString _schemaVersion = ByteString.CopyFromUtf8("/tidb/ddl/global_schema_version");

@@ -43,7 +43,7 @@ internal sealed class ActiveScheduler(Scheduler description, IScheduler algorith
 /// The schedulers that run. Those of the configuration file, unless they were removed, and those that were added.
 /// Changes are durable.
 /// </summary>
-public sealed class SchedulerTable
+internal sealed class SchedulerTable
 {
     public const string EvictSlowStore = "evict-slow-store";
 

@@ -9,7 +9,7 @@ namespace TiKvActors.Placement.Scheduling;
 /// Creates the <see cref="ClusterView"/> for each decision, and keeps what lasts from one view to the next. Not
 /// durable.
 /// </summary>
-public sealed class ClusterViews(
+internal sealed class ClusterViews(
     StoreTable stores,
     RegionTable regions,
     OperatorTable operators,

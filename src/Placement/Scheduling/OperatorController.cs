@@ -15,13 +15,13 @@ namespace TiKvActors.Placement.Scheduling;
 /// Steps for regions whose leaders are on the same store. They are sent without waiting for a heartbeat.
 /// </summary>
 /// <param name="Address">The host:port of the store.</param>
-public sealed record PdPush(string Address, RegionHeartbeatsResponse Steps);
+internal sealed record PdPush(string Address, RegionHeartbeatsResponse Steps);
 
 /// <summary>
 /// Leads each region to its goal. A region's next step is decided whenever its leader reports, and the first step of a
 /// new operator is sent at once. The step may also begin a repair, or end an operator.
 /// </summary>
-public sealed class OperatorController(
+internal sealed class OperatorController(
     ClusterInfo cluster,
     IdAllocator ids,
     StoreTable stores,

@@ -15,7 +15,7 @@ namespace TiKvActors.Placement.Settings;
 /// administrator sets replaces both.
 /// </summary>
 /// <param name="configured">The number to grow to; 0 if the cluster doesn't grow.</param>
-public sealed class ReplicaCount(ClusterInfo cluster, StoreTable stores, uint configured = 0)
+internal sealed class ReplicaCount(ClusterInfo cluster, StoreTable stores, uint configured = 0)
 {
     /// <summary>
     /// The smallest number of replicas with which the loss of one store neither loses data nor stops a region.

@@ -10,7 +10,7 @@ namespace TiKvActors.Placement.Settings;
 /// The settings of PD and of single stores that an administrator can change at run time. Changes are durable.
 /// </summary>
 /// <param name="initial">The settings of the configuration file.</param>
-public sealed class RuntimeSettings(SchedulingConfig initial, StoreTable stores, ReplicaCount replicas)
+internal sealed class RuntimeSettings(SchedulingConfig initial, StoreTable stores, ReplicaCount replicas)
 {
     /// <summary>The values that differ from the configuration file. PD's own have the store id 0.</summary>
     private readonly Dictionary<(ulong StoreId, string Name), string> _values = [];

@@ -15,7 +15,7 @@ namespace TiKvActors.Placement.Tables;
 /// Clients refuse to open a keyspace that is not enabled. Clients that have it open already go on using it. Does no
 /// I/O.
 /// </summary>
-public sealed class KeyspaceTable
+internal sealed class KeyspaceTable
 {
     public const string DefaultName = "DEFAULT";
 

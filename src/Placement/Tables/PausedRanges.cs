@@ -10,7 +10,7 @@ namespace TiKvActors.Placement.Tables;
 /// The ranges whose regions PD neither balances nor merges, because TiDB is writing an index or a table there. Repairs
 /// go on. Not durable: TiDB renews its pauses, and a move only makes it write some rows again.
 /// </summary>
-public sealed class PausedRanges
+internal sealed class PausedRanges
 {
     private const int MaxCount = 1000;
 

@@ -101,7 +101,7 @@ internal sealed class StoreLoad
 /// follows their heartbeats, which may arrive late and in any order. So a report counts only if no overlapping region
 /// is known with a newer epoch.
 /// </summary>
-public sealed class RegionTable
+internal sealed class RegionTable
 {
     // Invariant: neighbours do not overlap; gaps are possible.
     private readonly SortedRegions _byStart = new();

@@ -12,7 +12,7 @@ namespace TiKvActors.Placement.Tables;
 /// <i>unfit</i> if its store reports it as damaged, or if an administrator has chosen it to be replaced. PD replaces
 /// only unfit replicas: one that differs may be the only right one.
 /// </summary>
-public sealed class ReplicaHealth
+internal sealed class ReplicaHealth
 {
     /// <param name="IsDamaged">True if its store has reported it; false if an administrator has chosen it.</param>
     private readonly record struct Unfit(ulong RegionId, ulong StoreId, bool IsDamaged);

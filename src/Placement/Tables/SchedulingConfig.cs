@@ -4,7 +4,7 @@ namespace TiKvActors.Placement.Tables;
 /// The limits and rules by which PD moves peers and leaders. docs/operating/scheduling.md and
 /// docs/operating/replicas.md explain them.
 /// </summary>
-public sealed record SchedulingConfig
+internal sealed record SchedulingConfig
 {
     /// <summary>
     /// The number of voters that each region should have. 0: each region keeps the number that it has.

@@ -15,7 +15,7 @@ internal sealed record SchedulingSetting<T>(
 /// <summary>
 /// The settings that can be changed at run time. Names and values are those of the configuration file.
 /// </summary>
-public static class SchedulingSettings
+internal static class SchedulingSettings
 {
     public const string MaxReplicas = "max-replicas";
     private const string LabelPrefix = "label.";

@@ -36,7 +36,7 @@ internal sealed record StorePolicy
 /// All times are monotonic.
 /// </summary>
 /// <param name="disconnectTime">A store without a heartbeat for this long gets no new peers or leaders.</param>
-public sealed class StoreTable(TimeSpan disconnectTime)
+internal sealed class StoreTable(TimeSpan disconnectTime)
 {
     /// <summary>How long a store that has returned may take to catch up, or to find out that it must restart.</summary>
     private static readonly TimeSpan _settlingTime = TimeSpan.FromSeconds(10);

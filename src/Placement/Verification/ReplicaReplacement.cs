@@ -11,7 +11,7 @@ namespace TiKvActors.Placement.Verification;
 /// <summary>
 /// Learns from stores and administrators which replicas are unfit, begins their repair, and warns of all that is wrong.
 /// </summary>
-public sealed class ReplicaReplacement(
+internal sealed class ReplicaReplacement(
     StoreTable stores,
     RegionTable regions,
     ReplicaHealth health,

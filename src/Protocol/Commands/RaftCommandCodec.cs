@@ -9,8 +9,7 @@ namespace TiKvActors.Protocol.Commands;
 /// Encodes and decodes the commands in Raft entries: a version byte, then a <see cref="RaftCmdRequest"/>. An entry
 /// without data, such as the first one of a new leader, has no command.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class RaftCommandCodec
+internal static class RaftCommandCodec
 {
     public const byte Version = 1;
 

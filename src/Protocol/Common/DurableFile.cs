@@ -4,8 +4,7 @@ using Microsoft.Win32.SafeHandles;
 namespace TiKvActors.Protocol.Common;
 
 /// <summary>Writes small files atomically: after a crash a file is either complete or not there.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static partial class DurableFile
+internal static partial class DurableFile
 {
     public static void Write(string path, ReadOnlySpan<byte> bytes)
     {

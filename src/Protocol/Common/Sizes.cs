@@ -4,8 +4,7 @@ using System.Text.RegularExpressions;
 namespace TiKvActors.Protocol.Common;
 
 /// <summary>Reads and writes numbers of bytes with a unit.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static partial class Sizes
+internal static partial class Sizes
 {
     private static readonly string[] _units = ["B", "KiB", "MiB", "GiB", "TiB", "PiB", "EiB"];
 

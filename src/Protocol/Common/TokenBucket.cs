@@ -4,8 +4,7 @@ namespace TiKvActors.Protocol.Common;
 /// Limits a rate. The bucket begins full, holds <c>limit</c> tokens, and gains as many in each period. Callers pass the
 /// limit, which may change, and a monotonic time, which the simulation controls. Thread-safe.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class TokenBucket(TimeSpan period)
+internal sealed class TokenBucket(TimeSpan period)
 {
     private readonly Lock _gate = new();
     private double _tokens = double.PositiveInfinity;

@@ -6,8 +6,7 @@ namespace TiKvActors.Protocol.Common;
 /// <summary>
 /// Reads and writes unsigned LEB128: seven bits a byte, lowest first. A high bit says that more follow.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class Varint
+internal static class Varint
 {
     public const int MaxBytes = 10;
 

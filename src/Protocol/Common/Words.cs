@@ -1,8 +1,7 @@
 namespace TiKvActors.Protocol.Common;
 
 /// <summary>Writes English for messages.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class Words
+internal static class Words
 {
     /// <summary>Returns a regular noun in the form for a count: "store" or "stores".</summary>
     public static string Plural(double count, string noun) => count == 1 ? noun : $"{noun}s";

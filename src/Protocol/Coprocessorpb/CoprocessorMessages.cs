@@ -2,9 +2,9 @@ using TiKvActors.Protocol.Kvrpcpb;
 
 namespace TiKvActors.Protocol.Coprocessorpb;
 
-public sealed partial class Request : IRegionRequest;
+internal sealed partial class Request : IRegionRequest;
 
-public sealed partial class Response : IErrorTextResponse
+internal sealed partial class Response : IErrorTextResponse
 {
     string IErrorTextResponse.Error
     {

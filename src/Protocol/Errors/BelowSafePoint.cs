@@ -6,8 +6,7 @@ namespace TiKvActors.Protocol.Errors;
 /// The error for a transaction that begins or reads before the GC safe point. TiKV has no field for this error. The
 /// text is that of TiKV's clients, which users know.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class BelowSafePoint
+internal static class BelowSafePoint
 {
     private const string Beginning = "GC life time is shorter than transaction duration";
 

@@ -1,8 +1,7 @@
 namespace TiKvActors.Protocol.Errors;
 
 /// <summary>Texts by which errors are recognized, because their messages on the wire have no field for them.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class ErrorTexts
+internal static class ErrorTexts
 {
     public const string ClusterIdMismatch = "mismatch cluster id";
     public const string PessimisticLockNotFound = "PessimisticLockNotFound";

@@ -3,8 +3,7 @@ namespace TiKvActors.Protocol.Errors;
 /// <summary>
 /// The error for a call that access control refuses. TiKV has no field for it, so clients know it by its text.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class PermissionDenied
+internal static class PermissionDenied
 {
     private const string Prefix = "permission denied: ";
 

@@ -3,8 +3,7 @@ using TiKvActors.Protocol.Errorpb;
 namespace TiKvActors.Protocol.Errors;
 
 /// <summary>Tells which field of an <see cref="Error"/> is set.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public enum RegionErrorKind
+internal enum RegionErrorKind
 {
     /// <summary>No field that this program knows is set. Only the message describes the error.</summary>
     Unknown,
@@ -32,8 +31,7 @@ public enum RegionErrorKind
 }
 
 /// <summary>Finds the kind of a region error.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class RegionErrorKinds
+internal static class RegionErrorKinds
 {
     public static RegionErrorKind Kind(this Error error) =>
         error switch

@@ -12,8 +12,7 @@ namespace TiKvActors.Protocol.Errors;
 /// range. The order matters, because clients take key_not_in_region for a bug, and forget a whole store on
 /// store_not_match.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class RegionErrors
+internal static class RegionErrors
 {
     public static Error StoreNotMatch(ulong requested, ulong actual) =>
         new()

@@ -3,8 +3,7 @@ using TiKvActors.Protocol.Kvrpcpb;
 namespace TiKvActors.Protocol.Errors;
 
 /// <summary>Puts errors into the responses of regions.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class ResponseErrors
+internal static class ResponseErrors
 {
     /// <summary>
     /// Puts the reason why a request has failed into the field that this kind of response has for it.

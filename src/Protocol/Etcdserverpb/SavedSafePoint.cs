@@ -1,8 +1,7 @@
 namespace TiKvActors.Protocol.Etcdserverpb;
 
 /// <summary>The key of etcd in which client-go and TiDB keep the transactions' safe point.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class SavedSafePoint
+internal static class SavedSafePoint
 {
     public static ReadOnlySpan<byte> Key => "/tidb/store/gcworker/saved_safe_point"u8;
 

@@ -2,9 +2,9 @@ using TiKvActors.Protocol.Kvrpcpb;
 
 namespace TiKvActors.Protocol.ImportSstpb;
 
-public sealed partial class DuplicateDetectRequest : IRegionRequest;
+internal sealed partial class DuplicateDetectRequest : IRegionRequest;
 
-public sealed partial class DuplicateDetectResponse : IErrorTextResponse
+internal sealed partial class DuplicateDetectResponse : IErrorTextResponse
 {
     string IErrorTextResponse.Error
     {

@@ -7,8 +7,7 @@ namespace TiKvActors.Protocol.Keys;
 /// Computes FarmHash's 64-bit fingerprint. TiKV's clients use it to recognize which of their keys closes a deadlock.
 /// All arithmetic is modulo 2^64.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class KeyFingerprint
+internal static class KeyFingerprint
 {
     private const ulong K0 = 0xC3A5C85C97CB3127;
     private const ulong K1 = 0xB492B66FBE98F273;

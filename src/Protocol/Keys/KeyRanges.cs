@@ -4,8 +4,7 @@ using TiKvActors.Protocol.Metapb;
 namespace TiKvActors.Protocol.Keys;
 
 /// <summary>Key ranges as regions have them: start inclusive, end exclusive, an empty end is unbounded.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class KeyRanges
+internal static class KeyRanges
 {
     public static int Compare(ByteString left, ByteString right) => left.Span.SequenceCompareTo(right.Span);
 

@@ -12,8 +12,7 @@ namespace TiKvActors.Protocol.Keys;
 /// </code>
 /// The data engine adds its own prefix 'z' to the region key.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public abstract class KeySpace
+internal abstract class KeySpace
 {
     private readonly byte[] _prefix;
     private readonly ByteString _first;

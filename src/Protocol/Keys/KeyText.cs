@@ -9,8 +9,7 @@ namespace TiKvActors.Protocol.Keys;
 /// tab-separated line would not preserve becomes <c>\xNN</c>, and a backslash becomes <c>\\</c>. <see cref="Parse"/> is
 /// the inverse of <see cref="Escape"/>.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class KeyText
+internal static class KeyText
 {
     private const int BriefBytes = 64;
 

@@ -1,8 +1,7 @@
 namespace TiKvActors.Protocol.Keys;
 
 /// <summary>The id of a keyspace in API V2. All its raw and transactional keys contain it, as three bytes.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public readonly record struct KeyspaceId
+internal readonly record struct KeyspaceId
 {
     /// <summary>The highest id in a TiKV cluster. Our own clusters stop at <see cref="KeyspaceKeys.MaxId"/>.</summary>
     public const uint MaxValue = 0xFF_FFFF;

@@ -6,8 +6,7 @@ namespace TiKvActors.Protocol.Keys;
 /// Decides what a key is in API mode v2. Keys that begin with <c>r\0</c> are the raw keys of keyspaces, and those that
 /// begin with <c>x\0</c> their transactional keys. All others belong to transactions without a keyspace.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class KeyspaceKeys
+internal static class KeyspaceKeys
 {
     /// <summary>The length of a keyspace's prefix: a letter for the kind of keys, and the id as three bytes.</summary>
     public const int PrefixBytes = 4;

@@ -5,8 +5,7 @@ namespace TiKvActors.Protocol.Keys;
 /// each group comes 0xFF minus the number of padding bytes. The last group always has padding, so no encoded key is a
 /// prefix of another. A suffix such as a timestamp may therefore follow without changing the order of the keys.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class Memcomparable
+internal static class Memcomparable
 {
     private const int GroupBytes = 8;
     private const int EncodedGroupBytes = GroupBytes + 1;

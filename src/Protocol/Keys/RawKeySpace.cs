@@ -4,8 +4,7 @@ using TiKvActors.Protocol.Kvrpcpb;
 namespace TiKvActors.Protocol.Keys;
 
 /// <summary>The raw keys of a keyspace.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class RawKeySpace(APIVersion apiVersion, KeyspaceId keyspace) : KeySpace(RawPrefix, apiVersion, keyspace)
+internal sealed class RawKeySpace(APIVersion apiVersion, KeyspaceId keyspace) : KeySpace(RawPrefix, apiVersion, keyspace)
 {
     public const byte RawPrefix = (byte)'r';
 

@@ -6,8 +6,7 @@ namespace TiKvActors.Protocol.Keys;
 /// <summary>
 /// Converts between request keys and region keys (see <see cref="KeySpace"/>), and compares keys with a region's range.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class RegionKeys
+internal static class RegionKeys
 {
     /// <summary>
     /// Returns the region key of a raw request key. An empty key stays empty, because an empty boundary means no bound.

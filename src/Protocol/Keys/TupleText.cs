@@ -8,8 +8,7 @@ namespace TiKvActors.Protocol.Keys;
 /// Converts tuple keys to text and back, such as <c>("order", 42, 1.5, 1.5f, b"\x00", true, null, ("nested"))</c>. A
 /// GUID has no quotes. Between quotes, <see cref="KeyText"/> applies, and a quote is <c>\x22</c>.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class TupleText
+internal static class TupleText
 {
     /// <summary>How the text of a tuple begins that <see cref="Recognize"/> accepts.</summary>
     public const string Beginning = "(\"";

@@ -4,8 +4,7 @@ using TiKvActors.Protocol.Kvrpcpb;
 namespace TiKvActors.Protocol.Keys;
 
 /// <summary>The transactional keys of a keyspace.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class TxnKeySpace(APIVersion apiVersion, KeyspaceId keyspace) : KeySpace(TxnPrefix, apiVersion, keyspace)
+internal sealed class TxnKeySpace(APIVersion apiVersion, KeyspaceId keyspace) : KeySpace(TxnPrefix, apiVersion, keyspace)
 {
     public const byte TxnPrefix = (byte)'x';
 

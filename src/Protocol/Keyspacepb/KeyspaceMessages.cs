@@ -2,16 +2,16 @@ using TiKvActors.Protocol.Pdpb;
 
 namespace TiKvActors.Protocol.Keyspacepb;
 
-public sealed partial class LoadKeyspaceRequest : IPdRequest;
+internal sealed partial class LoadKeyspaceRequest : IPdRequest;
 
-public sealed partial class LoadKeyspaceByIDRequest : IPdRequest;
+internal sealed partial class LoadKeyspaceByIDRequest : IPdRequest;
 
-public sealed partial class LoadKeyspaceResponse : IPdResponse;
+internal sealed partial class LoadKeyspaceResponse : IPdResponse;
 
-public sealed partial class UpdateKeyspaceStateRequest : IPdRequest;
+internal sealed partial class UpdateKeyspaceStateRequest : IPdRequest;
 
-public sealed partial class UpdateKeyspaceStateResponse : IPdResponse;
+internal sealed partial class UpdateKeyspaceStateResponse : IPdResponse;
 
-public sealed partial class GetAllKeyspacesRequest : IPdRequest;
+internal sealed partial class GetAllKeyspacesRequest : IPdRequest;
 
-public sealed partial class GetAllKeyspacesResponse : IPdResponse;
+internal sealed partial class GetAllKeyspacesResponse : IPdResponse;

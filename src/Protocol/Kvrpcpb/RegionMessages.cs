@@ -4,7 +4,7 @@ using TiKvActors.Protocol.Errorpb;
 namespace TiKvActors.Protocol.Kvrpcpb;
 
 /// <summary>The common part of all requests to <c>/user/tikv/kv</c>.</summary>
-public interface IRegionRequest : IMessage
+internal interface IRegionRequest : IMessage
 {
     /// <summary>If null, the node that receives the request routes it.</summary>
     Context Context { get; set; }
@@ -21,21 +21,21 @@ public interface IRegionResponse : IMessage
 }
 
 /// <summary>A response that reports a failure of the request itself as text.</summary>
-public interface IErrorTextResponse : IRegionResponse
+internal interface IErrorTextResponse : IRegionResponse
 {
     /// <summary>Empty on success.</summary>
     string Error { get; set; }
 }
 
 /// <summary>A response that reports a failure of the request itself as a <see cref="KeyError"/>.</summary>
-public interface IKeyErrorResponse : IRegionResponse
+internal interface IKeyErrorResponse : IRegionResponse
 {
     /// <summary>Null on success.</summary>
     KeyError Error { get; set; }
 }
 
 /// <summary>A response with a <see cref="KeyError"/> for each key that failed.</summary>
-public interface IKeyErrorsResponse : IRegionResponse
+internal interface IKeyErrorsResponse : IRegionResponse
 {
     Google.Protobuf.Collections.RepeatedField<KeyError> Errors { get; }
 }
@@ -43,7 +43,7 @@ public interface IKeyErrorsResponse : IRegionResponse
 /// <summary>
 /// A response with key-value pairs. A pair with an error and without a key reports a failure of the request itself.
 /// </summary>
-public interface IPairsResponse : IRegionResponse
+internal interface IPairsResponse : IRegionResponse
 {
     Google.Protobuf.Collections.RepeatedField<KvPair> Rows { get; }
 }
@@ -132,7 +132,7 @@ public sealed partial class SplitRegionRequest : IRegionRequest
 {
     /// <summary>The request keys at which the client wants regions to begin.</summary>
 #pragma warning disable CS0612 // Old clients give one key in another field.
-    public IReadOnlyList<ByteString> AllKeys => SplitKeys.Count == 0 && !SplitKey.IsEmpty ? [SplitKey] : SplitKeys;
+    internal IReadOnlyList<ByteString> AllKeys => SplitKeys.Count == 0 && !SplitKey.IsEmpty ? [SplitKey] : SplitKeys;
 #pragma warning restore CS0612
 }
 
@@ -180,9 +180,9 @@ public sealed partial class BatchRollbackRequest : IRegionRequest;
 
 public sealed partial class BatchRollbackResponse : IKeyErrorResponse;
 
-public sealed partial class CheckReadsRequest : IRegionRequest;
+internal sealed partial class CheckReadsRequest : IRegionRequest;
 
-public sealed partial class CheckReadsResponse : IKeyErrorResponse;
+internal sealed partial class CheckReadsResponse : IKeyErrorResponse;
 
 public sealed partial class ScanLockRequest : IRegionRequest;
 

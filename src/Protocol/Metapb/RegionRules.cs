@@ -3,13 +3,13 @@ namespace TiKvActors.Protocol.Metapb;
 public sealed partial class Region
 {
     /// <summary>Returns whether the region is between two sets of voters, and needs a majority of each.</summary>
-    public bool IsJoint() => Peers.Any(p => p.Role is PeerRole.IncomingVoter or PeerRole.DemotingVoter);
+    internal bool IsJoint() => Peers.Any(p => p.Role is PeerRole.IncomingVoter or PeerRole.DemotingVoter);
 
     /// <summary>
     /// Returns whether the peers that agree are a quorum: a majority of the voters, in a joint configuration a majority
     /// of both its halves.
     /// </summary>
-    public bool IsMajority(Func<Peer, bool> agrees)
+    internal bool IsMajority(Func<Peer, bool> agrees)
     {
         return IsMajorityOf(PeerRole.IncomingVoter) && IsMajorityOf(PeerRole.DemotingVoter);
 
@@ -26,5 +26,5 @@ public sealed partial class RegionEpoch
     /// <summary>
     /// Returns whether this epoch lacks a change of the range or of the members that the other one has.
     /// </summary>
-    public bool IsOlderThan(RegionEpoch other) => Version < other.Version || ConfVer < other.ConfVer;
+    internal bool IsOlderThan(RegionEpoch other) => Version < other.Version || ConfVer < other.ConfVer;
 }

@@ -10,8 +10,7 @@ namespace TiKvActors.Protocol.Rows;
 /// length of key (varint)   length of value (varint)   expiry (varint)   key   value
 /// </code>
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public readonly ref struct PackedRow
+internal readonly ref struct PackedRow
 {
     private const int MaxHeaderBytes = 5 + 5 + 9;
 

@@ -6,7 +6,7 @@ namespace TiKvActors.Protocol.Rows;
 /// TiKV's checksum of a set of key-value pairs: the XOR of the CRC-64 of each key followed by its value, and the number
 /// and size of the pairs. It doesn't depend on the order, so the checksums of adjacent ranges can be added.
 /// </summary>
-public record struct RangeChecksum(ulong Crc64Xor, ulong TotalKvs, ulong TotalBytes)
+internal record struct RangeChecksum(ulong Crc64Xor, ulong TotalKvs, ulong TotalBytes)
 {
     /// <summary>CRC-64/XZ: ECMA-182's polynomial, reflected.</summary>
     private static readonly Crc64ParameterSet _crc64 = Crc64ParameterSet.Create(

@@ -7,8 +7,7 @@ namespace TiKvActors.Protocol.Rows;
 /// </summary>
 /// <param name="Bytes">The size of the keys and values.</param>
 /// <param name="Checksum">The sum of the XXH3 hashes of the packed rows, modulo 2^64.</param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public readonly record struct RowSum(long Keys, long Bytes, ulong Checksum)
+internal readonly record struct RowSum(long Keys, long Bytes, ulong Checksum)
 {
     public static RowSum Of(PackedRow row) =>
         new(1, row.Key.Length + row.Value.Length, XxHash3.HashToUInt64(row.Bytes));

@@ -12,8 +12,7 @@ namespace TiKvActors.Protocol.Serialization;
 /// them and nodes of different versions exchange them. Add a new message with a manifest that was never used, also to
 /// tests/Protocol.Tests/manifests.txt.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class Manifests
+internal static class Manifests
 {
     /// <summary>The table. docs/internals/wire.md explains the first letters.</summary>
     public static IReadOnlyList<(string Manifest, MessageDescriptor Message)> All { get; } =

@@ -6,8 +6,7 @@ using TiKvActors.Protocol.Common;
 namespace TiKvActors.Protocol.Serialization;
 
 /// <summary>Parses bytes that may be damaged or hostile.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class ProtobufParsing
+internal static class ProtobufParsing
 {
     /// <summary>
     /// Parses a message like <see cref="MessageParser{T}.ParseFrom(ReadOnlySpan{byte})"/>, but throws the same

@@ -4,7 +4,7 @@ using TiKvActors.Protocol.RaftCmdpb;
 namespace TiKvActors.Regions.Apply;
 
 /// <summary>Receives the writes of regions from their appliers. Thread-safe.</summary>
-public interface IChangeSink
+internal interface IChangeSink
 {
     /// <summary>Called after a batch is written, and before the region's next one. Must not wait.</summary>
     /// <param name="region">The region after the batch.</param>

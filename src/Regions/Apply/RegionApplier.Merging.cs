@@ -10,7 +10,7 @@ namespace TiKvActors.Regions.Apply;
 /// <summary>
 /// Applies the commands of merges. For the rules see "Merging regions" in docs/internals/architecture.md.
 /// </summary>
-public sealed partial class RegionApplier
+internal sealed partial class RegionApplier
 {
     /// <summary>The merge that the region has prepared; null if there is none.</summary>
     public MergeState? Merge { get; private set; } = merge;

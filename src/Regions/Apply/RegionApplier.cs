@@ -21,7 +21,7 @@ namespace TiKvActors.Regions.Apply;
 /// the same.
 /// </summary>
 /// <param name="merge">The merge that the region has prepared; null if there is none.</param>
-public sealed partial class RegionApplier(
+internal sealed partial class RegionApplier(
     Region region,
     ulong peerId,
     ulong storeId,

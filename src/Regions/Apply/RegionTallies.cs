@@ -8,7 +8,7 @@ namespace TiKvActors.Regions.Apply;
 /// The rules by which entries change a <see cref="RegionTally"/>. A tally only decides when background work is due: no
 /// row depends on it. See "Background work" in docs/internals/architecture.md.
 /// </summary>
-public static class RegionTallies
+internal static class RegionTallies
 {
     /// <summary>More versions than any region has.</summary>
     private const long MaxVersions = 1L << 40;

@@ -9,4 +9,4 @@ namespace TiKvActors.Regions.Apply;
 /// The part that makes the region larger: no deletions, and no locks, which are deleted soon.
 /// </param>
 /// <param name="DeletedRows">The number of deletions of single rows, without those of locks.</param>
-public readonly record struct WrittenTotals(long Bytes, long Rows, RangeSize Stored, long DeletedRows = 0);
+internal readonly record struct WrittenTotals(long Bytes, long Rows, RangeSize Stored, long DeletedRows = 0);

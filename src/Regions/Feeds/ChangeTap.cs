@@ -25,7 +25,7 @@ internal sealed record AppliedBatch(
 /// Queues the writes of watched regions for the <see cref="FeedHub"/>. A batch that is missing from a snapshot taken
 /// after <see cref="Watch"/> is always queued, because appliers publish after they have written. Thread-safe.
 /// </summary>
-public sealed class ChangeTap(IDataEngine engine, long maxBytes) : IChangeSink, IDisposable
+internal sealed class ChangeTap(IDataEngine engine, long maxBytes) : IChangeSink, IDisposable
 {
     private const int OverheadBytes = 200;
 

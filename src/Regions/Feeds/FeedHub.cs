@@ -12,7 +12,7 @@ namespace TiKvActors.Regions.Feeds;
 /// Serves the change feeds of one store (docs/internals/feeds.md). After other calls, the caller runs
 /// <see cref="Work"/> until that has nothing left to do. Deterministic; not thread-safe; may wait for the disk.
 /// </summary>
-public sealed class FeedHub(IFeedHost host, ChangeTap tap, StreamTotals totals, FeedSettings settings) : IDisposable
+internal sealed class FeedHub(IFeedHost host, ChangeTap tap, StreamTotals totals, FeedSettings settings) : IDisposable
 {
     /// <summary>The number of calls of <see cref="Tick"/> in <see cref="FeedSettings.ProgressInterval"/>.</summary>
     public const int TicksPerInterval = 20;

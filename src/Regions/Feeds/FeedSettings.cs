@@ -4,7 +4,7 @@ namespace TiKvActors.Regions.Feeds;
 /// <param name="MemoryBytes">
 /// The size of all events that wait for clients. Writes that wait for the hub may take as much again.
 /// </param>
-public sealed record FeedSettings(long MemoryBytes)
+internal sealed record FeedSettings(long MemoryBytes)
 {
     /// <summary>
     /// The size of the events that may wait for one window. Beyond it, subscriptions end, and catch up later.

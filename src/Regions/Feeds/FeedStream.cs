@@ -3,7 +3,7 @@ using TiKvActors.Protocol.Cdcpb;
 namespace TiKvActors.Regions.Feeds;
 
 /// <summary>The other end of a <see cref="FeedStream"/>.</summary>
-public interface IFeedClient
+internal interface IFeedClient
 {
     /// <summary>Sends a message. The next one comes only after the hub was told that this one has left.</summary>
     void Send(ChangeDataEvent message);
@@ -13,7 +13,7 @@ public interface IFeedClient
 }
 
 /// <summary>What the streams of a hub share. Other threads may read the numbers.</summary>
-public sealed class StreamTotals
+internal sealed class StreamTotals
 {
     public int Subscriptions { get; set; }
 

@@ -6,7 +6,7 @@ using TiKvActors.Storage.Data;
 namespace TiKvActors.Regions.Feeds;
 
 /// <summary>What a <see cref="FeedHub"/> needs from its store.</summary>
-public interface IFeedHost
+internal interface IFeedHost
 {
     ulong ClusterId { get; }
 

@@ -6,7 +6,7 @@ namespace TiKvActors.Regions.Liveness;
 /// </summary>
 /// <param name="threads">The most peers that are watched at once.</param>
 /// <param name="limitTicks">A peer hangs if one message takes this many ticks.</param>
-public sealed class HangWatch<TPeer>(int threads, int limitTicks)
+internal sealed class HangWatch<TPeer>(int threads, int limitTicks)
     where TPeer : class
 {
     private readonly Turn[] _turns = [.. Enumerable.Range(0, threads).Select(_ => new Turn())];

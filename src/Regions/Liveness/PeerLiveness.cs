@@ -7,7 +7,7 @@ namespace TiKvActors.Regions.Liveness;
 /// <see cref="Depose"/> may be called from another thread than the peer's.
 /// </summary>
 /// <param name="storeOf">Returns the store of a member, or of the sender of a message.</param>
-public sealed class PeerLiveness(StoreLiveness store, ulong regionId, ulong peerId, Func<ulong, ulong> storeOf)
+internal sealed class PeerLiveness(StoreLiveness store, ulong regionId, ulong peerId, Func<ulong, ulong> storeOf)
     : IPeerLiveness
 {
     private readonly Lock _gate = new();

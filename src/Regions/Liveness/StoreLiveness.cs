@@ -14,7 +14,7 @@ namespace TiKvActors.Regions.Liveness;
 /// <param name="onSupportChanged">
 /// Called under a lock when the support for a store is withdrawn (false), and when it returns (true).
 /// </param>
-public sealed class StoreLiveness(
+internal sealed class StoreLiveness(
     RaftConfig config,
     ulong incarnation,
     Func<long> wallTicks,

@@ -4,7 +4,7 @@ namespace TiKvActors.Regions.Meta;
 /// The rows that the meta group's state machine reads and changes. The keys are those of
 /// <see cref="Storage.MetaRegion"/>. Reads see all earlier changes, even those that are not written yet.
 /// </summary>
-public interface IMetaRows
+internal interface IMetaRows
 {
     /// <returns>Null if there is no such key.</returns>
     byte[]? Get(byte[] key);
@@ -18,7 +18,7 @@ public interface IMetaRows
 }
 
 /// <summary>A consistent view of the state machine's rows.</summary>
-public interface IMetaView
+internal interface IMetaView
 {
     /// <returns>Null if there is no such key.</returns>
     byte[]? Get(byte[] key);

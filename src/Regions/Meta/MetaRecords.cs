@@ -5,7 +5,7 @@ using TiKvActors.Storage;
 
 namespace TiKvActors.Regions.Meta;
 
-public static class MetaRecords
+internal static class MetaRecords
 {
     /// <summary>Reads a named record from this member's rows.</summary>
     /// <returns>Null if there is none.</returns>

@@ -16,7 +16,7 @@ namespace TiKvActors.Regions.Meta;
 /// command succeeds. All other events are fenced, because another incarnation of the actor has written first.
 /// </para>
 /// </summary>
-public static class MetaStateMachine
+internal static class MetaStateMachine
 {
     /// <exception cref="InvariantViolationException">
     /// The command is of an unknown kind, probably from a newer version. The peer must stop instead of skipping it.

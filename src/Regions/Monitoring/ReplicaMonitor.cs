@@ -10,7 +10,7 @@ namespace TiKvActors.Regions.Monitoring;
 /// carries traces from the leader to the followers, in the messages that have a traced request's entry. Not
 /// thread-safe.
 /// </summary>
-public sealed class ReplicaMonitor(RequestMonitor monitor, ulong regionId)
+internal sealed class ReplicaMonitor(RequestMonitor monitor, ulong regionId)
 {
     /// <summary>
     /// The most traced writes that a replica follows at a time. Further ones get no spans of followers.

@@ -5,7 +5,7 @@ using TiKvActors.Protocol.Kvrpcpb;
 namespace TiKvActors.Regions.Monitoring;
 
 /// <summary>A kind of request that regions serve, under the name that TiKV's metrics have for it.</summary>
-public sealed class RequestKind
+internal sealed class RequestKind
 {
     private static readonly RequestKind[] _all =
     [

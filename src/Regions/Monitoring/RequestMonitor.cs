@@ -9,10 +9,10 @@ namespace TiKvActors.Regions.Monitoring;
 /// <param name="TraceSampleRatio">
 /// The fraction of the requests without a trace context for which a trace begins, from 0 to 1.
 /// </param>
-public sealed record RequestMonitorSettings(TimeSpan SlowThreshold, double TraceSampleRatio);
+internal sealed record RequestMonitorSettings(TimeSpan SlowThreshold, double TraceSampleRatio);
 
 /// <summary>Counts, times and traces the requests of one node, and keeps the slow ones. Thread-safe.</summary>
-public sealed class RequestMonitor : IDisposable
+internal sealed class RequestMonitor : IDisposable
 {
     private const int MaxKeyBytes = 256;
 
@@ -155,4 +155,4 @@ public sealed class RequestMonitor : IDisposable
 }
 
 /// <summary>A request between <see cref="RequestMonitor.Begin"/> and <see cref="RequestMonitor.End"/>.</summary>
-public readonly record struct WatchedRequest(IRegionRequest Request, RequestKind Kind, RequestTimeline Timeline);
+internal readonly record struct WatchedRequest(IRegionRequest Request, RequestKind Kind, RequestTimeline Timeline);

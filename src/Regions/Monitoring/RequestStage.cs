@@ -1,7 +1,7 @@
 namespace TiKvActors.Regions.Monitoring;
 
 /// <summary>What a request does or waits for, in the order in which requests usually pass the stages.</summary>
-public enum RequestStage
+internal enum RequestStage
 {
     /// <summary>Waits in the mailboxes of the gateway and of the region's peer.</summary>
     Queue,

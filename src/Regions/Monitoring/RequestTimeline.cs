@@ -7,7 +7,7 @@ namespace TiKvActors.Regions.Monitoring;
 /// up to its duration. Nothing may be decided from a timeline, because it reads the clock; the simulation's requests
 /// have none. Only the thread that has the request may use it.
 /// </summary>
-public sealed class RequestTimeline
+internal sealed class RequestTimeline
 {
     [InlineArray(RequestStages.Count)]
     private struct StageSums

@@ -6,7 +6,7 @@ namespace TiKvActors.Regions.Monitoring;
 /// The spans of one request on this node: one for the request, and one below it for each stage. They contain neither
 /// keys nor values. A request moves between threads, so none of its spans ever stays <see cref="Activity.Current"/>.
 /// </summary>
-public sealed class RequestTrace
+internal sealed class RequestTrace
 {
     /// <summary>The name of the nodes' <see cref="ActivitySource"/>.</summary>
     public const string SourceName = "TiKvActors";

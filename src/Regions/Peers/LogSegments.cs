@@ -8,7 +8,7 @@ namespace TiKvActors.Regions.Peers;
 /// Locates log entries in an append-only journal: which event holds which indices, and how many bytes. An event whose
 /// first entry overlaps earlier events has overwritten the log from that entry on.
 /// </summary>
-public sealed class LogSegments
+internal sealed class LogSegments
 {
     // Ascending and adjacent in index, ascending in sequence number.
     private readonly List<Segment> _segments = [];

@@ -18,7 +18,7 @@ namespace TiKvActors.Regions.Peers;
 /// announces. So the leader could have made the same snapshot itself. It does so after any failure of the delegate.
 /// </para>
 /// </summary>
-public sealed class OutgoingSnapshots(Replica replica, RaftNode raft, PeerConfig config, StoreTopology topology)
+internal sealed class OutgoingSnapshots(Replica replica, RaftNode raft, PeerConfig config, StoreTopology topology)
 {
     /// <summary>
     /// The number of election timeouts for which the leader waits for an offer, and then for each sign of life.

@@ -23,7 +23,7 @@ namespace TiKvActors.Regions.Peers;
 /// </code>
 /// This class passes each event to the parts that it concerns, in the right order. The parts own the state.
 /// </summary>
-public sealed class Peer
+internal sealed class Peer
 {
     private readonly RaftSender _sender;
     private readonly PeerBacklog _backlog;

@@ -4,7 +4,7 @@ namespace TiKvActors.Regions.Peers;
 /// The state with which a peer starts. The region and its applied index come from the data engine, everything else from
 /// the journal.
 /// </summary>
-public sealed record PeerInitialState
+internal sealed record PeerInitialState
 {
     /// <summary>The region; for an uninitialised peer only its id is set.</summary>
     public required Protocol.Metapb.Region Region { get; init; }

@@ -16,7 +16,7 @@ namespace TiKvActors.Regions.Peers;
 /// The messages that a peer receives: from clients and from its store, and the results of the jobs that others do for
 /// it.
 /// </summary>
-public static class PeerMessage
+internal static class PeerMessage
 {
     /// <summary>Requests of clients, all for this region.</summary>
     public sealed record Submit(IReadOnlyList<RegionRequest> Requests)
@@ -166,7 +166,7 @@ public static class PeerMessage
 }
 
 /// <summary>The answer to <see cref="PeerMessage.GetStatus"/>.</summary>
-public sealed record PeerStatus(
+internal sealed record PeerStatus(
     Region Region,
     MetaPeer Self,
     MetaPeer? Leader,
@@ -203,11 +203,11 @@ public sealed record PeerStatus(
 /// </summary>
 /// <param name="Timestamp">The timestamp of the <see cref="SafeTimestamps"/> round that needs the answer.</param>
 /// <param name="Term">The term in which the leader was elected.</param>
-public sealed record SafeTsQuestion(ulong RegionId, ulong Timestamp, ulong Term, ulong Bound);
+internal sealed record SafeTsQuestion(ulong RegionId, ulong Timestamp, ulong Term, ulong Bound);
 
 /// <summary>See <see cref="EntryApplier{TPeer}.Resolve"/>.</summary>
-public sealed record SafeTsAnswer(SafeTsQuestion Question, Protocol.Kvrpcpb.ReadState Limit);
+internal sealed record SafeTsAnswer(SafeTsQuestion Question, Protocol.Kvrpcpb.ReadState Limit);
 
 /// <summary>A job that waits for the disk has failed.</summary>
 /// <param name="What">The name of the job in error messages.</param>
-public sealed record JobFailed(string What, Exception Cause);
+internal sealed record JobFailed(string What, Exception Cause);

@@ -189,7 +189,7 @@ internal sealed record InstallTask(ApplyingSnapshot Record, Region Region, RaftM
 /// <param name="SequenceNr">The sequence number of the journal's snapshot, and of the last event to delete.</param>
 internal sealed record TruncateTask(RaftTruncated Snapshot, long SequenceNr);
 
-public readonly record struct LogReadTask(LogRead Read, long FromSequenceNr, long ToSequenceNr);
+internal readonly record struct LogReadTask(LogRead Read, long FromSequenceNr, long ToSequenceNr);
 
 internal abstract record RangeChange;
 

@@ -35,7 +35,7 @@ namespace TiKvActors.Regions.Peers;
 /// <param name="random">
 /// Draws the first read id. An answer to an earlier incarnation of the peer must match no request of this one.
 /// </param>
-public sealed class PeerReads(
+internal sealed class PeerReads(
     Replica replica,
     RaftNode raft,
     RequestValidator validator,

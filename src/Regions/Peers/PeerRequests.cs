@@ -14,7 +14,7 @@ namespace TiKvActors.Regions.Peers;
 /// The path of reads and writes through a peer. A read goes to <see cref="Reads"/>, and a blind write to the
 /// <see cref="Proposer"/>. A request that reads before it writes goes to the <see cref="Scheduler"/>, which uses both.
 /// </summary>
-public sealed class PeerRequests : IReplicatedRegion
+internal sealed class PeerRequests : IReplicatedRegion
 {
     private readonly Replica _replica;
     private readonly RaftNode _raft;

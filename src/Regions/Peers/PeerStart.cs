@@ -11,7 +11,7 @@ namespace TiKvActors.Regions.Peers;
 /// <param name="Campaign">
 /// True for a new peer of a split on the store that led the parent region: it campaigns at once.
 /// </param>
-public sealed record PeerStart(
+internal sealed record PeerStart(
     ulong RegionId,
     MetaPeer Self,
     RegionLocalState? State = null,
@@ -28,4 +28,4 @@ public sealed record PeerStart(
 }
 
 /// <summary>Stops a peer that cannot go on. After a pause, its store starts a new incarnation.</summary>
-public sealed class PeerFailedException(string message, Exception? cause = null) : Exception(message, cause);
+internal sealed class PeerFailedException(string message, Exception? cause = null) : Exception(message, cause);

@@ -6,7 +6,7 @@ namespace TiKvActors.Regions.Peers;
 /// A store with thousands of regions would otherwise spend most of its time on ticks. Only <see cref="IsDue"/> is
 /// thread-safe; the peer calls everything else.
 /// </summary>
-public sealed class PeerTicks(StoreTicks store)
+internal sealed class PeerTicks(StoreTicks store)
 {
     /// <summary>The tick that the store sends next; <see cref="long.MaxValue"/> for none.</summary>
     private long _wanted = long.MaxValue;

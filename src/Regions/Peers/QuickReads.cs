@@ -11,7 +11,7 @@ namespace TiKvActors.Regions.Peers;
 /// <param name="memorySnapshot">
 /// Takes a snapshot of the data engine that throws an exception instead of reading from the disk.
 /// </param>
-public sealed class QuickReads(Func<IDataSnapshot> memorySnapshot, MonotonicClock clock)
+internal sealed class QuickReads(Func<IDataSnapshot> memorySnapshot, MonotonicClock clock)
 {
     /// <summary>
     /// The most reads, and the most bytes, that a peer answers at a time. Readers answer the rest, on other cores.

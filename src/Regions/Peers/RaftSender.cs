@@ -5,7 +5,7 @@ using TiKvActors.Raft;
 namespace TiKvActors.Regions.Peers;
 
 /// <summary>Addresses the messages of a peer's Raft node to other stores, and adds them to the output.</summary>
-public sealed class RaftSender(Replica replica, RaftNode raft, OutgoingSnapshots snapshots, LogSegments segments)
+internal sealed class RaftSender(Replica replica, RaftNode raft, OutgoingSnapshots snapshots, LogSegments segments)
 {
     /// <summary>The senders of earlier messages, by peer id. An uninitialised peer knows no other peers.</summary>
     private readonly Dictionary<ulong, MetaPeer> _peersSeen = [];

@@ -7,7 +7,7 @@ using TiKvActors.Storage.Stores;
 namespace TiKvActors.Regions.Peers;
 
 /// <summary>Lets requests read from a snapshot of the data engine. Thread-safe.</summary>
-public static class ReadExecutor
+internal static class ReadExecutor
 {
     /// <returns>A message for the peer if the disk has failed; otherwise null.</returns>
     public static PeerMessage.ReadFailed? Execute(

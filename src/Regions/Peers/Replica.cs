@@ -12,7 +12,7 @@ namespace TiKvActors.Regions.Peers;
 /// The state that all parts of a <see cref="Peer"/> share: the region as this replica has applied it, and the output to
 /// which they add. It calls no part.
 /// </summary>
-public sealed class Replica(PeerConfig config, RaftNode raft, PeerInitialState initial)
+internal sealed class Replica(PeerConfig config, RaftNode raft, PeerInitialState initial)
 {
     /// <summary>
     /// Null while there is no output. Empty outputs of thousands of waiting peers would have to be copied by every

@@ -6,7 +6,7 @@ using TiKvActors.Raft;
 namespace TiKvActors.Regions.Peers;
 
 /// <summary>Finds the region error, if any, for which a peer must refuse a request.</summary>
-public sealed class RequestValidator(Replica replica, RaftNode raft)
+internal sealed class RequestValidator(Replica replica, RaftNode raft)
 {
     /// <summary>The reason why the store accepts no more data; null if it does accept data.</summary>
     public string? DiskFull { get; set; }

@@ -1,7 +1,7 @@
 namespace TiKvActors.Regions.Peers;
 
 /// <summary>Counts the ticks of a store. Advanced by the store, read by its peers. Thread-safe.</summary>
-public sealed class StoreTicks(TimeSpan interval)
+internal sealed class StoreTicks(TimeSpan interval)
 {
     private TimeSpan _lastAt = TimeSpan.MinValue;
     private long _count;

@@ -10,7 +10,7 @@ namespace TiKvActors.Regions.Scheduler;
 /// What a region's <see cref="TxnScheduler"/> needs from the region's replication. A method may call the scheduler back
 /// before it returns, for example because a proposal is refused.
 /// </summary>
-public interface IReplicatedRegion
+internal interface IReplicatedRegion
 {
     /// <summary>The region as of the applied index.</summary>
     Region Region { get; }

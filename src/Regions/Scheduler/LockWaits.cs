@@ -71,7 +71,7 @@ internal sealed class LockWaits
 
 /// <param name="StartTs">The start timestamp of the transaction that waits.</param>
 /// <param name="Since">When the wait began, in monotonic time, like <paramref name="Until"/>.</param>
-public sealed record LockWait(
+internal sealed record LockWait(
     LatchedRequest Request,
     ByteString Key,
     ulong StartTs,

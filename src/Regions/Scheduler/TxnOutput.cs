@@ -24,10 +24,10 @@ internal sealed class TxnOutput
 /// The region at the moment when the read was found to be linearizable. Its range bounds scans, and its safe point
 /// bounds the timestamps that may be read.
 /// </param>
-public readonly record struct ReadTask(ReadRequest Request, Region Region);
+internal readonly record struct ReadTask(ReadRequest Request, Region Region);
 
 /// <inheritdoc cref="ReadTask"/>
-public readonly record struct DecisionTask(LatchedRequest Request, Region Region);
+internal readonly record struct DecisionTask(LatchedRequest Request, Region Region);
 
 /// <summary>The result of a latched request whose keys could not be read.</summary>
 internal sealed record ReadFailure(string Why);

@@ -9,7 +9,7 @@ namespace TiKvActors.Regions.Scheduler;
 /// released, the oldest transaction decides again; if it leaves the key unlocked, the next one does. The deadlock
 /// detector is told of waits as long as they last.
 /// </summary>
-public sealed partial class TxnScheduler
+internal sealed partial class TxnScheduler
 {
     private readonly LockWaits _lockWaits = new();
 

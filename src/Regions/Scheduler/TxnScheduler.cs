@@ -23,7 +23,7 @@ namespace TiKvActors.Regions.Scheduler;
 /// Like <see cref="Peer"/>, it is pure and deterministic. Not thread-safe.
 /// </para>
 /// </summary>
-public sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig config, StoreResources store)
+internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig config, StoreResources store)
 {
     private static readonly string _writeFamily = ColumnFamilies.NameOf(ColumnFamily.Write);
     private static readonly string _lockFamily = ColumnFamilies.NameOf(ColumnFamily.Lock);

@@ -7,7 +7,7 @@ namespace TiKvActors.Regions.Snapshots;
 /// An engine snapshot shared by several reads on different readers. It is closed when the last of them is done. Taking
 /// it needs a mutex but no disk access, so a peer does it on its own thread.
 /// </summary>
-public sealed class SharedSnapshot
+internal sealed class SharedSnapshot
 {
     private readonly OpenSnapshots _open;
     private int _users;
@@ -39,7 +39,7 @@ public sealed class SharedSnapshot
 /// The snapshots that readers still use. A reader may stop with reads in its mailbox, and the snapshots of these reads
 /// must not keep the engine open forever.
 /// </summary>
-public sealed class OpenSnapshots
+internal sealed class OpenSnapshots
 {
     private readonly ConcurrentDictionary<SharedSnapshot, byte> _snapshots = new();
 

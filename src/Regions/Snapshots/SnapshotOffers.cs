@@ -15,7 +15,7 @@ namespace TiKvActors.Regions.Snapshots;
 /// Sends <see cref="PeerMessage.SnapshotMade"/> or <see cref="PeerMessage.SnapshotDelivered"/> to the peer, and then
 /// <see cref="PeerMessage.ReadFailed"/> if the disk has failed.
 /// </param>
-public sealed class SnapshotOffers<TPeer>(
+internal sealed class SnapshotOffers<TPeer>(
     IDataEngine engine,
     TimeSpan timeout,
     ulong clusterId,

@@ -11,7 +11,7 @@ namespace TiKvActors.Regions.Snapshots;
 /// pace: it requests another chunk when one is on disk. Over a long link, several are under way at once. Not
 /// thread-safe; writes to the disk.
 /// </summary>
-public sealed class SnapshotPull : IDisposable
+internal sealed class SnapshotPull : IDisposable
 {
     /// <summary>The most chunks that are requested, but not stored yet.</summary>
     public const int MaxWindow = 32;

@@ -18,7 +18,7 @@ namespace TiKvActors.Regions.Snapshots;
 /// stopped for any reason.
 /// </param>
 /// <param name="stop">Tells a receiver to stop. May be called again for a receiver that is already stopping.</param>
-public sealed class SnapshotPulls<TPeer, TReceiver>(
+internal sealed class SnapshotPulls<TPeer, TReceiver>(
     int max,
     TimeSpan timeout,
     Func<TPeer, RaftMessage, bool, TReceiver> start,

@@ -7,7 +7,7 @@ namespace TiKvActors.Regions.Snapshots;
 /// chunks. Snapshots get what clients leave: the limit falls while requests queue up, and rises otherwise. Thread-safe.
 /// </summary>
 /// <param name="load">Returns the number of clients' requests in progress, for each core.</param>
-public sealed class SnapshotRate(SnapshotSettings settings, Func<double> load)
+internal sealed class SnapshotRate(SnapshotSettings settings, Func<double> load)
 {
     /// <summary>The most unused time that later chunks may make up for. Timers are often late.</summary>
     private static readonly TimeSpan _maxCredit = TimeSpan.FromMilliseconds(60);

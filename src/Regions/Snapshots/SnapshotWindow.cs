@@ -4,7 +4,7 @@ namespace TiKvActors.Regions.Snapshots;
 /// Decides how many chunks of a snapshot are under way: enough to keep a long link busy, but not so many that they
 /// queue up on a narrow one. Raft's messages would wait behind them.
 /// </summary>
-public sealed class SnapshotWindow(TimeSpan roundTrip, long bytesPerSecond)
+internal sealed class SnapshotWindow(TimeSpan roundTrip, long bytesPerSecond)
 {
     /// <summary>The size of a chunk with the default settings.</summary>
     private const int UsualChunkBytes = 256 << 10;

@@ -7,7 +7,7 @@ namespace TiKvActors.Regions.Space;
 /// <summary>
 /// What a <see cref="Reclaimer"/> needs from its node. All members are called on the reclaimer's thread.
 /// </summary>
-public interface IReclaimerHost
+internal interface IReclaimerHost
 {
     /// <summary>
     /// The regions whose rows are on the store; null if the node has no store, or the store doesn't serve yet.

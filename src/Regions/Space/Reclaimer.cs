@@ -15,7 +15,7 @@ namespace TiKvActors.Regions.Space;
 /// free space. Later steps can run nevertheless.
 /// </param>
 /// <param name="CanWait">True if the next round may begin before this step and those after it have run.</param>
-public sealed record ReclaimStep(int PauseRatio, Action Run, bool CanWait = false);
+internal sealed record ReclaimStep(int PauseRatio, Action Run, bool CanWait = false);
 
 /// <summary>
 /// Returns the disk space of data that is gone. RocksDB does that only as a side effect of further writes, which a full
@@ -26,7 +26,7 @@ public sealed record ReclaimStep(int PauseRatio, Action Run, bool CanWait = fals
 /// <param name="cancellationToken">
 /// Ends the running step soon, with an <see cref="OperationCanceledException"/>.
 /// </param>
-public sealed class Reclaimer(StoreEngines engines, IReclaimerHost host, CancellationToken cancellationToken)
+internal sealed class Reclaimer(StoreEngines engines, IReclaimerHost host, CancellationToken cancellationToken)
 {
     private const int UrgentPause = 2;
     private const int BackgroundPause = 9;

@@ -9,7 +9,7 @@ namespace TiKvActors.Regions.Space;
 /// Keeps the last survey of each region in the data engine. The region's tally shows what has changed since, so that
 /// neither a restart nor a new leader has to read rows. The methods block on the disk.
 /// </summary>
-public static class SavedSurveys
+internal static class SavedSurveys
 {
     /// <summary>Returns the most that a region can have; null if it has no survey that is close to its size.</summary>
     public static RangeSize? FindSize(DataEngine engine, Region region)

@@ -9,4 +9,4 @@ namespace TiKvActors.Regions.Splits;
 /// <param name="SplitKeys">
 /// The region keys at which the region should be split; empty if it is small enough, or if it has only one key.
 /// </param>
-public sealed record RegionMeasured(ulong Version, RangeSize Size, bool IsExact, IReadOnlyList<ByteString> SplitKeys);
+internal sealed record RegionMeasured(ulong Version, RangeSize Size, bool IsExact, IReadOnlyList<ByteString> SplitKeys);

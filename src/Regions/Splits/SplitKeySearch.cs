@@ -10,7 +10,7 @@ namespace TiKvActors.Regions.Splits;
 /// Finds the keys that divide a region into parts of about half the split size, by reading all of its rows once. All
 /// versions of a transactional key stay in one part.
 /// </summary>
-public static class SplitKeySearch
+internal static class SplitKeySearch
 {
     private const int MaxParts = 16;
 

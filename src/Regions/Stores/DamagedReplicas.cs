@@ -4,7 +4,7 @@ namespace TiKvActors.Regions.Stores;
 /// The replicas of a store that are known to be damaged, until they are destroyed. The store reports them to PD with
 /// each heartbeat. Not durable: PD has all replicas of a damaged store verified when it has started. Not thread-safe.
 /// </summary>
-public sealed class DamagedReplicas
+internal sealed class DamagedReplicas
 {
     private readonly SortedDictionary<ulong, ulong> _peerIds = [];
 

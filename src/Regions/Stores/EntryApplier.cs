@@ -25,7 +25,7 @@ namespace TiKvActors.Regions.Stores;
 /// <param name="hash">
 /// Calls <see cref="ReplicaHashes.Begin"/> at once, and has its job run for the peer. Null: nothing is hashed.
 /// </param>
-public sealed class EntryApplier<TPeer>(
+internal sealed class EntryApplier<TPeer>(
     IDataEngine engine,
     int batchBytes,
     Action<TPeer, object> tell,

@@ -11,7 +11,7 @@ namespace TiKvActors.Regions.Stores;
 /// </summary>
 /// <param name="readState">Returns the stored state of a region; null if it can't be read.</param>
 /// <param name="minWalks">The number of regions that are collected at a time while that is enough.</param>
-public sealed class GcSchedule(Leaderships leaderships, Func<ulong, RaftApplyState?> readState, int minWalks)
+internal sealed class GcSchedule(Leaderships leaderships, Func<ulong, RaftApplyState?> readState, int minWalks)
 {
     /// <summary>A region is worth reading if one in so many of its rows may be garbage.</summary>
     private const int RowsPerGarbage = 16;

@@ -7,7 +7,7 @@ namespace TiKvActors.Regions.Stores;
 
 /// <summary>The progress of garbage collection through one region, page by page. Not thread-safe.</summary>
 /// <param name="appliedIndex">An index that the region has applied before the first page.</param>
-public sealed class GcWalk(ulong regionId, ulong safePoint, ulong appliedIndex)
+internal sealed class GcWalk(ulong regionId, ulong safePoint, ulong appliedIndex)
 {
     private ByteString _from = ByteString.Empty;
     private ulong _remaining;

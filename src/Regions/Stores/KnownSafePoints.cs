@@ -3,7 +3,7 @@ namespace TiKvActors.Regions.Stores;
 /// <summary>
 /// The safe points as PD has last reported them to this store. They never decrease. Reads are thread-safe.
 /// </summary>
-public sealed class KnownSafePoints
+internal sealed class KnownSafePoints
 {
     private ulong _txn;
     private ulong _gc;

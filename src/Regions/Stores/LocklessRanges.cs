@@ -11,7 +11,7 @@ namespace TiKvActors.Regions.Stores;
 /// timestamp advances without a request to the region. It ignores locks that write nothing, so those are searched for
 /// in this store's rows.
 /// </summary>
-public static class LocklessRanges
+internal static class LocklessRanges
 {
     /// <param name="snapshot">A snapshot taken after the request has arrived, or shortly before.</param>
     /// <returns>

@@ -7,7 +7,7 @@ namespace TiKvActors.Regions.Stores;
 /// stores at once, and only the first answer counts. So another store's slow network doesn't raise the score. Neither
 /// do stores that don't answer: they may be down. Thread-safe.
 /// </summary>
-public sealed class NetworkScore
+internal sealed class NetworkScore
 {
     private readonly Lock _gate = new();
     private readonly SlowScore _score = new();

@@ -6,7 +6,7 @@ namespace TiKvActors.Regions.Stores;
 /// The current time according to PD: the time that PD last reported, plus the time since. This machine's own clock may
 /// be wrong. Thread-safe.
 /// </summary>
-public sealed class PdTime(MonotonicClock clock)
+internal sealed class PdTime(MonotonicClock clock)
 {
     private const long Unknown = long.MinValue;
 

@@ -11,7 +11,7 @@ namespace TiKvActors.Regions.Stores;
 /// <param name="Merged">
 /// The regions that were merged into others here, with the index of PrepareMerge in their logs.
 /// </param>
-public sealed record StoreStates(
+internal sealed record StoreStates(
     IReadOnlyList<PeerStart> Peers,
     IReadOnlyDictionary<ulong, Region> Tombstones,
     IReadOnlyDictionary<ulong, ulong> Merged
@@ -26,7 +26,7 @@ public sealed record StoreStates(
 /// The tombstones of regions that were merged into the region. Their peers may not know it yet, because the region's
 /// peer failed at that moment.
 /// </param>
-public sealed record FailedPeerState(
+internal sealed record FailedPeerState(
     ulong RegionId,
     PeerStart? Start,
     Region? Tombstone,
@@ -37,7 +37,7 @@ public sealed record FailedPeerState(
 /// <summary>
 /// Reads the states of a store's peers from the data engine. Only for threads that may wait for the disk.
 /// </summary>
-public static class PeerStates
+internal static class PeerStates
 {
     /// <summary>
     /// Reads the states of all regions when the store is opened, except that of the meta group, which doesn't belong to

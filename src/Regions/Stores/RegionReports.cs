@@ -9,7 +9,7 @@ namespace TiKvActors.Regions.Stores;
 /// incarnation of PD gets all regions. No peer takes part. Single-threaded, deterministic.
 /// </summary>
 /// <param name="send">Adds the header, and sends the request to PD. The answer goes to <see cref="Answered"/>.</param>
-public sealed class RegionReports(Leaderships leaderships, Action<RegionHeartbeatsRequest> send)
+internal sealed class RegionReports(Leaderships leaderships, Action<RegionHeartbeatsRequest> send)
 {
     /// <summary>The most regions in one message. Keeps the message well below the maximum frame size.</summary>
     public const int MaxRegions = 4096;

@@ -16,7 +16,7 @@ namespace TiKvActors.Regions.Stores;
 /// Hashes the replicas of a store for verifications. The applier only pins the rows, and another thread reads them.
 /// Thread-safe. See "Verifying replicas" in docs/internals/architecture.md.
 /// </summary>
-public sealed class ReplicaHashes(IDataEngine engine, APIVersion mode, MonotonicClock clock) : IDisposable
+internal sealed class ReplicaHashes(IDataEngine engine, APIVersion mode, MonotonicClock clock) : IDisposable
 {
     /// <summary>
     /// The maximum number of replicas that wait to be hashed. Each keeps write buffers and table files alive.

@@ -10,7 +10,7 @@ namespace TiKvActors.Regions.Stores;
 /// do without them. It uses what the replicas on all stores have just reported, because PD's picture can be a heartbeat
 /// interval old. The members of the meta group count as stores with one region.
 /// </summary>
-public sealed class ReplicaSurvey
+internal sealed class ReplicaSurvey
 {
     private const int MaxNamed = 5;
 

@@ -22,7 +22,7 @@ namespace TiKvActors.Regions.Stores;
 /// Asks the region's leader on this store, whose answer goes to <see cref="Resolved"/>. Idle leaders are not asked.
 /// </param>
 /// <param name="check">Asks another store, whose answer goes to <see cref="Checked"/>.</param>
-public sealed class SafeTimestamps(
+internal sealed class SafeTimestamps(
     ulong storeId,
     ReadProgressTable peers,
     TimeSpan keepFor,

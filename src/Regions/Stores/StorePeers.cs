@@ -10,7 +10,7 @@ namespace TiKvActors.Regions.Stores;
 /// arrive later, through the method named with each operation.
 /// </summary>
 /// <typeparam name="TPeer">A handle for one incarnation of a peer.</typeparam>
-public interface IStoreHost<TPeer>
+internal interface IStoreHost<TPeer>
 {
     TimeSpan Now { get; }
 
@@ -57,7 +57,7 @@ public interface IStoreHost<TPeer>
 /// bootstrap, by splits and by messages. They are restarted after failures, and end with a tombstone. Single-threaded,
 /// deterministic: the host carries out the decisions.
 /// </summary>
-public sealed class StorePeers<TPeer>(
+internal sealed class StorePeers<TPeer>(
     IStoreHost<TPeer> host,
     IDataEngine engine,
     RegionRanges ranges,

@@ -4,7 +4,7 @@ namespace TiKvActors.Regions.Stores;
 /// Counts what is waiting in the mailboxes between a store's actors. The mailboxes themselves refuse nothing; they are
 /// bounded by the limits of their senders. These counters show whether the limits hold.
 /// </summary>
-public sealed class StoreQueues
+internal sealed class StoreQueues
 {
     /// <summary>
     /// Committed entries that wait for an applier. Raft limits the bytes of entries that are handed out but not
@@ -26,7 +26,7 @@ public sealed class StoreQueues
 }
 
 /// <summary>The current and the highest length of a queue. Thread-safe.</summary>
-public sealed class QueueLength
+internal sealed class QueueLength
 {
     private int _now;
     private int _most;

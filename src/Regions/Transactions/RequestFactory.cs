@@ -20,7 +20,7 @@ namespace TiKvActors.Regions.Transactions;
 /// </summary>
 /// <param name="random">Must be thread-safe if several threads create requests.</param>
 /// <param name="pins">Returns the pinned snapshots of the store's engine, if it has any.</param>
-public sealed class RequestFactory(
+internal sealed class RequestFactory(
     MonotonicClock clock,
     PdTime pdTime,
     Random random,

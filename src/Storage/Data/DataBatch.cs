@@ -11,7 +11,7 @@ namespace TiKvActors.Storage.Data;
 /// A batch of changes to the data engine that become visible and durable together. Keys are region keys. A later change
 /// of a key replaces an earlier one. Not thread-safe.
 /// </summary>
-public sealed class DataBatch : IDataBatch
+internal sealed class DataBatch : IDataBatch
 {
     private const int StackBytes = 512;
 

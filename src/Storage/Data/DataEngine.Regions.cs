@@ -8,7 +8,7 @@ namespace TiKvActors.Storage.Data;
 /// The states of the regions on this store. They are written with a <see cref="DataBatch"/>, together with the data
 /// that they describe.
 /// </summary>
-public sealed partial class DataEngine
+internal sealed partial class DataEngine
 {
     /// <summary>Returns null if the store never had a peer of the region, or if the record was deleted.</summary>
     /// <exception cref="CorruptionException"/>

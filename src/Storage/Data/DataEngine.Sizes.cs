@@ -6,7 +6,7 @@ using TiKvActors.Storage.Engines;
 namespace TiKvActors.Storage.Data;
 
 /// <summary>Estimates of the size of data, which don't read all of it.</summary>
-public sealed partial class DataEngine
+internal sealed partial class DataEngine
 {
     private const int SampledRows = 1024;
     private const int SampledBytes = 1 << 20;

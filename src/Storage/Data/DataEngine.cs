@@ -12,7 +12,7 @@ namespace TiKvActors.Storage.Data;
 /// Writes don't wait for the disk, because the Raft log can repeat them. <see cref="Sync"/> makes everything written so
 /// far durable. Thread-safe.
 /// </summary>
-public sealed partial class DataEngine : IDataEngine
+internal sealed partial class DataEngine : IDataEngine
 {
     private readonly UseGate _gate;
     private readonly RocksDb _db;

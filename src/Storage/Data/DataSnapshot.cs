@@ -11,7 +11,7 @@ namespace TiKvActors.Storage.Data;
 /// The state of the data engine at one moment. Get is thread-safe; a <see cref="RangeCursor"/> is not. Dispose the
 /// snapshot after all its cursors.
 /// </summary>
-public sealed class DataSnapshot : IDataSnapshot
+internal sealed class DataSnapshot : IDataSnapshot
 {
     private const int StackBytes = 512;
 

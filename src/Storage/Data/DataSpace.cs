@@ -8,14 +8,14 @@ namespace TiKvActors.Storage.Data;
 /// <summary>A range of region keys that was deleted as a whole.</summary>
 /// <param name="End">Exclusive; empty: no upper bound.</param>
 /// <param name="Bytes">The estimated size that the range had in table files and write buffers.</param>
-public readonly record struct DeletedRange(ByteString Start, ByteString End, long Bytes);
+internal readonly record struct DeletedRange(ByteString Start, ByteString End, long Bytes);
 
 /// <summary>
 /// Finds and removes the garbage in the data engine's table files: rows that are deleted, overwritten or expired.
 /// Ranges are [start, end) in region keys, and an empty end means no upper bound. The methods block on the disk.
 /// Thread-safe.
 /// </summary>
-public sealed class DataSpace
+internal sealed class DataSpace
 {
     /// <summary>
     /// The most that a row takes in an uncompressed table file besides its key and value, including filter and index.

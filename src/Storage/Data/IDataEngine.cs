@@ -8,7 +8,7 @@ namespace TiKvActors.Storage.Data;
 /// The interface of a store's data engine. <see cref="DataEngine"/> implements it on a disk. The simulation has a model
 /// that loses unsynced writes. The members are documented in <see cref="DataEngine"/>.
 /// </summary>
-public interface IDataEngine
+internal interface IDataEngine
 {
     FailPoints FailPoints { get; }
 
@@ -40,7 +40,7 @@ public interface IDataEngine
 }
 
 /// <inheritdoc cref="DataBatch"/>
-public interface IDataBatch : IDisposable
+internal interface IDataBatch : IDisposable
 {
     /// <inheritdoc cref="DataBatch.PutBytes"/>
     long PutBytes { get; }
@@ -75,7 +75,7 @@ public interface IDataBatch : IDisposable
 }
 
 /// <summary>Adds the deletion of a whole region to a batch.</summary>
-public static class DataBatchExtensions
+internal static class DataBatchExtensions
 {
     /// <summary>
     /// Deletes the rows in the region's range from all column families that hold rows of that region.
@@ -88,7 +88,7 @@ public static class DataBatchExtensions
 }
 
 /// <inheritdoc cref="DataSnapshot"/>
-public interface IDataSnapshot : IDisposable
+internal interface IDataSnapshot : IDisposable
 {
     /// <inheritdoc cref="DataSnapshot.Get(ColumnFamily, ReadOnlySpan{byte})"/>
     byte[]? Get(ColumnFamily family, ReadOnlySpan<byte> regionKey);
@@ -109,7 +109,7 @@ public interface IDataSnapshot : IDisposable
 }
 
 /// <inheritdoc cref="RangeCursor"/>
-public interface IRangeCursor : IDisposable
+internal interface IRangeCursor : IDisposable
 {
     /// <inheritdoc cref="RangeCursor.Valid"/>
     bool Valid { get; }

@@ -4,7 +4,7 @@ namespace TiKvActors.Storage.Data;
 /// Keeps snapshots between the requests of a client that reads one state in several pages. A reader takes its snapshot
 /// out, and puts it back for the next page. Snapshots whose client has gone are closed. Thread-safe.
 /// </summary>
-public sealed class PinnedSnapshots(IDataEngine engine, TimeProvider time) : IDisposable
+internal sealed class PinnedSnapshots(IDataEngine engine, TimeProvider time) : IDisposable
 {
     /// <summary>How long a snapshot waits for the next page.</summary>
     public static readonly TimeSpan IdleTime = TimeSpan.FromMinutes(2);
@@ -62,4 +62,4 @@ public sealed class PinnedSnapshots(IDataEngine engine, TimeProvider time) : IDi
 }
 
 /// <summary>A snapshot of the data engine, and the region that is read from it.</summary>
-public sealed record PinnedSnapshot(IDataSnapshot Data, ulong RegionId);
+internal sealed record PinnedSnapshot(IDataSnapshot Data, ulong RegionId);

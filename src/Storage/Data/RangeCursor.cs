@@ -10,7 +10,7 @@ namespace TiKvActors.Storage.Data;
 /// <c>for (cursor.SeekToFirst(); cursor.Valid; cursor.Next())</c>. Keys are region keys. <see cref="Valid"/> throws if
 /// a read failed. Keeps the engine open until it is disposed. Not thread-safe.
 /// </summary>
-public sealed unsafe class RangeCursor : IRangeCursor
+internal sealed unsafe class RangeCursor : IRangeCursor
 {
     private readonly DataEngine _engine;
     private readonly ColumnFamily _family;

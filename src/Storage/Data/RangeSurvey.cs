@@ -5,7 +5,7 @@ namespace TiKvActors.Storage.Data;
 /// <summary>
 /// What was found by reading all rows of a key range, and comparing them with the size of the table files there.
 /// </summary>
-public sealed record RangeSurvey
+internal sealed record RangeSurvey
 {
     /// <summary>A survey is out of date when one in so many of its live bytes may be gone.</summary>
     public const int Parts = 8;

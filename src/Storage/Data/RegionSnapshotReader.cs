@@ -11,7 +11,7 @@ namespace TiKvActors.Storage.Data;
 /// time. Holds a snapshot of the engine, so dispose it even if the receiver stops responding. Not thread-safe; blocks
 /// on the disk.
 /// </summary>
-public sealed class RegionSnapshotReader : IDisposable
+internal sealed class RegionSnapshotReader : IDisposable
 {
     private const string FileName = "0.sst";
 

@@ -18,7 +18,7 @@ namespace TiKvActors.Storage.Data;
 /// If the store crashes in between, the region is in state Applying when it restarts: reset the journal and call
 /// <see cref="Finish"/> again. Both calls block on the disk, so run them on a suitable thread.
 /// </summary>
-public static class SnapshotInstallation
+internal static class SnapshotInstallation
 {
     /// <summary>
     /// Records the installation and deletes the peer's old rows. The old rows have to go now, because later nothing

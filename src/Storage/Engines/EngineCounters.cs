@@ -6,7 +6,7 @@ namespace TiKvActors.Storage.Engines;
 /// <summary>
 /// Reads RocksDB's figures about one engine. Thread-safe, also while the engine closes and afterwards.
 /// </summary>
-public sealed class EngineCounters
+internal sealed class EngineCounters
 {
     private readonly RocksDb _db;
     private readonly UseGate _gate;

@@ -7,7 +7,7 @@ namespace TiKvActors.Storage.Engines;
 /// The files of one engine: how large they are, and the flushes and compactions that make them smaller. All members
 /// block on the disk. Thread-safe, but only one compaction may run at a time.
 /// </summary>
-public sealed class EngineFiles
+internal sealed class EngineFiles
 {
     /// <summary>
     /// RocksDB's <c>kForceOptimized</c>: rewrites the lowest level, too, except for files that the same call has made.

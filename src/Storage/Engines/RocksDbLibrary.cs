@@ -8,7 +8,7 @@ namespace TiKvActors.Storage.Engines;
 /// Loads RocksDB's native library. RocksDbSharp looks for it in the working directory first, where another user may
 /// have left a file, and has no setting against that.
 /// </summary>
-public static class RocksDbLibrary
+internal static class RocksDbLibrary
 {
     /// <summary>
     /// Loads the program's own library. This changes the working directory for a moment, so no other thread may run

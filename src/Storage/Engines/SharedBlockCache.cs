@@ -4,7 +4,7 @@ using RocksDbSharp;
 namespace TiKvActors.Storage.Engines;
 
 /// <summary>The cache for blocks read from table files, shared by both engines of a store.</summary>
-public sealed partial class SharedBlockCache(long capacityBytes)
+internal sealed partial class SharedBlockCache(long capacityBytes)
 {
     public long CapacityBytes { get; } = capacityBytes;
 

@@ -7,10 +7,10 @@ namespace TiKvActors.Storage.Engines;
 /// The identity that a directory must have to be opened; null accepts any value. A new directory has no identity yet
 /// and is always accepted.
 /// </summary>
-public sealed record ExpectedIdentity(ulong? ClusterId = null, ulong? StoreId = null, APIVersion? ApiVersion = null);
+internal sealed record ExpectedIdentity(ulong? ClusterId = null, ulong? StoreId = null, APIVersion? ApiVersion = null);
 
 /// <summary>Options for opening a store's engines.</summary>
-public sealed record StoreEnginesOptions
+internal sealed record StoreEnginesOptions
 {
     public StorageSettings Settings { get; init; } = StorageSettings.Default;
 

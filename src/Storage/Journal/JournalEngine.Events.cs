@@ -3,7 +3,7 @@ using TiKvActors.Storage.Engines;
 
 namespace TiKvActors.Storage.Journal;
 
-public sealed partial class JournalEngine
+internal sealed partial class JournalEngine
 {
     /// <summary>
     /// Returns durable events of a persistence id in ascending order. Both bounds are inclusive. Stops early at

@@ -2,7 +2,7 @@ using TiKvActors.Storage.Engines;
 
 namespace TiKvActors.Storage.Journal;
 
-public sealed partial class JournalEngine
+internal sealed partial class JournalEngine
 {
     /// <summary>
     /// Saves a snapshot; it is durable when the task completes. Replaces a snapshot with the same sequence number.

@@ -13,7 +13,7 @@ namespace TiKvActors.Storage.Journal;
 /// block on the disk.
 /// </summary>
 [SuppressMessage("Design", "CA1001", Justification = "The store that opened it closes it, with a time limit: Close.")]
-public sealed partial class JournalEngine
+internal sealed partial class JournalEngine
 {
     /// <summary>
     /// The fail point after a batch is durable, before its callers or other nodes can learn of it. A test that

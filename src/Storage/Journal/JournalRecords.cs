@@ -10,7 +10,7 @@ namespace TiKvActors.Storage.Journal;
 /// </param>
 /// <param name="EventManifest">The manifest of the event adapter; usually empty.</param>
 /// <param name="WriterGuid">Identifies the instance of the actor that wrote the event.</param>
-public readonly record struct StoredEvent(
+internal readonly record struct StoredEvent(
     long SequenceNr,
     int SerializerId,
     string SerializerManifest,
@@ -22,7 +22,7 @@ public readonly record struct StoredEvent(
 
 /// <summary>A snapshot as it is stored, with a payload that is still serialized.</summary>
 /// <param name="Timestamp">UTC, in ticks.</param>
-public readonly record struct StoredSnapshot(
+internal readonly record struct StoredSnapshot(
     long SequenceNr,
     int SerializerId,
     string SerializerManifest,
@@ -51,7 +51,7 @@ internal readonly record struct JournalHead(long Highest, long DeletedTo)
 /// id         01 number(8, big-endian)
 /// </code>
 /// </summary>
-public static class JournalRecords
+internal static class JournalRecords
 {
     private const byte Version = 1;
     private const int HeadBytes = 17;

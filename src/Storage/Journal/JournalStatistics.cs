@@ -13,7 +13,7 @@ namespace TiKvActors.Storage.Journal;
 /// <param name="Events">The number of persisted events.</param>
 /// <param name="Bytes">The size of all keys and records.</param>
 /// <param name="LargestBatch">The highest number of requests in one batch.</param>
-public sealed record JournalStatistics(
+internal sealed record JournalStatistics(
     long Batches,
     long Syncs,
     long Requests,

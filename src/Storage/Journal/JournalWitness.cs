@@ -8,7 +8,7 @@ namespace TiKvActors.Storage.Journal;
 /// A node whose journal lacks that write has forgotten votes or entries. It learns this before it handles the batch, so
 /// it never forms a majority with a node that knows better. Does no I/O. Thread-safe.
 /// </summary>
-public sealed class JournalWitness
+internal sealed class JournalWitness
 {
     private static readonly JournalPosition _none = new();
 

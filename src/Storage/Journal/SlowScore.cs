@@ -6,7 +6,7 @@ namespace TiKvActors.Storage.Journal;
 /// without slow writes lowers it by a thirtieth of the scale, so even the worst score is back at 1 after five minutes.
 /// Has no clock and does no I/O. Not thread-safe.
 /// </summary>
-public sealed class SlowScore
+internal sealed class SlowScore
 {
     public const int Best = 1;
     public const int Worst = 100;

@@ -11,7 +11,7 @@ namespace TiKvActors.Storage.Mvcc;
 /// </summary>
 /// <param name="cleared">The cleared ranges of the region; null if there are none to use.</param>
 /// <param name="maxKeys">The number of keys in ranges after which the search stops.</param>
-public sealed class ChangeSearch(
+internal sealed class ChangeSearch(
     IDataSnapshot snapshot,
     ulong startTs,
     ulong commitTs,

@@ -14,7 +14,7 @@ namespace TiKvActors.Storage.Mvcc;
 /// The minimum number of keys in a range. Passing fewer keys costs no more than looking up a range and seeking to its
 /// end.
 /// </param>
-public sealed class ClearedRanges(int minKeys = 64)
+internal sealed class ClearedRanges(int minKeys = 64)
 {
     private const int MaxRanges = 64;
     private const int MaxRecent = 1024;

@@ -5,7 +5,7 @@ namespace TiKvActors.Storage.Mvcc;
 /// <summary>The locks on some keys that a region's leader knows without reading them from disk. Thread-safe.</summary>
 /// <param name="keys">Region keys in ascending order.</param>
 /// <param name="locks">The lock on each key; null if the key has none.</param>
-public sealed class KnownLocks(IReadOnlyList<ByteString> keys, IReadOnlyList<LockRecord?> locks)
+internal sealed class KnownLocks(IReadOnlyList<ByteString> keys, IReadOnlyList<LockRecord?> locks)
 {
     /// <returns>False if it is unknown whether the key has a lock.</returns>
     internal bool TryFind(ReadOnlySpan<byte> key, out LockRecord? found)

@@ -11,7 +11,7 @@ namespace TiKvActors.Storage.Mvcc;
 /// The number of records from this one to the last put or delete. If <paramref name="CommitTs"/> is 0: 0 means that the
 /// position is unknown, any other number that there is no put or delete.
 /// </param>
-public readonly record struct LastChange(ulong CommitTs, ulong Versions)
+internal readonly record struct LastChange(ulong CommitTs, ulong Versions)
 {
     public static LastChange Unknown => default;
 

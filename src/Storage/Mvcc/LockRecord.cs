@@ -7,7 +7,7 @@ using TiKvActors.Protocol.Kvrpcpb;
 namespace TiKvActors.Storage.Mvcc;
 
 /// <summary>The type byte of a lock record.</summary>
-public enum LockKind : byte
+internal enum LockKind : byte
 {
     Put = (byte)'P',
     Delete = (byte)'D',
@@ -19,7 +19,7 @@ public enum LockKind : byte
 /// The record in column family lock while a transaction has locked a key. It has TiKV's format: kind, primary key,
 /// start timestamp and TTL, then tagged fields in a fixed order. Decoding stops at an unknown tag.
 /// </summary>
-public sealed record LockRecord
+internal sealed record LockRecord
 {
     private const string File = "data (lock)";
 

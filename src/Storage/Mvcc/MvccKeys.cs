@@ -14,7 +14,7 @@ namespace TiKvActors.Storage.Mvcc;
 /// </code>
 /// Timestamps are stored inverted and big-endian, so that the newest version comes first.
 /// </summary>
-public static class MvccKeys
+internal static class MvccKeys
 {
     public const int TimestampBytes = 8;
 

@@ -4,7 +4,7 @@ using TiKvActors.Storage.Data;
 namespace TiKvActors.Storage.Mvcc;
 
 /// <summary>The outcome of a transaction, as far as the records of one key show it.</summary>
-public enum TxnFate
+internal enum TxnFate
 {
     /// <summary>
     /// There is no record of the transaction. It may be undecided, it may not have written this key, or its rollback
@@ -23,7 +23,7 @@ public enum TxnFate
 /// <param name="NewerChangeTs">
 /// The commit timestamp of the next put or delete after <paramref name="Overlapped"/>; 0 if there is none.
 /// </param>
-public readonly record struct TxnRecord(
+internal readonly record struct TxnRecord(
     TxnFate Fate,
     ulong CommitTs = 0,
     WriteRecord? Overlapped = null,
@@ -31,7 +31,7 @@ public readonly record struct TxnRecord(
 );
 
 /// <summary>The reads that commands need in addition to snapshot reads.</summary>
-public sealed partial class MvccReader
+internal sealed partial class MvccReader
 {
     /// <summary>
     /// Finds the transaction's own record of the key. Goes from the newest record back to <paramref name="startTs"/>,

@@ -6,7 +6,7 @@ using TiKvActors.Storage.Data;
 namespace TiKvActors.Storage.Mvcc;
 
 /// <summary>A write record and the timestamp in its key.</summary>
-public readonly record struct CommittedWrite(ulong CommitTs, WriteRecord Write);
+internal readonly record struct CommittedWrite(ulong CommitTs, WriteRecord Write);
 
 /// <summary>
 /// Reads the records of single keys from a snapshot. All keys are region keys. Not thread-safe. Dispose it before its
@@ -16,7 +16,7 @@ public readonly record struct CommittedWrite(ulong CommitTs, WriteRecord Write);
 /// The pessimistic locks that the region's leader has in memory, by region key. The dictionary must not change while
 /// the reader is in use.
 /// </param>
-public sealed partial class MvccReader(
+internal sealed partial class MvccReader(
     IDataSnapshot snapshot,
     IReadOnlyDictionary<ByteString, LockRecord>? memoryLocks = null
 ) : IDisposable

@@ -5,7 +5,7 @@ using TiKvActors.Protocol.Kvrpcpb;
 namespace TiKvActors.Storage.Mvcc;
 
 /// <summary>The effect of a lock on a reader.</summary>
-public enum LockEffect
+internal enum LockEffect
 {
     /// <summary>The reader ignores the lock and reads the committed data.</summary>
     None,
@@ -22,7 +22,7 @@ public enum LockEffect
 /// <summary>
 /// The timestamp and isolation level of a reader, and the transactions whose outcome it knows. Immutable.
 /// </summary>
-public sealed class ReadView
+internal sealed class ReadView
 {
     /// <summary>The timestamp for reading the newest committed version.</summary>
     public const ulong Latest = ulong.MaxValue;

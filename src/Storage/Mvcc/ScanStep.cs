@@ -1,7 +1,7 @@
 namespace TiKvActors.Storage.Mvcc;
 
 /// <summary>Where a <see cref="SnapshotScanner"/> has stopped.</summary>
-public enum ScanStep
+internal enum ScanStep
 {
     /// <summary>It is at a row.</summary>
     Row,

@@ -7,7 +7,7 @@ namespace TiKvActors.Storage.Mvcc;
 /// <param name="Value">Null if the key has no value. Empty if the caller asked only for keys.</param>
 /// <param name="CommitTs">The commit timestamp of the value; 0 if the value was taken from a lock.</param>
 /// <param name="Error">A lock that blocks the reader, or a conflict; otherwise null.</param>
-public readonly record struct SnapshotRow(ByteString? Value, ulong CommitTs = 0, KeyError? Error = null)
+internal readonly record struct SnapshotRow(ByteString? Value, ulong CommitTs = 0, KeyError? Error = null)
 {
     public static SnapshotRow Nothing => default;
 

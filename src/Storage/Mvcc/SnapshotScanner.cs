@@ -13,7 +13,7 @@ namespace TiKvActors.Storage.Mvcc;
 /// Column family lock has few rows, but many tombstones, which a cursor has to pass on its way to the next lock. So the
 /// scanner first reads a window of keys from column family write, and then looks for locks only within that window.
 /// </remarks>
-public sealed class SnapshotScanner : IDisposable
+internal sealed class SnapshotScanner : IDisposable
 {
     private const int MaxWindowKeys = 512;
     private const int MaxWindowBytes = 64 << 10;

@@ -3,7 +3,7 @@ using Google.Protobuf;
 namespace TiKvActors.Storage.Mvcc;
 
 /// <summary>The type byte of a write record.</summary>
-public enum WriteKind : byte
+internal enum WriteKind : byte
 {
     Put = (byte)'P',
     Delete = (byte)'D',
@@ -18,7 +18,7 @@ public enum WriteKind : byte
 /// timestamp, then tagged fields in a fixed order. Decoding stops at an unknown tag. The commit timestamp is in the
 /// key.
 /// </summary>
-public sealed record WriteRecord
+internal sealed record WriteRecord
 {
     public const int MaxShortValueBytes = 255;
 

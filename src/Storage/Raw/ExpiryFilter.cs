@@ -8,7 +8,7 @@ namespace TiKvActors.Storage.Raw;
 /// <summary>Says which stored rows are raw values that may be dropped. The default drops none.</summary>
 /// <param name="Mode">The API mode of the cluster.</param>
 /// <param name="Before">Values that had expired at this time may be dropped. In milliseconds since 1970 UTC.</param>
-public readonly record struct ExpiryRule(APIVersion Mode, long Before)
+internal readonly record struct ExpiryRule(APIVersion Mode, long Before)
 {
     /// <summary>
     /// Returns <see cref="RawValue.LivesUntil"/> of a row. Rows that are no raw values never expire, nor do those that

@@ -14,7 +14,7 @@ namespace TiKvActors.Storage.Raw;
 /// An expiry is the last millisecond of the value's life since 1970 UTC, with the highest bit set. TiKV stores seconds,
 /// and its V2 keys end with a timestamp. Ours don't, because a new value replaces the old one in place.
 /// </summary>
-public readonly ref struct RawValue
+internal readonly ref struct RawValue
 {
     private const byte HasExpiry = 0b01;
     private const byte IsDeleted = 0b10;

@@ -3,7 +3,7 @@ using System.Globalization;
 namespace TiKvActors.Storage.Resources;
 
 /// <summary>The free space on the disk that holds a directory.</summary>
-public static class DiskSpace
+internal static class DiskSpace
 {
     /// <summary>Returns the free bytes of the disk.</summary>
     /// <param name="directory">The directory need not exist yet.</param>

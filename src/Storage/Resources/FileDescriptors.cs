@@ -6,7 +6,7 @@ namespace TiKvActors.Storage.Resources;
 /// <summary>
 /// The kinds of incoming connections, in the order in which they are refused when file descriptors run short.
 /// </summary>
-public enum ConnectionKind
+internal enum ConnectionKind
 {
     Client,
     Management,
@@ -19,7 +19,7 @@ public enum ConnectionKind
 /// files. This needs no counting, and takes account of other nodes in the process, of the application, and of a limit
 /// that changes. Thread-safe.
 /// </summary>
-public static partial class FileDescriptors
+internal static partial class FileDescriptors
 {
     /// <summary>The lowest limit with which a node can run. .NET alone keeps a few hundred files open.</summary>
     public const int MinLimit = 1024;

@@ -6,7 +6,7 @@ namespace TiKvActors.Storage.Resources;
 /// Notices when .NET fails to load code because no file descriptor is free. .NET reports that as a missing file, and
 /// never tries again: whatever needs the code fails until the process ends. Thread-safe.
 /// </summary>
-public static class LoadFailures
+internal static class LoadFailures
 {
     private static readonly TaskCompletionSource<string> _first = Watch();
 

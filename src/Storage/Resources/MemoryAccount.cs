@@ -5,7 +5,7 @@ namespace TiKvActors.Storage.Resources;
 /// Disposing of the account releases whatever is still reserved, so a call that ends early doesn't use up the quota.
 /// Thread-safe.
 /// </summary>
-public sealed class MemoryAccount(MemoryQuota quota) : IDisposable
+internal sealed class MemoryAccount(MemoryQuota quota) : IDisposable
 {
     private readonly Lock _gate = new();
     private long _bytes;

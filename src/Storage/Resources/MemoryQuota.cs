@@ -3,7 +3,7 @@ namespace TiKvActors.Storage.Resources;
 /// <summary>
 /// An amount of memory that several users share. Each takes bytes before it uses them, and releases them. Thread-safe.
 /// </summary>
-public sealed class MemoryQuota(long limitBytes)
+internal sealed class MemoryQuota(long limitBytes)
 {
     private long _bytes;
 

@@ -4,7 +4,7 @@ namespace TiKvActors.Storage.Resources;
 /// <param name="MemoryBytes">The memory of its container or machine, less a margin for the system.</param>
 /// <param name="HeapBytes">The limit of .NET's heap.</param>
 /// <param name="Descriptors">The limit of open files and connections.</param>
-public sealed record ProcessLimits(long MemoryBytes, long HeapBytes, long Descriptors)
+internal sealed record ProcessLimits(long MemoryBytes, long HeapBytes, long Descriptors)
 {
     /// <summary>Returns the limits of this process.</summary>
     public static ProcessLimits Read()

@@ -7,7 +7,7 @@ namespace TiKvActors.Storage.Resources;
 /// <param name="MemoryBytes">All memory of the node. RocksDB gets about 30 % of it.</param>
 /// <param name="HeapBytes">The part of it for .NET's heap.</param>
 /// <param name="TableFiles">The number of table files that both engines together may keep open.</param>
-public sealed record ResourceBudget(long MemoryBytes, long HeapBytes, long TableFiles)
+internal sealed record ResourceBudget(long MemoryBytes, long HeapBytes, long TableFiles)
 {
     private const long MiB = 1 << 20;
 

@@ -4,7 +4,7 @@ using TiKvActors.Storage.Resources;
 namespace TiKvActors.Storage.Stores;
 
 /// <summary>Classifies the errors of an engine's disk.</summary>
-public static class DiskErrors
+internal static class DiskErrors
 {
     /// <summary>The advice for errors that are not damage.</summary>
     public const string Remedy = "Check the disk (space, health, permissions), then start the store again.";

@@ -6,7 +6,7 @@ namespace TiKvActors.Storage.Stores;
 /// Follows the flushes and compactions of both engines, and tells a write stall from a disk that hangs. May block on
 /// the disk. Not thread-safe.
 /// </summary>
-public sealed class StoreBacklog(StoreEngines engines)
+internal sealed class StoreBacklog(StoreEngines engines)
 {
     private readonly EngineBacklog _data = engines.Data.Backlog;
     private readonly EngineBacklog _journal = engines.Journal.Backlog;

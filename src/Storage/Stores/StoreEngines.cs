@@ -11,7 +11,7 @@ namespace TiKvActors.Storage.Stores;
 /// The two engines in a store's directory, <see cref="Data"/> and <see cref="Journal"/>, which are opened and closed
 /// together. Thread-safe. Most members block on the disk, so don't call them from actors on a shared dispatcher.
 /// </summary>
-public sealed class StoreEngines : IDisposable
+internal sealed class StoreEngines : IDisposable
 {
     /// <summary>
     /// The format version of the directories that this program reads and writes. Changes of formats after the first

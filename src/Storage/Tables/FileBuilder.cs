@@ -6,7 +6,7 @@ namespace TiKvActors.Storage.Tables;
 /// Stages rows as table files. The keys of each column family must ascend. Not thread-safe; all methods block on the
 /// disk, but the constructor doesn't.
 /// </summary>
-public sealed class FileBuilder(Staging staging, StagingId folder) : IDisposable
+internal sealed class FileBuilder(Staging staging, StagingId folder) : IDisposable
 {
     private readonly Dictionary<ColumnFamily, ITableWriter> _writers = [];
     private readonly List<TableFile> _files = [];

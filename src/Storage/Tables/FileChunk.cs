@@ -6,4 +6,4 @@ namespace TiKvActors.Storage.Tables;
 /// <param name="Index">The position of the chunk in the series, from 0.</param>
 /// <param name="FileHash">The hash of the whole file if the chunk ends it; otherwise null.</param>
 /// <param name="Last">True for the last chunk, which may be empty.</param>
-public sealed record FileChunk(ulong Index, ColumnFamily Family, ByteString Data, ulong? FileHash, bool Last);
+internal sealed record FileChunk(ulong Index, ColumnFamily Family, ByteString Data, ulong? FileHash, bool Last);

@@ -4,7 +4,7 @@ using TiKvActors.Protocol.RaftServerpb;
 namespace TiKvActors.Storage.Tables;
 
 /// <summary>Stages the table files that another store sends. Not thread-safe; blocks on the disk.</summary>
-public sealed class FileReceiver : IDisposable
+internal sealed class FileReceiver : IDisposable
 {
     /// <summary>One large sync at the end of a file would hold up the journal's syncs.</summary>
     private const int BytesPerSync = 4 << 20;

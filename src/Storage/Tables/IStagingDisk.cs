@@ -4,7 +4,7 @@ namespace TiKvActors.Storage.Tables;
 /// The folders in a store's staging/. The simulation has a model that loses what is not synced. All methods block on
 /// the disk. Thread-safe for different folders.
 /// </summary>
-public interface IStagingDisk
+internal interface IStagingDisk
 {
     IReadOnlyList<StagingId> ListFolders();
 
@@ -34,7 +34,7 @@ public interface IStagingDisk
 }
 
 /// <summary>Writes a table file, from its beginning to its end. Not thread-safe.</summary>
-public interface ITableWriter : IDisposable
+internal interface ITableWriter : IDisposable
 {
     /// <summary>True if the file is so large that the next rows should go into another one.</summary>
     bool IsFull { get; }

@@ -8,7 +8,7 @@ namespace TiKvActors.Storage.Tables;
 /// Keeps table files until they are ingested (docs/internals/table-files.md). A folder is complete when it has the
 /// list of its files and their hashes. All methods block on the disk. Thread-safe for different folders.
 /// </summary>
-public sealed class Staging
+internal sealed class Staging
 {
     /// <summary>The file with a version byte, the hash of the rest, and a <see cref="TableFileList"/>.</summary>
     private const string ListName = "complete";

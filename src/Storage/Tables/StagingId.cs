@@ -4,7 +4,7 @@ using TiKvActors.Protocol.RaftServerpb;
 namespace TiKvActors.Storage.Tables;
 
 /// <summary>What the table files in a folder of staging/ are for.</summary>
-public enum StagingKind
+internal enum StagingKind
 {
     /// <summary>A snapshot that this store receives.</summary>
     Snapshot,
@@ -18,7 +18,7 @@ public enum StagingKind
 
 /// <summary>Identifies a folder in staging/.</summary>
 /// <param name="Number">The index of a received snapshot; otherwise a serial number.</param>
-public readonly record struct StagingId(StagingKind Kind, ulong RegionId, ulong Term, ulong Number)
+internal readonly record struct StagingId(StagingKind Kind, ulong RegionId, ulong Term, ulong Number)
 {
     public static StagingId OfSnapshot(ulong regionId, ulong index, ulong term) =>
         new(StagingKind.Snapshot, regionId, term, index);

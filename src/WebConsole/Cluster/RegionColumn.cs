@@ -6,27 +6,31 @@ namespace TiKvActors.WebConsole.Cluster;
 /// <summary>
 /// A column of the map of regions: one region, or several adjacent ones if the map has no room for each.
 /// </summary>
-internal sealed class RegionColumn(RegionStatus[] regions)
+public sealed class RegionColumn
 {
     private const int MaxColumns = 96;
 
-    private readonly Dictionary<ulong, int> _replicas = regions
-        .SelectMany(r => r.Region.Peers)
-        .CountBy(p => p.StoreId)
-        .ToDictionary();
-    private readonly Dictionary<ulong, int> _leaders = regions.CountBy(r => r.Leader?.StoreId ?? 0).ToDictionary();
+    private readonly Dictionary<ulong, int> _replicas;
+    private readonly Dictionary<ulong, int> _leaders;
 
-    public IReadOnlyList<RegionStatus> Regions => regions;
+    private RegionColumn(RegionStatus[] regions)
+    {
+        Regions = regions;
+        _replicas = regions.SelectMany(r => r.Region.Peers).CountBy(p => p.StoreId).ToDictionary();
+        _leaders = regions.CountBy(r => r.Leader?.StoreId ?? 0).ToDictionary();
+    }
 
-    public ByteString Start => regions[0].Region.StartKey;
+    internal IReadOnlyList<RegionStatus> Regions { get; }
 
-    public ByteString End => regions[^1].Region.EndKey;
+    public ByteString Start => Regions[0].Region.StartKey;
 
-    public bool HasFault => regions.Any(region => region.Faults.Any());
+    public ByteString End => Regions[^1].Region.EndKey;
 
-    public double RequestsPerSecond { get; } = regions.Sum(region => region.ReadsPerSecond + region.WritesPerSecond);
+    public bool HasFault => Regions.Any(region => region.Faults.Any());
 
-    public static List<RegionColumn> Of(IReadOnlyList<RegionStatus> regions) =>
+    public double RequestsPerSecond => Regions.Sum(region => region.ReadsPerSecond + region.WritesPerSecond);
+
+    internal static List<RegionColumn> Of(IReadOnlyList<RegionStatus> regions) =>
         [
             .. regions
                 .Chunk(Math.Max(1, (regions.Count + MaxColumns - 1) / MaxColumns))
@@ -41,7 +45,7 @@ internal sealed class RegionColumn(RegionStatus[] regions)
     /// Returns whether an operator is bringing a replica or the leadership of one of the regions to a store.
     /// </summary>
     public bool MovesTo(ulong storeId) =>
-        regions.Any(region =>
+        Regions.Any(region =>
             region.Operator is { } move
             && (
                 (move.LeaderStoreId == storeId && region.Leader?.StoreId != storeId)

@@ -10,7 +10,7 @@ public abstract class ConsolePage : ComponentBase
     [Parameter, EditorRequired]
     public Visit Visit { get; set; } = null!;
 
-    protected ClusterReport Report => Visit.Report;
+    private protected ClusterReport Report => Visit.Report;
 
     public sealed override async Task SetParametersAsync(ParameterView parameters)
     {

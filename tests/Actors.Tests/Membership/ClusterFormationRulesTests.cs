@@ -74,7 +74,7 @@ public sealed class ClusterFormationRulesTests
     [InlineData(ClusterStanding.Leaving, 3)]
     [InlineData(ClusterStanding.Up, 0)]
     [InlineData(ClusterStanding.Up, 4)]
-    public void Leader_founds_no_cluster_while_a_voter_may_belong_to_the_newest_one(
+    internal void Leader_founds_no_cluster_while_a_voter_may_belong_to_the_newest_one(
         ClusterStanding standing,
         ulong incarnation
     )

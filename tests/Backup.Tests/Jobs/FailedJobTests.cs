@@ -18,7 +18,7 @@ public sealed class FailedJobTests(SharedPlayground cluster) : BackupTestBase
     [Theory]
     [InlineData(ImportState.Writing)]
     [InlineData(ImportState.Committed)]
-    public async Task Resumed_restore_checks_the_pieces_that_PD_calls_done(ImportState state)
+    internal async Task Resumed_restore_checks_the_pieces_that_PD_calls_done(ImportState state)
     {
         var (name, source) = await cluster.CreateKeyspaceAsync();
         await FillAsync(source);

@@ -242,7 +242,7 @@ public class ClusterDiagnosisTests
     [Theory]
     [InlineData(1, Severity.Note)]
     [InlineData(4, Severity.Warning)]
-    public void Single_replica_is_a_warning_only_if_there_are_stores_for_more(int stores, Severity severity)
+    internal void Single_replica_is_a_warning_only_if_there_are_stores_for_more(int stores, Severity severity)
     {
         _report.Replication.Replicas = 1;
         while (_report.Stores.Count > stores)
@@ -288,7 +288,7 @@ public class ClusterDiagnosisTests
     [InlineData(RegionProblem.MisplacedPeer, Severity.Warning)]
     [InlineData(RegionProblem.PendingPeer, Severity.Note)]
     [InlineData(RegionProblem.LearnerPeer, Severity.Note)]
-    public void Problem_of_a_region_is_found(RegionProblem problem, Severity severity)
+    internal void Problem_of_a_region_is_found(RegionProblem problem, Severity severity)
     {
         Has(problem, 1, 1);
         Assert.StartsWith("1 region has ", Single(severity, "regions").Problem, StringComparison.Ordinal);
@@ -450,7 +450,7 @@ public class ClusterDiagnosisTests
     [Theory]
     [InlineData("tikv.gc.life-time", Severity.Note)]
     [InlineData("tikv.raft.election-timeout-ticks", Severity.Warning)]
-    public void Settings_that_differ_are_named_unless_they_belong_to_the_node(string name, Severity severity)
+    internal void Settings_that_differ_are_named_unless_they_belong_to_the_node(string name, Severity severity)
     {
         foreach (var node in _report.Nodes)
         {

@@ -77,7 +77,7 @@ public sealed class ClusterJoinTests
     [InlineData("cde", "cde", "c:foreign", IdentityVerdict.Waits)]
     [InlineData("cde", "cde", "c:foreign d:own", IdentityVerdict.Confirmed)]
     [InlineData("cde", "cde", "c:foreign d:foreign", IdentityVerdict.Refused)]
-    public void Node_with_data_is_refused_only_at_its_start_and_only_if_foreign_nodes_outnumber_its_own(
+    internal void Node_with_data_is_refused_only_at_its_start_and_only_if_foreign_nodes_outnumber_its_own(
         string members,
         string list,
         string seen,

@@ -76,7 +76,7 @@ public abstract class PluginTests : IAsyncLifetime
         await assertions();
     }
 
-    protected static RaftAdvanced Event(string text) =>
+    private protected static RaftAdvanced Event(string text) =>
         new()
         {
             HardState = new HardState { Term = 1 },

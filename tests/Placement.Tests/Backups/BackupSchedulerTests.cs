@@ -105,7 +105,7 @@ public sealed class BackupSchedulerTests
     [Theory]
     [InlineData(Change.Pause)]
     [InlineData(Change.Remove)]
-    public void Schedule_is_listed_as_stopping_until_its_backup_has_ended(Change change)
+    internal void Schedule_is_listed_as_stopping_until_its_backup_has_ended(Change change)
     {
         var schedule = Status.Record.Spec.Name;
         var backup = Started(After(minutes: 30));

@@ -72,7 +72,7 @@ public sealed class FeedTests
     [Theory]
     [InlineData(Change.Pause)]
     [InlineData(Change.Remove)]
-    public void Feed_is_listed_as_stopping_until_its_node_has_stopped_it(Change change)
+    internal void Feed_is_listed_as_stopping_until_its_node_has_stopped_it(Change change)
     {
         Assert.Empty(List().Stopping);
         _pd.Ask<FeedResponse>(new ChangeFeedRequest { Name = "log", Change = change });

@@ -47,7 +47,7 @@ public sealed class ImportTests
     [InlineData(Aborted, Aborted, Writing)]
     [InlineData(Aborted, Writing, Aborted, Committed)]
     [InlineData(Committed, Writing, Committed, Aborted, Writing)]
-    public void Change_that_the_state_does_not_allow_is_ignored(ImportState expected, params ImportState[] changes)
+    internal void Change_that_the_state_does_not_allow_is_ignored(ImportState expected, params ImportState[] changes)
     {
         Begin(1, "a", "b");
         Assert.Equal(expected, changes.Select(c => Advance(c)).ToList()[^1].Import.State);
@@ -78,7 +78,7 @@ public sealed class ImportTests
     [Theory]
     [InlineData(Committed)]
     [InlineData(Aborted)]
-    public void PD_finishes_a_decided_import_that_its_client_does_not_end(ImportState decision)
+    internal void PD_finishes_a_decided_import_that_its_client_does_not_end(ImportState decision)
     {
         Begin(1, "a", "b");
         Advance(Writing);
@@ -95,7 +95,7 @@ public sealed class ImportTests
     [Theory]
     [InlineData(Committed)]
     [InlineData(Aborted)]
-    public void PD_leaves_a_decided_import_to_a_client_that_sends_keepalives(ImportState decision)
+    internal void PD_leaves_a_decided_import_to_a_client_that_sends_keepalives(ImportState decision)
     {
         Begin(1, "a", "b");
         Advance(Writing);

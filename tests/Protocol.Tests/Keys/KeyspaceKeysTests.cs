@@ -18,7 +18,7 @@ public sealed class KeyspaceKeysTests
     [InlineData("result", null)]
     [InlineData("x1", null)]
     [InlineData("s\0\0\0", null)]
-    public void Key_has_the_same_kind_in_requests_ranges_and_rows(string text, KeyKind? kind)
+    internal void Key_has_the_same_kind_in_requests_ranges_and_rows(string text, KeyKind? kind)
     {
         var key = Encoding.Latin1.GetBytes(text);
         var raw = KeyspaceKeys.Raw;

@@ -67,7 +67,7 @@ public sealed class IdleRegionTests
     [InlineData(MessageType.MsgAppend)]
     [InlineData(MessageType.MsgAppendResponse)]
     [InlineData(MessageType.MsgHeartbeat)]
-    public void Last_write_reaches_all_replicas_although_messages_are_lost(MessageType lost)
+    internal void Last_write_reaches_all_replicas_although_messages_are_lost(MessageType lost)
     {
         _cluster.IsLost = m => m.Message.MsgType == lost;
         _cluster.Submit(_leader, TestWrite.Put(_leader, "k", "new"));

@@ -39,7 +39,9 @@ public sealed class ReclaimerTests : IDisposable, IReclaimerHost
 
     RegionChanges IReclaimerHost.Changes => _changes;
 
-    public ExpiryRule Expiry { get; private set; } = new(APIVersion.V2, Now);
+    ExpiryRule IReclaimerHost.Expiry => Expiry;
+
+    private ExpiryRule Expiry { get; set; } = new(APIVersion.V2, Now);
 
     public long ReserveBytes => 256 << 20;
 

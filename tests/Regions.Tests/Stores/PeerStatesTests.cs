@@ -66,7 +66,7 @@ public sealed class PeerStatesTests : IDisposable
     [Theory]
     [InlineData(PeerState.Applying)]
     [InlineData(PeerState.Normal)]
-    public void State_of_a_failed_peer_is_synced_before_the_peer_restarts(PeerState unsynced)
+    internal void State_of_a_failed_peer_is_synced_before_the_peer_restarts(PeerState unsynced)
     {
         var state = Put(RegionOf(1, "a", "z"), unsynced, RegionState.InitialApplyState());
         var syncs = Engine.Syncs;

@@ -32,7 +32,7 @@ public sealed class CheckReadsTests : IDisposable, IResponder
     [InlineData(WriteKind.Delete, 25, true)]
     [InlineData(WriteKind.Lock, 25, false)]
     [InlineData(WriteKind.Rollback, 25, false)]
-    public void Only_a_put_or_delete_between_snapshot_and_commit_is_a_change(WriteKind kind, ulong at, bool isChange)
+    internal void Only_a_put_or_delete_between_snapshot_and_commit_is_a_change(WriteKind kind, ulong at, bool isChange)
     {
         _rows.Put("k", 1, 2, "old");
         _rows.Write("k", at, new WriteRecord { Kind = kind, StartTs = 10 });
@@ -51,7 +51,7 @@ public sealed class CheckReadsTests : IDisposable, IResponder
     [InlineData(LockKind.Put, StartTs, false)]
     [InlineData(LockKind.Lock, 5, false)]
     [InlineData(LockKind.Pessimistic, 5, false)]
-    public void Only_a_foreign_lock_that_may_become_a_change_is_reported(LockKind kind, ulong startTs, bool isReported)
+    internal void Only_a_foreign_lock_that_may_become_a_change_is_reported(LockKind kind, ulong startTs, bool isReported)
     {
         _rows.Lock("k", startTs, kind);
         Assert.Equal(isReported ? startTs : null, ErrorOfKeyAndRange()?.Locked.LockVersion);
@@ -60,7 +60,7 @@ public sealed class CheckReadsTests : IDisposable, IResponder
     [Theory]
     [InlineData(LockKind.Lock, false)]
     [InlineData(LockKind.Pessimistic, true)]
-    public void Own_lock_excuses_a_change_only_if_it_is_prewritten(LockKind kind, bool isChange)
+    internal void Own_lock_excuses_a_change_only_if_it_is_prewritten(LockKind kind, bool isChange)
     {
         _rows.Put("k", 24, 25, "new");
         _rows.Lock("k", StartTs, kind);

@@ -28,7 +28,7 @@ public class ReadViewTests
     [InlineData(LockKind.Put, 100, 0, LockEffect.Blocks)]
     [InlineData(LockKind.Put, 50, 101, LockEffect.None)]
     [InlineData(LockKind.Put, 50, 100, LockEffect.Blocks)]
-    public void Lock_blocks_only_reads_that_could_see_its_commit(
+    internal void Lock_blocks_only_reads_that_could_see_its_commit(
         LockKind kind,
         ulong startTs,
         ulong minCommitTs,

@@ -9,8 +9,8 @@ namespace TiKvActors.Storage.Tests.Mvcc;
 /// </summary>
 public class RecordFormatTests
 {
-    public static TheoryData<string, WriteRecord> Writes =>
-        new()
+    public static IEnumerable<object[]> Writes =>
+        new TheoryData<string, WriteRecord>
         {
             // type, start_ts 291 as a varint, 'v' with length and value
             {
@@ -83,8 +83,8 @@ public class RecordFormatTests
             },
         };
 
-    public static TheoryData<string, LockRecord> Locks =>
-        new()
+    public static IEnumerable<object[]> Locks =>
+        new TheoryData<string, LockRecord>
         {
             // type, primary with the zig-zag length 6, start_ts, 3,000 ms
             {
@@ -127,7 +127,7 @@ public class RecordFormatTests
 
     [Theory]
     [MemberData(nameof(Writes))]
-    public void Write_records_are_stored_as_TiKV_stores_them(string stored, WriteRecord record)
+    internal void Write_records_are_stored_as_TiKV_stores_them(string stored, WriteRecord record)
     {
         Assert.Equal(Bytes(stored), record.Encode());
         Assert.Equal(record, WriteRecord.Decode("k"u8, Bytes(stored)));
@@ -135,7 +135,7 @@ public class RecordFormatTests
 
     [Theory]
     [MemberData(nameof(Locks))]
-    public void Locks_are_stored_as_TiKV_stores_them(string stored, LockRecord record)
+    internal void Locks_are_stored_as_TiKV_stores_them(string stored, LockRecord record)
     {
         Assert.Equal(Bytes(stored), record.Encode());
         AssertSame(record, LockRecord.Decode("k"u8, Bytes(stored)));

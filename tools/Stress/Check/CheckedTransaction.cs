@@ -8,7 +8,7 @@ namespace TiKvActors.Stress.Check;
 /// <param name="IsLocked">
 /// Whether the transaction locked the key until its end, so that no other one could change it (SELECT FOR UPDATE).
 /// </param>
-public sealed record TxnRead(string Key, IReadOnlyList<string> Found, bool IsLocked = false)
+internal sealed record TxnRead(string Key, IReadOnlyList<string> Found, bool IsLocked = false)
 {
     /// <summary>The version that was found; null if the key was absent.</summary>
     internal string? Version => Found.Count == 0 ? null : Found[^1];
@@ -16,7 +16,7 @@ public sealed record TxnRead(string Key, IReadOnlyList<string> Found, bool IsLoc
 
 /// <summary>A write of a register, or one value appended to a list.</summary>
 /// <param name="Value">Unique among all writes of the key.</param>
-public readonly record struct TxnWrite(string Key, string Value);
+internal readonly record struct TxnWrite(string Key, string Value);
 
 /// <param name="Outcome">
 /// If unknown, the transaction counts as committed once another one has found what it wrote.
@@ -24,7 +24,7 @@ public readonly record struct TxnWrite(string Key, string Value);
 /// <param name="Writes">
 /// In the order in which they were made. If a register is written several times, the last write counts.
 /// </param>
-public sealed record CheckedTransaction(
+internal sealed record CheckedTransaction(
     string Name,
     HistoryOutcome Outcome,
     IReadOnlyList<TxnRead> Reads,

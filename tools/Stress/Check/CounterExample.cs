@@ -1,7 +1,7 @@
 namespace TiKvActors.Stress.Check;
 
 /// <summary>Reduces a contradiction to a few operations on one key that no order can explain.</summary>
-public static class CounterExample
+internal static class CounterExample
 {
     /// <summary>
     /// Leaves out operations that the contradiction doesn't need. A read can always be left out. A write can be left

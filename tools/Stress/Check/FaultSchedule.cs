@@ -4,7 +4,7 @@ namespace TiKvActors.Stress.Check;
 /// Plans the faults of a check, determined only by a seed. Most faults leave a majority of the stores alone; one in
 /// three may take the majority away. A shorter schedule is the beginning of a longer one with the same seed. Pure.
 /// </summary>
-public static class FaultSchedule
+internal static class FaultSchedule
 {
     /// <summary>
     /// Shorter than the 20 s after which a store gives up a silent connection. After that a store could connect to the

@@ -5,7 +5,7 @@ using System.Text;
 namespace TiKvActors.Stress.Check;
 
 /// <summary>The operations of a key that are not linearizable, or could not be decided.</summary>
-public sealed record KeyFinding(
+internal sealed record KeyFinding(
     string Key,
     RegisterVerdict Verdict,
     int Operations,
@@ -43,7 +43,7 @@ public sealed record KeyFinding(
 
 /// <param name="Findings">Sorted by key. Empty if the history is linearizable.</param>
 /// <param name="Start">The time of the first invocation; 0 if there is none.</param>
-public sealed record HistoryVerdict(int Operations, int Keys, IReadOnlyList<KeyFinding> Findings, long Start)
+internal sealed record HistoryVerdict(int Operations, int Keys, IReadOnlyList<KeyFinding> Findings, long Start)
 {
     public bool IsLinearizable => Findings.Count == 0;
 
@@ -67,7 +67,7 @@ public sealed record HistoryVerdict(int Operations, int Keys, IReadOnlyList<KeyF
 /// single key is linearizable, all of them together are. For calls with several keys, nothing more is checked.
 /// Transactions use their own keys, and must keep their isolation level. Pure.
 /// </summary>
-public static class HistoryChecker
+internal static class HistoryChecker
 {
     public static HistoryVerdict Check(IReadOnlyList<HistoryOperation> history)
     {

@@ -1,7 +1,7 @@
 namespace TiKvActors.Stress.Check;
 
 /// <summary>The kind of an operation in a history.</summary>
-public enum HistoryKind
+internal enum HistoryKind
 {
     Get,
     Put,
@@ -16,7 +16,7 @@ public enum HistoryKind
 }
 
 /// <summary>What the client knows about the effect of an operation.</summary>
-public enum HistoryOutcome
+internal enum HistoryOutcome
 {
     Ok,
 
@@ -31,7 +31,7 @@ public enum HistoryOutcome
 /// One call of a client, as docs/internals/testing.md describes it. Keys and values are text, escaped as on the command
 /// line; null stands for an absent value.
 /// </summary>
-public sealed record HistoryOperation
+internal sealed record HistoryOperation
 {
     /// <summary>
     /// The name of the client process. Together with <see cref="Number"/> it identifies the operation.

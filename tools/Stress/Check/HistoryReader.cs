@@ -3,7 +3,7 @@ using System.Text.Json;
 namespace TiKvActors.Stress.Check;
 
 /// <summary>Reads histories that <see cref="HistoryWriter"/> has written.</summary>
-public static class HistoryReader
+internal static class HistoryReader
 {
     /// <returns>
     /// The operations of all files. Operations without a completion are included, with an unknown outcome.

@@ -7,7 +7,7 @@ namespace TiKvActors.Stress.Check;
 /// Splits calls into effects on single keys. A batch or a scan is one call with many effects, each at its own moment
 /// within the time of the call: RawApi promises no more than that. Pure.
 /// </summary>
-public static class HistorySplitter
+internal static class HistorySplitter
 {
     /// <returns>The effects by key, in the order of the history.</returns>
     public static SortedDictionary<string, List<RegisterOperation>> Split(IEnumerable<HistoryOperation> history)

@@ -8,7 +8,7 @@ namespace TiKvActors.Stress.Check;
 /// Writes a history as JSON lines. Each invocation is written before the call is made, so that it is known even if the
 /// process is killed. The format is described in docs/internals/testing.md. Thread-safe.
 /// </summary>
-public sealed class HistoryWriter : IDisposable
+internal sealed class HistoryWriter : IDisposable
 {
     public const string Format = "tikv-actors-history";
     public const int Version = 2;

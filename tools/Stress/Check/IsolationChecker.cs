@@ -6,7 +6,7 @@ namespace TiKvActors.Stress.Check;
 /// and a list shows the order of all its values. The dependencies between transactions follow from that. A write
 /// without a read before it leaves the order open, and what can't be known is not reported as an anomaly. Pure.
 /// </summary>
-public sealed class IsolationChecker
+internal sealed class IsolationChecker
 {
     private readonly record struct Version(string Key, string? Value);
 

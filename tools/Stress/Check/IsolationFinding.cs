@@ -4,7 +4,7 @@ namespace TiKvActors.Stress.Check;
 /// The ways in which transactions can affect each other, named after Adya, Berenson and others. Snapshot isolation
 /// allows only the last one.
 /// </summary>
-public enum Anomaly
+internal enum Anomaly
 {
     /// <summary>A transaction found a value that was never written, or found one twice.</summary>
     UnwrittenValue,
@@ -49,7 +49,7 @@ public enum Anomaly
 }
 
 /// <param name="Explanation">The transactions that show the anomaly.</param>
-public sealed record IsolationFinding(Anomaly Anomaly, string Explanation)
+internal sealed record IsolationFinding(Anomaly Anomaly, string Explanation)
 {
     public bool IsAllowed => Anomaly == Anomaly.WriteSkew;
 

@@ -3,7 +3,7 @@ using System.Globalization;
 namespace TiKvActors.Stress.Check;
 
 /// <summary>The kinds of faults that the checker causes.</summary>
-public enum FaultKind
+internal enum FaultKind
 {
     /// <summary>One store, sometimes all, is killed with SIGKILL and started again.</summary>
     Kill,
@@ -45,7 +45,7 @@ public enum FaultKind
 }
 
 /// <summary>The data that a cut in the network holds back.</summary>
-public enum CutDirection
+internal enum CutDirection
 {
     Both,
 
@@ -68,7 +68,7 @@ public enum CutDirection
 /// The first store that the fault affects, from 1. If another fault has stopped it, the next free store takes its
 /// place.
 /// </param>
-public sealed record PlannedFault(int Number, FaultKind Kind, TimeSpan At, TimeSpan Length, int Store)
+internal sealed record PlannedFault(int Number, FaultKind Kind, TimeSpan At, TimeSpan Length, int Store)
 {
     /// <summary>Affects a store that leads a region at that time, if PD knows one; else <see cref="Store"/>.</summary>
     public bool MeansLeader { get; init; }

@@ -6,7 +6,7 @@ namespace TiKvActors.Stress.Check;
 /// A <see cref="IRawClient"/> whose calls are recorded in a history. Results and exceptions are passed on unchanged.
 /// Thread-safe.
 /// </summary>
-public sealed class RecordingClient(IRawClient client, HistoryWriter history, int number)
+internal sealed class RecordingClient(IRawClient client, HistoryWriter history, int number)
 {
     private readonly CallRecorder _recorder = new(history, number);
 

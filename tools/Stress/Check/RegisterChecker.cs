@@ -1,7 +1,7 @@
 namespace TiKvActors.Stress.Check;
 
 /// <summary>The result of a check.</summary>
-public enum RegisterVerdict
+internal enum RegisterVerdict
 {
     Linearizable,
     NotLinearizable,
@@ -14,7 +14,7 @@ public enum RegisterVerdict
 /// If not linearizable, the index of the operation at whose completion no order was left. Everything that completed
 /// before it can be explained.
 /// </param>
-public readonly record struct RegisterResult(RegisterVerdict Verdict, int FailedAt = -1);
+internal readonly record struct RegisterResult(RegisterVerdict Verdict, int FailedAt = -1);
 
 /// <summary>
 /// Checks whether operations on one register, absent at first, are linearizable. They are if there is an order of their
@@ -34,7 +34,7 @@ public readonly record struct RegisterResult(RegisterVerdict Verdict, int Failed
 /// </item>
 /// </list>
 /// </remarks>
-public static class RegisterChecker
+internal static class RegisterChecker
 {
     private const int DefaultMaxConfigurations = 50_000;
 

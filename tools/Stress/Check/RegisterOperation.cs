@@ -1,7 +1,7 @@
 namespace TiKvActors.Stress.Check;
 
 /// <summary>What an operation does to a register.</summary>
-public enum RegisterAction
+internal enum RegisterAction
 {
     /// <summary>Found the value <see cref="RegisterOperation.Found"/>.</summary>
     Read,
@@ -20,7 +20,7 @@ public enum RegisterAction
 /// One read or write of one register (a key). Null stands for an absent key. All times are of one clock, in any unit.
 /// The operation takes effect at one moment from <see cref="Invoked"/> to <see cref="Completed"/>, both included.
 /// </summary>
-public sealed record RegisterOperation
+internal sealed record RegisterOperation
 {
     /// <summary>The completion time of an operation that never completes.</summary>
     public const long Never = long.MaxValue;

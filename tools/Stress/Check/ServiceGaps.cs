@@ -1,13 +1,13 @@
 namespace TiKvActors.Stress.Check;
 
 /// <param name="Began">In nanoseconds, as in the history.</param>
-public readonly record struct ServiceGap(long Began, long Ended)
+internal readonly record struct ServiceGap(long Began, long Ended)
 {
     public TimeSpan Length => TimeSpan.FromTicks((Ended - Began) / TimeSpan.NanosecondsPerTick);
 }
 
 /// <summary>Finds the times in which no client was served, from the times at which calls succeeded. Pure.</summary>
-public static class ServiceGaps
+internal static class ServiceGaps
 {
     /// <returns>
     /// The <paramref name="count"/> longest times without a success between the two ends, the longest first.

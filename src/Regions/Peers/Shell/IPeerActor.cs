@@ -1,7 +1,7 @@
 namespace TiKvActors.Regions.Peers.Shell;
 
 /// <summary>The actor, real or simulated, in which a <see cref="PeerShell"/> runs.</summary>
-public interface IPeerActor
+internal interface IPeerActor
 {
     /// <summary>Returns a random generator for one incarnation of the peer.</summary>
     Random NewRandom();

@@ -5,7 +5,7 @@ using TiKvActors.Regions.Stores;
 namespace TiKvActors.Regions.Peers.Shell;
 
 /// <summary>The applier that writes a peer's committed entries to the data engine.</summary>
-public interface IPeerApplier
+internal interface IPeerApplier
 {
     void Register(RegionApplier applier);
 

@@ -3,7 +3,7 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Regions.Peers.Shell;
 
 /// <summary>The journal that holds one peer's Raft log.</summary>
-public interface IPeerJournal
+internal interface IPeerJournal
 {
     /// <summary>The sequence number of the last event that was handed to the journal.</summary>
     long LastSequenceNr { get; }

@@ -4,7 +4,7 @@ using TiKvActors.Protocol.RaftServerpb;
 namespace TiKvActors.Regions.Peers.Shell;
 
 /// <summary>Carries a peer's messages to other peers, to PD and to its own store.</summary>
-public interface IPeerTransport
+internal interface IPeerTransport
 {
     /// <summary>
     /// Sends messages to peers of other stores. A message about a merge may also be for another region on this store.

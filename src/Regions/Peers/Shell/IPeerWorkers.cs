@@ -6,7 +6,7 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 namespace TiKvActors.Regions.Peers.Shell;
 
 /// <summary>The store's workers, which wait for the data engine so that a peer never does.</summary>
-public interface IPeerWorkers
+internal interface IPeerWorkers
 {
     /// <summary>
     /// Takes a snapshot of the data engine now. Answers the reads from it, and lets the latched requests decide on it.

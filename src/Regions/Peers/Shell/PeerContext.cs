@@ -7,7 +7,7 @@ using TiKvActors.Storage.Stores;
 namespace TiKvActors.Regions.Peers.Shell;
 
 /// <summary>A store as its peers see it: its identity, its clock, its data, and the tables of its regions.</summary>
-public record StoreContext(
+internal record StoreContext(
     ulong ClusterId,
     PeerConfig Config,
     StoreResources Resources,
@@ -30,7 +30,7 @@ public record StoreContext(
 }
 
 /// <summary>A store's context, with the identity of one of its peers.</summary>
-public sealed record PeerContext : StoreContext
+internal sealed record PeerContext : StoreContext
 {
     public PeerContext(StoreContext store, PeerStart start, IRegionEvents events)
         : base(store)

@@ -22,7 +22,7 @@ namespace TiKvActors.Regions.Peers.Shell;
 /// Actors or the simulation do the work, behind the constructor's interfaces. None of their methods blocks or calls
 /// back. A result comes later, as the call or the message that the method's comment names after "Then".
 /// </summary>
-public sealed class PeerShell(
+internal sealed class PeerShell(
     PeerContext context,
     PeerStart start,
     IPeerActor actor,

@@ -9,7 +9,7 @@ namespace TiKvActors.Regions.Peers.Shell;
 /// <param name="appliedIndex">
 /// The data of entries up to this index is left in the journal, as a log can be large.
 /// </param>
-public sealed class RecoveredLog(ulong appliedIndex = 0)
+internal sealed class RecoveredLog(ulong appliedIndex = 0)
 {
     private readonly List<Entry> _entries = [];
     private readonly LogSegments _segments = new();

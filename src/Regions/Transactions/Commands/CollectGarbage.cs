@@ -14,7 +14,7 @@ namespace TiKvActors.Regions.Transactions.Commands;
 /// </summary>
 /// <param name="from">The region key at which the search begins.</param>
 /// <param name="pageRecords">The number of records after which a search ends its page.</param>
-public sealed class CollectGarbage(GCRequest request, ByteString from, int pageRecords) : TxnCommand
+internal sealed class CollectGarbage(GCRequest request, ByteString from, int pageRecords) : TxnCommand
 {
     /// <summary>The records of a page that clients hardly notice, although they wait for its latches.</summary>
     public const int SmallPage = 512;

@@ -10,7 +10,7 @@ namespace TiKvActors.Regions.Transactions.Commands;
 /// it takes the snapshot, and releases them when the writes are committed in the log. It proposes the writes in the
 /// term of the snapshot, else they are refused (see "Invariants" in docs/internals/architecture.md).
 /// </summary>
-public abstract class TxnCommand
+internal abstract class TxnCommand
 {
     /// <summary>
     /// Region keys, ascending and without duplicates. Empty for a step that only searches for the keys of the next one.
@@ -29,7 +29,7 @@ public abstract class TxnCommand
     public abstract TxnDecision Decide(MvccReader reader, Region region);
 }
 
-public abstract record TxnDecision
+internal abstract record TxnDecision
 {
     /// <summary>
     /// Answers once <paramref name="Writes"/> are committed in the log, or at once if there are none.

@@ -8,7 +8,7 @@ using TiKvActors.Storage.Mvcc;
 namespace TiKvActors.Regions.Transactions.Commands;
 
 /// <summary>Runs a Percolator command in its region, step by step, and answers the client.</summary>
-public sealed class TxnRequest(IRegionRequest message, TxnCommand command, TimeSpan deadline, RequestScope scope)
+internal sealed class TxnRequest(IRegionRequest message, TxnCommand command, TimeSpan deadline, RequestScope scope)
     : LatchedRequest(message.Context, deadline)
 {
     private TxnCommand _command = command;

@@ -14,7 +14,7 @@ namespace TiKvActors.Regions.Transactions.Raw;
 /// region that it names is rarely the one that has them. That region only says which keys the client expects in the
 /// answer, and its leader routes the translated request.
 /// </summary>
-public static class PlainRequests
+internal static class PlainRequests
 {
     private static readonly RawKeySpace _keys = new(APIVersion.V2, KeyspaceId.Default);
 

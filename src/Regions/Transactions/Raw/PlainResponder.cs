@@ -7,7 +7,7 @@ namespace TiKvActors.Regions.Transactions.Raw;
 
 /// <summary>Translates the response to one of the <see cref="PlainRequests"/> back for its client.</summary>
 /// <param name="isWrite">Whether the request changes keys.</param>
-public sealed class PlainResponder(IResponder inner, bool isWrite) : IResponder
+internal sealed class PlainResponder(IResponder inner, bool isWrite) : IResponder
 {
     private static readonly RawKeySpace _keys = new(APIVersion.V2, KeyspaceId.Default);
 

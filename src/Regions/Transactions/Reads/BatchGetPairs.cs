@@ -8,7 +8,7 @@ namespace TiKvActors.Regions.Transactions.Reads;
 /// an error for its key: if the key were left out, the client would take it for absent. If even the errors do not fit,
 /// the last values are replaced by errors, too, to make room.
 /// </summary>
-public sealed class BatchGetPairs(RepeatedField<KvPair> pairs, int maxBytes)
+internal sealed class BatchGetPairs(RepeatedField<KvPair> pairs, int maxBytes)
 {
     // Keep this text short and without sizes: a response may contain it thousands of times.
     private const string DoesNotFit = "does not fit max_response_bytes";
