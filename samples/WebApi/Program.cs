@@ -96,7 +96,9 @@ record Order(long Number, string Customer, string Item, bool IsPacked = false, D
     public static TupleKey Key(long number) => new("order", number);
 }
 
-/// <summary>Packs the orders in the queue. Each instance of the service has a packer, and each gets other orders.</summary>
+/// <summary>
+/// Packs the orders in the queue. Each instance of the service has a packer, and each gets other orders.
+/// </summary>
 class Packer(ITikvClient tikv, ILogger<Packer> log) : BackgroundService
 {
     public static readonly TupleKey Queue = new("to-pack");

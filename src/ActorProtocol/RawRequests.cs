@@ -51,7 +51,7 @@ public sealed class RawRequests
     public RawBatchGetRequest BatchGet(params IEnumerable<RequestBytes> keys) =>
         new() { Context = NewContext(), Keys = { Arguments.Keys(keys).Select(Encode) } };
 
-    /// <summary>Builds a request for the seconds until a key expires. The answer 0 means never.</summary>
+    /// <summary>Builds a request for the seconds until a key expires. The response 0 means never.</summary>
     /// <exception cref="ArgumentException">The key is empty or too long.</exception>
     public RawGetKeyTTLRequest GetTtl(RequestBytes key) =>
         new() { Context = NewContext(), Key = Encode(Arguments.Key(key)) };
@@ -60,7 +60,7 @@ public sealed class RawRequests
     /// <param name="ttl">
     /// The time until the key expires, rounded up to seconds; null for never. API mode V1 refuses it.
     /// </param>
-    /// <exception cref="ArgumentException">The key, the value or the time is outside of its limits.</exception>
+    /// <exception cref="ArgumentException">The key, the value or the time is outside its limits.</exception>
     public RawPutRequest Put(RequestBytes key, RequestBytes value, TimeSpan? ttl = null)
     {
         var pair = Arguments.Pair(key, value);
@@ -78,7 +78,7 @@ public sealed class RawRequests
     /// </summary>
     /// <param name="ttl">The time until the keys expire, as in <see cref="Put"/>.</param>
     /// <exception cref="ArgumentException">
-    /// There are no pairs, or a key, a value or the time is outside of its limits.
+    /// There are no pairs, or a key, a value or the time is outside its limits.
     /// </exception>
     public RawBatchPutRequest BatchPut(
         IEnumerable<(RequestBytes Key, RequestBytes Value)> pairs,

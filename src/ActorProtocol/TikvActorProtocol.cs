@@ -39,7 +39,7 @@ public sealed class TikvActorProtocol : IExtension
 
     /// <summary>
     /// Selects the actor that answers <see cref="RawRequests"/>. Any node with a store will do, because it passes
-    /// requests on to the leaders of their keys. A node that is down gives no answer.
+    /// requests on to the leaders of their keys. A node that is down gives no response.
     /// </summary>
     /// <param name="node">
     /// host:port of the node's actor protocol, exactly as the node advertises it, such as <c>127.0.0.1:2551</c>.
@@ -49,14 +49,16 @@ public sealed class TikvActorProtocol : IExtension
     public ActorSelection Raw(string node, string systemName = NodeSystemName) => Select(node, systemName, "kv");
 
     /// <summary>
-    /// Selects the actor that answers <see cref="TxnRequests"/>. Any node will do. A node that is down gives no answer.
+    /// Selects the actor that answers <see cref="TxnRequests"/>. Any node will do. A node that is down gives no
+    /// response.
     /// </summary>
     /// <inheritdoc cref="Raw"/>
     public ActorSelection Transactions(string node, string systemName = NodeSystemName) =>
         Select(node, systemName, "txn");
 
     /// <summary>
-    /// Selects the actor that takes <see cref="WatchRequests"/>. Any node will do. A node that is down gives no answer.
+    /// Selects the actor that takes <see cref="WatchRequests"/>. Any node will do. A node that is down gives no
+    /// response.
     /// </summary>
     /// <inheritdoc cref="Raw"/>
     public ActorSelection Watches(string node, string systemName = NodeSystemName) => Select(node, systemName, "watch");
@@ -79,7 +81,7 @@ public sealed class TikvActorProtocol : IExtension
             );
     }
 
-    // Each class is bound by itself. Akka.Remote binds Google.Protobuf.IMessage, and among matching interfaces Akka
+    // Each class is bound on its own. Akka.Remote binds Google.Protobuf.IMessage, and among matching interfaces Akka
     // picks any.
     private static Config CreateConfig()
     {

@@ -10,7 +10,7 @@ namespace TiKvActors.ActorProtocol;
 /// </summary>
 /// <remarks>
 /// Send <see cref="Begin"/> first, pass every response to <see cref="Observe"/>, and send every write that you build
-/// exactly once. Otherwise the commit rolls back. Once the session has begun, requests need not wait for responses.
+/// exactly once. Otherwise the commit rolls back. Once the session has started, requests need not wait for responses.
 /// Transactions use the default keyspace. Keys have 1 to 8,192 bytes, and a key with its value at most 8 MiB. Remoting
 /// drops a request that exceeds the application's <c>akka.remote.dot-netty.tcp.maximum-frame-size</c>.
 /// </remarks>
@@ -67,9 +67,7 @@ public sealed class TxnRequests
                 "the transaction has already begun: use a new TxnRequests for each transaction"
             );
 
-    /// <summary>
-    /// Takes note of a response: of the session's name, the primary key, and locks that were refused.
-    /// </summary>
+    /// <summary>Records the session's name, the primary key and any refused locks from a response.</summary>
     /// <returns>
     /// False if the response belongs to another session, such as that of an earlier transaction. It is ignored then.
     /// </returns>
@@ -96,7 +94,7 @@ public sealed class TxnRequests
             return false;
         if (!response.PrimaryKey.IsEmpty)
             _primaryKey = response.PrimaryKey;
-        // The session goes on as if a refused lock had not been sent. Any other write that fails ends it.
+        // The session continues as if a refused lock had not been sent. Any other write that fails aborts it.
         if (response is TxnLockResponse { Error: not null } && _writes > 0)
         {
             _writes--;
@@ -107,7 +105,7 @@ public sealed class TxnRequests
 
     /// <summary>Builds a request that reads keys. The response has one value for each key, in the same order.</summary>
     /// <exception cref="ArgumentException">There are no keys, or one is empty or too long.</exception>
-    /// <exception cref="InvalidOperationException">The transaction has not begun.</exception>
+    /// <exception cref="InvalidOperationException">The transaction has not started.</exception>
     public TxnGetRequest Get(params IEnumerable<RequestBytes> keys) =>
         new() { Session = Session, Keys = { Arguments.Keys(keys) } };
 
@@ -119,7 +117,7 @@ public sealed class TxnRequests
     /// <exception cref="ArgumentException">
     /// A bound is too long, the start is after the end, or the size is not positive.
     /// </exception>
-    /// <exception cref="InvalidOperationException">The transaction has not begun.</exception>
+    /// <exception cref="InvalidOperationException">The transaction has not started.</exception>
     public TxnScanRequest Scan(
         RequestBytes start,
         RequestBytes end,
@@ -144,7 +142,7 @@ public sealed class TxnRequests
     /// Builds a request that reads the keys with a prefix. The other parameters are those of <see cref="Scan"/>.
     /// </summary>
     /// <exception cref="ArgumentException">The prefix is too long, or the size is not positive.</exception>
-    /// <exception cref="InvalidOperationException">The transaction has not begun.</exception>
+    /// <exception cref="InvalidOperationException">The transaction has not started.</exception>
     public TxnScanRequest ScanPrefix(
         RequestBytes prefix,
         int pageSize = Arguments.DefaultLimit,
@@ -154,7 +152,7 @@ public sealed class TxnRequests
 
     /// <summary>Builds the request for the next page of a scan.</summary>
     /// <returns>Null if the scan has failed, or has reached the end of its range.</returns>
-    /// <exception cref="InvalidOperationException">The transaction has not begun.</exception>
+    /// <exception cref="InvalidOperationException">The transaction has not started.</exception>
     public TxnScanRequest? ContinueScan(TxnScanRequest request, TxnScanResponse response)
     {
         ArgumentNullException.ThrowIfNull(request);
@@ -170,15 +168,13 @@ public sealed class TxnRequests
     }
 
     /// <summary>Builds a request that writes a key, and counts it as a write.</summary>
-    /// <exception cref="ArgumentException">The key or the value is outside of its limits.</exception>
-    /// <exception cref="InvalidOperationException">The transaction has not begun.</exception>
+    /// <exception cref="ArgumentException">The key or the value is outside its limits.</exception>
+    /// <exception cref="InvalidOperationException">The transaction has not started.</exception>
     public TxnPutRequest Put(RequestBytes key, RequestBytes value) => Write([(key, value)], insert: false);
 
     /// <summary>Builds a request that writes several keys, and counts it as a write.</summary>
-    /// <exception cref="ArgumentException">
-    /// There are no pairs, or a key or a value is outside of its limits.
-    /// </exception>
-    /// <exception cref="InvalidOperationException">The transaction has not begun.</exception>
+    /// <exception cref="ArgumentException">There are no pairs, or a key or a value is outside its limits.</exception>
+    /// <exception cref="InvalidOperationException">The transaction has not started.</exception>
     public TxnPutRequest Put(params IEnumerable<(RequestBytes Key, RequestBytes Value)> pairs) =>
         Write(pairs, insert: false);
 
@@ -208,7 +204,7 @@ public sealed class TxnRequests
     /// <exception cref="ArgumentException">
     /// There are no keys, one is empty or too long, or the time is negative.
     /// </exception>
-    /// <exception cref="InvalidOperationException">The transaction has not begun.</exception>
+    /// <exception cref="InvalidOperationException">The transaction has not started.</exception>
     public TxnLockRequest Lock(IEnumerable<RequestBytes> keys, TimeSpan? wait = null)
     {
         ArgumentOutOfRangeException.ThrowIfLessThan(wait ?? TimeSpan.Zero, TimeSpan.Zero, nameof(wait));
@@ -230,22 +226,23 @@ public sealed class TxnRequests
     /// <summary>
     /// Builds the request that commits all writes that were built. If it gets no response, send <see cref="Outcome"/>.
     /// </summary>
-    /// <exception cref="InvalidOperationException">The transaction has not begun.</exception>
+    /// <exception cref="InvalidOperationException">The transaction has not started.</exception>
     public TxnCommitRequest Commit() => new() { Session = Session, Writes = _writes };
 
     /// <summary>Builds the request that ends the transaction without any effect.</summary>
-    /// <exception cref="InvalidOperationException">The transaction has not begun.</exception>
+    /// <exception cref="InvalidOperationException">The transaction has not started.</exception>
     public TxnRollbackRequest Rollback() => new() { Session = Session };
 
     /// <summary>
-    /// Builds a request that only keeps the session open. It rolls back after 10 s of silence (tikv.txn.owner-lease).
+    /// Builds a request that only keeps the session open. It rolls back after 10 s without a request
+    /// (tikv.txn.owner-lease).
     /// </summary>
-    /// <exception cref="InvalidOperationException">The transaction has not begun.</exception>
+    /// <exception cref="InvalidOperationException">The transaction has not started.</exception>
     public TxnKeepAliveRequest KeepAlive() => new() { Session = Session };
 
     /// <summary>
     /// Builds the request for the outcome of a commit that got no response, or the error <c>Undetermined</c>. The
-    /// answer is final: a transaction that was not committed by then never will be.
+    /// response is final: a transaction that was not committed by then never will be.
     /// </summary>
     /// <exception cref="InvalidOperationException">
     /// The primary key is unknown: the transaction has no writes, or a lock was refused and no other write was

@@ -20,13 +20,13 @@ public static class TikvHyperion
     /// configure other serializers in HOCON.
     /// </summary>
     /// <remarks>
-    /// Hyperion believes the lengths in a message, so five bytes can allocate 2 GB. The actor system therefore fails to
+    /// Hyperion trusts the lengths in a message, so five bytes can allocate 2 GB. The actor system therefore fails to
     /// start, with a <see cref="Akka.Configuration.ConfigurationException"/>, unless its port has mutual TLS or is on
     /// loopback. Don't persist these messages: their bytes can't be read once a type is renamed or its fields change.
     /// </remarks>
     /// <param name="types">
-    /// The application's concrete types. The types of their fields are allowed inside of them. If a field has an
-    /// interface or a base class of the application as its type, list the classes of its values, too.
+    /// The application's concrete types. The types of their fields are allowed inside them. If a field has an interface
+    /// or a base class of the application as its type, list the classes of its values, too.
     /// </param>
     /// <exception cref="ArgumentException">
     /// The list is empty, or a type or one of its fields can't be allowed, such as <see cref="object"/>,

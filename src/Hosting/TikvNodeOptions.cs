@@ -74,15 +74,15 @@ public sealed record TikvNodeOptions : IBindableOptions
 
     /// <summary>
     /// The number of stores with which a new cluster starts. Each of them gets a replica of the first region. Null: the
-    /// number of PD nodes, but at most three. With <see cref="JoinService"/>, at least so many
-    /// discovered nodes bootstrap a cluster if all of them are new.
+    /// number of PD nodes, but at most three. With <see cref="JoinService"/>, at least this many discovered nodes
+    /// bootstrap a cluster if all of them are new.
     /// </summary>
     public int? InitialStores { get; set; }
 
     /// <summary>
-    /// A number that is added to the ports for clients (<c>tikv.grpc</c>), so that nodes on one machine have different
-    /// ports. If <see cref="Port"/> is 0, the node also chooses free ports for clients, unless <see cref="Settings"/>
-    /// sets them.
+    /// A number that is added to the client ports (<c>tikv.grpc</c>), so that nodes on one machine have different
+    /// ports. If <see cref="Port"/> is 0, the node also chooses free client ports, unless <see cref="Settings"/> sets
+    /// them.
     /// </summary>
     public int ClientPortOffset { get; set; }
 
@@ -93,9 +93,9 @@ public sealed record TikvNodeOptions : IBindableOptions
     public string? AdvertisedHost { get; set; }
 
     /// <summary>
-    /// The longest time for which the node of a stopping application serves on, until every region and PD keep a
-    /// majority without it. The wait always ends five seconds before the host's <c>ShutdownTimeout</c>. Null: only
-    /// that limit applies. Zero: the node stops at once.
+    /// The longest time for which the node of a stopping application keeps serving, until every region and PD keep a
+    /// majority without it. The wait always ends five seconds before the host's <c>ShutdownTimeout</c>. Null: only that
+    /// limit applies. Zero: the node stops immediately.
     /// </summary>
     public TimeSpan? StopWait { get; set; }
 

@@ -18,9 +18,9 @@ using TiKvActors.Node.Web;
 namespace TiKvActors.Hosting;
 
 /// <summary>
-/// The node of an application. It starts and stops with the application's host. If it ends by itself, because its files
-/// are damaged or an administrator made it leave the cluster, it logs the reason and stops the host. After a failure,
-/// the exit code is 1. Thread-safe.
+/// The node of an application. It starts and stops with the application's host. If it stops on its own, because its
+/// files are damaged or an administrator made it leave the cluster, it logs the reason and stops the host. After a
+/// failure, the exit code is 1. Thread-safe.
 /// </summary>
 public sealed class TikvService
 {
@@ -42,11 +42,9 @@ public sealed class TikvService
     private Task? _stopped;
     private Task _watching = Task.CompletedTask;
 
-    /// <param name="application">
-    /// The services of the application that the node stops with; null if there is none.
-    /// </param>
+    /// <param name="application">The services of the application that the node stops with; null if none.</param>
     /// <param name="startShared">
-    /// Starts the node in the application's actor system. Null: the node gets an actor system of its own.
+    /// Starts the node in the application's actor system. Null: the node gets its own actor system.
     /// </param>
     /// <exception cref="ConfigurationException">An option is missing, malformed or out of range.</exception>
     internal TikvService(
@@ -107,10 +105,10 @@ public sealed class TikvService
 
     /// <summary>
     /// Waits until the node is a member of its cluster and serves clients. After a restart, that includes the time that
-    /// its replicas need to catch up. A new cluster needs all of its PD nodes. Starts the node if the host has not
-    /// started yet.
+    /// its replicas need to catch up. A new cluster needs all its PD nodes. Starts the node if the host has not started
+    /// yet.
     /// </summary>
-    /// <param name="cancellationToken">Ends the wait, which has no time limit of its own.</param>
+    /// <param name="cancellationToken">Ends the wait, which has no timeout of its own.</param>
     /// <exception cref="Exception">
     /// The node's files are damaged, or belong to another cluster.
     /// </exception>
@@ -160,8 +158,8 @@ public sealed class TikvService
     }
 
     /// <summary>
-    /// Waits until the cluster can spare the node, transfers its leaderships, stops its entities, closes the client,
-    /// and leaves the cluster. Never fails.
+    /// Waits until the node is safe to stop, transfers its leaderships, stops its entities, closes the client, and
+    /// leaves the cluster. Never fails.
     /// </summary>
     /// <inheritdoc cref="TikvNode.StopAsync" path="/param"/>
     internal Task StopAsync(bool handsOver = true)
@@ -267,7 +265,9 @@ public sealed class TikvService
         await _ended.CancelAsync().ConfigureAwait(false);
     }
 
-    /// <summary>Stops all entities at once. When the whole cluster stops, no other node can take them over.</summary>
+    /// <summary>
+    /// Stops all entities immediately. When the whole cluster stops, no other node can take them over.
+    /// </summary>
     private static void StopEntities(ActorSystem system)
     {
         var sharding = ClusterSharding.Get(system);

@@ -13,8 +13,8 @@ namespace TiKvActors.Hosting;
 public static class TikvServices
 {
     /// <summary>
-    /// Adds a node, which runs in an actor system of its own. It starts before the application's services, and stops
-    /// after them. Also adds <see cref="TikvService"/>, the node's client (<see cref="ITikvClient"/> and
+    /// Adds a node, which runs in its own actor system. It starts before the application's services, and stops after
+    /// them. Also adds <see cref="TikvService"/>, the node's client (<see cref="ITikvClient"/> and
     /// <see cref="TikvClient"/>), and health checks for both. The node logs to the category <c>TiKvActors.Node</c>. If
     /// its client is used before the host starts, the node starts then.
     /// </summary>

@@ -43,11 +43,9 @@ public sealed class TikvTestCluster : IAsyncDisposable
     /// <summary>The nodes, for tests of entities.</summary>
     public IReadOnlyList<TikvService> Nodes { get; }
 
-    /// <summary>Starts a cluster, and waits until all of its nodes are ready.</summary>
+    /// <summary>Starts a cluster, and waits until all its nodes are ready.</summary>
     /// <param name="options">Null for a cluster of one node.</param>
-    /// <param name="cancellationToken">
-    /// Ends the wait, which has no time limit of its own, and removes the cluster.
-    /// </param>
+    /// <param name="cancellationToken">Ends the wait, which has no timeout of its own, and removes the cluster.</param>
     /// <returns>The cluster. The caller must dispose of it.</returns>
     /// <exception cref="ArgumentOutOfRangeException">The number of nodes is not positive.</exception>
     /// <exception cref="ConfigurationException">An option of a node is invalid.</exception>

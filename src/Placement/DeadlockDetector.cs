@@ -6,11 +6,11 @@ using TiKvActors.Protocol.Keys;
 namespace TiKvActors.Placement;
 
 /// <summary>
-/// Finds deadlocks among the transactions of all regions. Regions repeat their lock waits, so a new detector soon knows
-/// all of them, and a wait that is no longer repeated is forgotten. A key is locked by one transaction at a time, so
-/// the last reported owner of a key applies to all waits for that key. An ended wait can stay known for a moment. It
-/// may then close a cycle that no longer exists, which costs one transaction a needless restart. Does no I/O; not
-/// thread-safe.
+/// Finds cycles in the wait-for graph of all regions' transactions. Regions periodically resend their lock waits, so a
+/// new detector soon knows all of them, and a wait that is no longer resent is forgotten. A key is locked by one
+/// transaction at a time, so the last reported owner of a key applies to all waits for that key. An ended wait can stay
+/// known briefly. It may then close a cycle that no longer exists, which costs one transaction a needless restart. Does
+/// no I/O; not thread-safe. Compare TiKV's src/server/lock_manager/deadlock.rs.
 /// </summary>
 internal sealed class DeadlockDetector(TimeSpan lifetime)
 {
@@ -56,7 +56,7 @@ internal sealed class DeadlockDetector(TimeSpan lifetime)
         return cycles;
     }
 
-    /// <returns>A cycle that contains a wait for this key; null if there is none.</returns>
+    /// <returns>A cycle that contains a wait for this key; null if none.</returns>
     private ClosedCycle? FindCycle(ByteString key, bool hasKeyspaces)
     {
         var owner = _owners[key].Txn;

@@ -8,7 +8,7 @@ namespace TiKvActors.Placement;
 internal static class Founding
 {
     /// <param name="version">
-    /// The oldest cluster version that the founder supports. PD raises it once all nodes have reported.
+    /// The oldest cluster version that the initial member supports. PD raises it once all nodes have reported.
     /// </param>
     public static IReadOnlyList<IMessage> New(PdConfig config, ulong clusterId, uint version = ClusterVersions.First)
     {
@@ -18,7 +18,6 @@ internal static class Founding
             : [identity, new ClusterVersionChanged { Version = version }];
     }
 
-    /// <summary>Returns the API mode that a new cluster gets.</summary>
     public static APIVersion ModeOf(PdConfig config) => config.ApiVersion ?? APIVersion.V2;
 
     /// <returns>Null if the configuration agrees with the cluster's API mode; otherwise the error message.</returns>

@@ -1,8 +1,8 @@
 namespace TiKvActors.Placement;
 
 /// <summary>
-/// Remembers since when a node has known the last event of PD's journal. A lease for timestamps began before its event
-/// was stored, so a new incarnation of PD doesn't have to wait for all of it (docs/internals/adr/0004-timestamps.md).
+/// Records when a node first saw the last event of PD's journal. A lease for timestamps began before its event was
+/// stored, so a new incarnation of PD doesn't have to wait for all of it (docs/internals/adr/0004-timestamps.md).
 /// Thread-safe.
 /// </summary>
 /// <param name="clock">The monotonic clock that PD on this node uses, too.</param>

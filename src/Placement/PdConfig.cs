@@ -16,7 +16,7 @@ internal sealed record PdConfig(int InitialStores, APIVersion? ApiVersion, uint 
     /// <summary>The number of replicas that regions get as stores arrive; 0 if they keep theirs.</summary>
     public uint MaxReplicas { get; init; }
 
-    /// <summary>The URL of this node's PD port for clients; empty if it has none.</summary>
+    /// <summary>The URL of this node's PD client port; empty if it has none.</summary>
     public string ClientUrl { get; init; } = "";
 
     /// <summary>A store without a heartbeat for this long gets no new peers or leaders.</summary>
@@ -39,8 +39,6 @@ internal sealed record PdConfig(int InitialStores, APIVersion? ApiVersion, uint 
     /// <summary>Whether the raw keys and the transactional keys of each keyspace get regions of their own.</summary>
     public bool SplitsKeyspaces { get; init; }
 
-    /// <summary>
-    /// The garbage collection policy. Null: PD collects nothing, and an external tool has to advance the safe point.
-    /// </summary>
+    /// <summary>The GC policy. Null: PD collects nothing, and an external tool has to advance the safe point.</summary>
     public GcPolicy? Gc { get; init; }
 }

@@ -29,7 +29,7 @@ namespace TiKvActors.Placement;
 /// <summary>
 /// PD as a state machine without I/O. <see cref="Process"/> checks a request's header and passes the request to the
 /// class that decides. <see cref="Apply"/> changes the durable state, both at run time and on replay. What
-/// <see cref="ToSnapshot"/> leaves out, such as leaders, sizes and operators, is lost on a restart.
+/// <see cref="ToSnapshot"/> omits, such as leaders, sizes and operators, is lost on a restart.
 /// </summary>
 internal sealed class PdState
 {
@@ -39,7 +39,7 @@ internal sealed class PdState
         /// <summary>PD is serving. Enough for the requests by which a caller learns the cluster's id.</summary>
         Serving,
 
-        /// <summary>The header has the id of this cluster.</summary>
+        /// <summary>The header has this cluster's id.</summary>
         ClusterId,
 
         /// <summary>The first region exists.</summary>
@@ -84,7 +84,7 @@ internal sealed class PdState
     private readonly FeedTable _feeds;
 
     /// <param name="self">The id of this incarnation. Must be new.</param>
-    /// <param name="metaMembers">Returns the current members of the meta group.</param>
+    /// <param name="metaMembers">Returns the current meta group members.</param>
     /// <param name="clusterMembers">Returns the current members of the Akka cluster.</param>
     public PdState(
         PdConfig config,
@@ -243,7 +243,7 @@ internal sealed class PdState
 
         _reset = new StateReset(_cluster, _incarnations, _ids, _stores, _replicas);
 
-        // Not persisted: regions repeat their lock waits every second.
+        // Not persisted: regions resend their lock waits every second.
         var deadlocks = new DeadlockDetector(TimeSpan.FromSeconds(3));
         On<ReportLockWaitsRequest, ReportLockWaitsResponse>(Needs.ClusterId, (request, call) =>
             call.Response.Cycles.AddRange(
@@ -254,7 +254,7 @@ internal sealed class PdState
 
     public bool IsFounded => _cluster.Identity is not null;
 
-    /// <exception cref="InvalidOperationException">The cluster is not founded.</exception>
+    /// <exception cref="InvalidOperationException">The cluster is not bootstrapped.</exception>
     public ClusterIdentityDecided Cluster =>
         _cluster.Identity ?? throw new InvalidOperationException("the cluster is not founded");
 
@@ -273,7 +273,7 @@ internal sealed class PdState
     public IEnumerable<(Store Store, StoreCondition Condition)> StoreConditionsAt(TimeSpan now) =>
         _stores.All.Select(store => (store, _stores.ConditionOf(store, now)));
 
-    /// <summary>Whether PD is serving: it has started, and its release has not begun.</summary>
+    /// <summary>Whether PD is serving: it has started, and its release has not started.</summary>
     public bool IsServing => _incarnations.IsServing;
 
     public IncarnationStarted? Incarnation => _incarnations.Newest;
@@ -295,9 +295,9 @@ internal sealed class PdState
 
     /// <summary>Returns the first events of this incarnation. PD serves once they are applied.</summary>
     /// <param name="founding">
-    /// The events that found the cluster, see <see cref="Founding"/>; empty if it already exists.
+    /// The events that bootstrap the cluster, see <see cref="Founding"/>; empty if it already exists.
     /// </param>
-    /// <exception cref="InvalidOperationException">The cluster was founded with another API mode.</exception>
+    /// <exception cref="InvalidOperationException">The cluster was bootstrapped with another API mode.</exception>
     public IReadOnlyList<IMessage> Start(IReadOnlyList<IMessage> founding) =>
         _cluster.Identity is { } identity && Founding.WhyOtherMode(identity, _config) is { } why
             ? throw new InvalidOperationException(why)
@@ -312,7 +312,7 @@ internal sealed class PdState
     // ---- Requests
 
     /// <param name="now">Monotonic.</param>
-    /// <param name="wall">Milliseconds since 1970 UTC.</param>
+    /// <param name="wall">Unix milliseconds.</param>
     /// <returns>
     /// Null if the message is not a command of PD. <see cref="TimestampOracle{TCaller}"/> issues the timestamps.
     /// </returns>
@@ -381,7 +381,7 @@ internal sealed class PdState
 
     public bool IsGcLeftToTidb => _gc.IsLeftToTidb;
 
-    /// <summary>Leaves garbage collection to TiDB, or else keeps the versions that its transactions read.</summary>
+    /// <summary>Leaves GC to TiDB, or else keeps the versions that its transactions read.</summary>
     public void NoteTidb(TidbPresence tidb)
     {
         _gc.IsLeftToTidb = tidb.MovesSafePoints;
@@ -408,7 +408,7 @@ internal sealed class PdState
     }
 
     /// <param name="clock">
-    /// The machine's clock in milliseconds since 1970 UTC. Earlier raises don't move it, so they cannot add up.
+    /// The machine's clock in Unix milliseconds. Earlier raises don't move it, so they cannot add up.
     /// </param>
     /// <returns>The header of the refusal; null if the request is valid.</returns>
     public ResponseHeader? CheckRaise(RaiseTimestampsRequest request, long clock)
@@ -465,8 +465,8 @@ internal sealed class PdState
 
     // ---- Scheduling
 
-    /// <summary>Checks some regions, and runs the schedulers, verifications and backups that are due.</summary>
-    /// <param name="wall">Milliseconds since 1970 UTC.</param>
+    /// <summary>Checks some regions, and runs the schedulers, consistency checks and backups that are due.</summary>
+    /// <param name="wall">Unix milliseconds.</param>
     /// <returns>The events to persist before the steps from <see cref="TakePushes"/> are sent.</returns>
     public IReadOnlyList<IMessage> Schedule(TimeSpan now, long wall, Random random)
     {
@@ -486,7 +486,7 @@ internal sealed class PdState
     /// <inheritdoc cref="OperatorController.TakePushes"/>
     public IReadOnlyList<PdPush> TakePushes() => [.. _controller.TakePushes(), .. _verifier.TakePushes()];
 
-    /// <summary>Returns the work on backups, feeds and imports that PD's node has to start or stop now.</summary>
+    /// <summary>Returns the work on backups, log backups and imports that PD's node has to start or stop now.</summary>
     public IReadOnlyList<BackupOrder> TakeBackupOrders(long wall) =>
         IsServing ? [.. _backups.TakeOrders(wall), .. _feeds.TakeOrders(wall), .. _imports.TakeOrders(wall)] : [];
 

@@ -20,12 +20,12 @@ internal sealed record TimestampOracleConfig(
 );
 
 /// <summary>
-/// Issues timestamps that increase strictly, in real time, across all incarnations of PD
+/// The timestamp oracle (TSO). Issues timestamps that increase strictly, in real time, across all incarnations of PD
 /// (docs/internals/adr/0004-timestamps.md). Timestamps are issued only from a window that is already durable, so no two
 /// incarnations issue the same ones. The event that extends the window also renews a lease, which expires before a
-/// successor starts to issue. The caller passes in its clocks and the agreed wall clock (milliseconds since 1970 UTC,
+/// successor starts to issue. The caller passes in its clocks and the cluster's wall-clock time (Unix milliseconds,
 /// which may jump). After every input it calls <see cref="Prepare"/>, then <see cref="TakeAnswers"/> with the time read
-/// again, then <see cref="ExtendWindow"/>.
+/// again, then <see cref="ExtendWindow"/>. See the Percolator paper, section 2.3. Compare PD's pkg/tso/tso.go.
 /// </summary>
 internal sealed class TimestampOracle<TCaller>(TimestampOracleConfig config)
 {
@@ -73,12 +73,12 @@ internal sealed class TimestampOracle<TCaller>(TimestampOracleConfig config)
     public TimeSpan ServesFrom { get; private set; } = TimeSpan.MaxValue;
 
     /// <summary>
-    /// Returns the time that timestamps follow. This is the wall clock, unless it was set back. In that case the time
-    /// continues at the pace of the monotonic clock, because locks and old versions expire by it. After a restart the
-    /// time can be up to one window behind the next timestamp; timestamps then advance only by their counter until the
-    /// time has caught up.
+    /// Returns the time that timestamps follow. This is the wall clock, unless it moved backwards. In that case the
+    /// time continues at the rate of the monotonic clock, because locks and old versions expire by it. After a restart
+    /// the time can be up to one window behind the next timestamp; timestamps then advance only by their counter until
+    /// the time has caught up.
     /// </summary>
-    /// <returns>Milliseconds since 1970 UTC.</returns>
+    /// <returns>Unix milliseconds.</returns>
     public long TimeAt(TimeSpan now, long wall)
     {
         var monotonic = (long)now.TotalMilliseconds;
@@ -90,7 +90,7 @@ internal sealed class TimestampOracle<TCaller>(TimestampOracleConfig config)
     /// Starts to issue timestamps once the predecessor's lease has expired. Called when the incarnation's start is
     /// durable and was the last event in the journal.
     /// </summary>
-    /// <param name="persistedEnd">The end of the last window in the journal; 0 if there is none.</param>
+    /// <param name="persistedEnd">The end of the last window in the journal; 0 if none.</param>
     /// <param name="predecessorsLease">
     /// The lease of the last window in the journal; zero if the incarnation that held it has released it.
     /// </param>
@@ -201,7 +201,7 @@ internal sealed class TimestampOracle<TCaller>(TimestampOracleConfig config)
     private TimeSpan LeaseAge(LeaseTime now) => _leaseStart is { } start ? now.Since(start) : TimeSpan.MaxValue;
 
     /// <summary>
-    /// Returns the first of <paramref name="count"/> consecutive timestamps, or null if the window has no room for
+    /// Returns the first of <paramref name="count"/> consecutive timestamps, or null if the window has no space for
     /// them. The timestamps follow the time. If the time is behind the last timestamp, they continue from that
     /// timestamp: the counter grows, and moves on to the next millisecond when it overflows.
     /// </summary>

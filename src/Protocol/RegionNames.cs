@@ -3,7 +3,6 @@ namespace TiKvActors.Protocol;
 /// <summary>Names regions in messages.</summary>
 internal static class RegionNames
 {
-    /// <summary>The region id that is reserved for the meta group.</summary>
     public const ulong MetaGroupId = ulong.MaxValue;
 
     /// <summary>Returns "region 7", or "the meta group".</summary>

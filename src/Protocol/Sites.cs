@@ -3,7 +3,8 @@ using TiKvActors.Protocol.Metapb;
 namespace TiKvActors.Protocol;
 
 /// <summary>
-/// How nodes say in which site they are. A site is a place that can fail as a whole, such as a data centre.
+/// The conventions by which nodes declare their site. A site is a place that can fail as a whole, such as a data
+/// centre.
 /// </summary>
 internal static class Sites
 {

@@ -1,7 +1,7 @@
 namespace TiKvActors.Protocol;
 
 /// <summary>
-/// The version of TiKV whose protocol this program implements. Clients use it to decide which calls and features they
+/// The version of TiKV whose protocol this binary implements. Clients use it to decide which calls and features they
 /// can use.
 /// </summary>
 internal static class TikvVersion

@@ -3,19 +3,19 @@ using System.Globalization;
 namespace TiKvActors.Protocol;
 
 /// <summary>
-/// A durable place in a cluster's history. A cluster that has the mark has everything that was read before it was made.
+/// A durable position in a cluster's history. A cluster that has the mark has everything that was read before it was
+/// made.
 /// </summary>
 internal readonly record struct TimelineMark(ulong Era, ulong Number);
 
 /// <summary>
-/// Says what belongs to a cluster's history, and converts timestamps and times of day (docs/internals/timeline.md).
+/// Identifies a cluster's history, and converts between timestamps and wall-clock time (docs/internals/timeline.md).
 /// </summary>
 internal sealed partial class Timeline
 {
     /// <summary>The reason that errors give for a position from another history.</summary>
     public const string SetBack = "the cluster was set back to an earlier state";
 
-    /// <summary>The number of eras that a timeline keeps.</summary>
     public const int MaxEras = 256;
 
     private const string Recovered = "an unsafe recovery has given up committed writes";
@@ -23,7 +23,7 @@ internal sealed partial class Timeline
     /// <summary>The mark that was made last.</summary>
     public TimelineMark LastMark => new(Eras[^1].Id, Eras[^1].Marks);
 
-    /// <summary>How far timestamps are ahead of the time of day now, in milliseconds.</summary>
+    /// <summary>How far timestamps are ahead of the wall-clock time now, in milliseconds.</summary>
     public long Lead => LeadAt(ulong.MaxValue);
 
     /// <summary>
@@ -47,7 +47,7 @@ internal sealed partial class Timeline
     public string? WhyLost(TimelineMark mark, ulong timestamp) => Has(mark) ? WhyLost(mark.Era, timestamp) : SetBack;
 
     /// <summary>Returns why the cluster may lack what was read up to a timestamp; null if nothing says so.</summary>
-    /// <param name="eraId">The era in which it was read; 0 if that is not known.</param>
+    /// <param name="eraId">The era in which it was read; 0 if unknown.</param>
     public string? WhyLost(ulong eraId, ulong timestamp)
     {
         if (Skips(timestamp))
@@ -61,25 +61,26 @@ internal sealed partial class Timeline
     }
 
     /// <summary>
-    /// Returns whether a commit is from the last seconds of an era that a crash has ended, or a copy of a running node.
+    /// Returns whether a commit is from the last seconds of an era that ended with a crash, or with a copy of a running
+    /// node.
     /// </summary>
     public bool IsInDoubt(ulong eraId, ulong commitTs) =>
         commitTs != 0 && Eras.SkipLast(1).Any(era => era.Id == eraId && commitTs >= era.SureUntil);
 
-    /// <summary>Returns how far a timestamp was ahead of the time of day, in milliseconds.</summary>
+    /// <summary>Returns how far a timestamp was ahead of the wall-clock time, in milliseconds.</summary>
     public long LeadAt(ulong timestamp) => Spans.LastOrDefault(span => span.First <= timestamp)?.Lead ?? 0;
 
-    /// <summary>Returns the time of day of a timestamp, in milliseconds since 1970 UTC.</summary>
+    /// <summary>Returns the wall-clock time of a timestamp, in Unix milliseconds.</summary>
     public long TimeOf(ulong timestamp) =>
         TimestampLayout.Physical((long)Math.Min(timestamp, long.MaxValue)) - LeadAt(timestamp);
 
     /// <summary>
-    /// Lengthens the time up to PD's present by the jumps that timestamps have made in it. In milliseconds.
+    /// Extends a duration that ends at PD's current time by the timestamp jumps within it. In milliseconds.
     /// </summary>
     public long WithJumps(long length, long pdTime) =>
         length == 0 ? 0 : length + Math.Max(0, Lead - LeadAt(FirstTimestampOf(pdTime - length)));
 
-    /// <summary>Finds the timestamp of a time of day.</summary>
+    /// <summary>Finds the timestamp of a wall-clock time.</summary>
     /// <returns>The best guess, and why it can't be trusted; null if it can.</returns>
     public (ulong Timestamp, string? Doubt) Find(long time)
     {
@@ -109,7 +110,7 @@ internal sealed partial class Timeline
     public static ulong FirstTimestampOf(long milliseconds) =>
         (ulong)TimestampLayout.Compose(Math.Clamp(milliseconds, 0, TimestampLayout.PhysicalCount - 1), 0);
 
-    /// <summary>Returns a time of day in the form that commands accept.</summary>
+    /// <summary>Returns a wall-clock time in the form that commands accept.</summary>
     public static string TextOf(long time) =>
         DateTimeOffset
             .FromUnixTimeMilliseconds(time)

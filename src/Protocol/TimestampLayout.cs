@@ -1,8 +1,8 @@
 namespace TiKvActors.Protocol;
 
 /// <summary>
-/// The layout of TiKV's timestamps: milliseconds since 1970 UTC in the high bits, and a counter in the low 18 bits. A
-/// higher number is a later timestamp.
+/// The layout of TiKV's timestamps: Unix milliseconds in the high bits, and a counter in the low 18 bits. A higher
+/// number is a later timestamp.
 /// </summary>
 internal static class TimestampLayout
 {

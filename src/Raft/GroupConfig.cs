@@ -4,9 +4,9 @@ namespace TiKvActors.Raft;
 
 /// <summary>
 /// The members of the group. The configuration is joint while <see cref="Outgoing"/> is not empty: every decision then
-/// needs a majority of both halves (paper, section 6). Immutable; all lists are sorted.
+/// needs a majority of both halves (Raft paper, section 6). Immutable; all lists are sorted.
 /// </summary>
-/// <remarks>Members that were lost for good can be ignored: see <see cref="Ignoring"/>.</remarks>
+/// <remarks>Members that were lost permanently can be ignored: see <see cref="Ignoring"/>.</remarks>
 internal sealed class GroupConfig
 {
     // The voters of each half that are not ignored.
@@ -14,7 +14,7 @@ internal sealed class GroupConfig
     private readonly ulong[] _countedOutgoing;
 
     /// <summary>
-    /// The learner that decides alone, because all voters were lost; 0 if there is none, or once it is a voter.
+    /// The learner that decides alone, because all voters were lost; 0 if none, or once it is a voter.
     /// </summary>
     private readonly ulong _heir;
 
@@ -59,7 +59,7 @@ internal sealed class GroupConfig
 
     public ulong[] Members { get; }
 
-    /// <summary>The members that don't count for a majority, because they were lost for good.</summary>
+    /// <summary>The members that don't count for a majority, because they were lost permanently.</summary>
     public ulong[] Ignored { get; }
 
     public bool IsJoint => Outgoing.Length > 0;

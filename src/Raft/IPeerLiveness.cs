@@ -2,15 +2,18 @@ namespace TiKvActors.Raft;
 
 /// <summary>
 /// What a <see cref="RaftNode"/> needs from its store in place of periodic heartbeats: whether other stores support
-/// this one, and a place for promises that outlives the node. See docs/internals/leases.md.
-/// <para>The answers may change at any time. The shell then reads <see cref="RaftNode.IdleTicks"/> again.</para>
+/// this one, and storage for followers' promises not to vote that outlives the node. See docs/internals/leases.md.
+/// Compare CockroachDB's leader fortification.
+/// <para>The results may change at any time. The shell then reads <see cref="RaftNode.IdleTicks"/> again.</para>
 /// </summary>
 internal interface IPeerLiveness
 {
-    /// <summary>The leader to which this peer has promised not to campaign or vote; 0 if there is none.</summary>
+    /// <summary>The leader to which this peer has promised not to campaign or vote; 0 if none.</summary>
     ulong PromisedLeader { get; }
 
-    /// <summary>True if the store has released this leader's followers, until <see cref="StepDown"/>.</summary>
+    /// <summary>
+    /// True if the store has released this leader's followers from their promises, until <see cref="StepDown"/>.
+    /// </summary>
     bool IsDeposed { get; }
 
     /// <summary>The machine's wall clock, in ticks. It only ever shortens a lease.</summary>
@@ -25,7 +28,7 @@ internal interface IPeerLiveness
     /// <summary>Ends the promise. The caller knows that no lease depends on it.</summary>
     void EndPromise();
 
-    /// <summary>Names the followers on whose promises this leader counts, and releases all others.</summary>
+    /// <summary>Sets the followers on whose promises this leader's lease relies, and releases all others.</summary>
     void Lead(ulong term, IEnumerable<ulong> followerIds);
 
     /// <summary>Releases all followers. The lease must have ended.</summary>
@@ -38,8 +41,8 @@ internal interface IPeerLiveness
     StoreSupport SupportFrom(ulong followerId);
 }
 
-/// <summary>The support that another store gives to this one.</summary>
-/// <param name="Epoch">0 if that store is silent, or gives no support.</param>
+/// <summary>Another store's liveness support for this store.</summary>
+/// <param name="Epoch">0 if that store is unresponsive, or gives no support.</param>
 /// <param name="Until">The epoch is not withdrawn before this time, by this store's monotonic clock.</param>
 /// <param name="WallUntil">
 /// The same time by <see cref="IPeerLiveness.WallTicks"/>, which also counts while the machine is suspended.

@@ -1,7 +1,8 @@
 namespace TiKvActors.Raft;
 
 /// <summary>
-/// The window of append messages that a follower has not acknowledged, bounded in number and in bytes.
+/// The window of append messages that a follower has not acknowledged, bounded in number and in bytes. Compare
+/// etcd/raft's tracker.Inflights.
 /// </summary>
 internal sealed class Inflights(int maxMessages, long maxBytes)
 {

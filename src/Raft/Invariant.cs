@@ -45,6 +45,6 @@ internal static class Invariant
 
 /// <summary>
 /// Thrown when a condition that the code relies on does not hold, because of a bug or damaged data. It must not be
-/// caught in order to continue.
+/// caught to continue.
 /// </summary>
 internal sealed class InvariantViolationException(string message) : Exception(message);

@@ -1,7 +1,8 @@
 namespace TiKvActors.Raft;
 
 /// <summary>
-/// What the leader knows about one peer, and how it sends entries to that peer. Invariant: Match &lt; Next.
+/// What the leader knows about one peer, and how it sends entries to that peer. Invariant: Match &lt; Next. Compare
+/// etcd/raft's tracker/progress.go.
 /// </summary>
 internal sealed class Progress(ulong id, ulong next, Inflights inflights)
 {
@@ -21,7 +22,7 @@ internal sealed class Progress(ulong id, ulong next, Inflights inflights)
     /// <summary>Index of the snapshot that the peer has received, until it answers an append; otherwise 0.</summary>
     public ulong DeliveredSnapshot { get; private set; }
 
-    /// <summary>The number of quorum checks for which the peer has owed an answer.</summary>
+    /// <summary>The number of quorum checks that the peer has missed.</summary>
     public int SilentChecks { get; set; }
 
     /// <summary>The epoch of the peer's promise to this leader; 0 if it has made none.</summary>
@@ -30,7 +31,7 @@ internal sealed class Progress(ulong id, ulong next, Inflights inflights)
     /// <summary><see cref="Match"/> at the leader's last follow-up.</summary>
     public ulong MatchAtFollowUp { get; set; }
 
-    /// <summary>The highest heartbeat round that the peer has answered.</summary>
+    /// <summary>The highest heartbeat round that the peer has acknowledged.</summary>
     public ulong AckedRound { get; set; }
 
     /// <summary>The highest commit index that the peer was told.</summary>
@@ -41,11 +42,11 @@ internal sealed class Progress(ulong id, ulong next, Inflights inflights)
     /// </summary>
     public bool IsSpare { get; set; }
 
-    /// <summary>The journal read under way for this peer.</summary>
+    /// <summary>The journal read in progress for this peer.</summary>
     public LogRead? PendingRead { get; set; }
 
     /// <summary>
-    /// True if an append must be sent although there is nothing new: the follower's answer shows where its log is.
+    /// True if an append must be sent although there is nothing new: the follower's response shows where its log is.
     /// </summary>
     public bool NeedsEmptyAppend { get; private set; }
 
@@ -65,7 +66,7 @@ internal sealed class Progress(ulong id, ulong next, Inflights inflights)
     public bool CanRead => PendingRead is null && !_readFailed;
 
     /// <summary>
-    /// Notes that an append with entries up to <paramref name="last"/> was sent; <paramref name="bytes"/> is 0 for an
+    /// Records that an append with entries up to <paramref name="last"/> was sent; <paramref name="bytes"/> is 0 for an
     /// empty append.
     /// </summary>
     public void Sent(ulong last, long bytes)
@@ -82,7 +83,9 @@ internal sealed class Progress(ulong id, ulong next, Inflights inflights)
         Inflights.Add(last, bytes);
     }
 
-    /// <summary>Notes that the peer has acknowledged <paramref name="index"/>. Returns true if that is news.</summary>
+    /// <summary>
+    /// Records that the peer has acknowledged <paramref name="index"/>. Returns true if its match index has advanced.
+    /// </summary>
     public bool Acknowledge(ulong index)
     {
         var isNews = index > Match || (index == Match && State == ReplicationState.Probe);
@@ -101,7 +104,7 @@ internal sealed class Progress(ulong id, ulong next, Inflights inflights)
     }
 
     /// <summary>
-    /// Notes that the follower's log does not match the leader's at <paramref name="rejected"/>. Returns false if the
+    /// Records that the follower's log does not match the leader's at <paramref name="rejected"/>. Returns false if the
     /// rejection is outdated.
     /// </summary>
     /// <param name="hint">The last index at which the logs may agree.</param>
@@ -125,7 +128,7 @@ internal sealed class Progress(ulong id, ulong next, Inflights inflights)
     }
 
     /// <summary>
-    /// Notes that a heartbeat was answered. A probe may then be repeated, in case it was lost, and a follower that
+    /// Records that a heartbeat was answered. A probe may then be repeated, in case it was lost, and a follower that
     /// makes no progress is sent an append.
     /// </summary>
     public void HeartbeatAnswered(ulong lastIndex)
@@ -157,7 +160,7 @@ internal sealed class Progress(ulong id, ulong next, Inflights inflights)
     public void SnapshotSent(ulong index) => PendingSnapshot = index;
 
     /// <summary>
-    /// Ends the transfer of a snapshot. The leader waits for the next sign of life before it probes, so that it does
+    /// Ends the transfer of a snapshot. The leader waits for the next liveness signal before it probes, so that it does
     /// not request another snapshot for a dead peer.
     /// </summary>
     public void SnapshotDone(bool delivered)

@@ -9,7 +9,7 @@ internal enum VoteOutcome
 
 /// <summary>
 /// Majority arithmetic over one set of voters. The empty set agrees with everything, so that it is neutral in a joint
-/// configuration.
+/// configuration. Compare etcd/raft's quorum/majority.go.
 /// </summary>
 internal static class Quorum
 {
@@ -26,7 +26,7 @@ internal static class Quorum
     }
 
     /// <param name="vote">
-    /// Returns a voter's answer: true if it granted its vote, false if it refused, null if it has not answered.
+    /// Returns a voter's response: true if it granted its vote, false if it refused, null if it has not responded.
     /// </param>
     public static VoteOutcome Count(IReadOnlyList<ulong> voters, Func<ulong, bool?> vote)
     {

@@ -3,14 +3,14 @@ namespace TiKvActors.Raft;
 /// <summary>The settings of one <see cref="RaftNode"/>. Immutable; checked by <see cref="Validate"/>.</summary>
 internal sealed record RaftConfig
 {
-    /// <summary>The peer's id, unique in its group for ever; never 0.</summary>
+    /// <summary>The peer's id, unique in its group forever; never 0.</summary>
     public required ulong Id { get; init; }
 
     /// <summary>Names the peer in exceptions, for example <c>region 7, peer 3</c>.</summary>
     public string Name { get; init; } = "";
 
     /// <summary>
-    /// The minimum number of ticks without a leader until a peer campaigns. The actual number is drawn anew each time
+    /// The minimum number of ticks without a leader until a peer campaigns. The actual number is drawn again each time
     /// from [this, twice this).
     /// </summary>
     public int ElectionTimeoutTicks { get; init; } = 10;
@@ -24,7 +24,9 @@ internal sealed record RaftConfig
     /// <summary><see cref="ElectionTimeoutTicks"/> with the current <see cref="ExtraTicks"/>.</summary>
     public int TimeoutTicks => ElectionTimeoutTicks + (ExtraTicks?.Invoke() ?? 0);
 
-    /// <summary>Ticks between two follow-ups of a leader that waits for an answer.</summary>
+    /// <summary>
+    /// Ticks between follow-ups, in which a leader sends heartbeats to the followers whose response is outstanding.
+    /// </summary>
     public int HeartbeatTicks { get; init; } = 2;
 
     /// <summary>
@@ -47,16 +49,16 @@ internal sealed record RaftConfig
     /// <summary>Payload bytes of the entries in one append message. A larger entry travels alone.</summary>
     public int MaxMessageBytes { get; init; } = 1 << 20;
 
-    /// <summary>Append messages on their way to one follower before the leader waits for an acknowledgement.</summary>
+    /// <summary>The maximum number of unacknowledged append messages per follower.</summary>
     public int MaxInflightMessages { get; init; } = 256;
 
-    /// <summary>Entry bytes on their way to one follower before the leader waits for an acknowledgement.</summary>
+    /// <summary>The maximum bytes of unacknowledged entries per follower.</summary>
     public long MaxInflightBytes { get; init; } = 16L << 20;
 
     /// <summary>
-    /// Bytes of entries that a leader may hold back from the followers that a commit doesn't wait for, to send them
+    /// Bytes of entries that a leader may defer for the followers that a commit doesn't wait for, to send them
     /// together. They wait at most until the next follow-up, and at most one tick if they are not committed. 0: all
-    /// followers get each entry at once.
+    /// followers get each entry immediately.
     /// </summary>
     public long MaxDeferredBytes { get; init; }
 
@@ -75,7 +77,7 @@ internal sealed record RaftConfig
     public long MaxCachedLogBytes { get; init; } = 8L << 20;
 
     /// <summary>
-    /// A second limit for the same entries, which depends on the other groups of the store; null if there is none.
+    /// A second limit for the same entries, which depends on the other groups of the store; null if none.
     /// </summary>
     public CachedLogShare? CachedLogShare { get; init; }
 
@@ -101,7 +103,7 @@ internal sealed record RaftConfig
     /// </summary>
     public Action<RaftEvent>? OnEvent { get; init; }
 
-    /// <summary>How long a store supports another one after a heartbeat.</summary>
+    /// <summary>How long a store's liveness support for another store lasts after a heartbeat.</summary>
     public TimeSpan ElectionTimeout => TickInterval * ElectionTimeoutTicks;
 
     /// <summary>

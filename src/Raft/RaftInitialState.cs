@@ -31,13 +31,13 @@ internal sealed record RaftInitialState
 
     /// <summary>
     /// True only for a peer that has never persisted anything (an empty journal). Any other peer may have forgotten
-    /// that it acknowledged a leader's lease, so it stays silent for one election timeout.
+    /// that it acknowledged a leader's lease, so it neither votes nor campaigns for one election timeout.
     /// </summary>
     public bool NeverRan { get; init; }
 
     /// <summary>
     /// The ticks by which the last leader may campaign before the other peers, unless a request needs a leader. If
-    /// thousands of groups start at once, rival campaigns would delay each other, and be repeated.
+    /// thousands of groups start together, competing campaigns would delay each other, and be repeated.
     /// </summary>
     public int HeadStartTicks { get; init; }
 }

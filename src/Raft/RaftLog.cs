@@ -3,8 +3,8 @@ using TiKvActors.Protocol.Eraftpb;
 namespace TiKvActors.Raft;
 
 /// <summary>
-/// The log of one peer, and how far each of its stages has come. It knows the terms of all entries, and holds as many
-/// of the newest entries as the byte limits allow.
+/// The log of one peer, and its persisted, committed and applied indexes. It knows the terms of all entries, and holds
+/// as many of the newest entries as the byte limits allow.
 /// <code>
 /// truncated &lt;= applied &lt;= handed out &lt;= min(committed, durable) &lt;= last
 /// </code>
@@ -92,7 +92,7 @@ internal sealed class RaftLog
         lastTerm > LastTerm || (lastTerm == LastTerm && lastIndex >= LastIndex);
 
     /// <summary>
-    /// Returns the last place where two logs may still agree: the largest index up to <paramref name="index"/> with a
+    /// Returns the last index where two logs may still agree: the largest index up to <paramref name="index"/> with a
     /// term of at most <paramref name="term"/>.
     /// </summary>
     public (ulong Index, ulong Term) FindConflictByTerm(ulong index, ulong term)
@@ -120,8 +120,8 @@ internal sealed class RaftLog
     }
 
     /// <summary>
-    /// Takes over a leader's entries that follow <paramref name="previous"/>, where the logs agree. Returns the last
-    /// index known to agree.
+    /// Appends a leader's entries that follow <paramref name="previous"/>, where the logs agree. Returns the last index
+    /// known to agree.
     /// </summary>
     public ulong Merge(ulong previous, IReadOnlyList<Entry> entries)
     {
@@ -158,7 +158,7 @@ internal sealed class RaftLog
 
     /// <summary>
     /// Returns the index of the first unapplied configuration change in (<paramref name="after"/>,
-    /// <paramref name="upTo"/>]; 0 if there is none.
+    /// <paramref name="upTo"/>]; 0 if none.
     /// </summary>
     public ulong FirstConfChange(ulong after, ulong upTo)
     {

@@ -15,10 +15,10 @@ internal sealed partial class RaftNode
     private const string JustStarted = "it was started a moment ago and may have forgotten a promise";
     private const string HasPromised = "it has promised to follow its leader";
 
-    /// <summary>A follower is absent after this many quorum checks without an answer.</summary>
+    /// <summary>A follower is absent after this many quorum checks without a response.</summary>
     private const int AbsentChecks = 3;
 
-    /// <summary>Answers to the campaign under way.</summary>
+    /// <summary>The votes received in the current campaign.</summary>
     private readonly Dictionary<ulong, bool> _votes = [];
 
     /// <summary>
@@ -30,7 +30,7 @@ internal sealed partial class RaftNode
     private int _electionTimeout;
 
     /// <summary>
-    /// The epoch of the promise to <see cref="LeaderId"/>; 0 if there is none, or if this peer has noticed its end.
+    /// The epoch of the promise to <see cref="LeaderId"/>; 0 if none, or if this peer has noticed its end.
     /// </summary>
     private ulong _promisedEpoch;
 
@@ -50,13 +50,13 @@ internal sealed partial class RaftNode
     /// </summary>
     private ulong _termStartIndex;
 
-    /// <summary>The target of the leader transfer under way; 0 if there is none.</summary>
+    /// <summary>The target of the leader transfer in progress; 0 if none.</summary>
     private ulong _transferee;
 
     /// <summary>Reads that have come since the last round was sent.</summary>
     private readonly List<ulong> _newReads = [];
 
-    /// <summary>Reads whose round is under way.</summary>
+    /// <summary>Reads whose round is in progress.</summary>
     private readonly Queue<(ulong Round, ReadState State)> _roundReads = new();
 
     private readonly List<ReadState> _readStates = [];
@@ -66,7 +66,7 @@ internal sealed partial class RaftNode
 
     /// <summary>
     /// True once the target of a leader transfer was told to campaign in this term. From then on it may become leader
-    /// at any moment, even if the transfer was given up.
+    /// at any moment, even if the transfer was aborted.
     /// </summary>
     private bool _leaseRevoked;
 
@@ -84,8 +84,8 @@ internal sealed partial class RaftNode
 
     /// <summary>
     /// Campaigns now instead of at the next timeout, pre-vote included, unless that would break a promise (lease,
-    /// silence after recovery), this peer is no voter, leads already, or has committed configuration changes still to
-    /// apply.
+    /// waiting period after a restart), this peer is no voter, leads already, or has committed configuration changes
+    /// still to apply.
     /// </summary>
     /// <returns>False if it may not campaign now.</returns>
     public bool Campaign(TimeSpan now) => Campaign(now, reportsRefusal: true);
@@ -117,8 +117,8 @@ internal sealed partial class RaftNode
     }
 
     /// <summary>
-    /// Notices the end of the promise. The store has waited for an election timeout already, so only the random part is
-    /// left.
+    /// Handles the expiry of the promise to the leader. The store has waited for an election timeout already, so only
+    /// the random part is left.
     /// </summary>
     private void NoteLostLeader(TimeSpan now)
     {
@@ -168,7 +168,7 @@ internal sealed partial class RaftNode
             ResetElectionTimer();
             return;
         }
-        // A peer that may not campaign tries again at each tick, but reports that only once in an election timeout.
+        // A peer that may not campaign retries at each tick, but reports that only once in an election timeout.
         if (!Campaign(now, reportsRefusal: _electionElapsed % _electionTimeout == 0))
             return;
         ResetElectionTimer();
@@ -223,7 +223,6 @@ internal sealed partial class RaftNode
         }
     }
 
-    /// <summary>Counts the votes, and takes the next role if the campaign is decided.</summary>
     private bool CountVotes()
     {
         var outcome = _group.Count(id => _votes.TryGetValue(id, out var granted) ? granted : null);
@@ -272,7 +271,7 @@ internal sealed partial class RaftNode
         }
         else if (Role == RaftRole.PreCandidate && request.From < Id)
         {
-            // Peers that hurry campaign at the same time, and would split the vote.
+            // Peers that campaign early do so concurrently, and would split the vote.
             BecomeFollower(Term, 0, "a peer with a lower id campaigns too", request);
         }
     }
@@ -308,7 +307,7 @@ internal sealed partial class RaftNode
         IsForTransfer(request) || request.Index > LastIndex || request.Priority >= _config.Priority;
 
     /// <summary>
-    /// Takes over the voter's commit index: what one peer knows to be committed is committed for all. Without this a
+    /// Adopts the voter's commit index: what one peer knows to be committed is committed for all. Without this a
     /// candidate may need the votes of peers that have applied their own removal. Their logs are longer than the
     /// candidate's, so they refuse it, and they no longer campaign themselves.
     /// </summary>
@@ -344,8 +343,8 @@ internal sealed partial class RaftNode
 
     private void HandleTimeoutNow(TimeSpan now)
     {
-        // The old leader has given up its lease, so the promise to it does not count; the silence after a recovery
-        // does.
+        // The old leader has given up its lease, so the promise to it does not count; the waiting period after a
+        // restart does.
         if (ReasonNotToCampaign(now) is { } reason)
             Report(RaftEventKind.CampaignRefused, reason);
         else
@@ -409,15 +408,16 @@ internal sealed partial class RaftNode
     public bool HasAppliedInTerm => IsLeader && AppliedIndex >= _termStartIndex;
 
     /// <summary>
-    /// True while a leader transfer is under way. Until it has succeeded or is given up, this leader refuses proposals.
+    /// True while a leader transfer is in progress. Until it has succeeded or is abandoned, this leader refuses
+    /// proposals.
     /// </summary>
     public bool IsTransferring => IsLeader && _transferee != 0;
 
     /// <summary>
     /// Transfers the leadership to <paramref name="to"/> as soon as that peer's log is complete (thesis 3.10). The
-    /// transfer is given up after one election timeout. Until it has succeeded or is given up, proposals are refused.
+    /// transfer is abandoned after one election timeout. Until it has succeeded or is abandoned, proposals are refused.
     /// Once the target was told to campaign, this leader has no lease for the rest of its term. So if that transfer is
-    /// given up, the leader campaigns for a new term.
+    /// abandoned, the leader campaigns for a new term.
     /// </summary>
     public Refusal TransferLeader(ulong to)
     {
@@ -449,7 +449,8 @@ internal sealed partial class RaftNode
         {
             _electionElapsed = 0;
             GiveUpTransfer("it took longer than an election timeout");
-            // If a fast follower is silent, the leader stops deferring. Otherwise its next write would wait for a tick.
+            // If a fast follower is unresponsive, the leader stops deferring. Otherwise its next write would wait for a
+            // tick.
             if (AnyFollower(static (_, peer) => !peer.IsSpare && peer.SilentChecks > 0))
                 ForgetSpares();
             if (!IsMajorityActive())
@@ -475,7 +476,7 @@ internal sealed partial class RaftNode
     }
 
     /// <summary>
-    /// Sends the followers what was held back from them, and a heartbeat to those that should have answered.
+    /// Sends the followers their deferred entries, and a heartbeat to those that should have responded.
     /// </summary>
     private void FollowUp()
     {
@@ -496,7 +497,7 @@ internal sealed partial class RaftNode
         }
     }
 
-    /// <summary>Ends an idle time. The next follow-up looks at the progress from now on.</summary>
+    /// <summary>Restarts the timers after an idle period. The next follow-up measures progress from now.</summary>
     private void RestartTimers()
     {
         _electionElapsed = _ticksSinceFollowUp = 0;
@@ -507,7 +508,7 @@ internal sealed partial class RaftNode
         }
     }
 
-    /// <summary>Sends the commit index. An answer repeats the number of the current round.</summary>
+    /// <summary>Sends the commit index. A response echoes the number of the current round.</summary>
     private void SendHeartbeat(Progress peer, bool wantsAnswer = true)
     {
         // Tell the follower only of entries that it is known to have. Beyond them its log may differ.
@@ -592,7 +593,7 @@ internal sealed partial class RaftNode
 
     // Linearizable reads without log entries (thesis 6.4) need a proof that no other leader was elected. Usually that
     // is the lease: the promises of a majority (docs/internals/leases.md). Otherwise it is a numbered round of
-    // heartbeats that a majority answers.
+    // heartbeats that a majority acknowledges (ReadIndex).
 
     /// <summary>
     /// True while the leader may answer reads at <paramref name="now"/> without a round of heartbeats.
@@ -612,7 +613,7 @@ internal sealed partial class RaftNode
     }
 
     /// <summary>
-    /// Asks for an index at which a read is linearizable. The answer is in <see cref="Ready.ReadStates"/> or
+    /// Asks for an index at which a read is linearizable. The response is in <see cref="Ready.ReadStates"/> or
     /// <see cref="Ready.DroppedReads"/>.
     /// </summary>
     /// <param name="requestId">An id that the caller chooses, unique among the reads that wait.</param>
@@ -729,7 +730,7 @@ internal sealed partial class RaftNode
     private bool IsIdleFollower => _promisedEpoch != 0 && IsPromised && CommittedIndex == LastIndex;
 
     /// <summary>
-    /// Followers on silent stores are left alone until their store returns, as long as a majority remains.
+    /// Followers on unresponsive stores are left alone until their store returns, as long as a majority remains.
     /// </summary>
     private bool IsIdleLeader
     {
@@ -761,11 +762,11 @@ internal sealed partial class RaftNode
 
     private bool IsReachable(Progress peer) => _liveness.SupportFrom(peer.Id).Epoch != 0;
 
-    /// <summary>Returns <see cref="FollowerStatus.SilentChecks"/>.</summary>
     private int SilenceOf(Progress peer) => IsReachable(peer) ? peer.SilentChecks : AbsentChecks;
 
     /// <summary>
-    /// Returns whether the follower is absent although its store lives. It gets one heartbeat in an election timeout.
+    /// Returns whether the follower is unresponsive although its store is alive. It gets one heartbeat per election
+    /// timeout.
     /// </summary>
     private static bool IsUnresponsive(Progress peer) => peer.SilentChecks >= AbsentChecks;
 

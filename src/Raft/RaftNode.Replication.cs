@@ -9,7 +9,7 @@ internal sealed partial class RaftNode
     /// <summary>Marks a snapshot from a peer that does not lead.</summary>
     private static readonly ByteString _peerSnapshot = ByteString.CopyFromUtf8("PassedOn");
 
-    /// <summary>Marks the answer of a voter that does not vote because it has no data.</summary>
+    /// <summary>Marks the response of a voter that does not vote because it has no data.</summary>
     private static readonly ByteString _noData = ByteString.CopyFromUtf8("NoData");
 
     /// <summary>This leader's own proposals that are not applied yet.</summary>
@@ -20,8 +20,8 @@ internal sealed partial class RaftNode
     private readonly List<LogRead> _logReads = [];
 
     /// <summary>
-    /// The followers are told at once when entries up to this index are committed. They hear of later commits with the
-    /// next append or follow-up, because a message for every commit would be half of all messages.
+    /// The followers are told immediately when entries up to this index are committed. They hear of later commits with
+    /// the next append or follow-up, because a message for every commit would be half of all messages.
     /// </summary>
     private ulong _announceUpTo;
 
@@ -41,7 +41,7 @@ internal sealed partial class RaftNode
 
     // ---- proposals
 
-    // A proposal is accepted at once or refused with a reason, never queued.
+    // A proposal is accepted immediately or refused with a reason, never queued.
 
     /// <param name="data">The command.</param>
     /// <param name="requiredTerm">
@@ -49,7 +49,7 @@ internal sealed partial class RaftNode
     /// </param>
     /// <param name="context">Travels with the entry.</param>
     /// <param name="announceCommit">
-    /// True to tell the followers at once when the entry is committed; false to tell them with the next append or
+    /// True to tell the followers immediately when the entry is committed; false to tell them with the next append or
     /// follow-up.
     /// </param>
     public ProposeResult Propose(
@@ -60,7 +60,7 @@ internal sealed partial class RaftNode
     ) => Propose(new Entry { Data = data, Context = context ?? ByteString.Empty }, requiredTerm, announceCommit);
 
     /// <summary>
-    /// Proposes a configuration change. Only one may be under way. A change without content leaves the joint
+    /// Proposes a configuration change. Only one may be in progress. A change without content leaves the joint
     /// configuration. The change takes effect when it is applied, with <see cref="ApplyConfChange"/>. Several changes,
     /// or a transition other than <c>Auto</c>, go through a joint configuration. It is left automatically unless the
     /// transition is <c>Explicit</c>.
@@ -170,7 +170,6 @@ internal sealed partial class RaftNode
             ReleaseDeferred();
     }
 
-    /// <summary>Sends what is new.</summary>
     private void SendAppends()
     {
         for (var i = 0; i < _progress.Count; i++)
@@ -289,8 +288,8 @@ internal sealed partial class RaftNode
     // committed at a tick goes to all followers, and the first to answer are no longer spare.
 
     /// <summary>
-    /// The first entry that is held back from a follower; 0 if there is none. Invariant: after a tick, entries are held
-    /// back only if the whole log is committed, and none for more than <see cref="RaftConfig.LazyFollowUpTicks"/>.
+    /// The first entry that is held back from a follower; 0 if none. Invariant: after a tick, entries are held back
+    /// only if the whole log is committed, and none for more than <see cref="RaftConfig.LazyFollowUpTicks"/>.
     /// </summary>
     public ulong FirstDeferredIndex => _progress.Values.Where(HasDeferred).Select(p => p.Next).DefaultIfEmpty().Min();
 
@@ -536,8 +535,8 @@ internal sealed partial class RaftNode
     }
 
     /// <summary>
-    /// Notes that the snapshot for <paramref name="to"/> was delivered, or could not be made or delivered.
-    /// After a failure it is requested again.
+    /// Records that the snapshot for <paramref name="to"/> was delivered, or could not be made or delivered. After a
+    /// failure it is requested again.
     /// </summary>
     public void ReportSnapshot(ulong to, bool delivered)
     {
@@ -571,7 +570,7 @@ internal sealed partial class RaftNode
         );
 
     /// <summary>
-    /// Has a snapshot sent to a follower that lacks an applied entry, and cannot get it from the log.
+    /// Requests a snapshot for a follower that lacks an applied entry, and cannot get it from the log.
     /// </summary>
     public void SkipBySnapshot(ulong to, ulong index)
     {
@@ -771,11 +770,12 @@ internal sealed partial class RaftNode
 
     // ---- recovery from the loss of a majority
 
-    // If a group has lost a majority of its voters for good, the remaining voters alone elect a leader and commit
+    // If a group has lost a majority of its voters permanently, the remaining voters alone elect a leader and commit
     // entries, until the leader has removed the lost members. Entries that only lost members had are lost.
 
     /// <summary>
-    /// The members that this peer ignores: voters that were lost for good, and learners. The leader has to remove them.
+    /// The members that this peer ignores: voters that were lost permanently, and learners. The leader has to remove
+    /// them.
     /// </summary>
     public IReadOnlyList<ulong> IgnoredMembers => _group.Ignored;
 

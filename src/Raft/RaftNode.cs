@@ -5,7 +5,8 @@ namespace TiKvActors.Raft;
 
 /// <summary>
 /// One peer of one Raft group: pure state, driven by a shell. No clock, no thread, no disk: time comes in as ticks and
-/// as <c>now</c>.
+/// as <c>now</c>. Follows the Raft paper (Ongaro and Ousterhout, 2014) and Ongaro's thesis (2014). Compare etcd/raft's
+/// raft.go.
 /// <para>
 /// <c>now</c> is a monotonic reading with any origin, the same for all calls on one node. It must be read
 /// <em>after</em> the input it comes with has arrived (a message taken from the mailbox, a read request received):
@@ -13,7 +14,7 @@ namespace TiKvActors.Raft;
 /// </para>
 /// <para>
 /// Ticks never accumulate: after a pause the shell calls <see cref="Tick"/> once, not once for every interval missed.
-/// The shell may hold back ticks in which nothing is due (<see cref="IdleTicks"/>), and make up for them later.
+/// The shell may skip ticks in which nothing is due (<see cref="IdleTicks"/>), and account for them later.
 /// </para>
 /// <para>
 /// This file has the inputs (<see cref="Tick"/>, <see cref="Step"/>) and the output (<see cref="TakeReady"/>). Read
@@ -66,7 +67,7 @@ internal sealed partial class RaftNode
 
     private long _applyingBytes;
 
-    /// <summary>The journal read under way for entries to apply, and its answer.</summary>
+    /// <summary>The journal read in progress for entries to apply, and its response.</summary>
     private LogRead? _applyRead;
     private IReadOnlyList<Entry> _readToApply = [];
 
@@ -137,7 +138,6 @@ internal sealed partial class RaftNode
     /// <summary>The configuration as applied. A fresh copy.</summary>
     public ConfState ConfState => _group.ToConfState();
 
-    /// <summary>True if the applied configuration is joint.</summary>
     public bool IsJoint => _group.IsJoint;
 
     /// <summary>The leader that this peer knows, and its own role and term.</summary>
@@ -202,7 +202,7 @@ internal sealed partial class RaftNode
 
     /// <summary>
     /// Handles a message from another peer. Messages may be lost, repeated, reordered or late. The shell steps a
-    /// <c>MsgSnapshot</c> once all of its data is staged here; <see cref="Ready.Snapshot"/> of the next Ready shows
+    /// <c>MsgSnapshot</c> once all its data is staged here; <see cref="Ready.Snapshot"/> of the next Ready shows
     /// whether it is used.
     /// </summary>
     /// <exception cref="ArgumentException">The message is addressed to another peer.</exception>
@@ -278,8 +278,8 @@ internal sealed partial class RaftNode
             "the message is of an earlier term",
             message
         );
-        // A deposed leader, or a candidate with an old term, learns the current term from the answer. Other senders
-        // need no answer.
+        // A deposed leader, or a candidate with an old term, learns the current term from the response. Other senders
+        // need no response.
         if (IsFromLeader(message))
             Send(
                 new Message
@@ -312,10 +312,9 @@ internal sealed partial class RaftNode
 
     // ---- Ready
 
-    // The shell takes a Ready, carries it out and reports back. At most one write is in flight; everything that comes
+    // The shell takes a Ready, executes it and reports back. At most one write is in flight; everything that comes
     // meanwhile is in the next one.
 
-    /// <summary>True if <see cref="TakeReady"/> has something for the shell to do.</summary>
     public bool HasReady =>
         (_writing is null && NeedsWrite)
         || HasSendableMessage
@@ -407,8 +406,8 @@ internal sealed partial class RaftNode
     }
 
     /// <summary>
-    /// Notes that everything that <paramref name="ready"/> asked to persist is durable. If that includes a snapshot, it
-    /// is installed and counts as applied.
+    /// Records that everything that <paramref name="ready"/> asked to persist is durable. If that includes a snapshot,
+    /// it is installed and counts as applied.
     /// </summary>
     public void Advance(Ready ready)
     {
@@ -429,7 +428,7 @@ internal sealed partial class RaftNode
         Evict();
     }
 
-    /// <summary>Notes that the state machine has applied every entry up to <paramref name="index"/>.</summary>
+    /// <summary>Records that the state machine has applied every entry up to <paramref name="index"/>.</summary>
     public void AdvanceApplied(ulong index)
     {
         _log.ApplyTo(index);
@@ -470,7 +469,7 @@ internal sealed partial class RaftNode
     }
 
     /// <summary>
-    /// Returns whether <paramref name="message"/> may leave after the write that begins now. A snapshot is written
+    /// Returns whether <paramref name="message"/> may be sent after the write that begins now. A snapshot is written
     /// alone: entries that came after it wait for the next write, and so do their acknowledgements.
     /// </summary>
     private bool IsCoveredByWrite(Message message) =>
@@ -584,11 +583,11 @@ internal sealed partial class RaftNode
 /// <summary>The state of a follower or learner as its leader knows it.</summary>
 /// <param name="MatchIndex">The last index known to be durable on the follower.</param>
 /// <param name="PendingSnapshotIndex">
-/// The index of the snapshot that the follower is receiving or installing; 0 if there is none.
+/// The index of the snapshot that the follower is receiving or installing; 0 if none.
 /// </param>
 /// <param name="SilentChecks">
-/// The number of quorum checks for which the follower has owed an answer; at least 3 if its store is silent. There is
-/// one check in each election timeout.
+/// The number of quorum checks that the follower has missed; at least 3 if its store is unresponsive. There is one
+/// check in each election timeout.
 /// </param>
 internal readonly record struct FollowerStatus(
     ulong Id,

@@ -5,10 +5,12 @@ namespace TiKvActors.Raft;
 /// <summary>
 /// The work that the shell has to do now, as returned by <see cref="RaftNode.TakeReady"/>. These rules apply:
 /// <list type="number">
-/// <item><see cref="Messages"/> may leave at once, also while the write below is in flight.</item>
-/// <item>If <see cref="MustPersist"/>: <see cref="Snapshot"/> (if any) is installed, then <see cref="HardState"/> and
+/// <item><see cref="Messages"/> may be sent immediately, also while the write below is in flight.</item>
+/// <item>
+/// If <see cref="MustPersist"/>: <see cref="Snapshot"/> (if any) is installed, then <see cref="HardState"/> and
 /// <see cref="Entries"/> are written and synced, as one record. Then, and only then, <see cref="MessagesAfterPersist"/>
-/// leave and <see cref="RaftNode.Advance"/> is called. Until that call no other Ready asks for a write.</item>
+/// are sent and <see cref="RaftNode.Advance"/> is called. Until that call no other Ready asks for a write.
+/// </item>
 /// <item><see cref="CommittedEntries"/> are applied in order; they are durable here already.
 /// <see cref="RaftNode.ApplyConfChange"/> for each configuration change among them,
 /// <see cref="RaftNode.AdvanceApplied"/> as they are done.</item>
@@ -19,7 +21,7 @@ internal sealed record Ready
     /// <summary>Rises by one with every Ready of a node.</summary>
     public required ulong Number { get; init; }
 
-    /// <summary>Messages that may leave at once: everything that they depend on is durable.</summary>
+    /// <summary>Messages that may be sent immediately: everything that they depend on is durable.</summary>
     public Message[] Messages { get; init; } = [];
 
     /// <summary>
@@ -52,7 +54,7 @@ internal sealed record Ready
     /// <summary>Reads that may be served once the state machine has applied their index.</summary>
     public ReadState[] ReadStates { get; init; } = [];
 
-    /// <summary>The ids of reads that will get no answer, because this peer no longer leads.</summary>
+    /// <summary>The ids of reads that will get no response, because this peer no longer leads.</summary>
     public ulong[] DroppedReads { get; init; } = [];
 
     /// <summary>Old entries to read from the journal; answered with <see cref="RaftNode.ProvideEntries"/>.</summary>
@@ -70,7 +72,7 @@ internal sealed record Ready
     public bool MustPersist => HardState is not null;
 }
 
-/// <summary>What is known about the leadership; volatile.</summary>
+/// <summary>The peer's volatile state: its role and its leader.</summary>
 /// <param name="LeaderId">0 while there is no known leader.</param>
 internal readonly record struct SoftState(ulong LeaderId, RaftRole Role, ulong Term);
 
@@ -94,9 +96,9 @@ internal readonly record struct ReadState(ulong RequestId, ulong Index);
 /// <paramref name="For"/> is outstanding.
 /// </summary>
 /// <param name="For">The follower that needs them; this peer's own id if they are to be applied.</param>
-/// <param name="FirstIndex">First index wanted; the answer must begin with it.</param>
-/// <param name="LastIndex">Last index wanted, inclusive; the answer may end earlier.</param>
-/// <param name="MaxBytes">The answer may stop at this size, but holds at least one entry.</param>
+/// <param name="FirstIndex">First index wanted; the response must begin with it.</param>
+/// <param name="LastIndex">Last index wanted, inclusive; the response may end earlier.</param>
+/// <param name="MaxBytes">The response may stop at this size, but holds at least one entry.</param>
 internal readonly record struct LogRead(ulong For, ulong FirstIndex, ulong LastIndex, long MaxBytes);
 
 /// <summary>

@@ -7,13 +7,13 @@ internal enum Refusal
 {
     None,
 
-    /// <summary>There is no known leader. Try again after an election.</summary>
+    /// <summary>There is no known leader. Retry after an election.</summary>
     NoLeader,
 
     /// <summary>Another peer leads: <see cref="RaftNode.LeaderId"/>.</summary>
     NotLeader,
 
-    /// <summary>Too many bytes are proposed and not applied, or too many reads wait. Try again later.</summary>
+    /// <summary>Too many bytes are proposed and not applied, or too many reads wait. Retry later.</summary>
     TooMuchInFlight,
 
     /// <summary>The entry is larger than <see cref="RaftConfig.MaxEntryBytes"/>.</summary>
@@ -25,7 +25,7 @@ internal enum Refusal
     ConfChangePending,
 
     /// <summary>
-    /// The change makes no sense for the present configuration (no voter left, more than one change without joint
+    /// The change makes no sense for the current configuration (no voter left, more than one change without joint
     /// consensus ...).
     /// </summary>
     ConfChangeInvalid,
@@ -58,6 +58,6 @@ internal enum ReadMode
     /// <summary>Uses the lease if it holds, else a round of heartbeats.</summary>
     Lease,
 
-    /// <summary>Uses a round of heartbeats (read index), whatever the clocks say.</summary>
+    /// <summary>Uses a round of heartbeats (read index), independent of clocks.</summary>
     Quorum,
 }

@@ -20,7 +20,7 @@ internal sealed class TermTable
             _runs.RemoveAt(_runs.Count - 1);
     }
 
-    /// <summary>Forgets everything before <paramref name="index"/>.</summary>
+    /// <summary>Discards everything before <paramref name="index"/>.</summary>
     public void RemoveBefore(ulong index)
     {
         var covered = 0;

@@ -1,9 +1,9 @@
 namespace TiKvActors.Regions;
 
 /// <summary>
-/// The time of day on which most nodes agree. That is the machine's own clock, unless that clock disagrees: then the
-/// time that was last agreed goes on by the monotonic clock. So a clock that jumps is ignored from the first moment.
-/// Thread-safe.
+/// The wall-clock time on which most nodes agree. That is the machine's own clock, unless that clock disagrees: then
+/// the time that was last agreed continues by the monotonic clock. So a clock that jumps is ignored from the first
+/// moment. Thread-safe.
 /// </summary>
 internal sealed class AgreedTime(TimeProvider machine) : TimeProvider
 {
@@ -29,7 +29,7 @@ internal sealed class AgreedTime(TimeProvider machine) : TimeProvider
     }
 
     /// <summary>
-    /// Adopts the middle clock if most clocks, and at least two, agree with it. Otherwise the last agreement stays.
+    /// Adopts the median clock if most clocks, and at least two, agree with it. Otherwise the last agreement stays.
     /// </summary>
     public void Compare(IEnumerable<Reading> others)
     {

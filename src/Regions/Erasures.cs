@@ -5,9 +5,9 @@ using TiKvActors.Protocol.Metapb;
 namespace TiKvActors.Regions;
 
 /// <summary>
-/// Keeps <see cref="Region.Erasures"/>, by which a watcher that catches up learns that changes are missing, or
-/// that rows were ingested. The list may cover more keys and more time than were erased, but never less: two entries that
-/// are joined count as erased, whatever they were. All functions are pure.
+/// Keeps <see cref="Region.Erasures"/>, by which a watcher that catches up learns that changes are missing, or that
+/// rows were ingested. The list may cover more keys and more time than were deleted, but never less: two merged entries
+/// always count as a deletion. All functions are pure.
 /// </summary>
 internal static class Erasures
 {
@@ -25,7 +25,7 @@ internal static class Erasures
             IngestedTs = rowsTs,
         };
 
-    /// <summary>Returns the region with further erasures, and without those that no longer concern it.</summary>
+    /// <summary>Returns the region with further range deletions, and without those that no longer concern it.</summary>
     public static Region Add(Region region, params IEnumerable<Erasure> added)
     {
         var all = region
@@ -52,12 +52,12 @@ internal static class Erasures
     }
 
     /// <summary>
-    /// Returns the timestamp of the last erasure that touches a range of region keys; 0 if there is none.
+    /// Returns the timestamp of the last range deletion that touches a range of region keys; 0 if none.
     /// </summary>
     public static ulong LastIn(Region region, ByteString start, ByteString end) =>
         region.Erasures.LastOrDefault(e => e.IngestedTs == 0 && Overlaps(e, start, end))?.Ts ?? 0;
 
-    /// <summary>Returns whether keys of a range may have been erased or ingested after a timestamp.</summary>
+    /// <summary>Returns whether keys of a range may have been deleted or ingested after a timestamp.</summary>
     public static bool AnyAfter(Region region, ulong timestamp, ByteString start, ByteString end) =>
         region.Erasures.Count > 0 && region.Erasures.Any(e => e.Ts > timestamp && Overlaps(e, start, end));
 

@@ -26,7 +26,7 @@ internal interface IRegionEvents
     void SplitRequested(ulong regionId, ulong peerId, int parts, string reason) { }
 
     /// <summary>
-    /// A split that the leader wanted did not happen. If it is still necessary, the leader tries again later.
+    /// A split that the leader wanted did not happen. If it is still necessary, the leader retries later.
     /// </summary>
     void SplitFailed(ulong regionId, string reason) { }
 

@@ -8,7 +8,7 @@ internal interface IResponder
     void Respond(IMessage response);
 
     /// <summary>
-    /// Reserves more memory for the response, before <see cref="Respond"/>. It is released when the response has left.
+    /// Reserves more memory for the response, before <see cref="Respond"/>. It is released when the response was sent.
     /// </summary>
     /// <returns>False if the node has no memory to spare.</returns>
     bool TryReserve(long bytes) => true;

@@ -6,9 +6,9 @@ using TiKvActors.Protocol.Metapb;
 namespace TiKvActors.Regions;
 
 /// <summary>
-/// The rules by which an import closes a region to clients, and opens it again (docs/internals/backup.md). Each change
-/// raises the region's version, so that the appliers refuse all commands and merges that were accepted before it. All
-/// functions are pure.
+/// The rules by which an import fences a region against clients, and unfences it (docs/internals/backup.md). Each
+/// change raises the region's version, so that the appliers refuse all commands and merges that were accepted before
+/// it. All functions are pure.
 /// </summary>
 internal static class ImportFence
 {
@@ -16,7 +16,7 @@ internal static class ImportFence
     public static Error? CheckOpen(Region region) =>
         region.IsImporting ? RegionErrors.ImportInProgress(region.Id, region.ImportId) : null;
 
-    /// <returns>Null if this import has closed the region.</returns>
+    /// <returns>Null if this import has fenced the region.</returns>
     public static Error? CheckClosedBy(Region region, ulong importId) =>
         IsClosedBy(region, importId) ? null : RegionErrors.ImportEnded(region.Id, importId);
 
@@ -35,7 +35,7 @@ internal static class ImportFence
         var refusal = CheckOpen(region)
             ?? RegionState.CheckFlashback(region, flags: 0)
             ?? (fence.ImportId <= region.ImportId ? RegionErrors.ImportEnded(region.Id, fence.ImportId) : null);
-        // Opening a region that is not closed records the id, so that a late request of the same import cannot close
+        // Unfencing a region that is not fenced records the id, so that a late request of the same import cannot fence
         // it.
         return refusal is null ? (Next(region, fence), null) : (region, closes ? refusal : null);
     }
@@ -47,7 +47,8 @@ internal static class ImportFence
         var next = RegionState.WithNextVersion(region);
         next.ImportId = fence.ImportId;
         next.IsImporting = fence.Change == Fence.Types.Change.Close;
-        // The old versions of deleted keys go with the imported rows, so reads that would need them have to fail.
+        // The old versions of deleted keys are removed with the imported rows, so reads that would need them have to
+        // fail.
         if (Discards(region, fence) && !fence.HadNoHistory)
             next.GcSafePoint = Math.Max(region.GcSafePoint, fence.ImportId);
         return next;

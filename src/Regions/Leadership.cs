@@ -6,8 +6,8 @@ using TiKvActors.Storage.Data;
 namespace TiKvActors.Regions;
 
 /// <summary>
-/// What a leader shows to other threads for as long as it leads one range of keys. A split or a merge begins a new
-/// leadership, so the load is counted for the range that it had. Thread-safe.
+/// The state that a leader publishes to other threads as long as it leads one range of keys. A split or a merge begins
+/// a new leadership, so the load is counted for the range that it had. Thread-safe.
 /// </summary>
 internal sealed class Leadership(Leaderships store, Region region, RegionLoad load, TimeSpan beganAt)
 {
@@ -61,7 +61,7 @@ internal sealed class Leadership(Leaderships store, Region region, RegionLoad lo
         set => Volatile.Write(ref _logLag, value);
     }
 
-    /// <param name="size">Null if it is not known.</param>
+    /// <param name="size">Null if unknown.</param>
     public void SetSize(RangeSize? size)
     {
         lock (_gate)
@@ -83,7 +83,7 @@ internal sealed class Leadership(Leaderships store, Region region, RegionLoad lo
     }
 
     /// <summary>
-    /// Has the region included in its store's next report. Only the first call after a heartbeat takes a lock.
+    /// Marks the region for its store's next report. Only the first call after a heartbeat takes a lock.
     /// </summary>
     internal void NoteChange()
     {
@@ -97,7 +97,7 @@ internal sealed class Leadership(Leaderships store, Region region, RegionLoad lo
     /// Returns a heartbeat for PD, with the load since the last one that had statistics; null if none is set yet.
     /// </summary>
     /// <param name="lastReportAt">
-    /// When the store last reported. A region that was left out had no load until then.
+    /// When the store last reported. A region that was omitted had no load until then.
     /// </param>
     public RegionHeartbeat? TakeHeartbeat(TimeSpan lastReportAt, TimeSpan now)
     {

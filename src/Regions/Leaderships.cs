@@ -6,7 +6,9 @@ namespace TiKvActors.Regions;
 /// <summary>The regions that a store leads. Each region is changed only by its own peer. Thread-safe.</summary>
 internal sealed class Leaderships
 {
-    /// <summary>The most ended leaderships that are kept until the next call of <see cref="TakeAll"/>.</summary>
+    /// <summary>
+    /// The maximum number of ended leaderships that are kept until the next call of <see cref="TakeAll"/>.
+    /// </summary>
     private const int MaxEnded = 10_000;
 
     private readonly ConcurrentDictionary<ulong, Leadership> _current = new();
@@ -14,13 +16,13 @@ internal sealed class Leaderships
     private readonly Lock _gate = new();
     private HashSet<ulong> _changed = [];
 
-    // Counted here, because the dictionary takes all of its locks to count.
+    // Counted here, because the dictionary takes all its locks to count.
     private int _count;
     private long _begun;
 
     public int Count => Volatile.Read(ref _count);
 
-    /// <summary>How many leaderships have begun. A new one is among the current ones before it counts here.</summary>
+    /// <summary>How many leaderships have started. A new one is among the current ones before it counts here.</summary>
     public long Begun => Volatile.Read(ref _begun);
 
     public IEnumerable<ulong> RegionIds => _current.Select(entry => entry.Key);

@@ -1,6 +1,6 @@
 namespace TiKvActors.Regions;
 
-/// <summary>The disk space of all Raft logs of a store. All of its peers share it. Thread-safe.</summary>
+/// <summary>The disk space of all Raft logs of a store. All its peers share it. Thread-safe.</summary>
 /// <param name="availableBytes">Returns the bytes that the store may still fill.</param>
 internal sealed class LogSpace(Func<long> availableBytes)
 {

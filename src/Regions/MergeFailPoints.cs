@@ -10,18 +10,18 @@ internal static class MergeFailPoints
     public const string MergeSynced = "merge-synced";
 
     /// <summary>
-    /// The states of both regions are read to find out how a merge has ended; the source's peer hasn't drawn its
+    /// The states of both regions are read to determine how a merge has ended; the source's peer hasn't drawn its
     /// conclusion.
     /// </summary>
     public const string MergeCompared = "merge-compared";
 
-    /// <summary>Another region was merged into this one; the table of ranges still has both.</summary>
+    /// <summary>Another region was merged into this one; the range table still has both.</summary>
     public const string MergeApplied = "merge-applied";
 
     /// <summary>The range has passed to the target; the source's peer doesn't know yet.</summary>
     public const string MergeOwned = "merge-owned";
 
-    /// <summary>The source's peer is about to end, because its region was merged.</summary>
+    /// <summary>The source's peer is about to stop, because its region was merged.</summary>
     public const string MergedAway = "merged-away";
 
     /// <summary>A peer whose region was merged would restart from an outdated state.</summary>

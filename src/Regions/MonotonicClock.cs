@@ -1,7 +1,7 @@
 namespace TiKvActors.Regions;
 
 /// <summary>
-/// Time as the cores take it: a monotonic reading with an origin of its own, and the wall clock for expiry.
+/// The time source for the state machines: a monotonic clock with an arbitrary origin, and the wall clock for expiry.
 /// </summary>
 internal sealed class MonotonicClock(TimeProvider time)
 {
@@ -9,7 +9,6 @@ internal sealed class MonotonicClock(TimeProvider time)
 
     public TimeSpan Now => time.GetElapsedTime(_origin);
 
-    /// <summary>Seconds since 1970 UTC.</summary>
     public ulong UnixSeconds => (ulong)time.GetUtcNow().ToUnixTimeSeconds();
 
     public long UtcTicks => time.GetUtcNow().UtcTicks;

@@ -26,7 +26,7 @@ internal sealed record PeerConfig
     public long MaxPendingBytes { get; init; } = 32L << 20;
 
     /// <summary>
-    /// The maximum size of an entry that combines several waiting writes. A larger write gets an entry of its own.
+    /// The maximum size of an entry that combines several waiting writes. A larger write gets its own entry.
     /// </summary>
     public int MaxProposalBytes { get; init; } = 256 << 10;
 
@@ -63,7 +63,7 @@ internal sealed record PeerConfig
     /// </summary>
     public TimeSpan LockWaitLimit { get; init; } = TimeSpan.FromSeconds(1);
 
-    /// <summary>How often the deadlock detector is told again of waits that go on, in ticks.</summary>
+    /// <summary>How often the deadlock detector is told again of waits that continue, in ticks.</summary>
     public int LockWaitReportTicks { get; init; } = 10;
 
     /// <summary>
@@ -103,6 +103,6 @@ internal sealed record PeerConfig
     /// </summary>
     public TimeSpan MaxThrottleTime { get; init; } = TimeSpan.FromSeconds(1);
 
-    /// <summary>How long a busy peer asks clients to wait before they try again.</summary>
+    /// <summary>How long a busy peer asks clients to wait before they retry.</summary>
     public static TimeSpan BusyBackoff { get; } = TimeSpan.FromMilliseconds(50);
 }

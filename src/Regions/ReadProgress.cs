@@ -10,7 +10,7 @@ namespace TiKvActors.Regions;
 /// The part of a peer's state that its store can read without asking it: the leader that the peer follows, and the safe
 /// timestamp up to which it serves stale reads. A <see cref="ReadState"/> guarantees that transactions which commit in
 /// the region at or below its timestamp do so by entries up to its index. That stays true whoever leads, so the peer
-/// may use the timestamp as soon as it has applied that index. Thread-safe.
+/// may use the timestamp as soon as it has applied that index. Thread-safe. Compare TiKV's RegionReadProgress.
 /// </summary>
 internal sealed class ReadProgress(MetaPeer self)
 {
@@ -52,14 +52,15 @@ internal sealed class ReadProgress(MetaPeer self)
 
     public bool IsLeader => Volatile.Read(ref _leaderId) == self.Id;
 
-    /// <summary>Notes that a client wants to read at the safe timestamp, so that the store advances it.</summary>
+    /// <summary>Records that a client wants to read at the safe timestamp, so that the store advances it.</summary>
     public void NoteDemand() => Table?.NoteDemand();
 
     /// <summary>
-    /// Stores the peer's current view of the region. The peer calls this before any message leaves that depends on it.
+    /// Stores the peer's current view of the region. The peer calls this before it sends any message that depends on
+    /// it.
     /// </summary>
     /// <param name="isIdle">
-    /// True if the peer leads, has applied its whole log, and has no commit under way. It calls <see cref="EndIdle"/>
+    /// True if the peer leads, has applied its whole log, and has no commit in progress. It calls <see cref="EndIdle"/>
     /// before it accepts the next one.
     /// </param>
     public void Publish(Region region, ulong term, ulong leaderId, ulong appliedIndex, bool isIdle = false)
@@ -91,7 +92,7 @@ internal sealed class ReadProgress(MetaPeer self)
         }
     }
 
-    /// <summary>Notes the highest safe timestamp that the region's locks allow at an applied index.</summary>
+    /// <summary>Records the highest safe timestamp that the region's locks allow at an applied index.</summary>
     public void SetLimit(ReadState limit)
     {
         lock (_gate)
@@ -203,7 +204,7 @@ internal sealed class ReadProgressTable
     public IEnumerable<ulong> LedRegions => FindLeaders().Regions;
 
     /// <summary>
-    /// The ids of the stores that lead the regions, in ascending order. 0 stands for unknown leaders.
+    /// The ids of the stores that lead the regions, in ascending order. 0 represents unknown leaders.
     /// </summary>
     public IEnumerable<ulong> LeaderStores => FindLeaders().Stores;
 
@@ -222,7 +223,7 @@ internal sealed class ReadProgressTable
         }
     }
 
-    /// <summary>Notes that a client wants to read at a safe timestamp.</summary>
+    /// <summary>Records that a client wants to read at a safe timestamp.</summary>
     public void NoteDemand() => Volatile.Write(ref _hasDemand, true);
 
     /// <summary>Returns whether <see cref="NoteDemand"/> was called since the last call of this method.</summary>
@@ -255,7 +256,7 @@ internal sealed class ReadProgressTable
 
     /// <summary>
     /// Returns the lowest safe timestamp of the peers in a range of region keys; 0 if no peer has one. An empty end key
-    /// stands for the end of the key space. A new peer without a safe timestamp does not count.
+    /// represents the end of the key space. A new peer without a safe timestamp does not count.
     /// </summary>
     public ulong SafeTsOf(ByteString startKey, ByteString endKey)
     {

@@ -23,7 +23,7 @@ internal static class RegionFailPoints
     /// <summary>An event is durable; the peer does not know yet.</summary>
     public const string Persisted = "persisted";
 
-    /// <summary>Before messages leave.</summary>
+    /// <summary>Before messages are sent.</summary>
     public const string BeforeSend = "before-send";
 
     /// <summary>Before committed entries are handed to the applier.</summary>
@@ -32,7 +32,7 @@ internal static class RegionFailPoints
     /// <summary>Before a snapshot of the data engine is taken for reads.</summary>
     public const string BeforeRead = "before-read";
 
-    /// <summary>Before answers leave.</summary>
+    /// <summary>Before responses are sent.</summary>
     public const string BeforeReply = "before-reply";
 
     /// <summary>Before old entries are read for a follower.</summary>
@@ -106,13 +106,13 @@ internal static class RegionFailPoints
     /// <summary>The Raft node has accepted the snapshot; the applier still has the region.</summary>
     public const string InstallBegun = "install-begun";
 
-    /// <summary>The applier has given the region up; nothing is recorded.</summary>
+    /// <summary>The applier has unregistered the region; nothing is recorded.</summary>
     public const string InstallSettled = "install-settled";
 
     /// <summary>The Applying record is durable; the journal is whole.</summary>
     public const string InstallRecorded = "install-recorded";
 
-    /// <summary>The journal's snapshot stands for the installed one; its events are still there.</summary>
+    /// <summary>The journal's snapshot represents the installed one; its events are still there.</summary>
     public const string ResetSaved = "reset-saved";
 
     /// <summary>The journal is reset; no row is touched.</summary>
@@ -132,7 +132,7 @@ internal static class RegionFailPoints
     /// <summary>The peer knows that it was removed; the appliers still have the region.</summary>
     public const string DestroyBegun = "destroy-begun";
 
-    /// <summary>The applier has given the region up; nothing is recorded.</summary>
+    /// <summary>The applier has unregistered the region; nothing is recorded.</summary>
     public const string DestroySettled = "destroy-settled";
 
     /// <summary>The tombstone is written, but not synced.</summary>

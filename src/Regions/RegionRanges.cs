@@ -9,9 +9,9 @@ namespace TiKvActors.Regions;
 /// </summary>
 internal sealed class RegionRanges
 {
-    // The ranges whose rows are here, and the ranges of snapshots that are being received. A peer that is being
-    // replaced by a snapshot with a narrower range has both. The installation deletes the old range, so no other region
-    // may use that range before the installation is done. Guarded by _gate.
+    // The ranges whose rows are here, and the ranges of snapshots being received. A peer that is being replaced by a
+    // snapshot with a narrower range has both. The installation deletes the old range, so no other region may use that
+    // range before the installation is done. Guarded by _gate.
     private readonly Dictionary<ulong, Region> _owned = [];
     private readonly Dictionary<ulong, Region> _incoming = [];
 
@@ -64,7 +64,7 @@ internal sealed class RegionRanges
             _incoming.Remove(regionId);
     }
 
-    /// <returns>Another region of this store whose range overlaps; null if there is none.</returns>
+    /// <returns>Another region of this store whose range overlaps; null if none.</returns>
     public Region? FindOverlapping(ulong regionId, ByteString startKey, ByteString endKey)
     {
         lock (_gate)
@@ -100,7 +100,7 @@ internal sealed class RegionRanges
     }
 
     /// <summary>Gives the new regions of a split their ranges, if the split has not been recorded here yet.</summary>
-    /// <param name="left">The parent region as the split left it; null if it is not known.</param>
+    /// <param name="left">The parent region as the split left it; null if unknown.</param>
     /// <param name="merged">Regions that were merged into the parent.</param>
     /// <returns>The new regions that overlap no other region. They own their ranges now.</returns>
     public IReadOnlyList<Region> OwnIfFree(Region? left, IEnumerable<Region> parts, params IEnumerable<ulong> merged)

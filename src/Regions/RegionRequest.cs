@@ -14,21 +14,19 @@ using Request = TiKvActors.Protocol.RaftCmdpb.Request;
 namespace TiKvActors.Regions;
 
 /// <summary>
-/// A request on its way through a peer. The peer checks and orders requests and decides when they run; the subclass
-/// knows the answer. Every request is completed exactly once, with <see cref="Fail"/> or with the subclass's own
+/// A request that a peer is processing. The peer checks and orders requests and decides when they run; the subclass
+/// knows the response. Every request is completed exactly once, with <see cref="Fail"/> or with the subclass's own
 /// method.
 /// </summary>
 /// <param name="context">The region, epoch and peer that the caller sent the request to.</param>
-/// <param name="deadline">The monotonic time at which the caller stops waiting for an answer.</param>
+/// <param name="deadline">The monotonic time at which the caller stops waiting for a response.</param>
 internal abstract class RegionRequest(Context context, TimeSpan deadline)
 {
     public Context Context { get; } = context;
 
     public TimeSpan Deadline { get; } = deadline;
 
-    /// <summary>
-    /// Is told whenever the request begins to do or wait for something else. Null if the request is not monitored.
-    /// </summary>
+    /// <summary>Records the request's stages. Null if the request is not monitored.</summary>
     public RequestTimeline? Timeline { get; set; }
 
     /// <summary>Set by the peer: the request must read a snapshot in which at least this index is applied.</summary>
@@ -41,7 +39,7 @@ internal abstract class RegionRequest(Context context, TimeSpan deadline)
     public IReadOnlyDictionary<ByteString, LockRecord>? MemoryLocks { get; set; }
 
     /// <summary>
-    /// The size of the data that the request may add. A store that is behind lets it wait, unless this is 0.
+    /// The size of the data that the request may add. An overloaded store throttles it, unless this is 0.
     /// </summary>
     public virtual int AddedBytes => 0;
 
@@ -55,9 +53,9 @@ internal abstract class RegionRequest(Context context, TimeSpan deadline)
         RegionState.CheckFlashback(region, flags: 0) ?? ImportFence.CheckOpen(region);
 
     /// <summary>
-    /// Returns one of the region keys that the request reads or writes, to find out where the region's load is.
+    /// Returns one of the region keys that the request reads or writes, to determine where the region's load is.
     /// </summary>
-    /// <returns>Null or empty if there is none.</returns>
+    /// <returns>Null or empty if none.</returns>
     public virtual ByteString? PickKey(Random random) => null;
 
     /// <summary>Completes the request with an error. Thread-safe.</summary>
@@ -92,10 +90,10 @@ internal abstract class ReadRequest(Context context, TimeSpan deadline) : Region
     /// <summary>The timestamp at which transactional rows are read; 0 = none, 2^64-1 = the latest.</summary>
     public virtual ulong ReadTs => 0;
 
-    /// <summary>Set by the peer: counts the response.</summary>
+    /// <summary>Set by the peer: the load counters for the response.</summary>
     public RegionLoad? Load { get; set; }
 
-    /// <summary>The size and the number of rows of the response; 0 if there is none.</summary>
+    /// <summary>The size and the number of rows of the response; 0 if none.</summary>
     public virtual (int Bytes, int Rows) Sent => default;
 
     /// <summary>Set by the peer: ranges without values, which a scan skips.</summary>
@@ -125,7 +123,7 @@ internal abstract class ReadRequest(Context context, TimeSpan deadline) : Region
     public abstract void Execute(IDataSnapshot snapshot, Region region, MonotonicClock clock);
 
     /// <summary>
-    /// Completes the request because no replica could answer it. The client should report this instead of trying again.
+    /// Completes the request because no replica could answer it. The client should report this instead of retrying.
     /// Thread-safe.
     /// </summary>
     public abstract void FailRead(string why);
@@ -133,7 +131,7 @@ internal abstract class ReadRequest(Context context, TimeSpan deadline) : Region
 
 /// <summary>
 /// Asks for a read index: the index that a replica must have applied before the caller's read there is linearizable.
-/// The caller waits for that and reads by itself.
+/// The caller waits for that and reads on its own.
 /// </summary>
 internal abstract class IndexRequest(Context context, TimeSpan deadline) : ReadRequest(context, deadline)
 {
@@ -161,7 +159,8 @@ internal abstract class WriteRequest(Context context, TimeSpan deadline) : Regio
     public abstract int Bytes { get; }
 
     /// <summary>
-    /// True for the packed rows of an import. They need no latches, because the region is closed to all other writes.
+    /// True for the packed rows of an import. They need no latches, because the region is fenced against all other
+    /// writes.
     /// </summary>
     public virtual bool IsImport => false;
 
@@ -212,7 +211,7 @@ internal abstract class EraseRequest(Context context, TimeSpan deadline) : Write
 
 /// <summary>
 /// Reads keys, decides what to write, and writes it, atomically with respect to all other writes to these keys. A
-/// request has one step or several. Each step latches its keys, reads and writes anew.
+/// request has one step or several. Each step latches its keys, reads and writes again.
 /// </summary>
 internal abstract class LatchedRequest(Context context, TimeSpan deadline) : RegionRequest(context, deadline)
 {
@@ -269,9 +268,7 @@ internal abstract class LatchedRequest(Context context, TimeSpan deadline) : Reg
     /// Returns what the request wants to do. Runs on the peer's thread, so that no other request gets between the
     /// decision and its proposal.
     /// </summary>
-    /// <param name="highestReadTs">
-    /// The highest timestamp at which the region was ever read; null if it is not known.
-    /// </param>
+    /// <param name="highestReadTs">The highest timestamp at which the region was ever read; null if unknown.</param>
     public abstract LatchedStep Conclude(ulong? highestReadTs);
 
     /// <summary>
@@ -293,8 +290,8 @@ internal abstract class LatchedRequest(Context context, TimeSpan deadline) : Reg
         throw new InvalidOperationException($"{GetType().Name} never waits for locks");
 
     /// <summary>
-    /// True if the answer tells the client to send the request again. The client gets a moment to do so before the next
-    /// request that waits for the lock is woken.
+    /// True if the response tells the client to send the request again. The client gets a moment to do so before the
+    /// next request that waits for the lock is woken.
     /// </summary>
     public virtual bool ClientWillRetry => false;
 
@@ -310,7 +307,7 @@ internal abstract class LatchedRequest(Context context, TimeSpan deadline) : Reg
     public virtual bool AddsData => true;
 
     /// <summary>
-    /// Completes the request because no replica could decide it. The client should report this instead of trying again.
+    /// Completes the request because no replica could decide it. The client should report this instead of retrying.
     /// Thread-safe.
     /// </summary>
     public abstract void FailRead(string why);
@@ -349,7 +346,7 @@ internal abstract record LatchedStep
         public IReadOnlyList<TakenLock> Locked { get; init; } = [];
 
         /// <summary>
-        /// If not empty, the mutations only set these pessimistic locks. Losing them does no harm, so that the leader
+        /// If not empty, the mutations only set these pessimistic locks. Losing them is harmless, so that the leader
         /// may keep them in memory.
         /// </summary>
         public IReadOnlyList<TakenLock> Pessimistic { get; init; } = [];
@@ -359,7 +356,7 @@ internal abstract record LatchedStep
     }
 
     /// <summary>
-    /// Begins a flashback, during which the region accepts only the flashback's own requests, or ends it.
+    /// Starts a flashback, during which the region accepts only the flashback's own requests, or ends it.
     /// </summary>
     /// <param name="StartTs">The start timestamp of the flashback; 0 ends it.</param>
     internal sealed record SetFlashback(ulong StartTs) : LatchedStep;
@@ -374,7 +371,7 @@ internal abstract record LatchedStep
 }
 
 /// <summary>
-/// A command for PD's Raft group. It gets a log entry of its own and is answered with the result that the group's state
+/// A command for PD's Raft group. It gets its own log entry and is answered with the result that the group's state
 /// machine computed.
 /// </summary>
 internal abstract class MetaWriteRequest(Context context, TimeSpan deadline, MetaCommand command)
@@ -391,7 +388,7 @@ internal abstract class MetaWriteRequest(Context context, TimeSpan deadline, Met
 
 /// <summary>
 /// Splits the region at keys as the data engine stores them. A key at which the region already begins is skipped, so
-/// the request may safely be repeated.
+/// the request may safely be retried.
 /// </summary>
 internal abstract class SplitRequest(Context context, TimeSpan deadline) : RegionRequest(context, deadline)
 {
@@ -400,7 +397,7 @@ internal abstract class SplitRequest(Context context, TimeSpan deadline) : Regio
 
     public virtual Protocol.Pdpb.SplitReason Reason => Protocol.Pdpb.SplitReason.Admin;
 
-    /// <summary>Also accepts a split during an import. All parts are closed then.</summary>
+    /// <summary>Also accepts a split during an import. All parts are fenced then.</summary>
     public override Error? CheckOpen(Region region) => RegionState.CheckFlashback(region, flags: 0);
 
     /// <param name="regions">All regions that resulted from the split, in key order.</param>
@@ -433,7 +430,7 @@ internal abstract class MergeRequest(Context context, TimeSpan deadline) : Regio
 }
 
 /// <summary>
-/// Changes the region's members: one change at once, several through joint consensus. A request without changes leaves
+/// Changes the region's members: one change directly, several through joint consensus. A request without changes leaves
 /// a joint configuration.
 /// </summary>
 internal abstract class ChangePeersRequest(Context context, TimeSpan deadline) : RegionRequest(context, deadline)
@@ -448,8 +445,8 @@ internal abstract class ChangePeersRequest(Context context, TimeSpan deadline) :
 }
 
 /// <summary>
-/// Starts a transfer of the leadership. Success means only that the transfer has begun; the region's next leader shows
-/// whether it worked.
+/// Starts a leader transfer. Success means only that the transfer has started; the region's next leader shows whether
+/// it worked.
 /// </summary>
 internal abstract class TransferLeaderRequest(Context context, TimeSpan deadline) : RegionRequest(context, deadline)
 {
@@ -462,9 +459,7 @@ internal abstract class TransferLeaderRequest(Context context, TimeSpan deadline
     public override Error? CheckOpen(Region region) => null;
 }
 
-/// <summary>
-/// Closes the region for an import, or opens it again. The appliers decide: see <see cref="ImportFence"/>.
-/// </summary>
+/// <summary>Fences or unfences the region for an import. The appliers decide: see <see cref="ImportFence"/>.</summary>
 internal abstract class FenceRequest(Context context, TimeSpan deadline, Fence fence) : RegionRequest(context, deadline)
 {
     public Fence Fence => fence;
@@ -491,7 +486,7 @@ internal sealed class UploadedKeys
     }
 }
 
-/// <summary>A part of the rows from which the leader builds table files for an import.</summary>
+/// <summary>A part of the rows from which the leader builds SST files for an import.</summary>
 internal abstract class UploadRequest(Context context, TimeSpan deadline, UploadPart part, ulong commitTs)
     : RegionRequest(context, deadline)
 {
@@ -499,7 +494,7 @@ internal abstract class UploadRequest(Context context, TimeSpan deadline, Upload
 
     public ulong CommitTs => commitTs;
 
-    /// <summary>True if no import has closed the region. Its watchers then have to be told of the rows.</summary>
+    /// <summary>True if no import has fenced the region. Its watchers then have to be told of the rows.</summary>
     public abstract bool IsToOpenRegion { get; }
 
     /// <summary>Checks the rows, and adds them to the files and the keys. Runs on a worker's thread.</summary>
@@ -508,7 +503,7 @@ internal abstract class UploadRequest(Context context, TimeSpan deadline, Upload
 
     public abstract void Succeed();
 
-    /// <summary>Answers that the rows are invalid.</summary>
+    /// <summary>Responds with an error for invalid rows.</summary>
     public abstract void Refuse(string why);
 
     public override Error? CheckKeys(Region region) => null;

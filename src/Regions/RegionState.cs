@@ -31,9 +31,9 @@ internal static class RegionState
         };
 
     /// <summary>
-    /// Returns the tombstone that stays of a removed peer. It holds the region as of the removal, and the removed peer
-    /// itself: the peer's id must never be used again, and a restart that finishes the destruction needs the id to find
-    /// the peer's journal.
+    /// Returns the tombstone of a removed peer. It holds the region as of the removal, and the removed peer itself: the
+    /// peer's id must never be used again, and a restart that finishes the destruction needs the id to find the peer's
+    /// journal.
     /// </summary>
     public static RegionLocalState Tombstone(Region region, MetaPeer self)
     {
@@ -250,7 +250,7 @@ internal static class RegionState
 
     /// <summary>
     /// Returns the region at the beginning or at the end of a flashback. The start timestamp stays after the end, so
-    /// that a client that missed the answer can repeat its request.
+    /// that a client that missed the response can retry its request.
     /// </summary>
     /// <param name="startTs">The start timestamp of the flashback that begins; 0 ends it.</param>
     public static Region WithFlashback(Region region, ulong startTs)

@@ -34,7 +34,7 @@ internal sealed class StoreCounters
     /// <summary>The peers that know no leader now.</summary>
     public Tally Leaderless { get; } = new();
 
-    /// <summary>The ticks that peers have got as messages.</summary>
+    /// <summary>The number of tick messages that peers have received.</summary>
     public Tally Ticks { get; } = new();
 
     public Tally ElectionsWon { get; } = new();
@@ -52,7 +52,9 @@ internal sealed class StoreCounters
     /// <summary>The requests that wait for a lock now.</summary>
     public Tally LockWaiters { get; } = new();
 
-    /// <summary>The waits that have begun. A request waits again if another transaction gets the lock first.</summary>
+    /// <summary>
+    /// The waits that have started. A request waits again if another transaction gets the lock first.
+    /// </summary>
     public Tally LockWaits { get; } = new();
 
     public Tally Deadlocks { get; } = new();
@@ -62,7 +64,7 @@ internal sealed class StoreCounters
 
     public RegionChanges Changes { get; } = new();
 
-    /// <summary>The number of replicas here that have met a damaged file, and are not replaced yet.</summary>
+    /// <summary>The number of replicas here that have encountered a damaged file, and are not replaced yet.</summary>
     public int DamagedReplicas
     {
         get => Volatile.Read(ref _damagedReplicas);

@@ -53,7 +53,6 @@ internal static class StoreFailPoints
     /// <summary>Before committed entries are put into the applier's batch.</summary>
     public const string BeforeApplication = "before-application";
 
-    /// <summary>Before the applier writes its batch.</summary>
     public const string BeforeApplierWrite = "before-applier-write";
 
     /// <summary>The batch is written; no peer knows yet.</summary>

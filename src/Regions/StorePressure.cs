@@ -1,8 +1,8 @@
 namespace TiKvActors.Regions;
 
 /// <summary>
-/// How far a store is behind the writes that it has accepted. All of its peers share it. See
-/// docs/internals/overload.md. Thread-safe.
+/// How far a store is behind the writes that it has accepted. All its peers share it. See docs/internals/overload.md.
+/// Thread-safe.
 /// </summary>
 internal sealed class StorePressure
 {
@@ -26,7 +26,7 @@ internal sealed class StorePressure
         set => Volatile.Write(ref _ofEngines, value);
     }
 
-    /// <summary>How far garbage collection is behind, from 0 to 1.</summary>
+    /// <summary>How far GC is behind, from 0 to 1.</summary>
     public double OfGarbage
     {
         get => Volatile.Read(ref _ofGarbage);
@@ -34,7 +34,7 @@ internal sealed class StorePressure
     }
 
     /// <summary>
-    /// 0 while the store keeps up. Only the leaders' backlog raises it above 1, where writes all but stop.
+    /// 0 while the store keeps up. Only the leaders' backlog raises it above 1, where writes almost stop.
     /// </summary>
     public double Level => Math.Max(OfGarbage, Math.Max(OfEngines, OfLeaders));
 
@@ -42,13 +42,13 @@ internal sealed class StorePressure
     internal Tally LeaderBacklog { get; } = new();
 
     /// <summary>
-    /// The same for all other peers. They are counted apart, so that neither kind can starve the other.
+    /// The same for all other peers. They are counted separately, so that neither kind can starve the other.
     /// </summary>
     internal Tally FollowerBacklog { get; } = new();
 
     public bool AreFollowersFull => FollowerBacklog.Value >= 2 * _backlogBytes;
 
-    /// <summary>Whether the store leaves its remaining rate to the clients' own writes.</summary>
+    /// <summary>Whether the store refuses imports, to keep its remaining write rate for clients.</summary>
     internal bool RefusesImports => Math.Max(OfEngines, OfLeaders) >= 0.5;
 
     internal WritePace Pace { get; }

@@ -20,7 +20,7 @@ internal sealed class StoreTopology(ulong storeId, TimeSpan tickInterval)
     private volatile int _extraTicks;
 
     /// <summary>
-    /// The ticks by which time-outs are longer than in a single site: two round trips to the farthest other site.
+    /// The ticks by which timeouts are longer than in a single site: two round trips to the farthest other site.
     /// </summary>
     public int ExtraTicks => _extraTicks;
 
@@ -41,7 +41,7 @@ internal sealed class StoreTopology(ulong storeId, TimeSpan tickInterval)
         CountExtraTicks();
     }
 
-    /// <summary>Forgets the round trip to a store that no longer answers. Called by the same thread.</summary>
+    /// <summary>Discards the round trip to a store that no longer responds. Called by the same thread.</summary>
     public void NoteProbe(ulong otherId)
     {
         var unanswered = _unanswered.GetValueOrDefault(otherId) + 1;

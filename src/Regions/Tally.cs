@@ -1,6 +1,6 @@
 namespace TiKvActors.Regions;
 
-/// <summary>A number to which any thread may add.</summary>
+/// <summary>A thread-safe counter.</summary>
 internal sealed class Tally
 {
     private long _value;

@@ -1,8 +1,9 @@
 namespace TiKvActors.Regions;
 
 /// <summary>
-/// Lets writes pass in the order of their arrival, at a rate that halves with each tenth of pressure: from 1 GiB a
-/// second at 0 to 1 MiB at 1. So the pressure settles where the rate is what the store can take. Thread-safe.
+/// Flow control: admits writes in FIFO order, at a rate that halves with each tenth of pressure: from 1 GiB a second at
+/// 0 to 1 MiB at 1. So the pressure settles where the rate is what the store can sustain. Thread-safe. Compare TiKV's
+/// src/storage/txn/flow_controller.
 /// </summary>
 /// <param name="pressure">Returns the present pressure.</param>
 internal sealed class WritePace(Func<double> pressure)
@@ -38,7 +39,7 @@ internal sealed class WritePace(Func<double> pressure)
         }
     }
 
-    /// <summary>Gives the share of a write that has left the queue to those behind it.</summary>
+    /// <summary>Returns the budget of a write that has left the queue to the writes behind it.</summary>
     public void Refund(int bytes)
     {
         lock (_gate)

@@ -135,7 +135,6 @@ internal static class Keys
 
     public static string PersistenceIdOf(ReadOnlySpan<byte> key) => Encoding.UTF8.GetString(key[1..]);
 
-    /// <summary>Returns the sequence number in the key of an event or a snapshot.</summary>
     public static long SequenceNrOf(ReadOnlySpan<byte> key) => BinaryPrimitives.ReadInt64BigEndian(key[9..]);
 
     private static byte[] Region(byte kind, ulong regionId, byte suffix)

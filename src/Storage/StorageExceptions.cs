@@ -15,18 +15,18 @@ internal class StorageException : Exception
 }
 
 /// <summary>
-/// Thrown when a directory is intact, but the cluster has gone on without it: it lacks writes that it has acknowledged,
-/// or its meta group was replaced. The directory must never be used again.
+/// Thrown when a directory is intact, but the cluster has continued without it: it lacks writes that it has
+/// acknowledged, or its meta group was replaced. The directory must never be used again.
 /// </summary>
 internal sealed class StaleDirectoryException(string message) : StorageException(message);
 
-/// <summary>Thrown for a staged table file that must not be ingested. Other replicas are not affected.</summary>
+/// <summary>Thrown for a staged SST file that must not be ingested. Other replicas are not affected.</summary>
 internal sealed class DamagedFileException(string file) : StorageException($"{file} is damaged or missing");
 
 /// <summary>Thrown when the bytes read from disk are not what the store wrote.</summary>
 internal sealed class CorruptionException : StorageException
 {
-    /// <summary>The advice for a store that cannot go on because of damage.</summary>
+    /// <summary>The advice for a store that cannot continue because of damage.</summary>
     public const string Remedy =
         "This store must not be started again. Replace it by a new store, which copies the data from the other stores.";
 

@@ -43,7 +43,7 @@ internal sealed record StorageSettings
 /// <summary>The settings of one RocksDB instance.</summary>
 internal sealed record EngineSettings
 {
-    /// <summary>The number of write buffers of a column family. If all are full, writes wait for the disk.</summary>
+    /// <summary>The number of write buffers of a column family. If all are full, writes wait for disk I/O.</summary>
     public const int MaxWriteBuffers = 4;
 
     public long WriteBufferBytes { get; init; } = 32 << 20;

@@ -124,7 +124,9 @@ public sealed class ConsoleSite(ConsoleOptions options)
         }
     }
 
-    /// <summary>A visit uses the node's certificate, so its options must not allow more than its user may do.</summary>
+    /// <summary>
+    /// A console request uses the node's certificate, so its options must not allow more than its user may do.
+    /// </summary>
     private Visit NewVisit(HttpContext http, TimeSpan timeout) =>
         new(
             http,

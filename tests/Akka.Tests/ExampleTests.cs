@@ -115,8 +115,7 @@ public sealed class ExampleTests(SharedCluster shared)
                     AllEvents = false,
                 }
             );
-            // end
-            // A second journal stands for that of Akka.Persistence.Sql.
+            // end A second journal represents that of Akka.Persistence.Sql.
             akka.WithTikvPersistence(shared.NewJournal() with { Identifier = "sql", IsDefaultPlugin = false });
         });
         await app.Entity("ada", "sql").PersistAsync("pear", "fig");
@@ -256,7 +255,7 @@ public sealed class ExampleTests(SharedCluster shared)
         public object ToJournal(object evt) => new Tagged(evt, ["order"]);
     }
 
-    /// <summary>Stands for the console, and keeps the first thing that is written.</summary>
+    /// <summary>Represents the console, and keeps the first thing that is written.</summary>
     private sealed class FirstLine
     {
         public TaskCompletionSource<object> Written { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);

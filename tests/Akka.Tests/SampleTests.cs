@@ -69,14 +69,14 @@ public sealed class SampleTests(ITestOutputHelper output) : IAsyncLifetime
     }
 
     /// <summary>
-    /// Calls each account until it answers. Akka.Cluster.Sharding loses the messages to a node that has died.
+    /// Calls each account until it responds. Akka.Cluster.Sharding loses the messages to a node that has died.
     /// </summary>
     private static Task ForEachAccountAsync(Func<int, Task<bool>> call) =>
         Parallel.ForAsync(0, Accounts, new ParallelOptions { MaxDegreeOfParallelism = 100 }, async (account, _) =>
             await Eventually.TrueAsync(() => call(account), $"an answer of account {account}")
         );
 
-    /// <summary>Checks that the account's answer begins with its previous one.</summary>
+    /// <summary>Checks that the account's response begins with its previous one.</summary>
     private async Task<bool> CallAsync(HttpMethod method, int node, int account, string suffix)
     {
         using var response = await _http.SendAsync(

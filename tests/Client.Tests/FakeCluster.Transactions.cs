@@ -42,7 +42,7 @@ internal sealed partial class FakeCluster
                 ?.Value.ToStringUtf8();
     }
 
-    /// <summary>Writes a value in a transaction of another client, which is committed at once.</summary>
+    /// <summary>Writes a value in a transaction of another client, which is committed immediately.</summary>
     public void PutTxn(string userKey, string value)
     {
         lock (_lock)

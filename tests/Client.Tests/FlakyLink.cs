@@ -39,7 +39,7 @@ internal sealed class FlakyLink(FakeCluster cluster) : ITransport
         new(cluster) { Pause = _ => TimeSpan.FromMilliseconds(random.Next(1, 4)) };
 
     /// <summary>
-    /// Returns a link with short delays, some lost answers, and now and then a pause that outlasts every lease.
+    /// Returns a link with short delays, some lost responses, and occasionally a pause that outlasts every lease.
     /// </summary>
     public static FlakyLink WithRandomFaults(FakeCluster cluster, Random random) =>
         new(cluster)

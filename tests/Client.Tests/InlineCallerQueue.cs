@@ -2,7 +2,7 @@ using TiKvActors.Client.Transport;
 
 namespace TiKvActors.Client.Tests;
 
-/// <summary>Runs callers and senders at once, so that a call in virtual time stays on one thread.</summary>
+/// <summary>Runs callers and senders immediately, so that a call in virtual time stays on one thread.</summary>
 internal sealed class InlineCallerQueue : ICallerQueue
 {
     public void AddCaller(Action resume) => resume();

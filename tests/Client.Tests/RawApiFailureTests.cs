@@ -5,7 +5,7 @@ using TiKvActors.Protocol.Pdpb;
 
 namespace TiKvActors.Client.Tests;
 
-/// <summary>Tests how calls handle errors, lost responses, time-outs and cancellation.</summary>
+/// <summary>Tests how calls handle errors, lost responses, timeouts and cancellation.</summary>
 public class RawApiFailureTests
 {
     private static readonly Func<TikvClientOptions, TikvClientOptions> Impatient = o =>

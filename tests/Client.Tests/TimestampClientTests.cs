@@ -85,7 +85,7 @@ public class TimestampClientTests
     }
 
     /// <summary>
-    /// The first caller's request is repeated for this caller alone. The second caller waits for the next request.
+    /// The first caller's request is retried for this caller alone. The second caller waits for the next request.
     /// </summary>
     [Fact]
     public async Task Request_with_a_lost_response_is_repeated_with_the_same_callers()

@@ -14,7 +14,7 @@ internal sealed class CertificateAuthority
 
     private CertificateAuthority(X509Certificate2 certificate) => _certificate = certificate;
 
-    /// <summary>The authority's certificate in PEM, without the private key.</summary>
+    /// <summary>The CA's certificate in PEM, without the private key.</summary>
     public string Pem => _certificate.ExportCertificatePem();
 
     public static CertificateAuthority Create(string name)
@@ -26,7 +26,7 @@ internal sealed class CertificateAuthority
         );
     }
 
-    /// <summary>Creates an intermediate authority, whose certificate this authority signs.</summary>
+    /// <summary>Creates an intermediate CA, whose certificate this CA signs.</summary>
     public CertificateAuthority Intermediate(string name)
     {
         using var key = NewKey();

@@ -2,7 +2,7 @@ using TiKvActors.Client;
 
 namespace TiKvActors.ClusterSupport;
 
-/// <summary>A <c>tkv playground</c> in a process of its own, on ports of its own, and its clients.</summary>
+/// <summary>A <c>tkv playground</c> in its own process, on ports of its own, and its clients.</summary>
 public class PlaygroundProcess(
     string arguments,
     int portOffset,

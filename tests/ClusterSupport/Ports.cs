@@ -4,8 +4,8 @@ using System.Net.Sockets;
 namespace TiKvActors.ClusterSupport;
 
 /// <summary>
-/// Gives each cluster its own ports. Test projects run at the same time, and a stopped node must find its ports free
-/// when it returns. So all ports are below the range from which the system chooses ports for outgoing connections.
+/// Gives each cluster its own ports. Test projects run concurrently, and a stopped node must find its ports free when
+/// it returns. So all ports are below the range from which the system chooses ports for outgoing connections.
 /// </summary>
 internal static class Ports
 {

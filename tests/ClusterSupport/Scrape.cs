@@ -31,7 +31,7 @@ internal sealed partial class Scrape(string page)
         return new Scrape(await http.GetStringAsync($"{management}/metrics"));
     }
 
-    /// <summary>Adds up the series of a metric that have all of these values among their labels.</summary>
+    /// <summary>Sums the series of a metric that have all these values among their labels.</summary>
     public double Sum(string name, params string[] labelValues) =>
         ByName[name].Where(series => labelValues.All(series.Labels.ContainsValue)).Sum(series => series.Value);
 

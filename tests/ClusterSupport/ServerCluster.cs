@@ -33,7 +33,7 @@ internal sealed class ServerCluster : IAsyncDisposable
 
     public int PortOffset { get; } = Ports.FreeOffset();
 
-    /// <summary>The number of members of the meta group. They are the first nodes of the cluster.</summary>
+    /// <summary>The number of meta group members. They are the first nodes of the cluster.</summary>
     public int Members { get; init; }
 
     /// <summary>Additional arguments for every node.</summary>
@@ -54,7 +54,7 @@ internal sealed class ServerCluster : IAsyncDisposable
     /// <summary>PD's addresses, separated by commas.</summary>
     public string Endpoints => string.Join(',', Enumerable.Range(0, Members).Select(PdOf));
 
-    /// <summary>The members of the meta group. A single member needs a second node to ask, if there is one.</summary>
+    /// <summary>The meta group members. A single member needs a second node to ask, if there is one.</summary>
     private string JoinList =>
         _nodes.Length == 1
             ? ""
@@ -66,7 +66,7 @@ internal sealed class ServerCluster : IAsyncDisposable
     /// <summary>Returns the address of a node's actor protocol.</summary>
     public string AddressOf(int node) => AddressOf(node, Ports.Node);
 
-    /// <summary>Returns the gRPC address of PD on a node. Only members of the meta group have one.</summary>
+    /// <summary>Returns the gRPC address of PD on a node. Only meta group members have one.</summary>
     public string PdOf(int node) => AddressOf(node, Ports.Pd);
 
     /// <summary>Returns the gRPC address of a node's store.</summary>
@@ -115,7 +115,7 @@ internal sealed class ServerCluster : IAsyncDisposable
         GrpcChannel.ForAddress($"http://{address}", new GrpcChannelOptions { MaxReceiveMessageSize = null });
 
     /// <summary>Requests a management endpoint of the first node. Successive calls share a connection.</summary>
-    /// <returns>No status if the server does not answer.</returns>
+    /// <returns>No status if the server does not respond.</returns>
     public async Task<(HttpStatusCode? Status, string Text)> GetAsync(string path)
     {
         try

@@ -1,8 +1,8 @@
 namespace TiKvActors.ClusterSupport;
 
 /// <summary>
-/// The playground of a project's tests that only need some cluster. They run one after the other, each with keys of its
-/// own. xUnit requires each project to define the collection itself.
+/// The playground of a project's tests that only need some cluster. They run sequentially, each with keys of its own.
+/// xUnit requires each project to define the collection itself.
 /// </summary>
 public sealed class SharedPlayground()
     : PlaygroundProcess($"--ephemeral {Settings}", Ports.FreeOffset()),

@@ -34,7 +34,7 @@ public class TkvProcess : TestProcess
 
     public static string Program { get; } = Path.Combine(AppContext.BaseDirectory, "tkv.dll");
 
-    /// <summary>Completes when the process serves clients. Fails if the process ends before that.</summary>
+    /// <summary>Completes when the process serves clients. Fails if the process exits before that.</summary>
     public Task Ready => _ready.Task;
 
     /// <summary>Waits until the process serves clients. If it doesn't in time, it is killed.</summary>

@@ -2,7 +2,9 @@ using System.Text.Json;
 
 namespace TiKvActors.Conformance;
 
-/// <summary>Runs the programs in node/ and python/. Each prints the outcomes of its cases, and then a summary.</summary>
+/// <summary>
+/// Runs the programs in node/ and python/. Each prints the outcomes of its cases, and then a summary.
+/// </summary>
 internal static class ForeignClient
 {
     public static async Task AssertPassesAsync(string program, object settings)

@@ -2,7 +2,7 @@ namespace TiKvActors.Conformance;
 
 /// <summary>
 /// Tests the ports for TiKV's clients with a foreign client. node/pd.js and node/services.js contain the cases, and
-/// each runs all of its own once.
+/// each runs all its own once.
 /// </summary>
 public sealed class ServicesTests
 {

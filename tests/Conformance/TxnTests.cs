@@ -22,7 +22,7 @@ public sealed class TxnTests
     [Trait("Tier", "Full")]
     public Task Python_client_can_run_transactions() => RunAsync("v2", "txn.py");
 
-    /// <summary>Runs the programs one after the other on one playground.</summary>
+    /// <summary>Runs the programs sequentially on one playground.</summary>
     private static async Task RunAsync(string api, params string[] programs)
     {
         var offset = Ports.FreeOffset();

@@ -6,7 +6,7 @@ using static TiKvActors.Coprocessor.Tipb.ScalarFuncSig;
 
 namespace TiKvActors.Coprocessor.Tests;
 
-/// <summary>Tests the conversions between texts and bytes, and the rarer functions of strings.</summary>
+/// <summary>Tests the conversions between strings and bytes, and the rarer functions of strings.</summary>
 public sealed class ConversionTests
 {
     [Theory]

@@ -6,7 +6,7 @@ namespace TiKvActors.Coprocessor.Tests;
 
 /// <summary>
 /// Tests the functions that build JSON. An argument that begins with <c>$</c> is a path, and one that begins with
-/// <c>.</c> is a key. Apostrophes stand for quotation marks.
+/// <c>.</c> is a key. Apostrophes represent quotation marks.
 /// </summary>
 public sealed class JsonBuilderTests
 {

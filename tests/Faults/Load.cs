@@ -29,7 +29,7 @@ internal sealed class Load(int writers, int seed)
         Task.WhenAll(_writers.Select(w => w.RunAsync(client, stop)));
 
     /// <summary>
-    /// Every writer writes until it is stopped. After a failure it reads its keys to find out whether the write has
+    /// Every writer writes until it is stopped. After a failure it reads its keys to determine whether the write has
     /// taken effect, checks that this is what the failure said, and continues.
     /// </summary>
     /// <exception cref="LostWriteException"/>
@@ -103,7 +103,7 @@ internal sealed class Load(int writers, int seed)
                 await RunAsync(client, stop);
                 while (!stop.IsCancellationRequested && !await TrySettleAsync(client, stop))
                 {
-                    // The keys can't be read, so the fault continues: try again.
+                    // The keys can't be read, so the fault continues: retry.
                 }
             }
         }
@@ -169,7 +169,7 @@ internal sealed class Load(int writers, int seed)
             }
         }
 
-        /// <returns>Whether the attempt with an unknown outcome has taken effect; null if there was none.</returns>
+        /// <returns>Whether the attempt with an unknown outcome has taken effect; null if none.</returns>
         public bool? Settle(Dictionary<string, string?> stored)
         {
             var found = stored[Keys[0]];

@@ -80,7 +80,7 @@ internal static class Replicas
     }
 
     /// <summary>
-    /// Reads a store's replicas. Leaves out the meta group, in which PD writes until the moment when it stops.
+    /// Reads a store's replicas. Omits the meta group, in which PD writes until the moment when it stops.
     /// </summary>
     private static List<Replica> Read(string directory)
     {

@@ -106,7 +106,7 @@ public sealed class StrangerTests
             )
         );
 
-        // This path goes from a child to its parent and back, again and again.
+        // This path goes from a child to its parent and back, repeatedly.
         var steps = Enumerable.Repeat(
             (byte[])[.. Field(2, Number(1, 1)), .. Field(2, [.. Number(1, 2), .. Field(2, "tikv"u8)])],
             100_000

@@ -8,7 +8,7 @@ using TiKvActors.Protocol.Pdpb;
 
 namespace TiKvActors.Placement.Tests;
 
-/// <summary>Tests when PD moves the safe points by itself, and how far.</summary>
+/// <summary>Tests when PD moves the safe points on its own, and how far.</summary>
 public sealed class GcPolicyTests
 {
     private const ulong Cluster = 42;
@@ -246,7 +246,7 @@ public sealed class GcPolicyTests
         return Assert.IsType<AdvanceTxnSafePointResponse>(decision.Answer).NewTxnSafePoint;
     }
 
-    /// <summary>Runs a garbage collection to its end.</summary>
+    /// <summary>Runs a GC to its end.</summary>
     private ulong Run()
     {
         var safePoint = Begin();

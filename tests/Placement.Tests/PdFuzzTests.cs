@@ -14,7 +14,7 @@ namespace TiKvActors.Placement.Tests;
 
 /// <summary>
 /// Sends PD random requests, many of them malformed. An exception would restart PD, and one on replay would stop the
-/// cluster for good. TKV_SEED and TKV_FUZZ_SECONDS work as for <see cref="Fuzz"/>.
+/// cluster permanently. TKV_SEED and TKV_FUZZ_SECONDS work as for <see cref="Fuzz"/>.
 /// </summary>
 public sealed class PdFuzzTests
 {
@@ -166,7 +166,7 @@ public sealed class PdFuzzTests
                 Answer(call);
         }
 
-        /// <summary>Answers PD's question for a store's peers with random regions.</summary>
+        /// <summary>Answers PD's request for a store's peers with random regions.</summary>
         private void Answer(StoreCall call)
         {
             var requests = new RandomRequests(_random, _pd.Regions);
@@ -200,7 +200,7 @@ public sealed class PdFuzzTests
         }
 
         /// <summary>
-        /// Checks that both the journal and a snapshot lead to PD's state, and goes on with one of them.
+        /// Checks that both the journal and a snapshot lead to PD's state, and continues with one of them.
         /// </summary>
         private void Restart()
         {
@@ -215,7 +215,7 @@ public sealed class PdFuzzTests
             Persist(_pd.Start([]));
         }
 
-        /// <summary>Returns a snapshot whose lists without an order of their own are sorted.</summary>
+        /// <summary>Returns a snapshot whose lists without their own order are sorted.</summary>
         private static PlacementSnapshot Sorted(PlacementSnapshot snapshot)
         {
             var sorted = snapshot.Clone();

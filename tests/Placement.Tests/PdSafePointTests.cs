@@ -210,7 +210,7 @@ public sealed class PdSafePointTests
         }
 
         Assert.Equal(0ul, State.TxnSafePoint);
-        // Timestamps may be ahead of a clock that was set back, and so may safe points.
+        // Timestamps may be ahead of a clock that moved backwards, and so may safe points.
         Persist([_pd.ExtendTimestamps(_wall + 3_000, TimeSpan.Zero)]);
         Granted<AdvanceTxnSafePointResponse>(new AdvanceTxnSafePointRequest { Target = now + 1 });
         _wall -= 3_600_000;

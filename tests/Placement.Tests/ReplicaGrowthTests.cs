@@ -156,7 +156,7 @@ public sealed class ReplicaGrowthTests
         return Schedule();
     }
 
-    /// <summary>Lets time pass in steps. PD would take one large step for a pause of its own.</summary>
+    /// <summary>Lets time pass in steps. PD would mistake one large step for its own pause.</summary>
     private void Wait(int seconds)
     {
         for (var i = 0; i < seconds; i++)

@@ -150,7 +150,7 @@ public sealed class SafePointsTests
             _points = new SafePointTable();
             for (var step = 0; step < 80; step++)
             {
-                // The clock of PD's node. It is sometimes set back or forward.
+                // The clock of PD's node. It sometimes jumps backwards or forwards.
                 wall += random.Next(10) == 0 ? random.Next(-30_000, 30_000) : random.Next(0, 3_000);
                 latest = Math.Max(latest, wall);
                 var target = (ulong)random.Next(0, (step * 3) + 10);

@@ -166,7 +166,7 @@ public sealed class StoreRegistryTests
     {
         Register(1, "a:1", process: 10);
         Register(1, "b:1", process: 20);
-        // The original does not answer in time, so the copy takes its place.
+        // The original does not respond in time, so the copy takes its place.
         _now += TimeSpan.FromSeconds(3);
         Assert.Null(Register(1, "b:1", process: 20).Error);
         // The copy has stopped, and the original sends heartbeats again.
@@ -319,7 +319,7 @@ public sealed class StoreRegistryTests
             swap.Select(c => (c.ChangeType, c.Peer.Id))
         );
 
-        // The region's leader leaves a joint configuration by itself.
+        // The region's leader leaves a joint configuration on its own.
         region = region.Clone();
         region.Peers[2].Role = PeerRole.DemotingVoter;
         region.Peers[3].Role = PeerRole.IncomingVoter;
@@ -367,8 +367,7 @@ public sealed class StoreRegistryTests
     }
 
     /// <summary>
-    /// A node stops with its store. If two of the three members of the meta group stopped this way, PD would lose its
-    /// quorum.
+    /// A node stops with its store. If two of the three meta group members stopped this way, PD would lose its quorum.
     /// </summary>
     [Fact]
     public void Removed_store_becomes_a_tombstone_only_after_its_node_has_left_the_meta_group()

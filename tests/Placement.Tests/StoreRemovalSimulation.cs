@@ -13,8 +13,8 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 namespace TiKvActors.Placement.Tests;
 
 /// <summary>
-/// Simulates PD together with a model of regions, which carry out PD's steps by the rules of real regions. Heartbeats
-/// and responses get lost, arrive twice and out of order. Stores fail and return, and are removed, or their removal is
+/// Simulates PD together with a model of regions, which execute PD's steps by the rules of real regions. Heartbeats and
+/// responses get lost, arrive twice and out of order. Stores fail and return, and are removed, or their removal is
 /// cancelled. Regions split, the number of replicas grows, and PD restarts. Meanwhile, PD's schedulers balance or
 /// shuffle the cluster. One step is a second.
 /// </summary>
@@ -146,8 +146,8 @@ internal sealed class StoreRemovalSimulation
     }
 
     /// <summary>
-    /// Ends all faults, and makes sure that there are enough stores. Dead stores that are being removed stay dead
-    /// unless a region needs them for its quorum.
+    /// Ends all faults, and ensures that there are enough stores. Dead stores that are being removed stay dead unless a
+    /// region needs them for its quorum.
     /// </summary>
     private void Calm()
     {

@@ -195,7 +195,7 @@ public sealed class TimestampOracleTests
         Assert.Equal("b=2999.1", Ask("b"));
         _oracle.WindowExtended();
         Assert.Equal("c=3600000.0", Ask("c"));
-        // The clock is set back. The timestamps go on from the highest time that it has shown.
+        // The clock moves backwards. The timestamps continue from the highest time that it has shown.
         _wall -= 3_600_000;
         Assert.Equal("d=3600000.1", Ask("d"));
         Pass(0.1);

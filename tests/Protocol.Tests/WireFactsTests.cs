@@ -5,8 +5,8 @@ using Google.Protobuf.Reflection;
 namespace TiKvActors.Protocol.Tests;
 
 /// <summary>
-/// Compares the .proto files with the facts in the folder kvproto: names, numbers, types, labels, oneofs and reserved
-/// numbers.
+/// Compares the .proto files with the facts in the directory kvproto: names, numbers, types, labels, oneofs and
+/// reserved numbers.
 /// </summary>
 public partial class WireFactsTests
 {

@@ -3,9 +3,7 @@ using TiKvActors.Protocol.Eraftpb;
 
 namespace TiKvActors.Raft.Tests;
 
-/// <summary>
-/// Peer 1 leads, and the followers answer in the order of their ids. So those with the highest ids are spare.
-/// </summary>
+/// <summary>Peer 1 leads, and the followers answer in id order. So those with the highest ids are spare.</summary>
 public class DeferredAppendTests
 {
     private const int MaxDeferredBytes = 1000;

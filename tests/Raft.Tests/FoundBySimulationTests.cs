@@ -155,7 +155,7 @@ public class FoundBySimulationTests
         group.Elect(1);
         group.Propose(1, "x");
         group.Stabilize();
-        // This entry is only on a minority, so it must not be passed on as data.
+        // This entry is only on a minority, so it must not be forwarded as data.
         group.CutOff(1);
         group.Propose(1, "y");
         group.Stabilize();

@@ -67,7 +67,7 @@ public class LeaseTests
         Assert.False(_group[2].Node.HasLease(_group.Now));
     }
 
-    // An idle leader would otherwise take the follower for silent for ever, and never hand over to it.
+    // An idle leader would otherwise consider the follower unresponsive forever, and never transfer leadership to it.
     [Fact]
     public void Leader_calls_a_follower_that_has_missed_a_read_round_until_it_answers()
     {

@@ -65,7 +65,7 @@ public class PaperTests
         Assert.Equal((RaftRole.Follower, 9UL, 2UL), (group[1].Node.Role, group[1].Node.Term, group[1].Node.LeaderId));
     }
 
-    // 5.1: a request with a stale term is rejected; the answer carries the current one.
+    // 5.1: a request with a stale term is rejected; the response carries the current one.
     [Fact]
     public void Stale_leader_is_told_the_current_term()
     {
@@ -159,7 +159,7 @@ public class PaperTests
         Assert.Equal([(3UL, true), (2UL, false)], group.InTransit.Select(m => (m.To, m.Reject)));
     }
 
-    // Figure 2: term and vote are on stable storage before the answer leaves.
+    // Figure 2: term and vote are on stable storage before the response leaves.
     [Fact]
     public void Vote_is_sent_after_it_is_durable()
     {
@@ -457,7 +457,7 @@ public class PaperTests
         Assert.True(group[2].Node.Campaign(group.Now));
     }
 
-    // 6, thesis 4.2.2: a leader that the new configuration leaves out steps down once that is committed.
+    // 6, thesis 4.2.2: a leader that the new configuration omits steps down once that is committed.
     [Fact]
     public void A_removed_leader_steps_down()
     {
@@ -548,8 +548,8 @@ public class PaperTests
         Assert.Empty(group[1].Reads);
     }
 
-    // Thesis 3.10: leadership is transferred by bringing the target's log up to date and telling it to campaign at
-    // once. The other peers vote for it although their leader lives.
+    // Thesis 3.10: leadership is transferred by bringing the target's log up to date and telling it to campaign
+    // immediately. The other peers vote for it although their leader lives.
     [Fact]
     public void Leadership_is_transferred_at_once()
     {
@@ -566,7 +566,7 @@ public class PaperTests
         Assert.True(group[3].Node.IsLeader);
     }
 
-    // Thesis 3.10: if the transfer does not succeed within an election timeout it is given up, and the leader serves
+    // Thesis 3.10: if the transfer does not succeed within an election timeout it is abandoned, and the leader serves
     // again. Its lease does not return in this term, because the target may still get the message that makes it
     // campaign.
     [Fact]
@@ -607,7 +607,7 @@ public class PaperTests
         }
 
         Assert.Equal(term, group[1].Node.Term);
-        // Another attempt would only hold up the proposals.
+        // Another attempt would only delay the proposals.
         Assert.Equal(Refusal.InvalidTarget, group[1].Node.TransferLeader(3));
     }
 

@@ -3,8 +3,8 @@ using TiKvActors.Protocol.Eraftpb;
 namespace TiKvActors.Raft.Tests;
 
 /// <summary>
-/// A Raft node with the simplest possible shell: the journal is a list, and writes and applied entries are done at once
-/// unless the test holds them.
+/// A Raft node with the simplest possible shell: the journal is a list, and writes and applied entries are done
+/// immediately unless the test holds them.
 /// </summary>
 internal sealed class TestPeer
 {

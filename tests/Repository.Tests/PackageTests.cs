@@ -8,7 +8,7 @@ using System.Text.RegularExpressions;
 namespace TiKvActors.Repository.Tests;
 
 /// <summary>
-/// Writes the packages, and uses them as a newcomer would: from a local folder, in projects outside of the repository.
+/// Writes the packages, and uses them as a newcomer would: from a local directory, in projects outside the repository.
 /// </summary>
 [Trait("Tier", "Full")]
 [Collection(nameof(PackageTests))]
@@ -112,7 +112,7 @@ public sealed class PackageTests(PackageTests.Feed feed) : IClassFixture<Package
             $"--urls http://127.0.0.1:0 --ConnectionStrings:Tikv={feed.Endpoint}"
         );
         using var http = new HttpClient { BaseAddress = await UrlOfAsync(web) };
-        // Each order is requested twice at the same time.
+        // Each order is requested twice concurrently.
         var placed = await Task.WhenAll(Enumerable.Range(0, 16).Select(i => PlaceAsync($"cart {i / 2}")));
         var numbers = placed.Distinct().OrderDescending().ToList();
         Assert.Equal(8, numbers.Count);
@@ -210,7 +210,7 @@ public sealed class PackageTests(PackageTests.Feed feed) : IClassFixture<Package
         return new Uri(Regex.Match(web.Output, @"Now listening on: (\S+)").Groups[1].Value);
     }
 
-    /// <summary>A folder with the packages, the installed tool, and a playground that the tool runs.</summary>
+    /// <summary>A directory with the packages, the installed tool, and a playground that the tool runs.</summary>
     public sealed class Feed : IAsyncLifetime
     {
         public const string Version = "0.0.0-test";

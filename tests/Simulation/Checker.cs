@@ -233,7 +233,7 @@ internal sealed class Checker
             $"peer {node.Id} commits {index} after {LastCommitted}: who committed what is between?"
         );
         World.Check(raft.IsLeader, () => $"peer {node.Id} commits {index} first, but leads nobody");
-        // A leader commits a range of entries at once. It is enough that the last one is durable on a majority.
+        // A leader commits a range of entries in one step. It is enough that the last one is durable on a majority.
         var last = raft.CommittedIndex;
         CheckDurableOnMajority(raft, last, all);
         for (var i = index; i <= last; i++)

@@ -26,7 +26,7 @@ internal sealed record Operation(
     ReadMode ReadMode
 )
 {
-    /// <summary>Receives the answer. The first argument is the delay before the answer leaves the node.</summary>
+    /// <summary>Receives the response. The first argument is the delay before the response leaves the node.</summary>
     public required Action<TimeSpan, Answer> Answer { get; init; }
 
     public override string ToString() => $"operation {Id} ({Kind} of register {Register}, value {Value}, {ReadMode})";
@@ -94,7 +94,7 @@ internal sealed class Client(Cluster cluster)
 
     private void Receive(Operation operation, ulong floor, Answer answer)
     {
-        // A late answer must be right, too, even though the client has given up.
+        // A late response must be right, too, even though the client has given up.
         if (answer.Kind == AnswerKind.Done)
             cluster.Checker.ObserveCompletion(operation, floor, answer.Position, answer.Value);
         if (_world.IsTracing)

@@ -63,7 +63,7 @@ internal sealed class Cluster
 
     public IEnumerable<SimNode> LiveNodes => _nodeList.Where(n => n.IsUp);
 
-    /// <summary>Returns the leader with the highest term; null if there is none.</summary>
+    /// <summary>Returns the leader with the highest term; null if none.</summary>
     public SimNode? Leader => LiveNodes.Where(n => n.Raft!.IsLeader).MaxBy(n => n.Raft!.Term);
 
     public SimNode? Node(ulong id) => _nodes.GetValueOrDefault(id);

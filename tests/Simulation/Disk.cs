@@ -5,7 +5,7 @@ namespace TiKvActors.Simulation;
 
 /// <summary>
 /// The two engines of a peer. A write to the journal is durable once it is synced; the one in flight at a crash may
-/// survive or not. The data engine is synced only now and then. A crash takes it back to the last sync or to any state
+/// survive or not. The data engine is synced only occasionally. A crash takes it back to the last sync or to any state
 /// since then.
 /// </summary>
 internal sealed class Disk

@@ -156,7 +156,7 @@ internal sealed class Nemesis
 
     private void CrashAndRestart(SimNode node, string fault)
     {
-        // In half of the cases, restart the peer almost at once. The data that it lost must not matter even if the
+        // In half of the cases, restart the peer almost immediately. The data that it lost must not matter even if the
         // other peers have not noticed the crash.
         var downTime = _world.Between(TimeSpan.Zero, _world.Chance(0.5) ? _timeout / 10 : _timeout * 4);
         var inWrite = _world.Chance(0.4);

@@ -17,7 +17,7 @@ internal static class NetworkCuts
         }
     }
 
-    /// <summary>Cuts links at random, each direction by itself with a probability of 25%.</summary>
+    /// <summary>Cuts links at random, each direction on its own with a probability of 25%.</summary>
     public static void CutOneWay(this World world, IReadOnlyList<ulong> members, Action<ulong, ulong> cut)
     {
         foreach (var from in members)

@@ -54,7 +54,7 @@ internal sealed record SimLevel(
     public SimResult Run(int seed, string? profile, int steps, TextWriter? trace)
     {
         // Simulated clients may never continue after an await. The synchronization context of a test would wait for
-        // them for ever.
+        // them forever.
         var context = SynchronizationContext.Current;
         SynchronizationContext.SetSynchronizationContext(null);
         try

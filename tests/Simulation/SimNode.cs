@@ -221,9 +221,7 @@ internal sealed partial class SimNode
         ScheduleTick();
     }
 
-    /// <summary>
-    /// Each peer is a store of its own here. Its heartbeats travel apart from its messages, in any order.
-    /// </summary>
+    /// <summary>Each peer is its own store here. Its heartbeats travel apart from its messages, in any order.</summary>
     private void SendHeartbeat(ulong to)
     {
         var heartbeat = _liveness.HeartbeatTo(to, LocalNow)!;
@@ -248,8 +246,8 @@ internal sealed partial class SimNode
     }
 
     /// <summary>
-    /// Runs an action outside of the process, such as a timer or the end of a disk write. It also runs while the
-    /// process is paused, but not after a crash.
+    /// Runs an action outside the process, such as a timer or the end of a disk write. It also runs while the process
+    /// is paused, but not after a crash.
     /// </summary>
     private void Later(TimeSpan delay, Action action)
     {

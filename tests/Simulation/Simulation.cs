@@ -6,7 +6,7 @@ namespace TiKvActors.Simulation;
 /// <param name="Failure">The property that was violated, or the exception; null if the run found nothing.</param>
 internal sealed record SimResult(int Seed, string Profile, long Steps, int Faults, Coverage Coverage, string? Failure)
 {
-    /// <returns>The message of the violation or exception; null if there was none.</returns>
+    /// <returns>The message of the violation or exception; null if none.</returns>
     public static string? FailureOf(Action run)
     {
         try

@@ -111,7 +111,7 @@ public sealed class BitFlipTests : IClassFixture<BitFlipTests.Original>, IDispos
             var file = Path.Combine(_copy.Directory, name);
             var kept = File.ReadAllBytes(file);
             File.Delete(file);
-            // The files were copied from a running store, so a table file may already be obsolete or not be in use yet.
+            // The files were copied from a running store, so an SST file may already be obsolete or not be in use yet.
             // The store opens without it.
             if (Record.Exception(() => _copy.Reopen()) is not { } exception)
             {
@@ -121,7 +121,7 @@ public sealed class BitFlipTests : IClassFixture<BitFlipTests.Original>, IDispos
 
             refused++;
             var refusal = Assert.IsType<CorruptionException>(exception);
-            // RocksDB reports a table file by the name that it had in older versions, with another extension.
+            // RocksDB reports an SST file by the name that it had in older versions, with another extension.
             Assert.Contains(Path.GetFileNameWithoutExtension(file), refusal.Message, StringComparison.Ordinal);
             Assert.Contains(CorruptionException.Remedy, refusal.Message, StringComparison.Ordinal);
             // With the file back in its place, the store has everything.
@@ -217,7 +217,7 @@ public sealed class BitFlipTests : IClassFixture<BitFlipTests.Original>, IDispos
     }
 
     /// <summary>
-    /// The files that a crashed store has left: several table files in both engines, and records in the logs.
+    /// The files that a crashed store has left: several SST files in both engines, and records in the logs.
     /// </summary>
     public sealed class Original : IDisposable
     {
@@ -231,7 +231,7 @@ public sealed class BitFlipTests : IClassFixture<BitFlipTests.Original>, IDispos
             for (var round = 1; round <= 3; round++)
             {
                 Write(round);
-                // Opening the engines writes the rows of their logs to table files. The last round stays in the logs.
+                // Opening the engines writes the rows of their logs to SST files. The last round stays in the logs.
                 if (round < 3)
                     _store.Reopen();
             }

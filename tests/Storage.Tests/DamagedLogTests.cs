@@ -4,7 +4,7 @@ using TiKvActors.Storage.Journal;
 namespace TiKvActors.Storage.Tests;
 
 /// <summary>
-/// Tests write-ahead logs after a power failure or on a bad disk: a torn end is normal, damage before it is not.
+/// Tests WALs after a power failure or on a bad disk: a torn tail is normal, damage before it is not.
 /// </summary>
 public sealed class DamagedLogTests : IDisposable
 {
@@ -184,7 +184,7 @@ public sealed class DamagedLogTests : IDisposable
     }
 
     /// <summary>
-    /// The power fails just after RocksDB has begun a new log, and the new log reaches the disk before the end of the
+    /// The power fails just after RocksDB has started a new log, and the new log reaches the disk before the end of the
     /// old one. With the writes of the new log, the applied index would cover rows that are missing.
     /// </summary>
     [Theory]

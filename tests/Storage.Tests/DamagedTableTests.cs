@@ -7,13 +7,13 @@ using static TiKvActors.Support.TestStore;
 namespace TiKvActors.Storage.Tests;
 
 /// <summary>
-/// Tests a data engine with a damaged table file. It must stay writable, although RocksDB can't compact the file.
+/// Tests a data engine with a damaged SST file. It must stay writable, although RocksDB can't compact the file.
 /// </summary>
 public sealed class DamagedTableTests : IDisposable
 {
     private const int Rows = 400;
 
-    /// <summary>More table files than RocksDB lets gather before it compacts them.</summary>
+    /// <summary>More SST files than RocksDB lets gather before it compacts them.</summary>
     private const int ManyFiles = 6;
 
     private readonly TestStore _store = new();
@@ -98,7 +98,7 @@ public sealed class DamagedTableTests : IDisposable
         Assert.Equal("0", Data.GetProperty("rocksdb.background-errors"));
     }
 
-    /// <summary>Writes a table file that overlaps the damaged one.</summary>
+    /// <summary>Writes an SST file that overlaps the damaged one.</summary>
     private void AddFile()
     {
         using var batch = Data.NewBatch();

@@ -70,7 +70,7 @@ public sealed class DataEngineTests : IDisposable
             for (var i = 0; i < 2 * rows; i++)
                 batch.Put(ColumnFamily.Default, Key(i), Encoding.ASCII.GetBytes(new string('v', 93)));
         });
-        // Opening the engine writes the rows of its log to a table file.
+        // Opening the engine writes the rows of its log to an SST file.
         if (isFlushed)
             _store.Reopen();
         var size = new RangeSize();

@@ -68,7 +68,7 @@ public sealed class LostWritesTests : IDisposable
     }
 
     /// <summary>
-    /// The last record adds a table file with the states of regions. The watermark is in another column family.
+    /// The last record adds an SST file with the states of regions. The watermark is in another column family.
     /// </summary>
     [Fact]
     public async Task Truncated_manifest_is_noticed_and_can_be_put_back()

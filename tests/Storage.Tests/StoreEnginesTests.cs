@@ -191,7 +191,7 @@ public sealed class StoreEnginesTests : IDisposable
         Assert.Contains("it may have been deleted", Assert.Throws<CorruptionException>(() => _store.Reopen()).Message);
     }
 
-    /// <summary>A member of the meta group must remember its votes, even if its node has no store yet.</summary>
+    /// <summary>A meta group member must remember its votes, even if its node has no store yet.</summary>
     [Theory]
     [InlineData("data")]
     [InlineData("raft")]
@@ -303,7 +303,7 @@ public sealed class StoreEnginesTests : IDisposable
                     batch.Put(ColumnFamily.Default, TestStore.Bytes($"key {i}"), new byte[100]);
                 store.Engines.Data.Write(batch);
             }
-            // Opening an engine writes the rows of its log to a table file.
+            // Opening an engine writes the rows of its log to an SST file.
             store.Reopen();
             var before = cache.UsedBytes;
             using var snapshot = store.Engines.Data.NewSnapshot();

@@ -6,7 +6,9 @@ namespace TiKvActors.Stress.Tests;
 [Trait("Tier", "Full")]
 public sealed class RotaLoadTests
 {
-    /// <summary>If snapshot isolation passed the check, it would prove nothing about serializable transactions.</summary>
+    /// <summary>
+    /// If snapshot isolation passed the check, it would prove nothing about serializable transactions.
+    /// </summary>
     [Theory]
     [InlineData(TransactionIsolation.Serializable, true)]
     [InlineData(TransactionIsolation.Snapshot, false)]

@@ -11,7 +11,7 @@ internal static class Checkout
             .Single(a => a.Key == "RepositoryRoot")
             .Value!;
 
-    /// <summary>Returns the files below a folder that belong to the repository, relative to its root.</summary>
+    /// <summary>Returns the files below a directory that belong to the repository, relative to its root.</summary>
     public static IEnumerable<string> Files(string folder, string pattern) =>
         Directory
             .EnumerateFiles(Path.Combine(Root, folder), pattern, SearchOption.AllDirectories)

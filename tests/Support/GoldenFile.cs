@@ -13,8 +13,8 @@ internal sealed class GoldenFile
 
     private GoldenFile(string path) => _path = path;
 
-    /// <summary>Returns the paths of all golden files in a folder.</summary>
-    /// <param name="folder">The path of the folder, relative to the repository.</param>
+    /// <summary>Returns the paths of all golden files in a directory.</summary>
+    /// <param name="folder">The path of the directory, relative to the repository.</param>
     public static TheoryData<string> In(string folder) =>
         [
             .. Directory
@@ -31,7 +31,7 @@ internal sealed class GoldenFile
     /// </param>
     public void Check(Func<string, string> execute) => Compare(Run(File.ReadAllText(_path), execute));
 
-    /// <summary>Compares the whole file with a text of any format.</summary>
+    /// <summary>Compares the whole file with a string of any format.</summary>
     public void Compare(string actual)
     {
         if (Environment.GetEnvironmentVariable("TKV_REWRITE") == "1")

@@ -2,7 +2,7 @@ using TiKvActors.Protocol;
 
 namespace TiKvActors.Support;
 
-/// <summary>Requests to change the members of the meta group.</summary>
+/// <summary>Requests to change the meta group members.</summary>
 internal static class MemberChanges
 {
     public static MetaMembersRequest Add(ulong id, string address) =>

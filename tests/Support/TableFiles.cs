@@ -2,7 +2,7 @@ using System.Text;
 
 namespace TiKvActors.Support;
 
-/// <summary>Damages the table files of a closed RocksDB engine, like a failing disk.</summary>
+/// <summary>Damages the SST files of a closed RocksDB engine, like a failing disk.</summary>
 internal static class TableFiles
 {
     private const int Step = 4_000;
@@ -27,7 +27,7 @@ internal static class TableFiles
             // Find the end of the property name rocksdb.column.family.name, followed by its value.
             if (bytes.AsSpan().IndexOf(Encoding.ASCII.GetBytes($"name{family}")) < 0)
                 continue;
-            // A table file begins with the rows. The index, the filter and the properties follow.
+            // An SST file begins with the rows. The index, the filter and the properties follow.
             for (var at = First; at + Step < bytes.Length * 3 / 4; at += Step, flips++)
                 bytes[at + random.Next(Step)] ^= (byte)(1 << random.Next(8));
             File.WriteAllBytes(file, bytes);

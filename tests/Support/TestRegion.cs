@@ -10,7 +10,7 @@ using TiKvActors.Storage.Mvcc;
 
 namespace TiKvActors.Support;
 
-/// <summary>Executes transactional commands one after the other, on rows in memory.</summary>
+/// <summary>Executes transactional commands sequentially, on rows in memory.</summary>
 internal sealed class TestRegion
 {
     private const int Places = 100;
@@ -24,7 +24,7 @@ internal sealed class TestRegion
 
     public DataState State { get; set; } = DataState.Empty;
 
-    /// <summary>The highest timestamp at which the region was read; null if it is not known.</summary>
+    /// <summary>The highest timestamp at which the region was read; null if unknown.</summary>
     public ulong? HighestReadTs { get; set; } = 0;
 
     /// <summary>
@@ -33,7 +33,7 @@ internal sealed class TestRegion
     public void ChangeLeader(ulong issuedTs) =>
         _known = new KnownWrites(_proposed = new ProposedWrites(Places), issuedTs);
 
-    /// <summary>Limits the next commands to the range of a region.</summary>
+    /// <summary>Limits the next commands to a region's range.</summary>
     public void SetRange(Region region) =>
         _region = new Region(_region) { StartKey = region.StartKey, EndKey = region.EndKey };
 

@@ -2,8 +2,8 @@ namespace TiKvActors.Support;
 
 /// <summary>
 /// A clock that advances only when a test says so. Timers fire on the thread that advances the clock, and so does the
-/// code that awaits them. If the transport answers at once, a whole call therefore runs on one thread, and a call that
-/// would hang is detected reliably.
+/// code that awaits them. If the transport answers immediately, a whole call therefore runs on one thread, and a call
+/// that would hang is detected reliably.
 /// </summary>
 internal sealed class VirtualTime : TimeProvider
 {

@@ -54,7 +54,7 @@ public sealed class ConsoleBrowserTests
         await client.Transactions.RunAsync(transaction => transaction.PutAsync("account:ada", "100"));
         using var blocker = await client.Transactions.BeginAsync(pessimistic);
         await blocker.LockAsync("account:ada");
-        // Each of these holds a key of its own, and waits for the blocker's.
+        // Each of these holds its own key, and waits for the blocker's.
         var waiters = Enumerable
             .Range(0, 2)
             .Select(async i =>
@@ -117,7 +117,7 @@ public sealed class ConsoleBrowserTests
         await playground.TypeAsync(string.Create(CultureInfo.InvariantCulture, $"start {index + 1}"));
         await Expect(verdict).ToHaveTextAsync("The cluster is healthy");
 
-        // The console's own node freezes, so its requests get neither an answer nor an error.
+        // The console's own node freezes, so its requests get neither a response nor an error.
         var own = $"{report.Nodes[(index + 1) % 3].Resources.ProcessId}";
         await Programs.RunAsync("kill", "-STOP", own);
         try

@@ -2,7 +2,7 @@ using System.Net;
 
 namespace TiKvActors.WebConsole.Tests;
 
-/// <summary>An instance of samples/Notes in a process of its own, which can be started again.</summary>
+/// <summary>An instance of samples/Notes in its own process, which can be started again.</summary>
 internal sealed class NotesInstance : IAsyncDisposable
 {
     /// <summary>In the sample's own output: it has other versions of some packages than the tests.</summary>

@@ -64,7 +64,7 @@ internal static class OverloadCommand
                 }
                 finally
                 {
-                    // If a node has ended, the earlier steps show what led to it.
+                    // If a node has stopped, the earlier steps show what led to it.
                     report.PrintTable(output);
                     output.Flush();
                 }

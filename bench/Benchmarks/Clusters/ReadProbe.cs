@@ -11,7 +11,7 @@ namespace TiKvActors.Benchmarks.Clusters;
 /// <summary>
 /// Measures point reads and timestamps beside other work, from a child process. In the process of that work they would
 /// wait for its threads and its garbage collector. The child measures from one line of its input to the next, and
-/// answers with a line of JSON.
+/// responds with a line of JSON.
 /// </summary>
 internal sealed class ReadProbe : IDisposable
 {
@@ -87,7 +87,7 @@ internal sealed class ReadProbe : IDisposable
         }
     }
 
-    /// <summary>Begins calls at fixed times, so that a stall counts for all calls that it has held up.</summary>
+    /// <summary>Begins calls at fixed times, so that a stall counts for all calls that it has delayed.</summary>
     private static async Task<Result> ReadUntilAsync(TikvClient client, Task end, CancellationToken cancellation)
     {
         var gets = new LatencyHistogram();

@@ -25,7 +25,7 @@ internal sealed record ScaleStep(
 );
 
 /// <summary>
-/// Takes a cluster with transactional keys through the steps of its life, for <c>tkv measure scale</c>.
+/// Takes a cluster with transactional keys through the steps of its lifetime, for <c>tkv measure scale</c>.
 /// </summary>
 /// <param name="messages">Receives notes, and the warnings of the nodes. Called on any thread.</param>
 internal sealed class ScaleRun(

@@ -58,16 +58,16 @@ internal sealed record StopsOptions
     /// <summary>The number of nodes. Each has a store and can run PD.</summary>
     public required int Nodes { get; init; }
 
-    /// <summary>How many nodes are stopped at the same time: the target, and others at random.</summary>
+    /// <summary>How many nodes are stopped concurrently: the target, and others at random.</summary>
     public required int Together { get; init; }
 
     public required int Clients { get; init; }
 }
 
 /// <summary>One stop under load, with the gaps in service that clients saw.</summary>
-/// <param name="WriteGap">The longest time without an answer to any client's put.</param>
-/// <param name="ReadGap">The longest time without an answer to any client's get.</param>
-/// <param name="ClientGap">The longest time that a single client of these waited for its next answer.</param>
+/// <param name="WriteGap">The longest time without a response to any client's put.</param>
+/// <param name="ReadGap">The longest time without a response to any client's get.</param>
+/// <param name="ClientGap">The longest time that a single client of these waited for its next response.</param>
 /// <param name="TimestampGap">The longest time in which no client got a timestamp.</param>
 internal sealed record StopMeasured(
     StopKind Kind,
@@ -80,15 +80,15 @@ internal sealed record StopMeasured(
 );
 
 /// <summary>
-/// Runs <c>tkv measure stops</c>: a cluster of processes under a steady load, in which a node is stopped repeatedly.
-/// It is started again once all clients are served. The gap in service is what the clients see: the time from the last
-/// answer before the interruption to the first one after it.
+/// Runs <c>tkv measure stops</c>: a cluster of processes under a steady load, in which a node is stopped repeatedly. It
+/// is started again once all clients are served. The gap in service is what the clients see: the time from the last
+/// response before the interruption to the first one after it.
 /// </summary>
 internal sealed class StopsRun : IAsyncDisposable
 {
     private const int Keys = 1_000;
 
-    /// <summary>The number of answers after which a client counts as served again.</summary>
+    /// <summary>The number of responses after which a client counts as served again.</summary>
     private const int Served = 5;
 
     private static readonly TimeSpan _pollInterval = TimeSpan.FromMilliseconds(20);

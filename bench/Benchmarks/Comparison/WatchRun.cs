@@ -25,7 +25,7 @@ internal interface IWatchable : IAsyncDisposable
 }
 
 /// <summary>
-/// Measures how soon watchers see writes, and what they cost the writers. All figures are medians of the rounds.
+/// Measures how soon watchers see writes, and what they cost the writers. All statistics are medians of the rounds.
 /// </summary>
 internal sealed class WatchRun(IWatchable cluster, int rounds, TimeSpan turn, CancellationToken cancellation)
 {
@@ -69,9 +69,7 @@ internal sealed class WatchRun(IWatchable cluster, int rounds, TimeSpan turn, Ca
         double Percentile(double share) => Median(delays, delay => delay.Percentile(share).TotalMilliseconds);
     }
 
-    /// <returns>
-    /// The writes in a second, and the times from the beginning of each write until a watcher had it.
-    /// </returns>
+    /// <returns>The writes per second, and the times from the start of each write until a watcher had it.</returns>
     private async Task<(double PerSecond, LatencyHistogram Delays)> MeasureAsync(
         KeyRange[] ranges,
         bool isOrdered,

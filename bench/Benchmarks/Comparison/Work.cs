@@ -20,7 +20,7 @@ internal sealed record Work(string Id, string Title, Request Request, int Client
 
     /// <summary>
     /// All rows. Those of a group share their clusters, so they are in the order of their regions. Rows that leave much
-    /// data behind have a group of their own.
+    /// data behind have their own group.
     /// </summary>
     public static IReadOnlyList<IReadOnlyList<Work>> Groups { get; } =
     [

@@ -39,7 +39,7 @@ internal enum PdWork
     Queries,
 
     /// <summary>
-    /// Decoding of requests and encoding of answers and events. Other threads than that of PD's actor do it.
+    /// Decoding of requests and encoding of responses and events. Other threads than that of PD's actor do it.
     /// </summary>
     Encoding,
 }
@@ -57,7 +57,7 @@ internal readonly record struct Spread(double Lowest, double Highest)
 
 /// <summary>
 /// The real <see cref="PdState"/> with simulated stores, in virtual time. Each region has three voters. The stores
-/// carry out PD's steps by the regions' own rules: a change of peers takes some milliseconds, and a new peer has to
+/// execute PD's steps by the regions' own rules: a change of peers takes some milliseconds, and a new peer has to
 /// receive a snapshot. Messages to and from PD are encoded, as between two nodes. The same options always lead to the
 /// same history.
 /// </summary>
@@ -85,7 +85,7 @@ internal sealed class LargeCluster
         public uint ConfVer;
         public uint Size;
 
-        /// <summary>The peer that waits for its snapshot; 0 if there is none.</summary>
+        /// <summary>The peer that waits for its snapshot; 0 if none.</summary>
         public ulong Pending;
     }
 
@@ -432,7 +432,7 @@ internal sealed class LargeCluster
             _left.Add((index, peer.StoreId));
         }
 
-        // The leader leaves a joint configuration by itself.
+        // The leader leaves a joint configuration on its own.
         if (after.Peers.Any(p => p.Role is PeerRole.IncomingVoter or PeerRole.DemotingVoter))
             In(_random.Next(5, 20), () => Change(index, after.RegionEpoch.ConfVer, new ChangePeerV2Request()));
         ReportRegion(index);
@@ -525,7 +525,7 @@ internal sealed class LargeCluster
         At(Now + _scheduleInterval, Schedule);
     }
 
-    /// <summary>Sends a request to PD, and returns its answer.</summary>
+    /// <summary>Sends a request to PD, and returns its response.</summary>
     private T Ask<T>(PdWork work, IMessage request)
         where T : IPdResponse
     {

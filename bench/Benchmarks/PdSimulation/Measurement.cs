@@ -3,7 +3,7 @@ using System.Globalization;
 namespace TiKvActors.Benchmarks.PdSimulation;
 
 /// <summary>
-/// Measures a cluster that is in balance, then adds stores until it is in balance again. Prints the figures.
+/// Measures a cluster that is in balance, then adds stores until it is in balance again. Prints the statistics.
 /// </summary>
 internal sealed class Measurement(LargeCluster cluster, int regions)
 {

@@ -18,7 +18,9 @@ using TiKvActors.Storage.Data;
 
 namespace TiKvActors.Benchmarks.Scans;
 
-/// <summary>Measures TiDB's requests for <see cref="SalesTable"/>. They run in slices, as on a store's reader.</summary>
+/// <summary>
+/// Measures TiDB's requests for <see cref="SalesTable"/>. They run in slices, as on a store's reader.
+/// </summary>
 internal sealed class SqlScans(DataEngine data, int rows) : IResponder
 {
     private const int Runs = 3;

@@ -4,8 +4,9 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Actors.Backups;
 
 /// <summary>
-/// One attempt at a scheduled backup: it deletes abandoned backups, makes the new one, and then deletes expired ones.
-/// It deletes nothing while the location has another history, because this cluster may be the copy.
+/// One attempt at a scheduled backup: it deletes abandoned backups, takes the new one, and then deletes expired ones.
+/// It deletes nothing while the location holds backups of a diverged copy of the cluster, because this cluster may not
+/// be the original.
 /// </summary>
 internal sealed class BackupAttempt(IBackupClient client, StartBackup order, CancellationToken cancellationToken)
 {
@@ -29,7 +30,8 @@ internal sealed class BackupAttempt(IBackupClient client, StartBackup order, Can
         // PD may have moved after the backup was complete, and before it learned of that.
         var backup = stored.FirstOrDefault(b => b.IsComplete && b.Name == order.Name)
             ?? await client.CreateAsync(order.Spec, order.Name, report, cancellationToken).ConfigureAwait(false);
-        // An unfinished restore may need an older backup. So one that lacks its keys replaces only others of that sort.
+        // An unfinished restore may need an older backup. So a backup without the restore's keys only replaces other
+        // such backups.
         var whole = Names(b => b.IsComplete && !b.OmitsImports);
         var expired = backup.OmitsImports
             ? order.Series.Expired(Names(b => b.IsComplete && b.OmitsImports), [], order.Name)

@@ -8,7 +8,7 @@ using TiKvActors.Protocol.Pdpb;
 namespace TiKvActors.Actors.Backups;
 
 /// <summary>
-/// Carries out the <see cref="BackupOrder"/>s of its parent, PD, on the thread pool. It ends with PD's incarnation, and
+/// Executes the <see cref="BackupOrder"/>s of its parent, PD, on the thread pool. It stops with PD's incarnation, and
 /// cancels its work.
 /// </summary>
 internal sealed class BackupRunner : UntypedActor

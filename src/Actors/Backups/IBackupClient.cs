@@ -22,12 +22,12 @@ internal interface IBackupClient
 {
     Task<IReadOnlyList<StoredBackup>> ListAsync(string location, CancellationToken cancellationToken);
 
-    /// <summary>Returns the backups and logs that have this cluster's id, but are of another history.</summary>
+    /// <summary>Returns the backups and logs that have this cluster's id, but come from a diverged history.</summary>
     Task<IReadOnlyList<string>> FindDivergedAsync(string location, CancellationToken cancellationToken);
 
     Task<LocationChecked> CheckAsync(CheckLocation order, CancellationToken cancellationToken);
 
-    /// <summary>Makes a backup, or resumes the unfinished one of this name.</summary>
+    /// <summary>Takes a backup, or resumes the unfinished one of this name.</summary>
     Task<StoredBackup> CreateAsync(
         BackupScheduleSpec spec,
         string name,
@@ -37,17 +37,17 @@ internal interface IBackupClient
 
     Task DeleteAsync(string location, string name, CancellationToken cancellationToken);
 
-    /// <summary>Writes the log of a feed until it is cancelled or fails.</summary>
+    /// <summary>Runs a log backup task until it is cancelled or fails.</summary>
     Task RunFeedAsync(FeedRecord feed, Action<FeedProgress> report, CancellationToken cancellationToken);
 
-    /// <summary>Aborts an import unless it is committed, opens its ranges, and ends it.</summary>
+    /// <summary>Aborts an import unless it is committed, unfences its ranges, and removes it.</summary>
     Task FinishImportAsync(Import import, CancellationToken cancellationToken);
 }
 
 /// <summary>Holds the <see cref="IBackupClient"/> of an actor system.</summary>
 internal sealed class NodeBackups : IExtension
 {
-    /// <summary>Set before the node starts. Null if the node has no ports for clients.</summary>
+    /// <summary>Set before the node starts. Null if the node has no client ports.</summary>
     public IBackupClient? Client { get; set; }
 
     public static NodeBackups Get(ActorSystem system) => system.WithExtension<NodeBackups, Provider>();

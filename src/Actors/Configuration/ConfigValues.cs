@@ -3,11 +3,12 @@ using Akka.Configuration.Hocon;
 
 namespace TiKvActors.Actors.Configuration;
 
-/// <summary>Lists the settings of a configuration for people.</summary>
+/// <summary>Lists the settings of a configuration in readable form.</summary>
 internal static class ConfigValues
 {
     /// <summary>
-    /// Returns the value in force of each setting under <c>akka</c> and <c>tikv</c>, by its path. Secrets are included.
+    /// Returns the value in effect of each setting under <c>akka</c> and <c>tikv</c>, by its path. Secrets are
+    /// included.
     /// </summary>
     public static SortedDictionary<string, string> Of(Config config)
     {
@@ -30,7 +31,7 @@ internal static class ConfigValues
         }
         else
         {
-            // Where a name occurs twice, the first value is in force.
+            // Where a name occurs twice, the first value is in effect.
             values.TryAdd(
                 name,
                 value.IsArray() ? $"[{string.Join(", ", value.GetStringList())}]" : value.GetString() ?? ""

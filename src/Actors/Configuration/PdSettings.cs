@@ -18,7 +18,7 @@ internal sealed record PdSettings(
     /// <summary>The id under which PD persists its events.</summary>
     public const string PersistenceId = "pd";
 
-    /// <summary>Stands for as many initial stores as there are PD nodes, which a new node doesn't know yet.</summary>
+    /// <summary>Means one initial store per PD node, whose number a new node doesn't know yet.</summary>
     public const int AutoInitialStores = 0;
 
     /// <summary>How often PD looks for regions to move.</summary>
@@ -32,13 +32,12 @@ internal sealed record PdSettings(
 
     public static readonly TimeSpan RestartBackoffMax = TimeSpan.FromSeconds(5);
 
-    /// <summary>The limits of etcd's API.</summary>
     public EtcdConfig Etcd { get; init; } = new();
 
-    /// <summary>The settings for PD's own requests to regions. Required if PD runs garbage collection.</summary>
+    /// <summary>The settings for PD's own requests to regions. Required if PD runs GC.</summary>
     public GatewaySettings? Gateway { get; init; }
 
-    /// <summary>Returns <see cref="Config"/> for a cluster with so many PD nodes.</summary>
+    /// <summary>Returns <see cref="Config"/> for a cluster with this many PD nodes.</summary>
     public PdConfig ConfigFor(int pdNodes) =>
         Config.InitialStores == AutoInitialStores
             ? Config with

@@ -8,12 +8,12 @@ namespace TiKvActors.Actors.Configuration;
 /// <summary>
 /// Runs PD as an Akka cluster singleton. <c>/user/tikv/pd-singleton</c> exists on the nodes with the role <c>pd</c>;
 /// the oldest of these nodes runs PD. <c>/user/tikv/pd</c> exists on all nodes and forwards requests to PD, which
-/// answers the sender directly. Two PDs can run at the same time for a while; the journal makes that safe by rejecting
-/// the older one's events.
+/// answers the sender directly. Two PDs can run concurrently for a while; the journal makes that safe by rejecting the
+/// older one's events.
 /// <para>
 /// The PD nodes of each site have another singleton, below <c>/user/tikv/pd-singleton-site</c>. If the cluster prefers
 /// sites, the meta group's leader chooses one of these to run PD instead (docs/internals/adr/0013-sites.md). An empty
-/// site stands for all PD nodes.
+/// site represents all PD nodes.
 /// </para>
 /// </summary>
 internal static class PdSingleton
@@ -48,9 +48,7 @@ internal static class PdSingleton
             ClusterSingletonProxySettings.Create(system).WithRole(RoleOf(site)).WithSingletonName(SingletonName)
         );
 
-    /// <summary>
-    /// Returns the node on which a site's singleton runs or is about to start; null if there is none.
-    /// </summary>
+    /// <summary>Returns the node on which a site's singleton runs or is about to start; null if none.</summary>
     public static Member? NodeOf(string site, ClusterEvent.CurrentClusterState state) =>
         state
             .Members.Where(m => m.Status == MemberStatus.Up && m.HasRole(RoleOf(site)))

@@ -9,11 +9,9 @@ namespace TiKvActors.Actors.Diagnostics;
 /// </summary>
 internal static class LiveLog
 {
-    /// <summary>Returns the log of an actor.</summary>
     public static ILoggingAdapter Of(IActorContext context) =>
         new Adapter(context.System, LogSource.Create(context, context.System));
 
-    /// <summary>Returns the log of a class that is no actor.</summary>
     public static ILoggingAdapter Of(ActorSystem system, Type source) =>
         new Adapter(system, LogSource.Create(source, system));
 

@@ -359,7 +359,7 @@ internal static class LogMessages
     public static void PdSuperseded(this ILoggingAdapter log, string address, string reason) =>
         log.Warning("TKA405 PD at {Address} stops because another PD has taken over: {Reason}", address, reason);
 
-    /// <remarks>The meta group didn't answer, or PD has moved. This needs no action unless it repeats.</remarks>
+    /// <remarks>The meta group didn't respond, or PD has moved. This needs no action unless it repeats.</remarks>
     public static void EtcdRestarts(this ILoggingAdapter log, string reason) =>
         log.Warning("TKA470 PD's etcd service has stopped and will restart: {Reason}", reason);
 
@@ -530,7 +530,7 @@ internal static class LogMessages
     public static void FormingCluster(this ILoggingAdapter log) =>
         log.Info("TKA603 Forming the new Akka cluster, with this node as its first member");
 
-    /// <remarks>The node does that by itself.</remarks>
+    /// <remarks>The node does that on its own.</remarks>
     public static void RestartNeeded(this ILoggingAdapter log, string reason) =>
         log.Warning("TKA604 The actor system has to restart to join the cluster again: {Reason}", reason);
 

@@ -3,7 +3,7 @@ using System.Diagnostics.Metrics;
 
 namespace TiKvActors.Actors.Diagnostics;
 
-/// <summary>One value of a metric, with the labels that tell it from the node's other values.</summary>
+/// <summary>One value of a metric, with the labels that distinguish it from the node's other values.</summary>
 internal readonly record struct Sample(double Value, params (string Name, string Value)[] Labels);
 
 /// <summary>
@@ -17,7 +17,7 @@ internal sealed class NodeInstruments(string address) : IDisposable
 
     /// <summary>
     /// The nodes of a process share one meter and its instruments. OpenTelemetry joins instruments of the same name,
-    /// and would end the metrics of all nodes when one of them disposed a meter of its own.
+    /// and would end the metrics of all nodes when one of them disposed its own meter.
     /// </summary>
     private static readonly Meter _meter = new(Telemetry.MeterName);
 

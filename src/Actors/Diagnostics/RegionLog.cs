@@ -9,9 +9,9 @@ namespace TiKvActors.Actors.Diagnostics;
 
 /// <summary>Logs the events of regions.</summary>
 /// <param name="events">
-/// Records elections, splits and merges, each on one node only. Null for callers that are no peer.
+/// Records elections, splits and merges, each on one node only. Null for callers that are not peers.
 /// </param>
-/// <param name="storeId">The id of the peer's store, or of its member of the meta group.</param>
+/// <param name="storeId">The id of the peer's store, or of its meta group member.</param>
 internal sealed class RegionLog(ILoggingAdapter log, EventLog? events = null, ulong storeId = 0) : IRegionEvents
 {
     public void BecameLeader(ulong regionId, ulong peerId, ulong term, bool isFirst)
@@ -251,7 +251,8 @@ internal sealed class RegionLog(ILoggingAdapter log, EventLog? events = null, ul
         );
 
     /// <remarks>
-    /// If this repeats, the usual reasons are a full disk, a flashback, or PD being away. The region serves meanwhile.
+    /// If this repeats, the usual reasons are a full disk, a flashback, or PD being unavailable. The region serves
+    /// meanwhile.
     /// </remarks>
     public void SplitFailed(ulong regionId, string reason) =>
         log.Info(

@@ -4,11 +4,11 @@ using Akka.Dispatch;
 namespace TiKvActors.Actors.Dispatchers;
 
 /// <summary>
-/// A fixed pool of threads for one dispatcher, whose actors may block on the disk. To use it, set this type as
-/// <c>executor</c> in the dispatcher's settings, and the number of threads as <c>threads</c>.
-/// <c>threads-per-core</c> allows more on a large machine. Threads start when they are needed, and idle ones sleep. The
-/// threads of Akka.NET's own pool (<c>fork-join-executor</c>) keep looking for work, which costs more than the work
-/// itself if several nodes share a machine.
+/// A fixed pool of threads for one dispatcher, whose actors may block on disk I/O. To use it, set this type as
+/// <c>executor</c> in the dispatcher's settings, and the number of threads as <c>threads</c>. <c>threads-per-core</c>
+/// allows more on a large machine. Threads start when they are needed, and idle ones sleep. The threads of Akka.NET's
+/// own pool (<c>fork-join-executor</c>) spin while they wait for work, which costs more than the work itself if several
+/// nodes share a machine.
 /// </summary>
 internal sealed class DedicatedThreads(Config config, IDispatcherPrerequisites prerequisites)
     : ExecutorServiceConfigurator(config, prerequisites)
@@ -46,7 +46,7 @@ internal sealed class DedicatedThreads(Config config, IDispatcherPrerequisites p
             }
         }
 
-        /// <summary>Stops accepting work. The threads end when the queue is empty.</summary>
+        /// <summary>Stops accepting work. The threads exit when the queue is empty.</summary>
         public override void Shutdown()
         {
             lock (_lock)

@@ -55,8 +55,8 @@ internal sealed class SharedThreads(Config config, IDispatcherPrerequisites prer
         private readonly SharedWork _work = new(Math.Max(2, Environment.ProcessorCount));
 
         /// <summary>
-        /// Released outside of the lock: a woken thread often takes the core of the one that woke it, and would then
-        /// wait for its lock.
+        /// Released outside the lock: a woken thread often takes the core of the one that woke it, and would then wait
+        /// for its lock.
         /// </summary>
         private readonly Semaphore _wakeUps = new(0, int.MaxValue);
 
@@ -91,7 +91,7 @@ internal sealed class SharedThreads(Config config, IDispatcherPrerequisites prer
             } while (Sleep());
         }
 
-        /// <returns>The next work item; null if there is none. The thread then counts as sleeping.</returns>
+        /// <returns>The next work item; null if none. The thread then counts as sleeping.</returns>
         private IRunnable? Next()
         {
             lock (_lock)
@@ -104,12 +104,12 @@ internal sealed class SharedThreads(Config config, IDispatcherPrerequisites prer
             }
         }
 
-        /// <returns>False if no work has come for a while, so that the thread ends.</returns>
+        /// <returns>False if no work has come for a while, so that the thread exits.</returns>
         private bool Sleep()
         {
             while (!_wakeUps.WaitOne(IdleTimeout))
             {
-                // If no thread counts as sleeping any more, a wake-up for this one is on its way.
+                // If no thread counts as sleeping any more, a wake-up for this one is in flight.
                 lock (_lock)
                 {
                     if (TryRemoveSleeper())

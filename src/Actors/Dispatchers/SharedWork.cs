@@ -3,13 +3,13 @@ using Akka.Dispatch;
 namespace TiKvActors.Actors.Dispatchers;
 
 /// <summary>
-/// The work that waits for the threads of <see cref="SharedThreads"/>. Decides what runs next, and whether more threads
-/// have to run. Knows no threads and no clock; times are in milliseconds. Not thread-safe.
+/// The work queue of <see cref="SharedThreads"/>. Decides what runs next, and whether more threads have to run. Uses no
+/// threads and no clock; times are in milliseconds. Not thread-safe.
 /// </summary>
 /// <param name="maxThreads">The number of threads that are useful if all work is short.</param>
 internal sealed class SharedWork(int maxThreads)
 {
-    /// <summary>The number of times that other work may overtake work that gathers.</summary>
+    /// <summary>The number of times that other work may overtake work that waits to batch messages.</summary>
     private const int MaxOvertaking = 16;
 
     /// <summary>The number of waiting work items that a running thread does without help.</summary>

@@ -4,8 +4,7 @@ using TiKvActors.Regions.Peers;
 namespace TiKvActors.Actors.Dispatchers;
 
 /// <summary>
-/// Runs jobs that wait for the disk, one after the other, on a dispatcher of its own. Sends each result to the sender
-/// of the job.
+/// Runs jobs that wait for disk I/O, sequentially, on its own dispatcher. Sends each result to the sender of the job.
 /// </summary>
 internal sealed class SlowWorker : UntypedActor
 {

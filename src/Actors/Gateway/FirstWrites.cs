@@ -10,9 +10,8 @@ using TiKvActors.Regions.Transactions;
 namespace TiKvActors.Actors.Gateway;
 
 /// <summary>
-/// Enforces that a cluster of API mode v1 has either raw or transactional keys (<see cref="KeyKindRecorder"/>), and
-/// refuses requests for the other kind. The first write decides the kind. Until the store knows the decision, writes
-/// wait here.
+/// Enforces that an API v1 cluster has either raw or transactional keys (<see cref="KeyKindRecorder"/>), and refuses
+/// requests for the other kind. The first write decides the kind. Until the store knows the decision, writes wait here.
 /// </summary>
 internal sealed class FirstWrites(IActorRef gateway, GatewaySettings settings)
 {
@@ -51,8 +50,7 @@ internal sealed class FirstWrites(IActorRef gateway, GatewaySettings settings)
     }
 
     /// <summary>
-    /// Ends the wait of all writes, after the store has answered or its time is over. Fails those that may not
-    /// continue.
+    /// Releases all waiting writes, after the store has responded or timed out. Fails those that may not continue.
     /// </summary>
     /// <returns>The requests that may continue.</returns>
     public IEnumerable<RegionRequest> Take(object answer)

@@ -12,9 +12,9 @@ namespace TiKvActors.Actors.Gateway;
 /// </summary>
 internal static class LockWaitInfo
 {
-    /// <param name="peers">The peers of this store; null if the store does not serve.</param>
+    /// <param name="peers">This store's peers; null if the store does not serve.</param>
     /// <param name="timeout">
-    /// How long to wait for each peer. A peer that does not answer in time, for example while it recovers, is left out.
+    /// How long to wait for each peer. A peer that does not respond in time, for example while it recovers, is omitted.
     /// </param>
     public static async Task<GetLockWaitInfoResponse> RunAsync(PeerRouter? peers, TimeSpan timeout)
     {

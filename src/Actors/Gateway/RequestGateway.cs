@@ -25,9 +25,9 @@ namespace TiKvActors.Actors.Gateway;
 /// <summary>
 /// The entry point for client requests, at <c>/user/tikv/kv</c>. If the context of a request names a region, the
 /// gateway sends it to this store's peer of that region. Otherwise it routes the request to the regions of its keys, on
-/// any store. Requests for the same region that arrive at the same time are sent to the peer in one message, whether
-/// they came in a batch or not. Each request is answered as soon as it is done. A node with many cores has further
-/// gateways for its gRPC and in-process clients. <see cref="PlainRequests"/> are routed, although they name a region.
+/// any store. Requests for the same region that arrive concurrently are sent to the peer in one message, whether they
+/// came in a batch or not. Each request is answered as soon as it is done. A node with many cores has further gateways
+/// for its gRPC and in-process clients. <see cref="PlainRequests"/> are routed, although they name a region.
 /// </summary>
 internal sealed class RequestGateway : UntypedActor
 {
@@ -201,7 +201,7 @@ internal sealed class RequestGateway : UntypedActor
 
     /// <param name="isAdmitted">
     /// True for a part of a routed request, which was already admitted as a whole. If parts had to be admitted, too,
-    /// routed requests could take all places and then wait for places for their parts.
+    /// routed requests could take all slots and then wait for slots for their parts.
     /// </param>
     private void Accept(IRegionRequest message, IResponder responder, long arrivedAt, bool isAdmitted = false)
     {
@@ -271,8 +271,8 @@ internal sealed class RequestGateway : UntypedActor
         }
 
         var (request, refusal) = _factory.Create(message, DeadlineOf(context), scope);
-        // Refuse a safe point above PD's: garbage collection would remove versions that other clients still read,
-        // and this cannot be undone.
+        // Refuse a safe point above PD's: GC would remove versions that other clients still read, and this cannot be
+        // undone.
         if (message is GCRequest { SafePoint: var safePoint } && safePoint > _node.SafePoints.Gc)
         {
             request = null;
@@ -379,7 +379,7 @@ internal sealed class RequestGateway : UntypedActor
     }
 
     /// <summary>
-    /// Routes a request that names no region. Its parts are sent through this gateway, too, so it is awaited outside of
+    /// Routes a request that names no region. Its parts are sent through this gateway, too, so it is awaited outside
     /// the actor. The result comes back as a <see cref="Routed"/> message.
     /// </summary>
     private void Route(

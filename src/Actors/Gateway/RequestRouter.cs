@@ -13,8 +13,8 @@ namespace TiKvActors.Actors.Gateway;
 
 /// <summary>
 /// Routes requests that name no region. It finds the regions of their keys, sends each region its part of the request,
-/// and combines the answers. It reacts to region errors until the deadline. This is not an actor: it runs on the thread
-/// pool, so the parts that it uses are thread-safe.
+/// and combines the responses. It reacts to region errors until the deadline. This is not an actor: it runs on the
+/// thread pool, so the parts that it uses are thread-safe.
 /// </summary>
 internal sealed class RequestRouter(ActorTransport transport, APIVersion mode, TimeSpan defaultDeadline)
 {
@@ -57,7 +57,8 @@ internal sealed class RequestRouter(ActorTransport transport, APIVersion mode, T
     /// The request's span on this node, which becomes the parent of its parts. Null if it has none.
     /// </param>
     /// <param name="repeatsWrites">
-    /// Whether a put or a deletion is sent again if its answer is lost, as clients do. Otherwise its outcome is unknown.
+    /// Whether a put or a deletion is sent again if its response is lost, as clients do. Otherwise its outcome is
+    /// unknown.
     /// </param>
     public async Task<IMessage> RouteAsync(
         IRegionRequest request,
@@ -186,7 +187,7 @@ internal sealed class RequestRouter(ActorTransport transport, APIVersion mode, T
         {
             var region = await cursor.LocateAsync(call.Regions, call.Call);
             var limit = request.Limit - (uint)result.Rows.Count;
-            // The response needs room for the key at which the scan continues.
+            // The response needs space for the key at which the scan continues.
             var room = cursor.PositionAfter(region) is { } next ? next.Length + RequestScope.PairOverheadBytes : 0;
             var page = await call.Regions.TryAsync<IScanResponse>(call.Call, region, () =>
             {
@@ -200,7 +201,7 @@ internal sealed class RequestRouter(ActorTransport transport, APIVersion mode, T
                 return page;
             if (IsRefused(page))
             {
-                // No further row fits. If the next row is too large by itself, the next scan reports that.
+                // No further row fits. If the next row is too large on its own, the next scan reports that.
                 result.ResumeKey = cursor.Position;
                 break;
             }
@@ -306,7 +307,7 @@ internal sealed class RequestRouter(ActorTransport transport, APIVersion mode, T
         return new RawBatchDeleteResponse();
     }
 
-    /// <summary>Splits regions. Each region gets a single command for all of its keys.</summary>
+    /// <summary>Splits regions. Each region gets a single command for all its keys.</summary>
     private async Task<IMessage> SplitAsync(RoutedCall call, SplitRegionRequest request)
     {
         // A region that is split more than once keeps its id. Only its latest version is returned.
@@ -386,7 +387,7 @@ internal sealed class RequestRouter(ActorTransport transport, APIVersion mode, T
         return sum;
     }
 
-    /// <summary>Groups keys by region, and sends each region its share, one after the other.</summary>
+    /// <summary>Groups keys by region, and sends each region its batch, sequentially.</summary>
     /// <exception cref="PartRefusedException"/>
     private Task SendByRegionAsync<T>(
         RoutedCall routed,
@@ -411,7 +412,7 @@ internal sealed class RequestRouter(ActorTransport transport, APIVersion mode, T
             }
         );
 
-    /// <summary>Sends a request to each region of a range, one after the other.</summary>
+    /// <summary>Sends a request to each region of a range, sequentially.</summary>
     /// <exception cref="PartRefusedException"/>
     private static Task ForEachRegionAsync<T>(
         RoutedCall call,

@@ -10,7 +10,7 @@ using TiKvActors.Storage.Resources;
 
 namespace TiKvActors.Actors.Gateway;
 
-/// <summary>The account in which the responses for one sender reserve their memory.</summary>
+/// <summary>Tracks the memory that the responses to one sender have reserved.</summary>
 /// <param name="IsMetered">
 /// True if the sender releases the memory (<see cref="MeteredRequest"/>). Otherwise it is released when the response is
 /// sent.
@@ -78,7 +78,7 @@ internal sealed class BatchResponder(BatchReplies replies, ulong requestId) : Re
     }
 }
 
-/// <summary>Releases the request's place in an <see cref="Admission"/> when the request is answered.</summary>
+/// <summary>Releases the request's slot in an <see cref="Admission"/> when the request is answered.</summary>
 internal sealed class AdmittedResponder(IResponder inner, Admission admission, int bytes = 0) : IResponder
 {
     public void Respond(IMessage response)

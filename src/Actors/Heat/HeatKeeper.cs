@@ -8,12 +8,12 @@ using AkkaCluster = Akka.Cluster.Cluster;
 namespace TiKvActors.Actors.Heat;
 
 /// <summary>
-/// <c>/user/tikv/heat</c>: records the load and size of the regions that the node's store leads, and joins the records
+/// <c>/user/tikv/heat</c>: records the load and size of the regions that the node's store leads, and merges the records
 /// of all nodes into heat maps. It reads the counters of the peers itself, so it sends nothing to them, to the store or
 /// to PD.
 /// </summary>
 /// <param name="counters">Null on a node without a store.</param>
-/// <param name="storeAddresses">Returns host:port of the cluster's stores, as far as the node knows them.</param>
+/// <param name="storeAddresses">Returns host:port of the cluster's stores, as far as the node knows.</param>
 internal sealed class HeatKeeper(
     StoreCounters? counters,
     Func<IEnumerable<string>> storeAddresses,
@@ -112,7 +112,7 @@ internal sealed class HeatKeeper(
         return map;
     }
 
-    /// <returns>Null if there is no answer in time, or the connection is lost.</returns>
+    /// <returns>Null if there is no response in time, or the connection is lost.</returns>
     private static async Task<HeatRecordsResponse?> AskAsync(
         ActorSystem system,
         string node,

@@ -1,8 +1,8 @@
 namespace TiKvActors.Actors.Identity;
 
-/// <summary>Whether the cluster has accepted a part of this node: its store, or its member of the meta group.</summary>
+/// <summary>Whether the cluster has accepted a part of this node: its store, or its meta group member.</summary>
 /// <param name="Refusal">
-/// Why the cluster refuses it. Empty if it is accepted, or if the cluster has not answered yet.
+/// Why the cluster refuses it. Empty if it is accepted, or if the cluster has not responded yet.
 /// </param>
 internal sealed record Acceptance(bool IsGiven, string Refusal)
 {

@@ -6,8 +6,9 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Actors.Identity;
 
 /// <summary>
-/// The cluster version as this node knows it. It says which features the node may use, and keeps out messages that need
-/// a version that the node has not recorded in its directory (docs/internals/adr/0015-cluster-version.md). Thread-safe.
+/// The cluster version as this node knows it. It determines which features the node may use, and rejects messages that
+/// need a version that the node has not recorded in its directory (docs/internals/adr/0015-cluster-version.md).
+/// Thread-safe.
 /// </summary>
 internal sealed class ClusterVersionGate : IExtension
 {
@@ -33,8 +34,8 @@ internal sealed class ClusterVersionGate : IExtension
     }
 
     /// <summary>
-    /// The highest cluster version whose features the node may use; 0 if it knows none yet. It never falls. A node that
-    /// keeps data has recorded it durably.
+    /// The highest cluster version whose features the node may use; 0 if it knows none yet. It never decreases. A node
+    /// that keeps data has recorded it durably.
     /// </summary>
     public uint Current => _current;
 
@@ -45,7 +46,7 @@ internal sealed class ClusterVersionGate : IExtension
 
     internal bool KeepsData { get; }
 
-    /// <summary>PD's last answer; null until there is one. Must not be modified.</summary>
+    /// <summary>PD's last response; null until there is one. Must not be modified.</summary>
     internal ClusterVersionStatus? Status
     {
         get => _status;
@@ -56,7 +57,7 @@ internal sealed class ClusterVersionGate : IExtension
 
     /// <summary>
     /// Returns whether the node may process a message from a node of its cluster. If not, the node records the version
-    /// or ends. The sender has to repeat the message.
+    /// or stops. The sender has to resend the message.
     /// </summary>
     /// <param name="version">The cluster version that the sender knows. It may be lower than the cluster's.</param>
     internal bool Accepts(uint version)

@@ -25,7 +25,7 @@ internal sealed class NodeIdentity
     /// </summary>
     public ulong GroupId => _node.GroupId;
 
-    /// <returns>The node without its book and view; null until the directory has been read.</returns>
+    /// <returns>The node without its member list and view; null until the directory has been read.</returns>
     public LocalNode? Describe() => Known.IsCompleted ? _node : null;
 
     /// <summary>Sets the directory's member. Called when the directory has been read, and after each change.</summary>

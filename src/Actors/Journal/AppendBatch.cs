@@ -18,7 +18,7 @@ internal sealed record Append(string PersistenceId, string WriterId, long Sequen
 internal sealed record Appended(long SequenceNr, Exception? Failure) : IDeadLetterSuppression;
 
 /// <summary>
-/// The events of many peers, written together. Each peer has one write at a time, so the answers need no order, and
+/// The events of many peers, written together. Each peer has one write at a time, so the responses need no order, and
 /// come straight from the thread that has synced them. Akka's own path for writes would take two tasks, a timer and two
 /// more actors.
 /// </summary>

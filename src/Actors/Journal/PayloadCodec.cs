@@ -24,7 +24,7 @@ internal sealed class PayloadCodec(ExtendedActorSystem system)
 
     public object Decode(ReadOnlyMemory<byte> bytes, int serializerId, string manifest)
     {
-        // Avoid a copy: a record's payload usually has an array of its own.
+        // Avoid a copy: a record's payload usually has its own array.
         var array =
             MemoryMarshal.TryGetArray(bytes, out var segment)
             && segment.Offset == 0

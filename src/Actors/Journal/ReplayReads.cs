@@ -3,7 +3,7 @@ using Akka.Dispatch;
 
 namespace TiKvActors.Actors.Journal;
 
-/// <summary>Runs a plugin's reads on its replay dispatcher, because they block on the disk.</summary>
+/// <summary>Runs a plugin's reads on its replay dispatcher, because they block on disk I/O.</summary>
 internal sealed class ReplayReads(ActorSystem system, string dispatcherPath)
 {
     private readonly MessageDispatcher _dispatcher = system.Dispatchers.Lookup(dispatcherPath);

@@ -99,7 +99,7 @@ internal sealed class RocksDbJournal : AsyncWriteJournal
         await journal.WhenDurable();
         var from = fromSequenceNr;
         var left = max;
-        // Read in chunks, so that a long log neither pins old table files nor delays other recoveries.
+        // Read in chunks, so that a long log neither pins old SST files nor delays other recoveries.
         while (left > 0 && from <= toSequenceNr)
         {
             var wanted = (int)Math.Min(left, journal.ReplayChunkEvents);

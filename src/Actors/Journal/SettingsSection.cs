@@ -28,7 +28,9 @@ internal sealed class SettingsSection(Config root, string path)
 
     public int Count(string key) => WholeNumber(key) > 0 ? WholeNumber(key) : throw Invalid(key, "positive");
 
-    /// <summary>Reads a count for which <c>auto</c> means one for so many cores, but at least a minimum.</summary>
+    /// <summary>
+    /// Reads a count for which <c>auto</c> means one per given number of cores, but at least a minimum.
+    /// </summary>
     public int CountByCores(string key, int coresForEach, int min) =>
         IsAuto(key) ? Math.Max(min, Environment.ProcessorCount / coresForEach) : Count(key);
 
@@ -39,7 +41,7 @@ internal sealed class SettingsSection(Config root, string path)
     public TimeSpan TimeOrZero(string key) =>
         Time(key) >= TimeSpan.Zero ? Time(key) : throw Invalid(key, "positive, or 0");
 
-    /// <param name="auto">The size that <c>auto</c> stands for; null if the setting must have a size.</param>
+    /// <param name="auto">The size that <c>auto</c> represents; null if the setting must have a size.</param>
     public long Size(string key, long min = 1, long? auto = null)
     {
         if (auto is not null && IsAuto(key))

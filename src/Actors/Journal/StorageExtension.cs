@@ -48,7 +48,7 @@ internal sealed class StorageExtension : IExtension
     /// <summary>
     /// Reads durable events of a persistence id without recovering its actor, for example old Raft entries. Both bounds
     /// are inclusive. Stops early at <paramref name="maxBytes"/> of payload, but returns at least one event if there is
-    /// one. Blocks on the disk.
+    /// one. Blocks on disk I/O.
     /// </summary>
     /// <exception cref="CorruptionException"/>
     public IReadOnlyList<JournalEvent> ReadEvents(string persistenceId, long from, long to, long maxBytes)

@@ -7,10 +7,8 @@ namespace TiKvActors.Actors.Journal;
 /// </summary>
 internal static class StorageHocon
 {
-    /// <summary>The id of the journal plugin, for a persistent actor's <c>JournalPluginId</c>.</summary>
     public const string JournalPluginId = "akka.persistence.journal.rocksdb";
 
-    /// <summary>The id of the snapshot store plugin, for a persistent actor's <c>SnapshotPluginId</c>.</summary>
     public const string SnapshotPluginId = "akka.persistence.snapshot-store.rocksdb";
 
     /// <summary>

@@ -24,7 +24,6 @@ internal sealed class ClusterMembership : IExtension
     /// </summary>
     public const string SystemName = "tikv";
 
-    /// <summary>The role of the members that have a store.</summary>
     public const string StoreRole = "store";
 
     private readonly TaskCompletionSource<RestartReason> _restartNeeded = new(
@@ -111,7 +110,7 @@ internal sealed class ClusterMembership : IExtension
     /// </summary>
     public Task<string> Refused => _refused.Task;
 
-    /// <summary>Why the node can't join or form a cluster at the moment; empty if there is no obstacle.</summary>
+    /// <summary>Why the node can't join or form a cluster at the moment; empty if it can.</summary>
     public string Obstacle
     {
         get => _obstacle;
@@ -136,7 +135,7 @@ internal sealed class ClusterMembership : IExtension
 
     internal NodeOwnerSetup Owner { get; }
 
-    /// <summary>The host:port of each member of the meta group, as far as this node knows them.</summary>
+    /// <summary>The host:port of each meta group member, as far as this node knows.</summary>
     public IReadOnlyList<string> PdNodes => [.. _group.Members.Select(m => m.Address)];
 
     /// <summary>The <see cref="JoinWarnings"/>, and the PD nodes that the cluster lacks or can't reach.</summary>

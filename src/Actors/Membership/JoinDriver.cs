@@ -15,7 +15,7 @@ namespace TiKvActors.Actors.Membership;
 
 /// <summary>
 /// The part of <see cref="MembershipActor"/> that runs <see cref="ClusterJoin"/>: passes in what the node knows,
-/// carries out the actions, and publishes the results. Only for that actor's thread.
+/// executes the actions, and publishes the results. Only for that actor's thread.
 /// </summary>
 internal sealed class JoinDriver(
     IActorContext context,
@@ -27,7 +27,9 @@ internal sealed class JoinDriver(
     /// <summary>The name under which Akka.Discovery finds the port of the actor protocol.</summary>
     private const string PortName = "tikv";
 
-    /// <summary>An obstacle is logged once it has lasted this long. Shorter ones are part of every start.</summary>
+    /// <summary>
+    /// A reason why the node can't join is logged once it has lasted this long. Shorter ones occur at every start.
+    /// </summary>
     private static readonly TimeSpan _logDelay = TimeSpan.FromSeconds(10);
 
     private sealed record Discovered(IEnumerable<string> Addresses, string? Error);
@@ -68,7 +70,7 @@ internal sealed class JoinDriver(
         response.Join = node is null ? null : _join.Answer(caller, node, now);
     }
 
-    /// <summary>Takes the response to a probe.</summary>
+    /// <summary>Handles the response to a probe.</summary>
     public void Receive(MembershipResponse response, TimeSpan now)
     {
         if (response.Identity is { } identity)

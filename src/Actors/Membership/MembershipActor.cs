@@ -20,10 +20,10 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 namespace TiKvActors.Actors.Membership;
 
 /// <summary>
-/// The actor <c>/system/tikv-membership</c>. Runs <see cref="ClusterFormation"/>: carries out its actions, and passes
-/// in the time, the state of the Akka cluster, and the answers of the meta group and its voters. While the node is
-/// outside the cluster, this happens only after <see cref="ClusterJoin"/> has decided which cluster the node
-/// belongs to. Also removes members whose process has crashed, as <see cref="CrashedMembers"/> decides.
+/// The actor <c>/system/tikv-membership</c>. Runs <see cref="ClusterFormation"/>: executes its actions, and passes in
+/// the time, the state of the Akka cluster, and the responses of the meta group and its voters. While the node is
+/// outside the cluster, this happens only after <see cref="ClusterJoin"/> has decided which cluster the node belongs
+/// to. Also removes members whose process has crashed, as <see cref="CrashedMembers"/> decides.
 /// </summary>
 internal sealed class MembershipActor : UntypedActor, IWithTimers
 {
@@ -42,7 +42,7 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
     /// <summary>The role of members that only use the cluster.</summary>
     private const string ClientRole = "client";
 
-    /// <summary>The answer to <see cref="GetStatus"/>.</summary>
+    /// <summary>The response to <see cref="GetStatus"/>.</summary>
     public sealed record Status(ClusterFormation.Step Step, MemberPhase Phase, ulong Incarnation);
 
     public sealed class GetStatus
@@ -250,7 +250,7 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
     // ---- identity
 
     /// <summary>
-    /// Lets the formation continue. Outside the cluster, does so only if the node may take part in it.
+    /// Advances cluster formation. Outside the cluster, does so only if the node may take part in it.
     /// </summary>
     private void Advance(TimeSpan now)
     {
@@ -290,7 +290,7 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
     }
 
     /// <summary>
-    /// Removes an unreachable client from the cluster at once. The client may join again later. The split-brain
+    /// Removes an unreachable client from the cluster immediately. The client may join again later. The split-brain
     /// resolver would act a little later. If the client could still communicate with another node, the resolver would
     /// also remove the node that can't reach the client, as indirectly connected.
     /// </summary>
@@ -359,7 +359,7 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
 
     private void Disconnected(Address address)
     {
-        // Only a member of the meta group can become its leader. A member that is exiting ends its process in order,
+        // Only a meta group member can become its leader. A member that is exiting terminates its process gracefully,
         // and is removed anyway.
         if (
             _group.MemberAt(_cluster.SelfAddress.HostAndPort()) is not null

@@ -2,12 +2,12 @@ using Akka.Actor.Setup;
 
 namespace TiKvActors.Actors.Membership;
 
-/// <summary>What the owner of a node, which restarts its actor system, tells each of these systems.</summary>
+/// <summary>The setup that a node's owner passes to each actor system that it starts or restarts.</summary>
 internal sealed class NodeOwnerSetup : Setup
 {
     /// <summary>
     /// Whether the owner gives the node the role pd, or takes it away, when the node asks for that with
-    /// <see cref="ClusterMembership.RestartNeeded"/>. Akka fixes the roles for the life of an actor system.
+    /// <see cref="ClusterMembership.RestartNeeded"/>. Akka fixes the roles for the lifetime of an actor system.
     /// </summary>
     public bool ChangesPdRole { get; init; }
 

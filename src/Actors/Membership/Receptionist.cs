@@ -18,7 +18,7 @@ internal static class Receptionist
 
     /// <summary>
     /// Returns whether an actor passes replies on to a cluster client. It runs on a member, but must be treated like
-    /// the outside actor that it stands for.
+    /// the outside actor that it represents.
     /// </summary>
     public static bool IsTunnel(ActorPath path) => path.Parent is { Name: "receptionist", Parent.Name: "system" };
 }

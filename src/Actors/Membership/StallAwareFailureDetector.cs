@@ -6,9 +6,9 @@ using Akka.Remote;
 namespace TiKvActors.Actors.Membership;
 
 /// <summary>
-/// Akka's failure detector, which keeps its verdict while this process's thread pool is stalled, and for a while
+/// Akka's failure detector, which freezes its result while this process's thread pool is stalled, and for a while
 /// afterwards. Heartbeats then wait unread in the sockets. If a stalled node suspected the members that suspect it, the
-/// split-brain resolver could take them all for indirectly connected, and down the healthy ones, too.
+/// split-brain resolver could consider them all indirectly connected, and down the healthy ones, too.
 /// </summary>
 internal sealed class StallAwareFailureDetector(Config config, EventStream events)
     : PhiAccrualFailureDetector(config, events)
@@ -19,7 +19,7 @@ internal sealed class StallAwareFailureDetector(Config config, EventStream event
     private readonly TimeSpan _grace = config.GetTimeSpan("acceptable-heartbeat-pause");
     private readonly Lock _gate = new();
 
-    /// <summary>The pool has begun all work that was queued before this time.</summary>
+    /// <summary>The thread pool has started all work that was queued before this time.</summary>
     private long _poolReached = Stopwatch.GetTimestamp();
 
     private long? _stalledAt;

@@ -9,8 +9,8 @@ using AkkaCluster = Akka.Cluster.Cluster;
 namespace TiKvActors.Actors.Membership;
 
 /// <summary>
-/// The actor <c>/system/tikv-version</c>, on every member of the cluster. Reports the program's version to PD, and
-/// learns the cluster version from the answers. Tells the system's owner if the program doesn't support that version.
+/// The actor <c>/system/tikv-version</c>, on every member of the cluster. Reports the binary's version to PD, and
+/// learns the cluster version from the responses. Tells the system's owner if the program doesn't support that version.
 /// </summary>
 internal sealed class VersionReporter(ClusterMembership membership) : UntypedActor, IWithTimers
 {
@@ -63,7 +63,7 @@ internal sealed class VersionReporter(ClusterMembership membership) : UntypedAct
     }
 
     /// <summary>
-    /// Sends the report to PD's node, because a member without a node of its own has no proxy for PD.
+    /// Sends the report to PD's node, because a member without a local tikv node has no proxy for PD.
     /// </summary>
     private void SendReport()
     {

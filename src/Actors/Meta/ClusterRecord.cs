@@ -19,7 +19,7 @@ internal static class ClusterRecord
             ? ClusterIdentityDecided.Parser.ParseFrom(record.Value).ClusterId
             : 0;
 
-    /// <exception cref="MetaGroupException">There was no answer in time.</exception>
+    /// <exception cref="MetaGroupException">There was no response in time.</exception>
     public static async Task PutAsync(MetaClient group, ClusterIdentityDecided cluster)
     {
         if (await group.ReadRecordAsync(Name).ConfigureAwait(false) is null)

@@ -8,10 +8,10 @@ using TiKvActors.Protocol.Serialization;
 namespace TiKvActors.Actors.Meta;
 
 /// <summary>
-/// Caches the table of the meta group's members, as far as this node knows it. Newer tables come with responses from
-/// other nodes, or from a member's own rows. The cache is kept in the file <c>members</c> of the data directory, if
-/// there is one, so that a node with an old join list finds the group after a restart. It is only a hint, so the file
-/// is replaced as a whole and not synced. Thread-safe.
+/// Caches the meta group's member table, as far as this node knows it. Newer tables come with responses from other
+/// nodes, or from a member's own rows. The cache is kept in the file <c>members</c> of the data directory, if there is
+/// one, so that a node with an old join list finds the group after a restart. It is only a hint, so the file is
+/// replaced as a whole and not synced. Thread-safe.
 /// </summary>
 internal sealed class MemberCache
 {
@@ -27,7 +27,7 @@ internal sealed class MemberCache
     private Task _written = Task.CompletedTask;
 
     /// <summary>Reads the file.</summary>
-    /// <param name="directory">The data directory; empty if there is none.</param>
+    /// <param name="directory">The data directory; empty if none.</param>
     public MemberCache(string directory, ILoggingAdapter log)
     {
         _file = directory.Length == 0 ? null : FileIn(directory);

@@ -36,7 +36,7 @@ internal sealed class MemberChanger(
     }
 
     /// <summary>
-    /// How long a member counts as alive after a sign of life. This is several heartbeats, so that a slow member
+    /// How long a member counts as alive after a liveness signal. This is several heartbeats, so that a slow member
     /// doesn't block a change.
     /// </summary>
     private static readonly TimeSpan _livenessTimeout = TimeSpan.FromSeconds(3);
@@ -44,7 +44,7 @@ internal sealed class MemberChanger(
     /// <summary>After this time without a result, a step is planned again.</summary>
     private static readonly TimeSpan _stepTimeout = TimeSpan.FromSeconds(10);
 
-    /// <summary>How long the leader waits for a leadership transfer before it tries again.</summary>
+    /// <summary>How long the leader waits for a leadership transfer before it retries.</summary>
     private static readonly TimeSpan _transferTimeout = TimeSpan.FromSeconds(2);
 
     private readonly ulong _self = store.StoreId;
@@ -104,7 +104,7 @@ internal sealed class MemberChanger(
 
         if (request.List is null && store.Now - _leaderSince < _livenessTimeout)
         {
-            // Answer with an error after which the client retries. It would not retry a refusal.
+            // Respond with an error after which the client retries. It would not retry a refusal.
             var why = $"member {_self} has just become leader, and does not know yet which members are alive";
             reply.Send(new MetaResponse { Error = RegionErrors.ServerIsBusy(why, TimeSpan.Zero) });
             return;
@@ -244,7 +244,7 @@ internal sealed class MemberChanger(
     {
         if (ended.Failure is { } why)
         {
-            // Try again at the next check, not at once: the step could be refused again immediately.
+            // Retry at the next check, not immediately: the step could be refused again immediately.
             _stepDeadline = null;
             host.Log.MetaMembersNotChanged(ended.What, why);
             return;

@@ -51,7 +51,7 @@ internal sealed class MemberTracker(
     private sealed record TableRequestEnded;
 
     /// <summary>
-    /// How long a member that was started at a new address waits for an answer from its old address before it reports
+    /// How long a member that was started at a new address waits for a response from its old address before it reports
     /// the new one to the group. Later it keeps asking the old address at this interval.
     /// </summary>
     private static readonly TimeSpan _oldAddressTimeout = TimeSpan.FromSeconds(3);
@@ -160,7 +160,7 @@ internal sealed class MemberTracker(
     }
 
     /// <summary>
-    /// Reports this member's new address to the group, but first asks at the old one. If a member answers there, this
+    /// Reports this member's new address to the group, but first asks at the old one. If a member responds there, this
     /// node runs on a copy of that member's directory.
     /// </summary>
     private void Move(string oldAddress)
@@ -194,7 +194,7 @@ internal sealed class MemberTracker(
             transport.SetAddress(member.Id, member.Address);
     }
 
-    /// <summary>Reads or changes the group's table, unless an earlier request is under way.</summary>
+    /// <summary>Reads or changes the group's table, unless an earlier request is in progress.</summary>
     private void RequestTable(Func<Task> request)
     {
         if (_isRequestingTable)
@@ -210,16 +210,16 @@ internal sealed class MemberTracker(
             }
             catch (Exception e) when (e is MetaGroupException or AskTimeoutException)
             {
-                // The next check tries again.
+                // The next check retries.
             }
 
             return new TableRequestEnded();
         }
     }
 
-    /// <summary>Changes the table of members, and repeats the change if another one was faster. Thread-safe.</summary>
-    /// <exception cref="MetaGroupException">There was no answer in time.</exception>
-    /// <exception cref="AskTimeoutException">The actor system ends.</exception>
+    /// <summary>Changes the member table, and retries after a conflicting change. Thread-safe.</summary>
+    /// <exception cref="MetaGroupException">There was no response in time.</exception>
+    /// <exception cref="AskTimeoutException">The actor system terminates.</exception>
     public async Task<MetaMemberTable> UpdateAsync(Func<MetaMemberTable, MetaMemberTable> change)
     {
         while (true)
@@ -227,7 +227,7 @@ internal sealed class MemberTracker(
             var record = await client.ReadRecordAsync(MemberTable.Record).ConfigureAwait(false);
             var table = record is null ? FirstTable() : MetaMemberTable.Parser.ParseFrom(record.Value);
             var next = change(table);
-            // If the put fails, another change was first: read the table and try again.
+            // If the put fails, another change was first: read the table and retry.
             if (
                 ReferenceEquals(next, table)
                 || await client
@@ -274,7 +274,7 @@ internal sealed class MemberTracker(
             }
             catch (Exception e) when (e is MetaGroupException or AskTimeoutException)
             {
-                // The member repeats its hello.
+                // The member resends its hello.
                 return new HelloAnswered(id, sender, null);
             }
         }

@@ -24,7 +24,7 @@ internal sealed class MembersProxy : UntypedActor
         AskAsync(MetaClient.Get(Context.System), request).PipeTo(Sender, Self);
     }
 
-    /// <returns>The group's answer, or the verdict Unknown.</returns>
+    /// <returns>The group's response, or the result Unknown.</returns>
     public static async Task<MetaMembersResponse> AskAsync(MetaClient group, MetaMembersRequest request)
     {
         try

@@ -51,10 +51,10 @@ internal sealed class MetaClient : IExtension
     /// <returns>The id of the member at this address; null if this node knows of none.</returns>
     public ulong? MemberAt(string address) => Members.FirstOrDefault(m => m.Address == address)?.Id;
 
-    /// <summary>The newest known table of members. Its revision is 0 until the first change.</summary>
+    /// <summary>The newest known member table. Its revision is 0 until the first change.</summary>
     public MetaMemberBook Book => _cache.Current.Book;
 
-    /// <summary>Updates the table of members, unless the known one is at least as new.</summary>
+    /// <summary>Updates the member table, unless the known one is at least as new.</summary>
     /// <inheritdoc cref="MemberCache.Update" path="/param"/>
     public void UpdateMembers(MetaMemberBook book, bool replaces = false)
     {
@@ -78,8 +78,10 @@ internal sealed class MetaClient : IExtension
     public static MetaClient Get(ActorSystem system) => system.WithExtension<MetaClient, Provider>();
 
     /// <exception cref="FencedException"/>
-    /// <exception cref="MetaGroupException">There was no answer in time, or the group refused the command.</exception>
-    /// <exception cref="AskTimeoutException">The actor system ends.</exception>
+    /// <exception cref="MetaGroupException">
+    /// There was no response in time, or the group refused the command.
+    /// </exception>
+    /// <exception cref="AskTimeoutException">The actor system terminates.</exception>
     public async Task ExecuteAsync(string persistenceId, MetaCommand command)
     {
         var result = await ResultOfAsync(persistenceId, command).ConfigureAwait(false);
@@ -88,8 +90,10 @@ internal sealed class MetaClient : IExtension
     }
 
     /// <returns>False if the record has a different revision. It is then unchanged.</returns>
-    /// <exception cref="MetaGroupException">There was no answer in time, or the group refused the command.</exception>
-    /// <exception cref="AskTimeoutException">The actor system ends.</exception>
+    /// <exception cref="MetaGroupException">
+    /// There was no response in time, or the group refused the command.
+    /// </exception>
+    /// <exception cref="AskTimeoutException">The actor system terminates.</exception>
     public async Task<bool> PutRecordAsync(string name, ulong expectedRevision, ByteString value)
     {
         var put = new MetaCommand.Types.PutRecord
@@ -107,25 +111,25 @@ internal sealed class MetaClient : IExtension
         };
     }
 
-    /// <returns>The record; null if there is none.</returns>
-    /// <exception cref="MetaGroupException">There was no answer in time.</exception>
-    /// <exception cref="AskTimeoutException">The actor system ends.</exception>
+    /// <returns>The record; null if none.</returns>
+    /// <exception cref="MetaGroupException">There was no response in time.</exception>
+    /// <exception cref="AskTimeoutException">The actor system terminates.</exception>
     public async Task<MetaRecord?> ReadRecordAsync(string name)
     {
         var query = new MetaQuery { ReadRecord = new MetaQuery.Types.ReadRecord { Name = name } };
         return (await QueryAsync(name, query).ConfigureAwait(false)).Record;
     }
 
-    /// <exception cref="MetaGroupException">There was no answer in time.</exception>
-    /// <exception cref="AskTimeoutException">The actor system ends.</exception>
+    /// <exception cref="MetaGroupException">There was no response in time.</exception>
+    /// <exception cref="AskTimeoutException">The actor system terminates.</exception>
     public async Task<MetaAnswer> QueryAsync(string persistenceId, MetaQuery query) =>
         (await CallAsync(persistenceId, new MetaRequest { Query = query }).ConfigureAwait(false)).Answer;
 
     /// <summary>
-    /// Sends an administrative request about the group's members to the leader, and returns its answer.
+    /// Sends an administrative request about the group's members to the leader, and returns its response.
     /// </summary>
-    /// <exception cref="MetaGroupException">There was no answer in time.</exception>
-    /// <exception cref="AskTimeoutException">The actor system ends.</exception>
+    /// <exception cref="MetaGroupException">There was no response in time.</exception>
+    /// <exception cref="AskTimeoutException">The actor system terminates.</exception>
     public async Task<MetaMembersResponse> AskAboutMembersAsync(MetaMembersRequest request) =>
         (await CallAsync("ctl/members", new MetaRequest { Members = request }).ConfigureAwait(false)).Members;
 
@@ -156,7 +160,7 @@ internal sealed class MetaClient : IExtension
     }
 
     /// <summary>
-    /// The actor that runs <see cref="MetaCalls{T}"/>: sends its requests to the members, and passes in answers,
+    /// The actor that runs <see cref="MetaCalls{T}"/>: sends its requests to the members, and passes in responses,
     /// connection changes and the time.
     /// </summary>
     private sealed class Caller : UntypedActor, IWithTimers
@@ -221,7 +225,7 @@ internal sealed class MetaClient : IExtension
                     _calls.Start(call.PersistenceId, call.Request, Sender, now);
                     break;
                 case MetaResponse response:
-                    // Update the members first: the answer may name a leader that only the newer table contains.
+                    // Update the members first: the response may name a leader that only the newer table contains.
                     // Until the node names its group, a member of another one may answer.
                     if (_identity.GroupId != 0 && response.Book is { } book && _cache.Update(book))
                         _calls.SetMembers(_cache.Current.Members);

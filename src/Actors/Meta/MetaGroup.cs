@@ -32,10 +32,10 @@ internal sealed class MetaMemberStatus
 }
 
 /// <summary>
-/// The actor <c>/user/tikv/meta</c>: this node's member of the meta group, which also receives requests to the group
+/// The actor <c>/user/tikv/meta</c>: this node's meta group member, which also receives requests to the group
 /// (docs/internals/adr/0001-meta-group.md).
 /// <code>
-///   Loading ──► Admitting (every other founder records this directory's token, or the group does) ──► Serving
+///   Loading ──► Admitting (the initial members record this directory's token, or the group does) ──► Serving
 ///      └──────────────────── (the directory was admitted before) ────────────────────────────────────────┘
 /// </code>
 /// </summary>
@@ -188,7 +188,7 @@ internal sealed class MetaGroup(
 
     private ulong ClusterId => _client.Identity.Current?.ClusterId ?? 0;
 
-    /// <summary>Refuses requests, or ignores them, while this member isn't serving. The senders try again.</summary>
+    /// <summary>Refuses requests, or ignores them, while this member isn't serving. The senders retry.</summary>
     private void Refuse(object message)
     {
         if (message is LeaderHandOver.Begin)
@@ -360,7 +360,7 @@ internal sealed class MetaGroup(
         var response = _admission.Receive(hello, _client.Book.Table);
         if (response.Refused.Length > 0 && _host.IsNewRefusal(response.Refused))
             _host.Log.MetaMemberRefused(hello.Header?.FromStoreId ?? 0, response.Refused);
-        // Answer from the worker, after any earlier write for the same member.
+        // Respond from the worker, after any earlier write for the same member.
         var engines = node.Engines;
         var membership = _admission.Membership;
         var sender = Sender;
@@ -410,7 +410,7 @@ internal sealed class MetaGroup(
             case MetaRequest request when request.GroupId != 0 && GroupId != 0 && request.GroupId != GroupId:
                 var other = RegionErrors.RegionNotFound(MetaRegion.Id);
                 other.Message = $"member {_self} belongs to another meta group";
-                // Don't send this group's table of members to a client of another group.
+                // Don't send this group's member table to a client of another group.
                 new MetaReply(request.Id, null, Sender, Self).Send(new MetaResponse { Error = other });
                 break;
             // A sender that doesn't name the group has not joined its cluster yet, and may belong to another one.
@@ -462,7 +462,7 @@ internal sealed class MetaGroup(
                 _peers.Router.Find(MetaRegion.Id)?.Forward(message);
                 break;
             case JobFailed failed:
-                // The job would not be tried again. Fail, so that the node reopens the engines.
+                // The job would not be retried. Fail, so that the node reopens the engines.
                 throw new PeerFailedException($"{failed.What} failed", failed.Cause);
             default:
                 if (

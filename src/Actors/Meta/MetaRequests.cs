@@ -12,11 +12,11 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 
 namespace TiKvActors.Actors.Meta;
 
-/// <summary>The caller that waits for the answer to a request, and the data that is sent with the answer.</summary>
-/// <param name="Book">The table of members if the caller has an older one; otherwise null.</param>
+/// <summary>The caller that waits for the response to a request, and the data that is sent with the response.</summary>
+/// <param name="Book">The member table if the caller has an older one; otherwise null.</param>
 internal sealed record MetaReply(ulong Id, MetaMemberBook? Book, IActorRef Caller, IActorRef Responder)
 {
-    /// <summary>Sends the answer. Thread-safe.</summary>
+    /// <summary>Sends the response. Thread-safe.</summary>
     public void Send(MetaResponse response)
     {
         response.Id = Id;

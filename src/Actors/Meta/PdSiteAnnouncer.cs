@@ -11,8 +11,8 @@ using AkkaCluster = Akka.Cluster.Cluster;
 namespace TiKvActors.Actors.Meta;
 
 /// <summary>
-/// Carries out the choices of a <see cref="PdSiteChooser"/> in one term of the meta group's leader: tells all nodes the
-/// site in which PD serves, and passes the leadership to that site (docs/internals/adr/0013-sites.md).
+/// Executes the choices of a <see cref="PdSiteChooser"/> in one term of the meta group's leader: tells all nodes the
+/// site in which PD serves, and transfers leadership to that site (docs/internals/adr/0013-sites.md).
 /// </summary>
 internal sealed class PdSiteAnnouncer(ActorSystem system, MetaClient group)
 {
@@ -22,9 +22,7 @@ internal sealed class PdSiteAnnouncer(ActorSystem system, MetaClient group)
     private readonly PdSiteChooser _chooser = new();
     private TimeSpan? _leadsSince;
 
-    /// <summary>
-    /// Returns the site of each member of the meta group, by the roles of its node; empty if it is not known.
-    /// </summary>
+    /// <summary>Returns the site of each meta group member, by the roles of its node; empty if unknown.</summary>
     public Dictionary<ulong, string> SitesOfMembers() =>
         group.Members.ToDictionary(
             member => member.Id,
@@ -36,7 +34,7 @@ internal sealed class PdSiteAnnouncer(ActorSystem system, MetaClient group)
         );
 
     /// <summary>Called at each check of the members.</summary>
-    /// <returns>The transfer of the leadership to PD's site; null if the leader stays.</returns>
+    /// <returns>The leader transfer to PD's site; null if the leader stays.</returns>
     public MemberStep? Announce(IReadOnlyList<string> preferred, PeerStatus status, MemberView view, TimeSpan now)
     {
         var cluster = AkkaCluster.Get(system);

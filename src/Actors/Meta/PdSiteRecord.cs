@@ -49,7 +49,7 @@ internal sealed class PdSiteRecord(MetaClient group)
         }
         catch (Exception e) when (e is MetaGroupException or Akka.Actor.AskTimeoutException)
         {
-            // The next check tries again.
+            // The next check retries.
         }
     }
 }

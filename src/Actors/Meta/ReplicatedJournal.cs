@@ -15,9 +15,9 @@ namespace TiKvActors.Actors.Meta;
 
 /// <summary>
 /// The Akka.Persistence plugin <c>akka.persistence.journal.replicated</c>. When a write is acknowledged, it is durable
-/// on a majority of the meta group. If two incarnations of a persistent actor run at the same time, at most one of them
-/// can go on writing. Usable on every member of the Akka cluster. Writes fail but are never rejected, even
-/// if an event can't be serialized: a failure always stops the actor, while an actor could ignore a rejection.
+/// on a majority of the meta group. If two incarnations of a persistent actor run concurrently, at most one of them can
+/// continue writing. Usable on every member of the Akka cluster. Writes fail but are never rejected, even if an event
+/// can't be serialized: a failure always stops the actor, while an actor could ignore a rejection.
 /// </summary>
 internal class ReplicatedJournal : AsyncWriteJournal
 {

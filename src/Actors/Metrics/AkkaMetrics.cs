@@ -18,7 +18,6 @@ internal static class AkkaMetrics
         .. Enum.GetValues<MemberStatus>().Where(s => s != MemberStatus.Removed),
     ];
 
-    /// <param name="root"><c>/user/tikv</c>.</param>
     public static void Publish(NodeInstruments metrics, ExtendedActorSystem system, IActorRef root)
     {
         var deadLetters = new Tally();

@@ -4,7 +4,7 @@ using TiKvActors.Storage.Resources;
 
 namespace TiKvActors.Actors.Metrics;
 
-/// <summary>The metrics of what a node's clients occupy: requests, memory and connections.</summary>
+/// <summary>The metrics of the requests, memory and connections of a node's clients.</summary>
 internal static class GatewayMetrics
 {
     /// <param name="node">Returns null while the engines are closed.</param>

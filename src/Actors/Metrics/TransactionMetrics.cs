@@ -4,7 +4,7 @@ using TiKvActors.Regions;
 
 namespace TiKvActors.Actors.Metrics;
 
-/// <summary>The metrics of a store's locks and garbage collection.</summary>
+/// <summary>The metrics of a store's locks and GC.</summary>
 internal static class TransactionMetrics
 {
     /// <param name="node">Returns null while the engines are closed.</param>

@@ -114,7 +114,7 @@ internal sealed class NodeConnections : IExtension
                         _failures.Clear();
                     var failures = _failures[error.RemoteAddress] =
                         _failures.GetValueOrDefault(error.RemoteAddress) + 1;
-                    // During its own shutdown, the node doesn't report others that stop at the same time.
+                    // During its own shutdown, the node doesn't report others that stop concurrently.
                     if (failures == FailuresToLog && CoordinatedShutdown.Get(Context.System).ShutdownReason is null)
                         _log.NodeUnreachable(error.RemoteAddress.HostAndPort(), error.Cause.GetBaseException().Message);
                     break;

@@ -2,9 +2,7 @@ using Akka.Actor;
 
 namespace TiKvActors.Actors.Network;
 
-/// <summary>
-/// The site in which PD serves, as this node has last heard from the meta group's leader. Thread-safe.
-/// </summary>
+/// <summary>The site in which PD runs, as last announced by the meta group's leader. Thread-safe.</summary>
 internal sealed class PdSite : IExtension
 {
     private volatile string _current = "";

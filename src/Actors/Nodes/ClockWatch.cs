@@ -9,9 +9,7 @@ using AkkaCluster = Akka.Cluster.Cluster;
 
 namespace TiKvActors.Actors.Nodes;
 
-/// <summary>
-/// Reads the clocks of other nodes for this node's <see cref="AgreedTime"/>, and lets them read this machine's.
-/// </summary>
+/// <summary>Exchanges clock readings with other nodes, for <see cref="AgreedTime"/>.</summary>
 internal sealed class ClockWatch : UntypedActor, IWithTimers
 {
     public const string Name = "clock";
@@ -101,7 +99,7 @@ internal sealed class ClockWatch : UntypedActor, IWithTimers
     {
         var now = _time.GetTimestamp();
         var roundTrip = _time.GetElapsedTime(_askedAt, now);
-        // A late answer would look like a clock that is behind.
+        // A late response would look like a clock that is behind.
         if (response.Round != _round || roundTrip > AgreedTime.Tolerance || !_awaited.Remove(Sender.Path.Address))
             return;
         _readings.Add(

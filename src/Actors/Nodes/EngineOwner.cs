@@ -81,8 +81,8 @@ internal sealed class EngineOwner(ActorSystem system, TikvSettings settings, Fai
     public void Close() => Close(engines => engines.Dispose());
 
     /// <summary>
-    /// Closes the engines for a caller that will not try again. Reads and writes that have not ended in time are waited
-    /// for in the background.
+    /// Closes the engines for a caller that will not retry. Reads and writes that have not ended in time are waited for
+    /// in the background.
     /// </summary>
     public void CloseEventually() => Close(engines => engines.CloseEventually());
 
@@ -103,7 +103,7 @@ internal sealed class EngineOwner(ActorSystem system, TikvSettings settings, Fai
         }
     }
 
-    /// <summary>Writes a file without which the node can go on, or close. Logs a failure.</summary>
+    /// <summary>Writes a file without which the node can continue, or close. Logs a failure.</summary>
     public void TrySave(Action save)
     {
         try
@@ -116,13 +116,12 @@ internal sealed class EngineOwner(ActorSystem system, TikvSettings settings, Fai
         }
     }
 
-    /// <summary>Closes the engines for good, after all actors that used them have stopped.</summary>
+    /// <summary>Closes the engines permanently, after all actors that used them have stopped.</summary>
     public void Terminate()
     {
         lock (_gate)
             _terminated = true;
-        // The node's next actor system has a cache of its own, and the garbage collector may not free this one for
-        // hours.
+        // The node's next actor system has its own cache, and the garbage collector may not free this one for hours.
         BlockCache?.Release();
         CloseEventually();
     }

@@ -3,9 +3,7 @@ using Akka.Event;
 
 namespace TiKvActors.Actors.Nodes;
 
-/// <summary>
-/// A setup of a node's actor system with which its host refuses log levels, for example those that its logger drops.
-/// </summary>
+/// <summary>Lets a node's host reject log levels, for example those that its logger would drop.</summary>
 /// <param name="whyNot">
 /// Returns why the node can't log at a level, with the remedy; null if it can. Called on any thread.
 /// </param>

@@ -12,7 +12,7 @@ namespace TiKvActors.Actors.Nodes;
 
 /// <summary>
 /// <c>/user/tikv/events</c>: records the warnings and errors of the node's log, and changes of the Akka cluster, as
-/// events. It is apart from <see cref="NodeMonitor"/> so that a flood of warnings delays no report.
+/// events. It is separate from <see cref="NodeMonitor"/> so that a flood of warnings delays no report.
 /// </summary>
 internal sealed class NodeEventWatch : UntypedActor
 {

@@ -11,8 +11,8 @@ using AkkaCluster = Akka.Cluster.Cluster;
 namespace TiKvActors.Actors.Nodes;
 
 /// <summary>
-/// <c>/user/tikv/monitor</c>: samples the node's figures, answers <see cref="NodeReportRequest"/>, and changes the log
-/// level. It runs on every node, whether the engines are open or not, and needs neither PD nor other nodes.
+/// <c>/user/tikv/monitor</c>: samples the node's statistics, answers <see cref="NodeReportRequest"/>, and changes the
+/// log level. It runs on every node, whether the engines are open or not, and needs neither PD nor other nodes.
 /// </summary>
 internal sealed class NodeMonitor : UntypedActor, IWithTimers
 {
@@ -21,7 +21,7 @@ internal sealed class NodeMonitor : UntypedActor, IWithTimers
         public static readonly TakeSample Instance = new();
     }
 
-    /// <summary>How long another node may take to answer.</summary>
+    /// <summary>How long another node may take to respond.</summary>
     private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(2);
 
     /// <summary>
@@ -134,7 +134,7 @@ internal sealed class NodeMonitor : UntypedActor, IWithTimers
         var before = Context.System.EventStream.LogLevel;
         if (level == before)
             return "";
-        // The message is logged while the more verbose of the two levels is in force.
+        // The message is logged while the more verbose of the two levels is in effect.
         if (level > before)
             _log.LogLevelChanged(NodeReporter.NameOf(level));
         Context.System.EventStream.SetLogLevel(level);
@@ -166,7 +166,7 @@ internal sealed class NodeMonitor : UntypedActor, IWithTimers
             });
     }
 
-    /// <summary>Shortens a text from a request, so that a message that repeats it can be sent.</summary>
+    /// <summary>Truncates a string from a request, so that a message that quotes it can be sent.</summary>
     private static string Quoted(string text) => ReportSize.Shorten(text, 300);
 
     private static ActorSelection MonitorAt(ActorSystem system, string address) =>

@@ -6,7 +6,7 @@ namespace TiKvActors.Actors.Nodes;
 /// <summary>Describes failures and shortages that keep a running node from serving. Thread-safe.</summary>
 internal static class NodeOutages
 {
-    /// <summary>Returns the reasons why a node can't serve; empty if there is none.</summary>
+    /// <summary>Returns the reasons why a node can't serve; empty if none.</summary>
     public static IReadOnlyList<string> Of(TikvExtension node) => [.. Find(node).Select(outage => outage.Reason)];
 
     /// <summary>Returns the same reasons, each with what to do about it.</summary>
@@ -53,7 +53,7 @@ internal static class NodeOutages
         return outages;
     }
 
-    /// <summary>Returns the shortages and dangers with which a node still serves the clients that it has.</summary>
+    /// <summary>Returns the shortages and risks that don't yet stop the node from serving its clients.</summary>
     public static IEnumerable<string> Warnings(TikvExtension node)
     {
         if (!FileDescriptors.HasRoomFor(ConnectionKind.Client))

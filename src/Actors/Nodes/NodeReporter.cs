@@ -13,7 +13,7 @@ using AkkaCluster = Akka.Cluster.Cluster;
 
 namespace TiKvActors.Actors.Nodes;
 
-/// <summary>Puts a node's reports together, on the thread pool. Thread-safe.</summary>
+/// <summary>Builds a node's reports on the thread pool. Thread-safe.</summary>
 internal sealed class NodeReporter(ActorSystem system, TikvExtension tikv, RoundTrips roundTrips)
 {
     private const int MaxBytes = 1 << 20;
@@ -22,7 +22,7 @@ internal sealed class NodeReporter(ActorSystem system, TikvExtension tikv, Round
     private const int MaxErrorLength = 1000;
 
     /// <summary>
-    /// How long a report waits for peers and shards of this node. Those that take longer are left out.
+    /// How long a report waits for peers and shards of this node. Those that take longer are omitted.
     /// </summary>
     private static readonly TimeSpan _timeout = TimeSpan.FromMilliseconds(500);
 

@@ -17,9 +17,7 @@ internal static class NodeSettingList
     private const int MaxValueLength = 2000;
     private const string Tcp = "akka.remote.dot-netty.tcp";
 
-    /// <summary>
-    /// The beginnings of the names of settings that may differ between the nodes of a healthy cluster.
-    /// </summary>
+    /// <summary>The prefixes of settings that may differ between the nodes of a healthy cluster.</summary>
     private static readonly string[] _perNode =
     [
         // Addresses, ports and files.
@@ -35,7 +33,7 @@ internal static class NodeSettingList
         "tikv.grpc.advertised-",
         "tikv.data-directory",
         "tikv.tls.",
-        // What follows from the node's roles, its place and its machine.
+        // Settings that depend on the node's roles, location and machine.
         "akka.cluster.roles",
         "akka.cluster.failure-detector.implementation-class",
         "tikv.store.enabled",

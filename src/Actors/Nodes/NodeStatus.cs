@@ -24,7 +24,7 @@ internal sealed class NodeStatus
 }
 
 /// <summary>The actors that run while the engines are open, and their shared state.</summary>
-/// <param name="Member">The node's member of the meta group; null if it has none.</param>
+/// <param name="Member">The node's meta group member; null if it has none.</param>
 internal sealed record NodeParts(
     NodeState State,
     RegionShards<IActorRef> Gateways,

@@ -30,9 +30,9 @@ using Store = TiKvActors.Protocol.Metapb.Store;
 namespace TiKvActors.Actors.Nodes;
 
 /// <summary>
-/// Makes a stopped node the only member of the meta group, after the group has lost its majority for good
+/// Makes a stopped node the only meta group member, after the group has lost its majority permanently
 /// (docs/internals/adr/0001-meta-group.md, "Loss of the majority"). A member keeps its copy of PD's state. Any other
-/// store founds a new group, whose PD knows only what that store knows. Blocks on the disk. Not thread-safe.
+/// store bootstraps a new group, whose PD knows only what that store knows. Blocks on disk I/O. Not thread-safe.
 /// </summary>
 internal sealed class PdReset
 {
@@ -40,7 +40,8 @@ internal sealed class PdReset
     private const ulong SkippedRevisions = 1_000_000;
 
     /// <summary>
-    /// A new group's founder gets the first id of the next hundred, because the old group may have had more members.
+    /// A new group's initial member gets the first id of the next hundred, because the old group may have had more
+    /// members.
     /// </summary>
     private const ulong MemberIdBlock = 100;
 
@@ -53,9 +54,7 @@ internal sealed class PdReset
     /// <summary>The group's configuration on this member; null if the directory has no copy of PD's state.</summary>
     private readonly Region? _group;
 
-    /// <summary>
-    /// The revision of the table of members that a plain store has cached. The new one must be higher.
-    /// </summary>
+    /// <summary>The revision of the member table that a plain store has cached. The new one must be higher.</summary>
     private readonly ulong _knownRevision;
 
     /// <summary>Reads the directory, and changes nothing.</summary>
@@ -116,7 +115,7 @@ internal sealed class PdReset
     /// <summary>This node as the only member.</summary>
     public MetaMember Member { get; }
 
-    /// <summary>The members that are given up. Their ids can never be used again.</summary>
+    /// <summary>The members that are abandoned. Their ids can never be used again.</summary>
     public IReadOnlyList<MetaMember> Others { get; }
 
     /// <summary>
@@ -125,7 +124,7 @@ internal sealed class PdReset
     public bool HasState => _group is not null;
 
     /// <summary>
-    /// Changes the directory; durable on return. If it is interrupted, it can be repeated with a new instance.
+    /// Changes the directory; durable on return. If it is interrupted, it can be retried with a new instance.
     /// </summary>
     /// <param name="now">The wall clock.</param>
     /// <param name="skippedTime">
@@ -190,7 +189,7 @@ internal sealed class PdReset
     /// <summary>
     /// Reads all commits of the store, because the lost PD's clock may have been ahead of this machine's.
     /// </summary>
-    /// <returns>Milliseconds since 1970 UTC; 0 if there is no commit.</returns>
+    /// <returns>Unix milliseconds; 0 if there is no commit.</returns>
     private long TimeOfLastCommit(long before)
     {
         if (_engines.Ident?.ApiVersion != APIVersion.V2 && _engines.KeyKind != KeyKind.Transactional)
@@ -240,7 +239,7 @@ internal sealed class PdReset
         _engines.Data.Sync();
     }
 
-    /// <summary>Writes the group as if it had just been founded, with its rows, in one batch.</summary>
+    /// <summary>Writes the group as if it had just been bootstrapped, with its rows, in one batch.</summary>
     private void WriteGroup(PdStateReset reset)
     {
         using var batch = _engines.Data.NewBatch();

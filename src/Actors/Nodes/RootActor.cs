@@ -53,7 +53,7 @@ internal sealed class RootActor(TikvExtension extension, EngineOwner owner, Node
     private sealed record OpenNow;
 
     /// <summary>
-    /// Stops a part that fails. A failure of the storage is no bug, so only TKA103 logs it, without a stack trace.
+    /// Stops a part that fails. A failure of the storage is not a bug, so only TKA103 logs it, without a stack trace.
     /// </summary>
     private sealed class StopOnFailure(Action<Exception> note)
         : OneForOneStrategy(e =>
@@ -71,7 +71,9 @@ internal sealed class RootActor(TikvExtension extension, EngineOwner owner, Node
 
     private sealed record SaveEvidence;
 
-    /// <summary>How much of the evidence for its own and other nodes' writes a node forgets if it crashes.</summary>
+    /// <summary>
+    /// How often a node saves the journal positions that reveal lost writes. A crash loses the newer ones.
+    /// </summary>
     private static readonly TimeSpan _evidenceInterval = TimeSpan.FromSeconds(3);
 
     private readonly TikvSettings _settings = extension.Settings;
@@ -80,11 +82,11 @@ internal sealed class RootActor(TikvExtension extension, EngineOwner owner, Node
     private IActorRef _slowWorker = null!;
     private StoreEngines? _engines;
 
-    /// <summary>The node's member of the meta group; null if it has none.</summary>
+    /// <summary>The node's meta group member; null if it has none.</summary>
     private JoinAction.StartMember? _member;
 
     /// <summary>
-    /// The damage of a table file that was logged. The data engine reports it again whenever it is reopened.
+    /// The damage of an SST file that was logged. The data engine reports it again whenever it is reopened.
     /// </summary>
     private TableDamaged? _loggedDamage;
 
@@ -380,7 +382,8 @@ internal sealed class RootActor(TikvExtension extension, EngineOwner owner, Node
         var failure = _failure;
         _slowWorker.Tell(new SlowWorker.Run("closing the engines", () =>
             {
-                // Otherwise the node could vote again after a restart, as long as the node that knows better is away.
+                // Otherwise the node could vote again after a restart, as long as the node that has seen the lost write
+                // is unavailable.
                 if (failure is StaleDirectoryException stale)
                     owner.TrySave(() => engines.MarkStale(stale));
                 owner.Close();

@@ -8,7 +8,7 @@ namespace TiKvActors.Actors.Nodes;
 /// Measures the round trips to other members in the background, and keeps the last result for each. Thread-safe.
 /// </summary>
 /// <param name="ping">
-/// Sends a message to an address, and completes with the answer or with an <see cref="AskTimeoutException"/>.
+/// Sends a message to an address, and completes with the response or with an <see cref="AskTimeoutException"/>.
 /// </param>
 internal sealed class RoundTrips(Func<string, Task> ping)
 {
@@ -16,7 +16,7 @@ internal sealed class RoundTrips(Func<string, Task> ping)
     private readonly Dictionary<string, Probe> _probes = [];
 
     /// <summary>
-    /// Returns the last results, by address. A member whose first measurement has not ended is left out.
+    /// Returns the last results, by address. A member whose first measurement has not ended is omitted.
     /// </summary>
     public IReadOnlyList<RoundTrip> Read()
     {
@@ -31,9 +31,11 @@ internal sealed class RoundTrips(Func<string, Task> ping)
     }
 
     /// <summary>
-    /// Begins to measure the members whose result is too old, and forgets former members. Doesn't wait for answers.
+    /// Starts to measure the members whose result is too old, and forgets former members. Doesn't wait for responses.
     /// </summary>
-    /// <param name="members">The other members. Those that are unreachable count as silent, and get no message.</param>
+    /// <param name="members">
+    /// The other members. Those that are unreachable count as unresponsive, and get no message.
+    /// </param>
     public void Refresh(IReadOnlyCollection<ClusterMember> members, TimeSpan maxAge)
     {
         lock (_gate)

@@ -5,10 +5,10 @@ using Akka.Configuration;
 namespace TiKvActors.Actors.Nodes;
 
 /// <summary>
-/// A setup of a node's actor system that says where its settings come from. A setting's origin is the first source that
-/// has the value in force. The library's own defaults are the last source.
+/// Records where a node's settings come from. A setting's origin is the first source that has the value in effect. The
+/// library's own defaults are the last source.
 /// </summary>
-/// <param name="sources">The parts from which the configuration was put together, the strongest first.</param>
+/// <param name="sources">The sources of the configuration, highest priority first.</param>
 /// <param name="other">
 /// The origin of values that no source has, because the host has computed them from its options.
 /// </param>
@@ -26,11 +26,14 @@ internal sealed class SettingOrigins(IReadOnlyList<SettingSource> sources, strin
     internal string Other => other;
 
     /// <summary>
-    /// The sources that come with the program. Their origin doesn't tell them from a file that is named "default".
+    /// The sources that come with the program. Their origin doesn't distinguish them from a file that is named
+    /// "default".
     /// </summary>
     internal IReadOnlyList<Config> Defaults { get; private init; } = [];
 
-    /// <summary>Returns these origins with further defaults, which are weaker than all sources so far.</summary>
+    /// <summary>
+    /// Returns these origins with further defaults, which have lower priority than all sources so far.
+    /// </summary>
     public SettingOrigins WithDefaults(Config defaults) =>
         new([.. sources, new SettingSource(Default, defaults)], other) { Defaults = [.. Defaults, defaults] };
 

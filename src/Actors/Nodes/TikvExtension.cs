@@ -113,7 +113,6 @@ internal sealed class TikvExtension : IExtension
     /// <summary>The node's latest events, which its reports list. Thread-safe.</summary>
     public EventLog Events => NodeRecords.Get(_system).Events;
 
-    /// <summary>The system's membership in the Akka cluster.</summary>
     public ClusterMembership Membership { get; }
 
     /// <summary>Counters since the process started.</summary>
@@ -142,8 +141,8 @@ internal sealed class TikvExtension : IExtension
 
     /// <summary>
     /// Completes with the reason and the remedy when the store has been removed from the cluster, or when another
-    /// process serves this store or this member of the meta group. The node's own store or member no longer serves
-    /// then. The rest of the node keeps running until the system ends.
+    /// process serves this store or this meta group member. The node's own store or member no longer serves then. The
+    /// rest of the node keeps running until the system terminates.
     /// </summary>
     public Task<NodeRemoval> Removed => _status.Removed.Task;
 
@@ -185,7 +184,7 @@ internal sealed class TikvExtension : IExtension
     public IActorRef? Feeds => Store?.Feeds;
 
     /// <summary>
-    /// PD's time in milliseconds since 1970 UTC, as the node's store knows it; null if the store has not heard from PD.
+    /// PD's time in Unix milliseconds, as the node's store knows it; null if the store has not heard from PD.
     /// </summary>
     public long? PdTime => Node?.PdTime.Milliseconds;
 
@@ -225,8 +224,8 @@ internal sealed class TikvExtension : IExtension
     public HealthFeedback? Health => Node?.Health;
 
     /// <summary>
-    /// Describes what the node's replicas, including its member of the meta group, have yet to catch up with since the
-    /// engines were opened. Until they have caught up, asks the other stores, which takes up to 2.5 s.
+    /// Describes what the node's replicas, including its meta group member, have yet to catch up with since the engines
+    /// were opened. Until they have caught up, asks the other stores, which takes up to 2.5 s.
     /// </summary>
     /// <returns>Empty if there is nothing to wait for.</returns>
     public Task<string> CatchingUpAsync()
@@ -240,8 +239,8 @@ internal sealed class TikvExtension : IExtension
 
     /// <summary>
     /// Asks the other stores whether every region, and the meta group, keeps a majority of up-to-date replicas if this
-    /// node stops now. Takes up to 2.5 s, and doesn't need PD. The answer reserves nothing: two nodes may each be safe
-    /// to stop, but not together.
+    /// node stops now. Takes up to 2.5 s, and doesn't need PD. The response reserves nothing: two nodes may each be
+    /// safe to stop, but not together.
     /// </summary>
     /// <returns>The reasons why the node should not stop; empty if it may.</returns>
     public async Task<IReadOnlyList<string>> WhyUnsafeToStopAsync()
@@ -259,13 +258,13 @@ internal sealed class TikvExtension : IExtension
     }
 
     /// <summary>
-    /// Reserves the stop of this node if the cluster can spare it. Other nodes then count it as stopped, so of two
-    /// nodes that can't both be spared at most one succeeds. If they try at the same time, both may fail. Takes up to 5
-    /// s, and must not be called concurrently.
+    /// Reserves the stop of this node if it is safe to stop. Other nodes then count it as stopped, so of two nodes that
+    /// can't both stop, at most one succeeds. If they try concurrently, both may fail. Takes up to 5 s, and must not be
+    /// called concurrently.
     /// </summary>
     /// <returns>
     /// Empty if the node should stop now; else those reasons of <see cref="WhyUnsafeToStopAsync"/> that waiting can
-    /// cure. A node that doesn't serve, or whose store PD has not accepted, has none.
+    /// fix. A node that doesn't serve, or whose store PD has not accepted, has none.
     /// </returns>
     public async Task<IReadOnlyList<string>> TryReserveStopAsync() =>
         ServingParts is { State.StoreAcceptance.IsGiven: true } parts
@@ -277,8 +276,8 @@ internal sealed class TikvExtension : IExtension
 
     /// <summary>Transfers the leadership of a region from this node to the peer on another store.</summary>
     /// <returns>
-    /// Null if the transfer has begun; the region's next leader shows whether it succeeded. Otherwise the reason why it
-    /// has not begun.
+    /// Null if the transfer has started; the region's next leader shows whether it succeeded. Otherwise the reason why
+    /// it has not started.
     /// </returns>
     public async Task<string?> TransferLeaderAsync(ulong regionId, ulong toStoreId, TimeSpan timeout) =>
         Store?.Router.Find(regionId) is { } peer
@@ -286,7 +285,7 @@ internal sealed class TikvExtension : IExtension
             : $"this node has no peer of region {regionId}";
 
     /// <summary>
-    /// Whether the node hands over what it leads before the system ends: its regions and the meta group
+    /// Whether the node transfers its leaderships before the system terminates: its regions and the meta group
     /// (tikv.internal.store.hand-over-timeout). Set it to false when all stores stop.
     /// </summary>
     public bool HandsOver { get; set; } = true;
@@ -341,7 +340,7 @@ internal sealed class TikvExtension : IExtension
                 return;
             try
             {
-                // The actor answers within its timeout, unless it fails in the meantime.
+                // The actor answers within its timeout, unless it fails meanwhile.
                 await leads
                     .Ask<LeaderHandOver.Ended>(new LeaderHandOver.Begin(timeout), timeout + _handOverGrace)
                     .ConfigureAwait(false);

@@ -8,7 +8,7 @@ namespace TiKvActors.Actors.Nodes;
 
 /// <summary>
 /// The actor <c>/user/tikv/version</c>. Records a higher cluster version in the directory, and only then turns its
-/// features on. So no program opens a directory whose contents it doesn't understand. Waits for the disk, so it runs on
+/// features on. So no program opens a directory whose contents it doesn't understand. Waits for disk I/O, so it runs on
 /// the dispatcher for slow work.
 /// </summary>
 internal sealed class VersionRecorder(StoreEngines engines) : UntypedActor

@@ -13,9 +13,9 @@ using TiKvActors.Protocol.Pdpb;
 namespace TiKvActors.Actors.Placement;
 
 /// <summary>
-/// Runs PD's part of garbage collection, as a child actor of PD. It advances the transaction safe point, resolves all
-/// older locks region by region, and only then advances the GC safe point, up to which stores delete old versions. It
-/// keeps no state between runs: every step can be repeated.
+/// Runs PD's part of GC, as a child actor of PD. It advances the transaction safe point, resolves all older locks
+/// region by region, and only then advances the GC safe point, up to which stores delete old versions. It keeps no
+/// state between runs: every step is idempotent. Compare client-go's tikv/gc.go.
 /// </summary>
 internal sealed class GcWorker : UntypedActor, IWithTimers
 {
@@ -159,7 +159,7 @@ internal sealed class GcWorker : UntypedActor, IWithTimers
         }
     }
 
-    /// <returns>An empty response if the store doesn't answer in time.</returns>
+    /// <returns>An empty response if the store doesn't respond in time.</returns>
     private async Task<LocklessRangesResponse> AskStoreAsync(ulong safePoint, string address, ActorSystem system)
     {
         try

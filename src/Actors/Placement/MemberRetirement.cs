@@ -3,7 +3,7 @@ using TiKvActors.Protocol;
 
 namespace TiKvActors.Actors.Placement;
 
-/// <summary>Asks the meta group to remove the members whose nodes are being taken out. Not thread-safe.</summary>
+/// <summary>Asks the meta group to remove the members whose nodes are being decommissioned. Not thread-safe.</summary>
 internal sealed class MemberRetirement(MetaClient group)
 {
     private static readonly TimeSpan _pause = TimeSpan.FromSeconds(1);
@@ -12,7 +12,7 @@ internal sealed class MemberRetirement(MetaClient group)
     private TimeSpan _notBefore;
 
     /// <summary>
-    /// Call it for as long as the member should go. A refusal needs no handling: the member stays, and the state of
+    /// Call it as long as the member should be removed. A refusal needs no handling: the member stays, and the state of
     /// its store names the commands that say why.
     /// </summary>
     public void Retire(ulong memberId, TimeSpan now)

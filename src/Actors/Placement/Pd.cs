@@ -39,9 +39,9 @@ internal sealed record PdRandom(Func<ulong> ClusterId, Func<ByteString> Incarnat
 }
 
 /// <summary>
-/// The actor around <see cref="PdState"/>. It sends an answer once the answer's events are durable, unless they
-/// only record a leader's report. It persists events in the meta group. Once a newer incarnation has started, the older
-/// one can't persist events any more, and stops.
+/// The actor around <see cref="PdState"/>. It sends a response once the response's events are durable, unless they only
+/// record a leader's report. It persists events in the meta group. Once a newer incarnation has started, the older one
+/// can't persist events any more, and stops.
 /// <code>
 ///   Starting (IncarnationStarted is on its way) ──► Serving
 ///        └───────────────── Release ───────────────────┴──► Releasing
@@ -165,8 +165,8 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
     {
         var incarnation = Akka.Actor.Props.Create(() => new Pd(settings, random));
         // The back-off is reset only after PD has run for a long time. Otherwise two PDs that supersede each other
-        // would both restart at once, forever, and clients that retry after a timeout could always reach the one that
-        // has just been superseded.
+        // would both restart immediately, forever, and clients that retry after a timeout could always reach the one
+        // that has just been superseded.
         return BackoffSupervisor.Props(
             Backoff
                 .OnStop(
@@ -208,8 +208,8 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
     }
 
     /// <summary>
-    /// Founds the cluster, unless this node's directory belongs to one: then its PD's state is in another meta group,
-    /// and a second cluster would be founded.
+    /// Bootstraps the cluster, unless this node's directory belongs to one: then its PD's state is in another meta
+    /// group, and a second cluster would be bootstrapped.
     /// </summary>
     private void FoundCluster()
     {
@@ -249,7 +249,7 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
         _etcd = Context.ActorOf(EtcdKeeper.Props(Self, _state.ClusterId, _settings), "etcd");
     }
 
-    /// <summary>Starts garbage collection only once it is known whether TiDB drives it.</summary>
+    /// <summary>Starts GC only once it is known whether TiDB drives it.</summary>
     private void NoteTidb(TidbPresence tidb)
     {
         if (tidb.MovesSafePoints && !_state.IsGcLeftToTidb)
@@ -280,7 +280,7 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
                     .PipeTo(Self, success: () => ClusterRecorded.Instance, failure: _ => ClusterRecordFailed.Instance);
                 break;
             case ClusterRecordFailed:
-                // If the meta group doesn't answer, PD itself can't go on for long, either.
+                // If the meta group doesn't respond, PD itself can't continue for long, either.
                 Timers.StartSingleTimer(nameof(RecordCluster), RecordCluster.Instance, _settings.RestartBackoff);
                 break;
             case ClusterRecorded:
@@ -407,8 +407,8 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
     }
 
     /// <summary>
-    /// Applies events at once. Other commands don't wait until they are durable, so the reports of thousands of regions
-    /// share their writes, and don't delay timestamps.
+    /// Applies events immediately. Other commands don't wait until they are durable, so the reports of thousands of
+    /// regions share their writes, and don't delay timestamps.
     /// </summary>
     private void PersistInBackground(IReadOnlyList<IMessage> events)
     {
@@ -462,8 +462,8 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
         _warnings = warnings;
     }
 
-    // A snapshot must contain exactly the events up to LastSequenceNr, with which Akka.Persistence labels it. A recovery
-    // applies all later ones again.
+    // A snapshot must contain exactly the events up to LastSequenceNr, with which Akka.Persistence labels it. A
+    // recovery applies all later ones again.
     private void SaveSnapshotIfDue()
     {
         if (_durableSequenceNr < _nextSnapshot || _durableSequenceNr < LastSequenceNr || _eventsInBackground > 0)
@@ -511,7 +511,7 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
 
     /// <summary>
     /// The time by which everything in PD expires. It follows the timestamps, so it doesn't go back when the wall clock
-    /// is set back.
+    /// moves backwards.
     /// </summary>
     private long Time => _timestamps.TimeAt(_clock.Now, _clock.UnixMilliseconds);
 
@@ -566,7 +566,7 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
     }
 
     /// <summary>
-    /// Answers once a higher timestamp was issued. By then its window is durable, and no earlier incarnation issues
+    /// Responds once a higher timestamp was issued. By then its window is durable, and no earlier incarnation issues
     /// timestamps any more.
     /// </summary>
     private void RaiseTimestamps(RaiseTimestampsRequest request)
@@ -659,7 +659,7 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
 
     protected override void OnRecoveryFailure(Exception reason, object? message = null)
     {
-        // An event that this program doesn't know comes after the one that raised the version.
+        // An event that this binary doesn't know comes after the one that raised the version.
         if (_state.ClusterVersion > ProgramVersion.Current.Newest)
             _version.Check(_state.ClusterVersion);
         _log.PdFailed("its state could not be recovered", reason);

@@ -8,12 +8,12 @@ using Store = TiKvActors.Protocol.Metapb.Store;
 
 namespace TiKvActors.Actors.Placement;
 
-/// <summary>Records what one incarnation of PD does and sees as events of its node.</summary>
+/// <summary>Records the actions and observations of one PD incarnation in its node's event log.</summary>
 internal sealed class PdEvents(EventLog events)
 {
     private readonly Dictionary<ulong, StoreCondition> _conditions = [];
 
-    /// <param name="stores">The stores that PD knows from its predecessors. They are no news.</param>
+    /// <param name="stores">The stores that PD knows from its predecessors. They cause no events.</param>
     public void Started(string address, IEnumerable<(Store Store, StoreCondition Condition)> stores)
     {
         events.Record(Kind.Membership, $"PD started on {address}");

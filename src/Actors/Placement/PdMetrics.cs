@@ -9,7 +9,7 @@ using TiKvActors.Regions;
 namespace TiKvActors.Actors.Placement;
 
 /// <summary>
-/// The metrics of one incarnation of PD. An export reads single numbers, and the answers that <see cref="PdSurvey"/>
+/// The metrics of one incarnation of PD. An export reads single numbers, and the responses that <see cref="PdSurvey"/>
 /// got last, so it never waits for PD's actor. Thread-safe.
 /// </summary>
 internal sealed class PdMetrics : IDisposable

@@ -13,7 +13,8 @@ namespace TiKvActors.Actors.Placement;
 internal sealed class PdRouter : UntypedActor
 {
     /// <summary>
-    /// After this time without news a lower term counts, too: PD may have been reset, with a new meta group.
+    /// After this time without an announcement, a lower term counts, too: PD may have been reset, with a new meta
+    /// group.
     /// </summary>
     private static readonly TimeSpan _termLifetime = TimeSpan.FromSeconds(5);
 

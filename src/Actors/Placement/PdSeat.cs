@@ -8,7 +8,7 @@ namespace TiKvActors.Actors.Placement;
 
 /// <summary>
 /// The cluster singleton of one site, or of all PD nodes. Runs PD as its child while its site is the chosen one. At
-/// other times it drops requests, and their senders repeat them.
+/// other times it drops requests, and their senders retry.
 /// </summary>
 internal sealed class PdSeat(string site, Props pdProps) : UntypedActorWithUnboundedStash, IWithTimers
 {

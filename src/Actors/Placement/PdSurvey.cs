@@ -5,9 +5,9 @@ using TiKvActors.Protocol.Pdpb;
 namespace TiKvActors.Actors.Placement;
 
 /// <summary>
-/// Asks its parent, PD, for the state of stores, regions, safe points and backups, for <see cref="PdMetrics"/>. So PD's
-/// work doesn't depend on how often the metrics are read. PD checks the regions in slices, and issues timestamps in
-/// between.
+/// Polls its parent, PD, for the state of stores, regions, safe points and backups, for <see cref="PdMetrics"/>. So
+/// PD's work doesn't depend on how often the metrics are read. PD checks the regions in slices, and issues timestamps
+/// in between.
 /// </summary>
 internal sealed class PdSurvey(ulong clusterId, PdMetrics metrics) : UntypedActor, IWithTimers
 {

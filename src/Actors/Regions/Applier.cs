@@ -12,7 +12,7 @@ namespace TiKvActors.Actors.Regions;
 
 /// <summary>
 /// The actor around an <see cref="EntryApplier{TPeer}"/>. Each region always uses the same applier. All entries waiting
-/// in its inbox are written in one RocksDB batch. Runs on its own dispatcher, because a write may wait for the disk.
+/// in its inbox are written in one RocksDB batch. Runs on its own dispatcher, because a write may wait for disk I/O.
 /// </summary>
 internal sealed class Applier : UntypedActor, IWithTimers
 {
@@ -28,7 +28,6 @@ internal sealed class Applier : UntypedActor, IWithTimers
     /// </summary>
     public sealed record Unregister(ulong RegionId);
 
-    /// <summary>See <see cref="EntryApplier{TPeer}.Apply"/>.</summary>
     public sealed record Apply(ulong RegionId, IReadOnlyList<Entry> Entries, bool IsAwaited);
 
     private sealed class Flush

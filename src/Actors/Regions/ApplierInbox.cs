@@ -31,7 +31,7 @@ internal sealed class ApplierInbox : ICanTell
     }
 
     /// <summary>
-    /// Notes whether a timer will wake the applier. After false, the applier must call <see cref="TakeAll"/>.
+    /// Records whether a timer will wake the applier. After false, the applier must call <see cref="TakeAll"/>.
     /// </summary>
     public void NoteTimer(bool isRunning) => Interlocked.Exchange(ref _hasTimer, isRunning);
 

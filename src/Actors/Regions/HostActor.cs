@@ -31,7 +31,7 @@ internal sealed class HostActor(IActorContext context, ITimerScheduler timers, I
 
     public ICanTell Pd => pd;
 
-    /// <summary>Runs the slow jobs of this actor and of its peers, in the order of their arrival.</summary>
+    /// <summary>Runs the slow jobs of this actor and of its peers, in arrival order.</summary>
     public IActorRef Worker { get; } = context.ActorOf(SlowWorker.Props(), "slow-worker");
 
     public IActorRef ActorOf(Props props, string? name = null) => context.ActorOf(props, name);
@@ -45,7 +45,7 @@ internal sealed class HostActor(IActorContext context, ITimerScheduler timers, I
 
     public void TellPd(object request) => pd.Tell(request, Self);
 
-    /// <summary>Runs a job that waits for the disk. Its result arrives as a message.</summary>
+    /// <summary>Runs a job that waits for disk I/O. Its result arrives as a message.</summary>
     public void RunSlow(string what, Func<object> work) => Worker.Tell(new SlowWorker.Run(what, work), Self);
 
     /// <summary>

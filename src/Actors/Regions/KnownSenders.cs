@@ -9,8 +9,8 @@ namespace TiKvActors.Actors.Regions;
 /// arrive from the store's registered address, those from other addresses are rejected.
 /// </summary>
 /// <param name="timeout">
-/// How long the registered address has to be silent before another address is accepted, because the store may have
-/// moved.
+/// How long the registered address has to be unresponsive before another address is accepted, because the store may
+/// have moved.
 /// </param>
 internal sealed class KnownSenders(TimeSpan timeout)
 {
@@ -25,7 +25,7 @@ internal sealed class KnownSenders(TimeSpan timeout)
 
     private readonly Dictionary<ulong, Known> _stores = [];
 
-    /// <param name="registered">The store's registered host:port; null if it is not known.</param>
+    /// <param name="registered">The store's registered host:port; null if unknown.</param>
     public bool Accepts(ulong storeId, Address from, string? registered, TimeSpan now)
     {
         _stores.TryGetValue(storeId, out var known);

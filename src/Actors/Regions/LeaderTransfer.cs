@@ -24,7 +24,7 @@ internal sealed class LeaderTransfer : TransferLeaderRequest
 
     public override MetaPeer To { get; }
 
-    /// <returns>Null if the transfer has begun, otherwise the reason why not.</returns>
+    /// <returns>Null if the transfer has started, otherwise the reason why not.</returns>
     public static async Task<string?> StartAsync(IActorRef peer, ulong toStoreId, TimeSpan timeout)
     {
         try

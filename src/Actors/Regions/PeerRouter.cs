@@ -19,7 +19,6 @@ internal sealed class PeerRouter
     private readonly ConcurrentDictionary<ulong, byte> _hasFailed = new();
     private readonly ConcurrentDictionary<IActorRef, byte> _withLockWaits = new();
 
-    /// <summary>The number of peers that serve.</summary>
     public int Serving => _peers.Count;
 
     /// <summary>The number of peers that have failed and don't serve again yet.</summary>
@@ -42,7 +41,7 @@ internal sealed class PeerRouter
 
     public void Remove(ulong regionId, IActorRef peer)
     {
-        // Another peer of the region may have started in the meantime.
+        // Another peer of the region may have started meanwhile.
         _peers.TryRemove(KeyValuePair.Create(regionId, peer));
         StopTicks(peer);
         NoteLockWaits(peer, hasWaits: false);
@@ -58,7 +57,7 @@ internal sealed class PeerRouter
 
     public void NoteFailure(ulong regionId) => _hasFailed[regionId] = 0;
 
-    /// <summary>Called when the region's peer has left the store for good.</summary>
+    /// <summary>Called when the region's peer has left the store permanently.</summary>
     public void ForgetFailure(ulong regionId) => _hasFailed.TryRemove(regionId, out _);
 
     public void StartTicks(IActorRef peer, PeerTicks ticks) => _ticking[peer] = ticks;

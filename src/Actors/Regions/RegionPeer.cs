@@ -193,7 +193,7 @@ internal sealed class RegionPeer
     }
 
     /// <summary>
-    /// Keeps the store's list of peers with lock waits true, so that a search for waits need not ask all peers.
+    /// Keeps the store's list of peers with lock waits up to date, so that a search for waits need not ask all peers.
     /// </summary>
     private void NoteLockWaits()
     {
@@ -238,7 +238,7 @@ internal sealed class RegionPeer
     }
 
     /// <summary>
-    /// Pumps at once if no message waits. Otherwise one pump serves all messages that are already in the mailbox.
+    /// Pumps immediately if no message waits. Otherwise one pump serves all messages that are already in the mailbox.
     /// </summary>
     private void PumpIfIdle()
     {
@@ -359,7 +359,7 @@ internal sealed class RegionPeer
 
     void IPeerTransport.TellStore(StoreMessage message) => _supervisor.Tell(message, Self);
 
-    /// <summary>Returns a generator with a seed of its own, so that peers draw different election timeouts.</summary>
+    /// <summary>Returns a generator with its own seed, so that peers draw different election timeouts.</summary>
     Random IPeerActor.NewRandom() =>
         new(HashCode.Combine(_start.RegionId, _start.Self.Id, _store.StoreId, _store.Clock.UnixMilliseconds));
 

@@ -1,6 +1,6 @@
 namespace TiKvActors.Actors.Regions;
 
-/// <summary>Workers among which the regions are divided. A region always uses the same one. Thread-safe.</summary>
+/// <summary>A pool of workers, sharded by region. A region always uses the same one. Thread-safe.</summary>
 internal sealed class RegionShards<T>(IReadOnlyList<T> workers)
 {
     public T First => workers[0];

@@ -11,7 +11,7 @@ using TiKvActors.Regions.Snapshots;
 namespace TiKvActors.Actors.Regions;
 
 /// <summary>
-/// The actor around a <see cref="SnapshotPull"/>, for one announced snapshot. Writes to the disk, so it runs on the
+/// The actor around a <see cref="SnapshotPull"/>, for one announced snapshot. Writes to disk, so it runs on the
 /// dispatcher for slow work.
 /// </summary>
 internal sealed class SnapshotReceiver(

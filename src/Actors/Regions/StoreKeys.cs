@@ -20,8 +20,8 @@ internal sealed class StoreKeys(APIVersion mode, StoreEngines engines)
     public bool HasTransactions => ApiVersion == APIVersion.V2 || KeyKind == KeyKind.Transactional;
 
     /// <summary>
-    /// False if the store can't tell transactional keys from raw ones yet. It may have got rows from other stores
-    /// before it knows.
+    /// False if the store can't distinguish transactional keys from raw ones yet. It may have got rows from other
+    /// stores before it knows.
     /// </summary>
     public bool KnowsKeyKind => ApiVersion != APIVersion.V1 || KeyKind != KeyKind.Unknown;
 

@@ -16,7 +16,8 @@ namespace TiKvActors.Actors.Regions;
 /// <summary>
 /// Sends the messages of this store's peers to one other store. All waiting messages are sent as one (TiKV's
 /// <c>BatchRaftMessage</c> with an additional header). Raft tolerates lost messages, so nothing is acknowledged or
-/// repeated. As long as the store's address is unknown, the queue is bounded, and drops the oldest messages first.
+/// resent. As long as the store's address is unknown, the queue is bounded, and drops the oldest messages first.
+/// Compare TiKV's src/server/raft_client.rs.
 /// </summary>
 /// <param name="report">Returns the report that goes with every batch. Called on the link's thread.</param>
 /// <param name="queue">Senders must add all Raft messages to it before they send them here.</param>

@@ -3,9 +3,9 @@ using TiKvActors.Regions;
 
 namespace TiKvActors.Actors.Regions;
 
-/// <summary>What differs between a store and a member of the meta group, which is a store with one region.</summary>
-/// <param name="NameOf">Returns the name of a store or member, for the log and for the journal's witness.</param>
-/// <param name="GroupId">Returns the id of the meta group; 0 for a store, or if the group is not known.</param>
+/// <summary>What differs between a store and a meta group member, which is a store with one region.</summary>
+/// <param name="NameOf">Returns the name of a store or member, for the log and for the lost-write detector.</param>
+/// <param name="GroupId">Returns the meta group's id; 0 for a store, or if the group is not known.</param>
 internal sealed record StoreRole(
     StoreIdent Ident,
     StoreCounters Counters,

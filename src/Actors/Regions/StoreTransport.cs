@@ -16,7 +16,7 @@ namespace TiKvActors.Actors.Regions;
 
 /// <summary>
 /// Connects a store with the other stores: keeps a <see cref="StoreLink"/> to each, measures the round trips, and
-/// checks the senders of incoming messages. Only members that say so may be used outside of the host's actor.
+/// checks the senders of incoming messages. Only members that say so may be used outside the host's actor.
 /// </summary>
 internal sealed class StoreTransport(
     HostActor host,
@@ -98,7 +98,7 @@ internal sealed class StoreTransport(
     /// <summary>Sends a peer's request to PD. Thread-safe.</summary>
     public void TellPd(object request, IActorRef peer) => host.Pd.Tell(request, peer);
 
-    /// <summary>Returns the link to a store; null if there is none yet. Thread-safe.</summary>
+    /// <summary>Returns the link to a store; null if none yet. Thread-safe.</summary>
     public IActorRef? FindLink(ulong storeId) => _links.GetValueOrDefault(storeId);
 
     /// <returns>False if the address was known already.</returns>
@@ -151,7 +151,7 @@ internal sealed class StoreTransport(
             return false;
         }
 
-        // Raft repeats what is lost until the node has recorded the version.
+        // Raft resends dropped messages until the node has recorded the version.
         if (!_version.Accepts(batch.ClusterVersion))
             return false;
         if (batch.Journal is { } report && !engines.Witness.Accept(role.NameOf(from), report))

@@ -21,7 +21,7 @@ internal sealed class RegionCallException(Error error) : Exception(error.Message
 }
 
 /// <summary>Sends requests of a node to the gateways of stores, and to PD, as messages. Thread-safe.</summary>
-/// <param name="storeId">The store of this node; 0 if it has none.</param>
+/// <param name="storeId">This node's store; 0 if it has none.</param>
 /// <param name="gateway">The gateway of this node; null if it has no store.</param>
 internal sealed class ActorTransport(
     ActorSystem system,
@@ -34,7 +34,7 @@ internal sealed class ActorTransport(
 ) : IStoreTransport, IPdCalls
 {
     /// <summary>
-    /// How long callers should wait before they repeat a request that this node could not route or serve.
+    /// How long callers should wait before they retry a request that this node could not route or serve.
     /// </summary>
     public static readonly TimeSpan RetryAfter = TimeSpan.FromMilliseconds(500);
 
@@ -65,7 +65,7 @@ internal sealed class ActorTransport(
             ? CancellationToken.None
             : _connections.LossOf(address) ?? throw new StoreUnreachableException(address, "the connection was lost");
         using var end = CancellationTokenSource.CreateLinkedTokenSource(attempt.Token, loss);
-        // While the thread pool is busy, responses wait for it, and the readers go on making more.
+        // While the thread pool is busy, responses wait for it, and the readers continue making more.
         using var memory = isLocal && ResponseMemory is { } quota ? new MemoryAccount(quota) : null;
         IRegionResponse response;
         try
@@ -134,7 +134,7 @@ internal sealed class ActorTransport(
     }
 
     /// <summary>
-    /// Calls of a node fail with a <see cref="RegionCallException"/>, whose error can be the answer to a request.
+    /// Calls of a node fail with a <see cref="RegionCallException"/>, whose error can be the response to a request.
     /// </summary>
     private sealed class NodeEnvironment(TimeProvider time, GatewaySettings settings)
         : CallEnvironment(

@@ -14,7 +14,7 @@ internal sealed class Admission(int limit, long byteLimit = long.MaxValue)
 
     public long Bytes => Volatile.Read(ref _bytes);
 
-    /// <summary>The highest number of requests that were in flight at the same time.</summary>
+    /// <summary>The highest number of requests that were in flight concurrently.</summary>
     public int Peak => Volatile.Read(ref _peak);
 
     /// <param name="leavesRoom">True if the request must leave the last eighth of both limits to others.</param>

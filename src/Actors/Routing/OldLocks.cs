@@ -7,8 +7,8 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 namespace TiKvActors.Actors.Routing;
 
 /// <summary>
-/// Resolves locks that dead clients have left, as any client does that meets them: the primary key of each transaction
-/// decides. Every step may be repeated, and several instances may work at the same time.
+/// Resolves locks that crashed clients have left, as any client does that encounters them: the primary key of each
+/// transaction decides. Every step is idempotent, and several instances may work concurrently.
 /// </summary>
 /// <param name="mode">The cluster's API mode.</param>
 internal sealed class OldLocks(IRegionCaller regions, APIVersion mode) : ILockRequests
@@ -17,7 +17,7 @@ internal sealed class OldLocks(IRegionCaller regions, APIVersion mode) : ILockRe
 
     /// <summary>
     /// The limit of one response. A page of locks with the longest keys takes half of it; a frame of the actor protocol
-    /// has room for twice as much.
+    /// has space for twice as much.
     /// </summary>
     private const uint MaxPageBytes = 8 * 1024 * 1024;
 
@@ -26,7 +26,7 @@ internal sealed class OldLocks(IRegionCaller regions, APIVersion mode) : ILockRe
     /// <summary>
     /// Resolves all locks of transactions that began before <paramref name="safePoint"/>, one region after the other.
     /// None of these transactions can commit afterwards: those that aren't committed by now are rolled back.
-    /// Transactions that began exactly at the safe point are left alone, as one of them may be what holds it back.
+    /// Transactions that began exactly at the safe point are left alone, as one of them may be what blocks it.
     /// </summary>
     /// <param name="lockless">
     /// Ranges that are known to have no such locks: end keys by start key. Their regions are not asked.
@@ -60,8 +60,8 @@ internal sealed class OldLocks(IRegionCaller regions, APIVersion mode) : ILockRe
             });
             if (page.Error is { } error)
                 throw new RegionCallException($"the locks of region {region.Id} cannot be read: {error}");
-            // Then read the region again: if it was split in the meantime, going on behind its old end would skip the
-            // part that was split off.
+            // Then read the region again: if it was split meanwhile, continuing after its old end would skip the part
+            // that was split off.
             await ResolveAsync(page.Locks, now: ulong.MaxValue);
             resolved += page.Locks.Count;
             if (page.Locks.Count > 0)
@@ -114,7 +114,7 @@ internal sealed class OldLocks(IRegionCaller regions, APIVersion mode) : ILockRe
         new RegionCallException($"cannot find out whether a transaction was committed, or remove its locks: {error}");
 
     /// <summary>
-    /// Returns the context of requests for a key: in mode v2, only keys of keyspaces are accessed with V2.
+    /// Returns the context of requests for a key: in mode v2, only keyspace keys are accessed with V2.
     /// </summary>
     private Context ContextFor(ByteString txnKey) =>
         ContextOf(mode == APIVersion.V2 && KeyspaceKeys.Contains(txnKey.Span) ? APIVersion.V2 : APIVersion.V1);

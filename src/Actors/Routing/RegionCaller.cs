@@ -6,7 +6,7 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 
 namespace TiKvActors.Actors.Routing;
 
-/// <summary>Sends requests of the cluster itself to the leaders of regions.</summary>
+/// <summary>Sends the cluster's internal requests to region leaders.</summary>
 internal interface IRegionCaller
 {
     /// <param name="key">A key in the region, as a region key.</param>
@@ -21,7 +21,7 @@ internal interface IRegionCaller
 }
 
 /// <inheritdoc/>
-/// <param name="timeout">The time limit of one request, including all attempts.</param>
+/// <param name="timeout">The timeout of one request, including all attempts.</param>
 /// <param name="end">
 /// When this token is cancelled, no more requests are sent, and callers get an
 /// <see cref="OperationCanceledException"/>.

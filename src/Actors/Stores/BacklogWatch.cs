@@ -4,8 +4,8 @@ using TiKvActors.Storage.Stores;
 namespace TiKvActors.Actors.Stores;
 
 /// <summary>
-/// Tells the store's peers how far the engines are behind, and keeps a write stall from counting as a failed disk. It
-/// has a thread of its own, because a stall may block all others.
+/// Tells the store's peers the engines' flush and compaction backlog, and keeps a write stall from counting as a failed
+/// disk. It has its own thread, because a stall may block all others.
 /// </summary>
 internal sealed class BacklogWatch(NodeState node) : UntypedActor, IWithTimers
 {

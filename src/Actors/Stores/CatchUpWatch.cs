@@ -4,7 +4,7 @@ using TiKvActors.Regions.Stores;
 namespace TiKvActors.Actors.Stores;
 
 /// <summary>
-/// Finds out whether a node's replicas have caught up since it opened its engines. Once they have, it asks no more:
+/// Determines whether a node's replicas have caught up since it opened its engines. Once they have, it stops checking:
 /// replicas that fall behind under load, or that PD adds, don't make a running node unready. Thread-safe.
 /// </summary>
 /// <param name="isNew">True for a new data directory, which has missed nothing.</param>
@@ -14,7 +14,7 @@ internal sealed class CatchUpWatch(MonotonicClock clock, bool isNew)
     private Task<string> _last = Task.FromResult("");
     private TimeSpan _validUntil = isNew ? TimeSpan.MaxValue : TimeSpan.MinValue;
 
-    /// <param name="survey">Surveys the node's replicas.</param>
+    /// <param name="survey">Checks the node's replicas.</param>
     /// <returns>What the node still waits for; empty if there is nothing.</returns>
     public Task<string> CheckAsync(Func<Task<ReplicaSurvey[]>> survey)
     {
@@ -26,8 +26,8 @@ internal sealed class CatchUpWatch(MonotonicClock clock, bool isNew)
     {
         var began = clock.Now;
         var surveys = await survey().ConfigureAwait(false);
-        // A survey of thousands of regions takes CPU time that they need to start, so its result is reused for as long
-        // as it took.
+        // A replica check of thousands of regions takes CPU time that they need to start, so its result is reused as
+        // long as it took.
         lock (_lock)
             _validUntil = surveys.All(s => s.HasCaughtUp) ? TimeSpan.MaxValue : clock.Now + (clock.Now - began);
         return string.Join(", ", surveys.SelectMany(s => s.CatchingUp()).Distinct());

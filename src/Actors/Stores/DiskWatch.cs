@@ -16,7 +16,7 @@ internal sealed class DiskState
     private long _used;
     private int _tableFiles;
 
-    /// <summary>The reason why no more data may be written, for people; null if there is enough space.</summary>
+    /// <summary>The reason why no more data may be written, for display; null if there is enough space.</summary>
     public string? Full
     {
         get => _full;
@@ -44,7 +44,7 @@ internal sealed class DiskState
         set => Volatile.Write(ref _used, value);
     }
 
-    /// <summary>The number of the data engine's table files.</summary>
+    /// <summary>The number of the data engine's SST files.</summary>
     public int TableFiles
     {
         get => Volatile.Read(ref _tableFiles);
@@ -53,7 +53,7 @@ internal sealed class DiskState
 }
 
 /// <summary>
-/// Measures the free space on a node's disk at regular intervals. Writes are refused while the engines still have room
+/// Measures the free space on a node's disk at regular intervals. Writes are refused while the engines still have space
 /// to flush, merge and compact: RocksDB itself stops only at the first write that finds no space.
 /// </summary>
 internal sealed class DiskWatch(string directory, DiskSettings settings, StoreEngines engines, DiskState state)

@@ -25,7 +25,7 @@ internal abstract record FeedMessage(IFeedClient Client)
     public sealed record Request(IFeedClient Client, ChangeDataRequest Content, Action Handled, string? Denial)
         : FeedMessage(Client);
 
-    /// <summary>The last message to the client has left.</summary>
+    /// <summary>The last message to the client was sent.</summary>
     public sealed record Sent(IFeedClient Client) : FeedMessage(Client);
 
     public sealed record Close(IFeedClient Client) : FeedMessage(Client);

@@ -16,8 +16,8 @@ namespace TiKvActors.Actors.Stores;
 
 /// <summary>
 /// Removes old versions from the regions that its <see cref="GcSchedule"/> chooses, page by page, through ordinary
-/// replicated commands. After each page a walk pauses for twice the time that the page took, unless the store is
-/// behind.
+/// replicated commands. After each page it pauses for twice the time that the page took, unless the store is behind.
+/// Compare TiKV's src/server/gc_worker.
 /// </summary>
 internal sealed class GarbageCollector(
     StoreContext store,
@@ -54,7 +54,7 @@ internal sealed class GarbageCollector(
     private readonly ILoggingAdapter _log = LiveLog.Of(Context);
     private GcSchedule _schedule = null!;
 
-    /// <summary>Each walk is the key of one timer: for its pause, or for the timeout of its page.</summary>
+    /// <summary>Each GC scan is the key of one timer: for its pause, or for the timeout of its page.</summary>
     public ITimerScheduler Timers { get; set; } = null!;
 
     protected override void PreStart()
@@ -157,8 +157,8 @@ internal sealed class GarbageCollector(
         }
         if (page.RegionError is not null || page.Error is not null)
         {
-            // Skip the region. Either another store leads it now, or it is tried again after PD's next report of the
-            // safe point.
+            // Skip the region. Either another store leads it now, or it is retried after PD's next report of the safe
+            // point.
             if (page.Error is not null)
                 _log.OldVersionsNotRemoved(walk.RegionId, page.Error.Abort);
             End(walk, took);

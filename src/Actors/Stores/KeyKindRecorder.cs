@@ -7,9 +7,9 @@ using TiKvActors.Storage.Stores;
 namespace TiKvActors.Actors.Stores;
 
 /// <summary>
-/// Decides between raw and transactional keys. In API mode v1 a cluster has only one kind, because neither could tell
-/// its rows from the other's. The first write decides. PD records the kind, then this store records it, and only then
-/// the write is accepted. Other stores learn the kind with their next heartbeat, or at their own first write.
+/// Decides between raw and transactional keys. In API mode v1 a cluster has only one kind, because neither could
+/// distinguish its rows from the other's. The first write decides. PD records the kind, then this store records it, and
+/// only then the write is accepted. Other stores learn the kind with their next heartbeat, or at their own first write.
 /// </summary>
 internal sealed class KeyKindRecorder(HostActor host, StoreContext store, StoreKeys keys, StoreEngines engines)
 {

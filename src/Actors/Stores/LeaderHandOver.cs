@@ -47,7 +47,7 @@ internal sealed class LeaderHandOver(HostActor host, PeerRouter router, string n
         }
     }
 
-    /// <summary>Tells a peer to transfer its leadership, if the hand-over is under way.</summary>
+    /// <summary>Tells a peer to transfer its leadership, if the hand-over is in progress.</summary>
     public void Include(ulong regionId, IActorRef peer)
     {
         if (!host.Timers.IsTimerActive(Timer))

@@ -25,7 +25,7 @@ namespace TiKvActors.Actors.Stores;
 internal sealed class LockCleaner : UntypedActor, IWithTimers
 {
     /// <summary>
-    /// Asks to resolve the expired locks of regions at once, because watchers wait. Is answered with
+    /// Asks to resolve the expired locks of regions immediately, because watchers wait. Is answered with
     /// <see cref="Blockers"/>.
     /// </summary>
     public sealed record Unblock(IReadOnlyList<Protocol.Metapb.Region> Regions);
@@ -43,7 +43,7 @@ internal sealed class LockCleaner : UntypedActor, IWithTimers
     private sealed record Cleaned(int Locks, Exception? Problem);
 
     /// <summary>
-    /// The maximum number of locks resolved in one run. So few fit into one log entry when they are rolled back
+    /// The maximum number of locks resolved in one run. That many fit into one log entry when they are rolled back
     /// together, however long their keys are.
     /// </summary>
     private const int MaxLocks = 512;
@@ -102,7 +102,7 @@ internal sealed class LockCleaner : UntypedActor, IWithTimers
         }
         catch (Exception e) when (DiskErrors.Is(e))
         {
-            // The next run tries again. A caller that gets no answer repeats its request.
+            // The next run retries. A caller that gets no response retries its request.
             _log.LocksNotResolved(e.Message);
         }
     }
@@ -198,7 +198,7 @@ internal sealed class LockCleaner : UntypedActor, IWithTimers
     }
 
     /// <summary>
-    /// Returns the expired locks that hold the safe timestamps of regions back, and notes each region's oldest lock.
+    /// Returns the expired locks that block the regions' safe timestamps, and records each region's oldest lock.
     /// </summary>
     private List<LockInfo> FindIn(IReadOnlyList<Protocol.Metapb.Region> regions, Dictionary<ulong, LockRecord> oldest)
     {

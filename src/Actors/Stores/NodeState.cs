@@ -46,7 +46,7 @@ internal sealed class NodeState(
     public required MemoryQuota ResponseMemory { get; init; }
 
     /// <summary>
-    /// Reports, once, that the node must end, because the cluster goes on without it. Called on any thread.
+    /// Reports, once, that the node must stop, because the cluster continues without it. Called on any thread.
     /// </summary>
     public required Action<NodeRemoval> ReportRemoval { get; init; }
 
@@ -56,7 +56,7 @@ internal sealed class NodeState(
     /// <summary>Null until the store serves, and after it has stopped.</summary>
     public ServingStore? Store => store.Serving;
 
-    /// <summary>Whether PD has registered the store. Always given on a node without a store.</summary>
+    /// <summary>Whether PD has registered the store. Always accepted on a node without a store.</summary>
     public Acceptance StoreAcceptance => store.Acceptance;
 
     /// <summary>The stores of the cluster, without tombstones, as PD last reported them.</summary>
@@ -69,7 +69,7 @@ internal sealed class NodeState(
             {
                 StoreId = serving.StoreId,
                 // Clients ignore feedback whose number is not above the last one. PD's time is used because this
-                // machine's clock may be set back.
+                // machine's clock may move backwards.
                 FeedbackSeqNo = (ulong)(PdTime.Milliseconds ?? 1),
                 SlowScore = serving.Transport.SlowScore,
             }

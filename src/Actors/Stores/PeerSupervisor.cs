@@ -20,7 +20,7 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 namespace TiKvActors.Actors.Stores;
 
 /// <summary>
-/// Starts, ticks and restarts peers as children of the host's actor, and delivers their messages. Carries out the
+/// Starts, ticks and restarts peers as children of the host's actor, and delivers their messages. Executes the
 /// decisions of <see cref="StorePeers{TPeer}"/>. The actor must stop a peer that fails, because that peer has lost its
 /// position in the log.
 /// </summary>
@@ -48,7 +48,7 @@ internal sealed class PeerSupervisor : IStoreHost<IActorRef>, IDisposable
     private readonly IActorRef _tickBarrier;
     private bool _isStopReserved;
 
-    /// <summary>True until the peers have got their turn after the last tick.</summary>
+    /// <summary>True until the peers have run after the last tick.</summary>
     private bool _isTickUnderWay;
 
     public PeerSupervisor(HostActor host, StoreRole role, TikvSettings settings, NodeState node)
@@ -327,7 +327,7 @@ internal sealed class PeerSupervisor : IStoreHost<IActorRef>, IDisposable
         return _host.Context.Watch(_host.ActorOf(props.WithDispatcher("tikv.internal.dispatchers.slow")));
     }
 
-    // ---- IStoreHost: carries out what StorePeers decides
+    // ---- IStoreHost: executes what StorePeers decides
 
     TimeSpan IStoreHost<IActorRef>.Now => Store.Now;
 

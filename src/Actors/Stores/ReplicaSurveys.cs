@@ -7,7 +7,7 @@ using TiKvActors.Regions.Stores;
 namespace TiKvActors.Actors.Stores;
 
 /// <summary>
-/// Gathers the reports for a <see cref="ReplicaSurvey"/>: a store asks all stores, and each of them asks its peers.
+/// Collects the reports for a <see cref="ReplicaSurvey"/>: a store asks all stores, and each of them asks its peers.
 /// </summary>
 internal static class ReplicaSurveys
 {
@@ -17,15 +17,15 @@ internal static class ReplicaSurveys
         public static readonly Start Instance = new();
     }
 
-    /// <summary>Tells a supervisor whether to answer surveys as if its node were stopping already.</summary>
+    /// <summary>Tells a supervisor whether to answer replica checks as if its node were stopping already.</summary>
     public sealed record StopReservation(bool IsReserved);
 
-    // Each of these waits for the one before it.
+    // Each timeout must cover the one before it.
     private static readonly TimeSpan _peerTimeout = TimeSpan.FromSeconds(1.5);
     private static readonly TimeSpan _storeTimeout = TimeSpan.FromSeconds(2);
     private static readonly TimeSpan _surveyTimeout = TimeSpan.FromSeconds(2.5);
 
-    /// <summary>Surveys a node's store and its member of the meta group, as far as it has them.</summary>
+    /// <summary>Checks the replicas of a node's store and of its meta group member, if it has them.</summary>
     public static Task<ReplicaSurvey[]> OfAsync(List<IActorRef> supervisors) =>
         Task.WhenAll(
             supervisors.Select(async supervisor =>
@@ -34,7 +34,7 @@ internal static class ReplicaSurveys
             )
         );
 
-    /// <summary>Reserves the stop of a node if the cluster can spare it.</summary>
+    /// <summary>Reserves the stop of a node if it is safe to stop.</summary>
     /// <returns>Why the node should wait; empty if its stop is reserved.</returns>
     public static async Task<IReadOnlyList<string>> TryReserveStopAsync(List<IActorRef> supervisors)
     {
@@ -42,8 +42,8 @@ internal static class ReplicaSurveys
         if (await WhyWaitAsync().ConfigureAwait(false) is { Count: > 0 } before)
             return before;
 
-        // The reservation comes before the second survey. If two nodes reserve at the same time, the survey of at least
-        // one of them finds the reservation of the other.
+        // Reserve before the second replica check. If two nodes reserve concurrently, at least one of them sees the
+        // other's reservation.
         Reserve(true);
         var reasons = await WhyWaitAsync().ConfigureAwait(false);
         Reserve(reasons.Count == 0);
@@ -87,7 +87,7 @@ internal static class ReplicaSurveys
         }
     }
 
-    /// <summary>Answers a survey with the reports of a store's peers.</summary>
+    /// <summary>Responds to a replica check with the reports of a store's peers.</summary>
     public static async Task<ReplicaSurveyResponse> AskPeersAsync(
         ReplicaSurveyRequest request,
         ulong storeId,
@@ -109,7 +109,7 @@ internal static class ReplicaSurveys
         };
     }
 
-    /// <returns>Null if there is no answer in time, or the connection is lost.</returns>
+    /// <returns>Null if there is no response in time, or the connection is lost.</returns>
     private static async Task<T?> AskAsync<T>(
         ICanTell actor,
         object request,

@@ -17,8 +17,8 @@ namespace TiKvActors.Actors.Stores;
 
 /// <summary>
 /// The actor <c>/user/tikv/space</c>. Runs the steps of a <see cref="Reclaimer"/> with pauses between them, and the
-/// compactions that administrators ask for. A step can take minutes, so it runs on a thread of its own, and is
-/// cancelled when the actor stops.
+/// compactions that administrators ask for. A step can take minutes, so it runs on its own thread, and is cancelled
+/// when the actor stops.
 /// </summary>
 internal sealed class SpaceKeeper : UntypedActor, IWithTimers, IReclaimerHost
 {
@@ -27,12 +27,10 @@ internal sealed class SpaceKeeper : UntypedActor, IWithTimers, IReclaimerHost
     /// <param name="Pause">The time until the next work.</param>
     private sealed record Worked(TimeSpan Pause);
 
-    /// <summary>A compaction that an administrator has asked for is under way or has ended.</summary>
+    /// <summary>A compaction that an administrator has asked for is in progress or has ended.</summary>
     private sealed record Compacted(CompactStoreResponse State);
 
-    /// <summary>
-    /// Short steps run one after the other for this long, because timers are too coarse for their pauses.
-    /// </summary>
+    /// <summary>Short steps run sequentially for this long, because timers are too coarse for their pauses.</summary>
     private static readonly TimeSpan _slice = TimeSpan.FromMilliseconds(50);
 
     private readonly NodeState _node;
@@ -45,7 +43,7 @@ internal sealed class SpaceKeeper : UntypedActor, IWithTimers, IReclaimerHost
     /// <summary>The number of the last compaction that was asked for.</summary>
     private ulong _wanted;
 
-    /// <summary>The state of the last compaction that has begun.</summary>
+    /// <summary>The state of the last compaction that has started.</summary>
     private CompactStoreResponse _compaction = new() { HasEnded = true };
 
     // Only the working thread uses these.
@@ -89,7 +87,7 @@ internal sealed class SpaceKeeper : UntypedActor, IWithTimers, IReclaimerHost
                 Sender.Tell(Answer(request));
                 break;
             case JobFailed failed:
-                // Errors of the disk don't get here. The node reopens the engines.
+                // Disk errors don't get here. The node reopens the engines.
                 throw new PeerFailedException($"{failed.What} failed", failed.Cause);
             default:
                 Unhandled(message);
@@ -99,7 +97,7 @@ internal sealed class SpaceKeeper : UntypedActor, IWithTimers, IReclaimerHost
 
     /// <summary>
     /// Returns the state of the caller's compaction. A new request makes a running compaction start again, because that
-    /// may have passed keys which were deleted since. So a later compaction answers for all earlier ones.
+    /// may have passed keys which were deleted since. So a later compaction covers all earlier ones.
     /// </summary>
     private CompactStoreResponse Answer(CompactStoreRequest request)
     {
@@ -157,7 +155,7 @@ internal sealed class SpaceKeeper : UntypedActor, IWithTimers, IReclaimerHost
             step = _round?.MoveNext() == true ? _round.Current : null;
             if (step is { CanWait: false } || now < _nextRoundAt)
                 return;
-            // Run one step that can wait, so that the rounds' urgent steps can't hold these up for ever.
+            // Run one step that can wait, so that the rounds' urgent steps can't starve these.
             _nextRoundAt = now + _settings.ReclaimInterval;
             _round = _reclaimer.Round().GetEnumerator();
             step ??= _round.MoveNext() ? _round.Current : null;
@@ -172,7 +170,7 @@ internal sealed class SpaceKeeper : UntypedActor, IWithTimers, IReclaimerHost
         {
             if (state.Steps == 0)
             {
-                // The rest of the round would work on sections that no longer exist.
+                // The rest of the round would work on ranges that no longer exist.
                 _round = null;
                 _compactionSteps = _reclaimer.CompactEverything();
                 state.Steps = (uint)_compactionSteps.Count;
@@ -182,7 +180,7 @@ internal sealed class SpaceKeeper : UntypedActor, IWithTimers, IReclaimerHost
             _compactionSteps[(int)state.StepsDone++].Run();
             state.BytesNow = (ulong)_reclaimer.UsedBytes;
         });
-        // The other steps go on after a failure: they may fit into the free space, and make more.
+        // The other steps continue after a failure: they may fit into the free space, and make more.
         state.Error = error ?? state.Error;
         state.HasEnded = state.StepsDone == state.Steps;
         if (state is { HasEnded: true, Error.Length: 0 })
@@ -190,7 +188,7 @@ internal sealed class SpaceKeeper : UntypedActor, IWithTimers, IReclaimerHost
         return new Compacted(state);
     }
 
-    /// <returns>Null if the work has succeeded, otherwise the error of the disk.</returns>
+    /// <returns>Null if the work has succeeded, otherwise the disk error.</returns>
     private string? Try(Action work)
     {
         try

@@ -69,7 +69,7 @@ internal sealed class Store(
 
     /// <summary>
     /// Whether the sender is PD. Any process that can connect to the port can send messages that look like PD's
-    /// answers.
+    /// responses.
     /// </summary>
     private bool IsFromPd => PdSingleton.IsPdPath(Sender.Path);
 
@@ -117,7 +117,7 @@ internal sealed class Store(
                 Self.Tell(new Ask());
                 break;
             case AllocIDResponse { Header.Error: null } allocated:
-                // If a second answer arrives, its id stays unused.
+                // If a second response arrives, its id stays unused.
                 Timers.Cancel("ask");
                 Become(WritingIdent);
                 var ident = new StoreIdent(_ident) { StoreId = allocated.Id };
@@ -271,8 +271,8 @@ internal sealed class Store(
                 _peers.Receive(message);
                 break;
             case JobFailed failed:
-                // The job would not be tried again. Fail, so that the node reopens the engines and the store restarts
-                // from their contents.
+                // The job would not be retried. Fail, so that the node reopens the engines and the store restarts from
+                // their contents.
                 throw new PeerFailedException($"store {_ident.StoreId}: {failed.What} failed", failed.Cause);
             case StoreStatisticsRequest:
                 Sender.Tell(Statistics());
@@ -288,7 +288,7 @@ internal sealed class Store(
                     || _registration.Receive(message)
                     || _keyKind.Receive(message)
                     || _recovery.Receive(message);
-                // The parts leave PD's errors alone, because they repeat their requests.
+                // The parts leave PD's errors alone, because they retry their requests.
                 if (!isHandled && message is not (IPdResponse or StoresFile.Written))
                     Unhandled(message);
                 break;

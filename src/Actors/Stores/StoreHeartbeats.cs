@@ -10,7 +10,7 @@ using TiKvActors.Regions.Stores;
 
 namespace TiKvActors.Actors.Stores;
 
-/// <summary>Sends the heartbeats of a store and of its regions to PD, and passes on what PD responds.</summary>
+/// <summary>Sends the heartbeats of a store and of its regions to PD, and forwards PD's responses.</summary>
 internal sealed class StoreHeartbeats(
     HostActor host,
     StoreContext store,
@@ -35,7 +35,6 @@ internal sealed class StoreHeartbeats(
         host.TellPd(request);
     });
 
-    // Seconds since 1970 UTC.
     private readonly ulong _startedAt = store.Clock.UnixSeconds;
     private ulong _loadReportedAt = store.Clock.UnixSeconds;
 
@@ -89,7 +88,7 @@ internal sealed class StoreHeartbeats(
             }
         );
 
-    /// <summary>Tells PD at once, so that it doesn't transfer leaders back to this store.</summary>
+    /// <summary>Tells PD immediately, so that it doesn't transfer leaders back to this store.</summary>
     public void ReportStopping()
     {
         _isStopping = true;

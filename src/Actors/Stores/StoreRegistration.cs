@@ -10,10 +10,10 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 namespace TiKvActors.Actors.Stores;
 
 /// <summary>
-/// Registers a store with PD, and creates its peer of the cluster's first region. Requests are repeated until PD
+/// Registers a store with PD, and creates its peer of the cluster's first region. Requests are retried until PD
 /// responds; the store serves its regions meanwhile.
 /// </summary>
-/// <param name="stop">Stops the store for good.</param>
+/// <param name="stop">Stops the store permanently.</param>
 internal sealed class StoreRegistration(
     HostActor host,
     StoreContext store,
@@ -138,7 +138,7 @@ internal sealed class StoreRegistration(
         header.ClusterId == store.ClusterId && header.Error is { Type: ErrorType.StoreTombstone };
 
     /// <summary>
-    /// Stops the store for good because it was removed from the cluster. The node's owner is informed, and stops the
+    /// Stops the store permanently because it was removed from the cluster. The node's owner is informed, and stops the
     /// node.
     /// </summary>
     private void EndRemoved(string why, bool isPlanned) =>

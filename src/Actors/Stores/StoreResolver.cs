@@ -54,8 +54,8 @@ internal sealed class StoreResolver(
     }
 
     /// <summary>
-    /// Asks PD for the stores' addresses if a store sends from an unknown address. The store may have moved,
-    /// and answers have to reach it there.
+    /// Asks PD for the stores' addresses if a store sends from an unknown address. The store may have moved, and
+    /// responses have to reach it there.
     /// </summary>
     private void HeardFrom(ulong storeId, bool isAccepted)
     {

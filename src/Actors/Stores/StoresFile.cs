@@ -30,7 +30,7 @@ internal sealed class StoresFile
     public Exception? Damage { get; }
 
     /// <summary>
-    /// When this store last heard from each other one, in milliseconds since 1970 UTC. Only the store's actor uses it.
+    /// When this store last heard from each other one, in Unix milliseconds. Only the store's actor uses it.
     /// </summary>
     public Dictionary<ulong, long> HeardAt { get; private init; } = [];
 

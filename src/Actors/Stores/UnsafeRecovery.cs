@@ -8,7 +8,7 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 
 namespace TiKvActors.Actors.Stores;
 
-/// <summary>Helps PD to recover regions after other stores were lost for good.</summary>
+/// <summary>Helps PD to recover regions after other stores were lost permanently.</summary>
 internal sealed class UnsafeRecovery(
     HostActor host,
     StoreContext store,
@@ -17,7 +17,7 @@ internal sealed class UnsafeRecovery(
     StoresFile file
 )
 {
-    /// <param name="Number">The number of PD's question.</param>
+    /// <param name="Number">The number of PD's request.</param>
     private sealed record RegionsRead(
         ulong Number,
         IReadOnlyList<Region> Regions,
@@ -29,7 +29,7 @@ internal sealed class UnsafeRecovery(
     /// </summary>
     private readonly ConcurrentDictionary<ulong, Protocol.Metapb.RegionEpoch> _inherited = new();
 
-    /// <summary>The number of the question that the store is working on; 0 if there is none.</summary>
+    /// <summary>The number of the request that the store is working on; 0 if none.</summary>
     private ulong _currentRecoveryRequest;
 
     public bool Receive(object message)
@@ -62,7 +62,7 @@ internal sealed class UnsafeRecovery(
             router.Find(peer.RegionId)?.Tell(new PeerMessage.GiveUp(peer.Epoch), host.Self);
         foreach (var region in wanted.Created)
             peers.CreateFirstPeer(region);
-        // PD repeats its question if the answer takes long.
+        // PD retries its request if the response takes long.
         if (wanted.Number == 0 || wanted.Number == _currentRecoveryRequest)
             return;
         _currentRecoveryRequest = wanted.Number;

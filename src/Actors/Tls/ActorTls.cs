@@ -7,9 +7,9 @@ using Akka.Remote.Transport.DotNetty;
 namespace TiKvActors.Actors.Tls;
 
 /// <summary>
-/// The setup of TLS for the actor protocol. Both ends of a connection need a certificate of the authority that is valid
-/// for servers and for clients; a certificate for clients only, as applications have, isn't enough. The end that opens
-/// the connection also checks the host name. The actor system also needs <see cref="ForAkka"/> and
+/// The setup of TLS for the actor protocol. Both ends of a connection need a certificate of the CA that is valid for
+/// servers and for clients; a certificate for clients only, as applications have, isn't enough. The end that opens the
+/// connection also checks the host name. The actor system also needs <see cref="ForAkka"/> and
 /// akka.remote.dot-netty.tcp.enable-ssl.
 /// </summary>
 /// <param name="current">Returns the node's certificates, on any thread.</param>

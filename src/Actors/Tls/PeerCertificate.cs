@@ -4,7 +4,7 @@ using System.Security.Cryptography.X509Certificates;
 namespace TiKvActors.Actors.Tls;
 
 /// <summary>
-/// The certificate that the other end of a connection has shown, with the chain that came with it. Immutable.
+/// The certificate that the other end of a connection presented, with the chain that came with it. Immutable.
 /// </summary>
 internal sealed class PeerCertificate(X509Certificate2 shown, X509Chain? sent)
 {
@@ -31,7 +31,7 @@ internal sealed class PeerCertificate(X509Certificate2 shown, X509Chain? sent)
     }
 
     /// <summary>
-    /// Closes the connection once a certificate of the chain has expired, or the node no longer trusts its authority.
+    /// Closes the connection once a certificate of the chain has expired, or the node no longer trusts its CA.
     /// </summary>
     /// <param name="current">Returns the node's certificates. The result is the same object until they change.</param>
     /// <param name="closed">Completes when the connection has ended.</param>

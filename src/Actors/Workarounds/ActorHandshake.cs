@@ -13,8 +13,8 @@ namespace TiKvActors.Actors.Workarounds;
 
 /// <summary>
 /// Replaces Akka's TLS handler of one connection before the handshake. Akka's sends no intermediate certificates, and
-/// keeps a connection open after the other end's certificate has expired.
-/// It can go when Akka.Remote accepts a certificate chain, and lets a connection be closed from outside.
+/// keeps a connection open after the other end's certificate has expired. It can be removed when Akka.Remote accepts a
+/// certificate chain, and lets a connection be closed from outside.
 /// </summary>
 /// <param name="target">The node to which the connection is opened; null for an incoming connection.</param>
 internal sealed class ActorHandshake(ActorTls tls, Address? target, ILoggingAdapter log) : ChannelHandlerAdapter

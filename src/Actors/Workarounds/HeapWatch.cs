@@ -3,13 +3,13 @@ using TiKvActors.Storage.Resources;
 namespace TiKvActors.Actors.Workarounds;
 
 /// <summary>
-/// Tells whether .NET's heap is nearly full. Quotas keep a node's own data far below that. This catches what they don't
-/// count: the application's objects, other nodes of the process, and messages for nodes that hang. Thread-safe.
+/// Returns whether .NET's heap is nearly full. Quotas keep a node's own data far below that. This catches what they
+/// don't count: the application's objects, other nodes of the process, and messages for nodes that hang. Thread-safe.
 /// </summary>
 /// <remarks>
-/// .NET tells how much of the heap is live only after a collection, and collects only when something is allocated. So
-/// this class forces collections, even in an application's process, but only while the heap seems nearly full. That can
-/// end when .NET collects by itself in an idle process that is near its heap limit.
+/// .NET reports how much of the heap is live only after a collection, and collects only when something is allocated. So
+/// this class forces collections, even in an application's process, but only while the heap seems nearly full. This
+/// becomes unnecessary once .NET collects on its own in an idle process that is near its heap limit.
 /// </remarks>
 /// <param name="usedBytes">Returns the size of all objects, including garbage.</param>
 /// <param name="collect">Collects all garbage.</param>
@@ -28,7 +28,6 @@ internal sealed class HeapWatch(long limitBytes, Func<long> usedBytes, Action co
     private long _nextCollection = long.MinValue;
     private volatile bool _isNearlyFull;
 
-    /// <summary>The watch of this process's heap.</summary>
     public static HeapWatch OfProcess { get; } =
         new(
             ProcessLimits.Read().HeapBytes,

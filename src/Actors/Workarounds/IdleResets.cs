@@ -8,8 +8,8 @@ namespace TiKvActors.Actors.Workarounds;
 /// <summary>
 /// Turns an RST_STREAM frame for a stream that an HTTP/2 client has not opened into a frame of an unknown type, which
 /// servers ignore. gRPC's C core sends such frames for calls that are cancelled before their headers have left. Kestrel
-/// would close the connection, and with it end every other call.
-/// The fault is the client's (grpc/grpc#19655, grpc/grpc#38758). This class can go when clients with it are out of use.
+/// would close the connection, and with it end every other call. The fault is the client's (grpc/grpc#19655,
+/// grpc/grpc#38758). This class can be removed when clients with it are out of use.
 /// </summary>
 internal sealed class IdleResets(PipeReader inner) : PipeReader
 {
@@ -51,7 +51,7 @@ internal sealed class IdleResets(PipeReader inner) : PipeReader
 
     public override void Complete(Exception? exception = null) => inner.Complete(exception);
 
-    /// <summary>Returns what has been read, but holds back a frame's header until it is complete.</summary>
+    /// <summary>Returns what has been read, but buffers a frame's header until it is complete.</summary>
     private bool TryExpose(ReadResult all, out ReadResult exposed)
     {
         _buffer = all.Buffer;

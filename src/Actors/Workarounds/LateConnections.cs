@@ -9,9 +9,9 @@ namespace TiKvActors.Actors.Workarounds;
 
 /// <summary>
 /// Closes the connections that arrive while the transport shuts down. Akka.Remote and DotNetty leave them open until
-/// the process ends. The other node then waits 15 s for a handshake, and can't reach this node's next actor system.
-/// The split-brain resolver downs both nodes for that.
-/// This class can go when the transport closes all sockets that it has accepted.
+/// the process exits. The other node then waits 15 s for a handshake, and can't reach this node's next actor system.
+/// The split-brain resolver downs both nodes for that. This class can be removed when the transport closes all sockets
+/// that it has accepted.
 /// </summary>
 internal sealed class LateConnections : ChannelHandlerAdapter
 {
@@ -45,7 +45,7 @@ internal sealed class LateConnections : ChannelHandlerAdapter
         if (_listener is not { Open: true })
             return;
         await _listener.CloseAsync().ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        // A closed channel ignores the result of its last accept, which may be there already or still on its way.
+        // A closed channel ignores the result of its last accept, which may be there already or still in flight.
         if (_acceptOperation.GetValue(_listener) is SocketAsyncEventArgs accept)
         {
             accept.Completed += (_, _) => accept.AcceptSocket?.Dispose();

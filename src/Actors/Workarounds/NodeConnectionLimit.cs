@@ -16,8 +16,8 @@ namespace TiKvActors.Actors.Workarounds;
 /// (<see cref="FileDescriptors"/>). Akka has no such limit, and tells adapters of a connection only later, on another
 /// thread. So this one reaches the listening channel by reflection, and checks each connection before the next is
 /// accepted. As the only adapter that gets the transport itself, it also installs <see cref="OutgoingHandshakes"/>,
-/// <see cref="ActorHandshake"/> and <see cref="LateConnections"/>.
-/// It can go with those three, when Akka.Remote can refuse a connection as it accepts it.
+/// <see cref="ActorHandshake"/> and <see cref="LateConnections"/>. It can be removed with those three, when Akka.Remote
+/// can refuse a connection as it accepts it.
 /// </summary>
 internal sealed class NodeConnectionLimit : ITransportAdapterProvider
 {

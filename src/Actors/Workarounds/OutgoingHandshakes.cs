@@ -9,8 +9,7 @@ namespace TiKvActors.Actors.Workarounds;
 /// <summary>
 /// Makes a failed TLS handshake fail only its connection. Akka.Remote terminates the actor system that opened the
 /// connection, and has no setting against that. So one node with a wrong certificate, or one that stops during a
-/// handshake, would stop all others.
-/// This class can go when Akka.Remote has such a setting.
+/// handshake, would stop all others. This class can be removed when Akka.Remote has such a setting.
 /// </summary>
 /// <remarks>
 /// The transport offers no access to its outgoing channels. So this class replaces the threads that register them, by

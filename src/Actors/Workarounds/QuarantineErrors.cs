@@ -4,7 +4,7 @@ namespace TiKvActors.Actors.Workarounds;
 
 /// <summary>
 /// Recognizes a handshake that has failed because this system has quarantined the one that answered. Akka.Remote
-/// reports that only by the text of the error. This class can go when the error has a type or an event of its own.
+/// reports that only by the text of the error. This class can be removed when the error has a type or its own event.
 /// </summary>
 internal static class QuarantineErrors
 {

@@ -6,14 +6,14 @@ using Akka.Remote;
 namespace TiKvActors.Actors.Workarounds;
 
 /// <summary>
-/// Keeps nodes that were downed together from quarantining each other, so that they can go on serving the regions whose
-/// majority they hold.
-/// It can go when Akka.Cluster no longer quarantines members because of its own shutdown.
+/// Keeps nodes that were downed together from quarantining each other, so that they can continue serving the regions
+/// whose majority they hold. It can be removed when Akka.Cluster no longer quarantines members because of its own
+/// shutdown.
 /// </summary>
 /// <remarks>
 /// When a node's membership ends, Akka publishes <see cref="ClusterEvent.ClusterShuttingDown"/>, and then reports every
 /// member as removed. Its remote watcher quarantines those that were down. So from the first event on, this class
-/// passes the removals to the watcher itself, as if the members had left in order. It is not an actor, because it has
+/// passes the removals to the watcher itself, as if the members had left gracefully. It is not an actor, because it has
 /// to act before the next event is published. It runs on the publisher's thread.
 /// </remarks>
 internal sealed class QuarantineGuard : MinimalActorRef

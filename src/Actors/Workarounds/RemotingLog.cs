@@ -7,8 +7,8 @@ namespace TiKvActors.Actors.Workarounds;
 /// <summary>
 /// Filters the log of remoting, which reports every lost connection, every failed attempt to connect and all unexpected
 /// bytes, some with a stack trace. <see cref="NodeConnections"/> logs once that a node can't be reached, and once that
-/// it is reached again.
-/// These events differ from others only by their text. The filter can go when Akka.Remote can turn them off.
+/// it is reached again. These events differ from others only by their text. The filter can be removed when Akka.Remote
+/// can turn them off.
 /// </summary>
 internal static partial class RemotingLog
 {

@@ -7,8 +7,7 @@ namespace TiKvActors.Actors.Workarounds;
 /// <summary>
 /// Akka.Remote gives each thread a cache of actor references, and never removes it. Through these caches, the threads
 /// of .NET's pool keep a terminated actor system in memory. Akka has no call that frees them, so this class reaches
-/// them by reflection.
-/// It can go when Akka.Remote disposes of them at termination.
+/// them by reflection. It can be removed when Akka.Remote disposes of them at termination.
 /// </summary>
 internal static class ResolveCaches
 {

@@ -7,8 +7,7 @@ namespace TiKvActors.Actors.Workarounds;
 /// <summary>
 /// Lets HTTP/1.1 requests for the region of a key contain <c>%00</c>, as TiDB's keys do. Kestrel refuses such a path,
 /// and has no setting for it. So this reader turns the escape into an invalid one of the same length, which Kestrel
-/// leaves alone.
-/// It can go when Kestrel has such a setting.
+/// leaves alone. It can be removed when Kestrel has such a setting.
 /// </summary>
 internal sealed class ZeroEscapes(PipeReader inner) : PipeReader
 {

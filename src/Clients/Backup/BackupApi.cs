@@ -26,7 +26,7 @@ public sealed class BackupApi
     internal BackupApi(TikvClient client) => _client = client;
 
     /// <summary>
-    /// Makes a backup, or resumes the unfinished one of the same name. Transactional keys are read at one timestamp.
+    /// Takes a backup, or resumes the unfinished one of the same name. Transactional keys are read at one timestamp.
     /// Raw keys are consistent within each region only. The client's own keyspace doesn't matter.
     /// </summary>
     /// <exception cref="InvalidRequestException">An option is invalid, or doesn't fit the cluster.</exception>
@@ -50,7 +50,7 @@ public sealed class BackupApi
     /// <summary>
     /// Restores a backup into empty key ranges, and creates the keyspaces that are missing. All files are checked
     /// first. The ranges refuse requests until everything is written and verified. If the call fails or is cancelled
-    /// meanwhile, they stay closed until it is repeated, which resumes it, or until <see cref="ImportApi.AbortAsync"/>.
+    /// meanwhile, they stay fenced until it is retried, which resumes it, or until <see cref="ImportApi.AbortAsync"/>.
     /// </summary>
     /// <exception cref="TargetNotEmptyException">A range has keys.</exception>
     /// <inheritdoc cref="CompareAsync" path="/exception"/>
@@ -68,7 +68,7 @@ public sealed class BackupApi
 
     /// <summary>
     /// Checks the files of a backup, and compares their checksums with those of the cluster's current keys. Raw keys
-    /// that expire within two minutes are left out on both sides. Changes nothing.
+    /// that expire within two minutes are omitted on both sides. Changes nothing.
     /// </summary>
     /// <exception cref="BackupNotFoundException">There is no such backup.</exception>
     /// <exception cref="BackupUnreadableException">A file is missing or damaged.</exception>
@@ -90,12 +90,12 @@ public sealed class BackupApi
     /// <summary>
     /// Gives transactional keys of the client's keyspace the values that they had at a timestamp, as new versions. The
     /// range refuses requests meanwhile, and its open transactions are rolled back. After an interruption it stays
-    /// closed until the call is repeated.
+    /// fenced until the call is retried.
     /// </summary>
     /// <param name="start">The first key. Empty: no limit.</param>
     /// <param name="end">The exclusive end. Empty: no limit.</param>
     /// <param name="timestamp">
-    /// A timestamp of the cluster. <see cref="ClusterClock"/> finds that of a time of day.
+    /// A timestamp of the cluster. <see cref="ClusterClock"/> finds that of a wall-clock time.
     /// </param>
     /// <returns>The timestamp with which another flashback undoes this one.</returns>
     /// <exception cref="InvalidRequestException">

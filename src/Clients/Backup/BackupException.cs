@@ -15,7 +15,7 @@ public sealed class BackupUnreadableException(string message, Exception? inner =
 /// <summary>A restore or bulk load was refused because its range has keys or locks. No key was written.</summary>
 public sealed class TargetNotEmptyException(string message) : BackupException(message);
 
-/// <summary>A job has failed, and there is nothing left to resume.</summary>
+/// <summary>A job has failed and cannot be resumed.</summary>
 internal sealed class JobEndedException(string message) : BackupException(message);
 
 /// <summary>A job with the route <see cref="TransferRoute.Nodes"/> was refused before it moved any data.</summary>

@@ -36,7 +36,7 @@ public sealed class BackupInfo
     /// <summary>The API mode of that cluster. Only a cluster of the same mode can restore the backup.</summary>
     public TikvApiVersion ApiVersion { get; init; }
 
-    /// <summary>What was backed up, as a text for people.</summary>
+    /// <summary>What was backed up, as a string for display.</summary>
     public string Scope { get; init; } = "";
 
     /// <summary>
@@ -44,7 +44,7 @@ public sealed class BackupInfo
     /// </summary>
     public ulong Timestamp { get; init; }
 
-    /// <summary>The time of day of <see cref="Timestamp"/>.</summary>
+    /// <summary>The wall-clock time of <see cref="Timestamp"/>.</summary>
     public DateTimeOffset Time { get; init; } = DateTimeOffset.UnixEpoch;
 
     /// <summary>The number of keys.</summary>
@@ -84,7 +84,7 @@ public sealed class BackupInfo
 }
 
 /// <summary>The raw or the transactional keys of one range.</summary>
-/// <param name="Keyspace">The name of the keyspace; null for keys that belong to none.</param>
+/// <param name="Keyspace">The keyspace's name; null for keys that belong to none.</param>
 /// <param name="Kind">Either raw or transactional.</param>
 /// <param name="Start">The first key. Empty: no limit.</param>
 /// <param name="End">The exclusive end. Empty: no limit.</param>
@@ -101,7 +101,7 @@ public sealed record BackupSection(
     ulong Checksum
 );
 
-/// <summary>The same keys in a backup and in a cluster.</summary>
+/// <summary>The result of comparing the same keys in a backup and in a cluster.</summary>
 /// <param name="Backup">The keys in the backup.</param>
 /// <param name="Cluster">The keys in the cluster.</param>
 public sealed record SectionComparison(BackupSection Backup, BackupSection Cluster)
@@ -115,7 +115,7 @@ public sealed record SectionComparison(BackupSection Backup, BackupSection Clust
 /// <param name="Sections">What was taken from it, with the names of the keyspaces in the cluster.</param>
 public sealed record RestoreResult(BackupInfo Backup, IReadOnlyList<BackupSection> Sections);
 
-/// <summary>A restore or bulk load that has not ended. Its key ranges are closed to clients.</summary>
+/// <summary>An unfinished restore or bulk load. Clients cannot access its key ranges.</summary>
 /// <param name="Id">The id by which errors name the import.</param>
 /// <param name="Description">What is imported.</param>
 /// <param name="State">One of closing, writing, committed and aborted.</param>

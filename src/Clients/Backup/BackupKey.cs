@@ -22,10 +22,10 @@ public sealed class BackupKey
                 ? key.ToArray()
                 : throw new InvalidRequestException($"an encryption key has {KeyBytes} bytes, not {key.Length}");
 
-    /// <summary>The file in which nodes look for their copy of the key; empty if there is none.</summary>
+    /// <summary>The file in which nodes look for their copy of the key; empty if none.</summary>
     internal string SourceFile { get; private init; } = "";
 
-    /// <summary>The variable in which nodes look for their copy of the key; empty if there is none.</summary>
+    /// <summary>The variable in which nodes look for their copy of the key; empty if none.</summary>
     internal string SourceVariable { get; private init; } = "";
 
     /// <summary>Reads a key from a file of 64 hexadecimal digits.</summary>

@@ -8,8 +8,8 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Backup;
 
 /// <summary>
-/// A folder, or a prefix in an S3 bucket, that holds backups by name. Its calls need no cluster. If the storage fails,
-/// they throw a <see cref="BackupException"/>. Thread-safe.
+/// A directory, or a prefix in an S3 bucket, that holds backups by name. Its calls need no cluster. If the storage
+/// fails, they throw a <see cref="BackupException"/>. Thread-safe.
 /// </summary>
 public sealed class BackupLocation : IDisposable
 {
@@ -25,8 +25,9 @@ public sealed class BackupLocation : IDisposable
 
     /// <summary>Opens a location without accessing it.</summary>
     /// <param name="location">
-    /// A folder, or <c>s3://BUCKET/PREFIX</c> with the optional parameters <c>endpoint=URL</c> and <c>region=NAME</c>.
-    /// Credentials come from where the AWS SDK looks for them: the environment, a profile, or the machine's role.
+    /// A directory, or <c>s3://BUCKET/PREFIX</c> with the optional parameters <c>endpoint=URL</c> and
+    /// <c>region=NAME</c>. Credentials come from where the AWS SDK looks for them: the environment, a profile, or the
+    /// machine's role.
     /// </param>
     /// <exception cref="InvalidRequestException">The location is malformed, or contains credentials.</exception>
     public static BackupLocation Open(string location)
@@ -116,7 +117,7 @@ public sealed class BackupLocation : IDisposable
             cancellationToken
         );
 
-    /// <summary>Lists the logs that feeds have written, with the times that they can restore.</summary>
+    /// <summary>Lists the log backups, with the times that they can restore.</summary>
     public Task<IReadOnlyList<BackupLogInfo>> ListLogsAsync(CancellationToken cancellationToken = default) =>
         Task.Run<IReadOnlyList<BackupLogInfo>>(
             async () => (await ReadLogsAsync(cancellationToken)).ConvertAll(log => log.ToInfo()),
@@ -165,7 +166,7 @@ public sealed class BackupLocation : IDisposable
         );
 
     /// <summary>
-    /// Deletes a backup in any state, or a log whose feed was removed. Other files in its folder stay.
+    /// Deletes a backup in any state, or a log whose log backup task was removed. Other files in its directory stay.
     /// </summary>
     /// <returns>False if there is no such backup.</returns>
     public Task<bool> DeleteAsync(string name, CancellationToken cancellationToken = default) =>
@@ -180,7 +181,7 @@ public sealed class BackupLocation : IDisposable
     /// <summary>Closes the connections to the storage.</summary>
     public void Dispose() => _storage.Dispose();
 
-    /// <summary>Returns the full path of the folder, or the URL without its parameters.</summary>
+    /// <summary>Returns the full path of the directory, or the URL without its parameters.</summary>
     public override string ToString() => _storage.Describe("");
 
     internal BackupFiles FilesOf(string name, BackupKey? key)
@@ -263,7 +264,7 @@ public sealed class BackupLocation : IDisposable
         if (name is not null)
             return FilesOf(name, key);
         var all = await ListAsync(cancellation);
-        // Taking an older backup in silence would lose data.
+        // Silently using an older backup would lose data.
         if (all.FirstOrDefault(backup => backup.State == BackupState.Damaged) is { } damaged)
             throw new BackupUnreadableException(
                 $"{damaged.Problem}. That may be the newest backup: to use another one, give its name"
@@ -276,7 +277,7 @@ public sealed class BackupLocation : IDisposable
                 $"{this} has backups of the clusters {string.Join(", ", clusters)}: give the name of one"
             );
         var complete = all.Where(backup => backup.State == BackupState.Complete).ToList();
-        // The full backups of feeds lack raw keys.
+        // The full backups of log backup tasks lack raw keys.
         var logs = (await _storage.ListFoldersAsync(cancellation))
             .Where(LogFiles.IsName)
             .Select(log => LogOf(log, key))

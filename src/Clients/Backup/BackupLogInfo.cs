@@ -3,10 +3,10 @@ using TiKvActors.Protocol;
 
 namespace TiKvActors.Backup;
 
-/// <summary>Describes the log that a feed has written.</summary>
-/// <param name="Name">The name of its folder, which <see cref="BackupLocation.DeleteAsync"/> takes.</param>
+/// <summary>Describes a log backup.</summary>
+/// <param name="Name">The name of its directory, which <see cref="BackupLocation.DeleteAsync"/> takes.</param>
 /// <param name="ClusterId">The id of the cluster whose changes it has; 0 if nothing of the log can be read.</param>
-/// <param name="Scope">Whose changes it has, as a text for people.</param>
+/// <param name="Scope">Whose changes it has, as a string for display.</param>
 /// <param name="Windows">What can be restored, the oldest time first. Each window begins with a full backup.</param>
 /// <param name="StoredBytes">The approximate size of its data files.</param>
 /// <param name="Problems">Why parts of the log can't be read. The windows leave them out.</param>
@@ -30,7 +30,9 @@ public readonly record struct RestoreWindow(ulong From, ulong To)
     /// <summary>The milliseconds by which <see cref="To"/> was ahead of the wall-clock time.</summary>
     public long ToLead { get; init; }
 
-    /// <summary>Returns the times of day of the first and the last whole millisecond of the window, in UTC.</summary>
+    /// <summary>
+    /// Returns the wall-clock times of the first and the last whole millisecond of the window, in UTC.
+    /// </summary>
     public override string ToString()
     {
         var first = TimestampLayout.Physical((long)Math.Min(To, From + Timeline.FirstTimestampOf(1) - 1));

@@ -2,11 +2,10 @@ using System.Runtime.ExceptionServices;
 
 namespace TiKvActors.Backup;
 
-/// <summary>Runs work in parallel.</summary>
 internal static class Concurrently
 {
     /// <summary>
-    /// Processes some items at a time. The first failure cancels all work, and is thrown when that has ended.
+    /// Processes items with limited concurrency. The first failure cancels all work, and is thrown when that has ended.
     /// </summary>
     public static async Task ForEachAsync<T>(
         IAsyncEnumerable<T> items,

@@ -3,7 +3,7 @@ using TiKvActors.Protocol;
 
 namespace TiKvActors.Backup;
 
-/// <summary>The place in a cluster's history at which a backup or a part of a log was written.</summary>
+/// <summary>The position in a cluster's history at which a backup or a part of a log was written.</summary>
 /// <param name="Name">The name of the backup or the log.</param>
 /// <param name="Timeline">Null for a backup that has just begun.</param>
 internal sealed record HistoryPoint(
@@ -18,7 +18,7 @@ internal sealed record HistoryPoint(
     public bool IsOutside(ulong clusterId, Timeline current) =>
         ClusterId == clusterId && !current.Has(Mark) && !current.HasForgotten(Timestamp);
 
-    /// <summary>Returns whether the history up to this point has the other point.</summary>
+    /// <summary>Returns whether the history up to this point contains the other point.</summary>
     public bool Follows(HistoryPoint other)
     {
         if (Timeline is null)
@@ -29,7 +29,8 @@ internal sealed record HistoryPoint(
 }
 
 /// <summary>
-/// Tells apart the histories of a cluster and its copies in one location (docs/internals/timeline.md). Does no I/O.
+/// Distinguishes the diverged histories of a cluster and its copies in one location (docs/internals/timeline.md). Does
+/// no I/O.
 /// </summary>
 internal static class Histories
 {

@@ -1,6 +1,6 @@
 namespace TiKvActors.Backup;
 
-/// <summary>Takes the progress of a piece of work, and sets its pace.</summary>
+/// <summary>Receives progress reports from a transfer, and limits its rate.</summary>
 internal interface ITransferMeter
 {
     /// <summary>
@@ -10,9 +10,9 @@ internal interface ITransferMeter
 
     void Add(long keys, long bytes);
 
-    /// <summary>Notes a step that adds no progress, so that a job in another process keeps waiting.</summary>
+    /// <summary>Records a step that adds no progress, so that a job in another process keeps waiting.</summary>
     Task KeepAliveAsync(CancellationToken cancellation);
 
-    /// <summary>Adds to the progress, and waits as long as the rate demands.</summary>
+    /// <summary>Adds to the progress, and waits for the rate limit.</summary>
     Task AddAndPaceAsync(long keys, long bytes, CancellationToken cancellation);
 }

@@ -7,8 +7,8 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Backup;
 
 /// <summary>
-/// Loads many keys at once, and manages imports: restores and bulk loads that have not ended. <see cref="BackupApi"/>
-/// describes the time limits. Thread-safe.
+/// Bulk-loads keys, and manages imports: unfinished restores and bulk loads. <see cref="BackupApi"/> describes the
+/// timeouts. Thread-safe.
 /// </summary>
 public sealed class ImportApi
 {
@@ -19,11 +19,11 @@ public sealed class ImportApi
     /// <summary>
     /// Writes rows to the client's keyspace, all or none. The range from their smallest to their greatest key must be
     /// empty, and refuses requests until everything is written and verified. If the call fails or is cancelled
-    /// meanwhile, the range stays closed until the call is repeated with the same rows, which resumes it, or until
+    /// meanwhile, the range stays fenced until the call is retried with the same rows, which resumes it, or until
     /// <see cref="AbortAsync"/>.
     /// </summary>
     /// <param name="rows">
-    /// The rows, in any order. If a key is repeated, its last row wins. TTLs count from the beginning of the call.
+    /// The rows, in any order. If a key is repeated, its last row wins. TTLs count from the start of the call.
     /// </param>
     /// <returns>The number of rows that were read.</returns>
     /// <exception cref="TargetNotEmptyException">The range has keys.</exception>
@@ -53,7 +53,7 @@ public sealed class ImportApi
         );
 
     /// <summary>
-    /// Deletes what an import has written, and opens its ranges. The old versions of keys that were deleted there
+    /// Deletes what an import has written, and unfences its ranges. The old versions of keys that were deleted there
     /// before the import are gone, too. If the import is still running, it fails.
     /// </summary>
     /// <returns>False if there is no such import.</returns>

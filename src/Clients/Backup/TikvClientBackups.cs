@@ -11,7 +11,7 @@ public static class TikvClientBackups
         /// <summary>Backs up and restores the cluster, and undoes recent changes.</summary>
         public BackupApi Backups => new(client);
 
-        /// <summary>Loads many keys at once, and manages restores and bulk loads that have not ended.</summary>
+        /// <summary>Bulk-loads keys, and manages unfinished restores and bulk loads.</summary>
         public ImportApi Imports => new(client);
     }
 }

@@ -38,7 +38,7 @@ internal sealed class TransferMeter(
         return PaceAsync(bytes, cancellation);
     }
 
-    /// <summary>Waits as long as the rate demands. Time that was not used is not saved for later.</summary>
+    /// <summary>Waits for the rate limit. Unused time doesn't accumulate.</summary>
     public Task PaceAsync(long bytes, CancellationToken cancellation)
     {
         if (bytesPerSecond == 0)

@@ -16,7 +16,7 @@ public enum KeyKinds
     All = Raw | Transactional,
 }
 
-/// <summary>The way that the rows of a backup or restore take between the stores and the location.</summary>
+/// <summary>The route of a backup's or restore's rows between the stores and the location.</summary>
 public enum TransferRoute
 {
     /// <summary>
@@ -31,13 +31,13 @@ public enum TransferRoute
     Client,
 }
 
-/// <summary>How far one step of a backup, restore or bulk load has come.</summary>
+/// <summary>The progress of one step of a backup, restore or bulk load.</summary>
 /// <param name="Step">What is being done, in a word or two.</param>
 /// <param name="Keys">The keys that this call has processed in the step.</param>
 /// <param name="Bytes">
 /// The size of the keys and values that are done, including those from before an interruption.
 /// </param>
-/// <param name="TotalBytes">The size at the end of the step, which may be an estimate; 0 if it is unknown.</param>
+/// <param name="TotalBytes">The size at the end of the step, which may be an estimate; 0 if unknown.</param>
 public readonly record struct TransferProgress(string Step, long Keys, long Bytes, long TotalBytes);
 
 /// <summary>The options that backups, restores and bulk loads share.</summary>
@@ -62,7 +62,7 @@ public abstract record TransferOptions
     /// <summary>Receives the progress, on threads of the pool, one call at a time.</summary>
     public IProgress<TransferProgress>? Progress { get; init; }
 
-    /// <summary>Receives sentences for the user, for example that an interrupted backup is resumed.</summary>
+    /// <summary>Receives messages for the user, for example that an interrupted backup is resumed.</summary>
     public Action<string>? OnNotice { get; init; }
 }
 
@@ -100,7 +100,7 @@ public sealed record BackupOptions : TransferOptions
 }
 
 /// <summary>
-/// Selects a part of a backup, and its place in a cluster. By default, all of it, in the keyspaces of the same names.
+/// Selects a part of a backup, and its target in a cluster. By default, all of it, in the keyspaces of the same names.
 /// </summary>
 public sealed record RestoreOptions : TransferOptions
 {
@@ -137,13 +137,13 @@ public sealed record RestoreOptions : TransferOptions
     public ulong? ToTimestamp { get; init; }
 
     /// <summary>
-    /// A time of day instead of <see cref="ToTimestamp"/>, by the clock of the cluster that has written the log. The
-    /// restore is refused if the moment is not certain.
+    /// A wall-clock time instead of <see cref="ToTimestamp"/>, by the clock of the cluster that has written the log.
+    /// The restore is refused if the moment is not certain.
     /// </summary>
     public DateTimeOffset? ToTime { get; init; }
 
     /// <summary>
-    /// The folder in which a log is sorted. It needs room for twice the changes. By default, the system's.
+    /// The directory in which a log is sorted. It needs space for twice the changes. By default, the system's.
     /// </summary>
     public string? TemporaryFolder { get; init; }
 }
@@ -158,7 +158,7 @@ public sealed record BulkLoadOptions : TransferOptions
     public string Description { get; init; } = "bulk load";
 
     /// <summary>
-    /// The folder in which the rows are sorted. It needs room for all of them. By default, the system's.
+    /// The directory in which the rows are sorted. It needs space for all of them. By default, the system's.
     /// </summary>
     public string? TemporaryFolder { get; init; }
 }

@@ -12,7 +12,7 @@ public interface ITikvClient
     ITransactionClient Transactions { get; }
 
     /// <summary>
-    /// Follows the changes of keys until the enumeration is cancelled or disposed of. Once it has begun, it outlasts
+    /// Follows the changes of keys until the enumeration is cancelled or disposed of. Once it has started, it outlasts
     /// splits, merges and failures, and waits as long as the cluster is unavailable. A slow caller catches up from the
     /// stores' disks. Needs a cluster of TiKvActors.
     /// </summary>

@@ -13,7 +13,7 @@ namespace TiKvActors.Client;
 /// runs. It serves any number of concurrent calls, which share connections and batches. Thread-safe.
 /// <para>
 /// The client connects at its first call. If that fails, the call throws a <see cref="ConnectionFailedException"/>, and
-/// the next call tries again. Every call ends within its timeout, with a result or a <see cref="TikvException"/>. A
+/// the next call retries. Every call ends within its timeout, with a result or a <see cref="TikvException"/>. A
 /// cancelled call throws an <see cref="OperationCanceledException"/> if it had no effect, and an
 /// <see cref="UndeterminedException"/> if it may have written. Only a raw batch or range deletion, which is not atomic,
 /// may be done in part after any error.
@@ -77,7 +77,7 @@ public sealed class TikvClient : ITikvClient, IAsyncDisposable, IDisposable
     internal TxnCluster TxnCluster { get; }
 
     /// <summary>
-    /// Creates a client and connects it at once, for programs that have nothing to do without the cluster.
+    /// Creates a client and connects it immediately, for programs that have nothing to do without the cluster.
     /// </summary>
     /// <inheritdoc cref="TikvClient(string, TikvClientOptions)" path="/param"/>
     /// <exception cref="InvalidRequestException">An option is invalid, or does not fit the cluster.</exception>
@@ -113,7 +113,7 @@ public sealed class TikvClient : ITikvClient, IAsyncDisposable, IDisposable
         return (TikvApiVersion)Cluster.Keys.ApiVersion;
     }
 
-    /// <summary>Reads the cluster's clock, which converts between timestamps and times of day.</summary>
+    /// <summary>Reads the cluster's clock, which converts between timestamps and wall-clock times.</summary>
     public async Task<ClusterClock> GetClockAsync(CancellationToken cancellationToken = default)
     {
         var call = await Cluster

@@ -6,9 +6,9 @@ namespace TiKvActors.Client;
 public abstract class TikvException(string message, Exception? inner = null) : Exception(message, inner)
 {
     /// <summary>
-    /// True if the same call may succeed later, and is safe to repeat: the cluster was unavailable or busy, or
-    /// transactions were in conflict. False for an <see cref="UndeterminedException"/>, because a repetition could
-    /// write twice.
+    /// True if the same call may succeed later, and is safe to retry: the cluster was unavailable or busy, or
+    /// transactions were in conflict. False for an <see cref="UndeterminedException"/>, because a retry could write
+    /// twice.
     /// </summary>
     public bool IsTransient => this is ConnectionFailedException or DeadlineExceededException or TxnRetryableException;
 }
@@ -22,7 +22,7 @@ public sealed class ConnectionFailedException(string message, Exception? inner =
 /// <summary>The cluster answered with an error that a retry would not change.</summary>
 public class ServerErrorException(string message) : TikvException(message)
 {
-    /// <summary>The import or flashback that has closed the region; null for other errors.</summary>
+    /// <summary>The import or flashback that has fenced the region; null for other errors.</summary>
     internal ulong? ClosedBy { get; init; }
 }
 
@@ -40,7 +40,7 @@ public sealed class ServerIsBusyException(string message, Exception? inner = nul
     : DeadlineExceededException(message, inner);
 
 /// <summary>
-/// Another transaction held a lock for longer than the caller wanted to wait. Wait longer, or find out why that
+/// Another transaction held a lock for longer than the caller wanted to wait. Wait longer, or determine why that
 /// transaction takes so long.
 /// </summary>
 public sealed class LockTimeoutException(string message, Exception? inner = null)
@@ -61,8 +61,8 @@ public sealed class DiskFullException(string message, Exception? inner = null)
 public class UndeterminedException(string message, Exception? inner = null) : TikvException(message, inner);
 
 /// <summary>
-/// A watch can't deliver all changes after its cursor: garbage collection or a range deletion has removed some, the
-/// cursor is from another cluster, or the cluster was set back. Forget what the watch has delivered, and begin again
+/// A watch can't deliver all changes after its cursor: GC or a range deletion has removed some, the cursor is from
+/// another cluster, or the cluster was reverted to an older state. Discard what the watch has delivered, and start over
 /// with <see cref="WatchOptions.CurrentValues"/>.
 /// </summary>
 public sealed class HistoryLostException(string message) : TikvException(message)

@@ -58,7 +58,9 @@ public static class TikvExtensions
         CancellationToken cancellationToken = default
     ) => ToObject<T>(transaction, await transaction.LockAsync(key, wait, cancellationToken).ConfigureAwait(false));
 
-    /// <returns>The locked keys, each with its value as an object, in key order; empty if no key is available.</returns>
+    /// <returns>
+    /// The locked keys, each with its value as an object, in key order; empty if no key is available.
+    /// </returns>
     /// <inheritdoc cref="ITransaction.LockAvailableAsync"/>
     public static async Task<IReadOnlyList<KeyValuePair<TikvBytes, T?>>> LockAvailableObjectsAsync<T>(
         this ITransaction transaction,
@@ -207,7 +209,7 @@ public static class TikvExtensions
     }
 
     /// <summary>Writes an object as the value of a raw key (<see cref="IKeyReader.Serializer"/>).</summary>
-    /// <param name="ttl">The time to live, rounded up to whole seconds. Null: the key does not expire.</param>
+    /// <param name="ttl">The TTL, rounded up to whole seconds. Null: the key does not expire.</param>
     public static Task PutObjectAsync<T>(
         this IRawClient raw,
         TikvBytes key,
@@ -287,7 +289,7 @@ public static class TikvExtensions
     ) => transaction.InsertAsync(key, transaction.Serializer.Serialize(value), cancellationToken);
 
     /// <summary>
-    /// Returns the outcome of an undetermined commit. The answer is final. A failed call may be repeated.
+    /// Returns the outcome of an undetermined commit. The response is final. A failed call may be retried.
     /// </summary>
     /// <param name="transactions">The client that has run the transaction, or another one of the same keyspace.</param>
     /// <returns>The commit timestamp. Null: the transaction had no effect and never will.</returns>

@@ -5,7 +5,7 @@ using Privilege = TiKvActors.Protocol.Grant.Types.Privilege;
 
 namespace TiKvActors.Cluster.Access;
 
-/// <summary>One version of the policy, in a form for quick answers. Immutable.</summary>
+/// <summary>One version of the policy, indexed for fast lookups. Immutable.</summary>
 internal sealed class AccessRules
 {
     private readonly HashSet<(string User, Permission Permission)> _granted = [];
@@ -34,7 +34,7 @@ internal sealed class AccessRules
 
     public AccessPolicy Policy { get; }
 
-    /// <summary>False in API mode v1, where the keyspace DEFAULT stands for all keys.</summary>
+    /// <summary>False in API mode v1, where the keyspace DEFAULT represents all keys.</summary>
     public bool HasKeyspaces => Policy.ApiVersion == APIVersion.V2;
 
     public bool HasLimits => _limits.Count > 0;

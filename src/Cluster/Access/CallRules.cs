@@ -27,7 +27,7 @@ internal static class CallRules
     private static readonly FrozenDictionary<string, CallRule> _all = (
         (IEnumerable<KeyValuePair<string, CallRule>>)
             [
-                // Each request in these streams is checked by itself.
+                // Each request in these streams is checked on its own.
                 .. Rules(new(Level.Anyone), "tikvpb.Tikv", "BatchCommands"),
                 .. Rules(new(Level.Anyone), "cdcpb.ChangeData", "EventFeed", "EventFeedV2"),
                 // What every client needs: timestamps, routing, its keyspace and the safe point. UserBarriers confines

@@ -18,7 +18,7 @@ internal enum CallerKind
 }
 
 /// <summary>The sender of a call.</summary>
-/// <param name="Name">The common name of its certificate; empty if there is none.</param>
+/// <param name="Name">The common name of its certificate; empty if none.</param>
 /// <param name="Address">Null for a caller in the node's process.</param>
 internal sealed record Caller(CallerKind Kind, string Name, IPAddress? Address = null)
 {

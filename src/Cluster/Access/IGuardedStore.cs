@@ -6,7 +6,7 @@ namespace TiKvActors.Cluster.Access;
 /// <summary>What <see cref="StoreGuard"/> needs of a node's store. No member blocks. Thread-safe.</summary>
 internal interface IGuardedStore
 {
-    /// <summary>PD's time in milliseconds since 1970 UTC; null if the store has not heard from PD.</summary>
+    /// <summary>PD's time in Unix milliseconds; null if the store has not heard from PD.</summary>
     long? PdTime { get; }
 
     /// <returns>Null if the store has no replica of the region.</returns>

@@ -4,7 +4,7 @@ using TiKvActors.Protocol.Keys;
 namespace TiKvActors.Cluster.Access;
 
 /// <summary>Finds the one keyspace that has all keys and ranges of a request. Not thread-safe.</summary>
-/// <param name="hasKeyspaces">False in API mode v1, where the keyspace DEFAULT stands for all keys.</param>
+/// <param name="hasKeyspaces">False in API mode v1, where the keyspace DEFAULT represents all keys.</param>
 internal sealed class KeyspaceFinder(bool hasKeyspaces)
 {
     private uint? _first;
@@ -25,7 +25,7 @@ internal sealed class KeyspaceFinder(bool hasKeyspaces)
 
     public bool HasNoKeys => _first is null && !_isOutside;
 
-    /// <summary>Returns the keyspace that has a whole range of region keys; null if there is none.</summary>
+    /// <summary>Returns the keyspace that has a whole range of region keys; null if none.</summary>
     public static uint? OfRegionKeys(ByteString start, ByteString end, bool hasKeyspaces)
     {
         if (!hasKeyspaces)
@@ -34,7 +34,7 @@ internal sealed class KeyspaceFinder(bool hasKeyspaces)
         {
             var first = RegionKeys.ToTxnKey(start);
             var last = RegionKeys.ToTxnKey(end);
-            // A store takes a bound with further bytes behind its encoding for no bound.
+            // A store treats a bound with trailing bytes after its encoding as unbounded.
             return RegionKeys.FromTxnKey(first) == start && RegionKeys.FromTxnKey(last) == end
                 ? new KeyspaceFinder(hasKeyspaces).Range(first, last).Keyspace
                 : null;

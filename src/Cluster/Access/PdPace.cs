@@ -6,7 +6,7 @@ using TiKvActors.Protocol.Pdpb;
 namespace TiKvActors.Cluster.Access;
 
 /// <summary>
-/// Paces the calls to PD by which one user could harm all others. PD's time moves a millisecond for every 262,144
+/// Rate-limits the calls to PD by which one user could harm all others. PD's time moves a millisecond for every 262,144
 /// timestamps, and never goes back, so a flood of them would expire all locks. And PD persists every change of a
 /// barrier. Thread-safe.
 /// </summary>

@@ -23,6 +23,6 @@ internal enum Level
     Anyone,
 }
 
-/// <summary>What a call needs of its caller.</summary>
+/// <summary>The permission that a call requires.</summary>
 /// <param name="Keyspace">The id of the keyspace, for <see cref="Level.Read"/> and <see cref="Level.Write"/>.</param>
 internal readonly record struct Permission(Level Level, uint Keyspace = 0);

@@ -12,7 +12,7 @@ internal sealed class PolicyAge(TimeSpan limit)
 
     public TimeSpan At(LeaseTime now) => _last is { } last ? last.Age + now.Since(last.NotedAt) : limit;
 
-    /// <summary>Returns whether the policy is too old to go by. One that was never confirmed is.</summary>
+    /// <summary>Returns whether the policy is too old to use. One that was never confirmed is.</summary>
     public bool IsStale(LeaseTime now) => At(now) >= limit;
 
     private sealed record Confirmation(LeaseTime NotedAt, TimeSpan Age);

@@ -9,7 +9,7 @@ using TiKvActors.Protocol.Kvrpcpb;
 namespace TiKvActors.Cluster.Access;
 
 /// <summary>
-/// Lets users who may only read get past locks. TiKV's requests for that trust their sender: with them, a reader could
+/// Resolves locks on behalf of read-only users. TiKV's requests for that trust their sender: with them, a reader could
 /// commit half of a transaction, or roll back half of one that is committed. So the store finds the outcome itself, and
 /// the reader's claims are ignored. Thread-safe.
 /// </summary>
@@ -101,7 +101,7 @@ internal sealed class ReaderLocks(IGuardedStore store)
             transactions
         );
 
-    /// <summary>Has the store search the part of a range that is in the request's region.</summary>
+    /// <summary>Asks the store to resolve locks in the part of a range that is in the request's region.</summary>
     private void ResolveIn(IRegionRequest request, ByteString start, ByteString end, HashSet<ulong> transactions)
     {
         if (

@@ -18,7 +18,7 @@ internal sealed class StoreGuard(IGuardedStore store)
     /// <summary>The bytes of the keyspaces that have a limit, by id, as PD has last reported them.</summary>
     public IReadOnlyDictionary<uint, ulong> Sizes { get; set; } = ReadOnlyDictionary<uint, ulong>.Empty;
 
-    /// <summary>Decides about a request. One that goes on may have been changed.</summary>
+    /// <summary>Checks a request. An allowed request may have been modified.</summary>
     /// <param name="now">Monotonic.</param>
     public Verdict Check(AccessRules rules, Caller caller, IRegionRequest request, TimeSpan now)
     {

@@ -5,8 +5,8 @@ using TiKvActors.Regions.Transactions.Raw;
 namespace TiKvActors.Cluster.Access;
 
 /// <summary>
-/// What a request to a region needs. The keyspace comes from its keys, never from the id in its context, which may
-/// be forged.
+/// The permission that a request to a region requires. The keyspace comes from its keys, never from the id in its
+/// context, which may be forged.
 /// </summary>
 /// <param name="Keys">Null unless the level is <see cref="Level.Read"/> or <see cref="Level.Write"/>.</param>
 internal readonly record struct StoreRequest(Level Level, KeyspaceFinder? Keys = null)
@@ -75,7 +75,7 @@ internal readonly record struct StoreRequest(Level Level, KeyspaceFinder? Keys =
     }
 
     /// <summary>
-    /// Returns whether a request erases or rewinds a range of transactional keys, which the audit log records.
+    /// Returns whether a request deletes or flashes back a range of transactional keys, which the audit log records.
     /// </summary>
     public static bool IsAudited(IRegionRequest request) =>
         request is DeleteRangeRequest or UnsafeDestroyRangeRequest or PrepareFlashbackToVersionRequest;

@@ -7,8 +7,8 @@ namespace TiKvActors.Cluster.Access;
 
 /// <summary>
 /// Confines the GC barriers of users who are not administrators. Long transactions need barriers, but all keyspaces
-/// share the safe points. So a user's barriers get a prefix, which keeps the user away from those of others, and hold
-/// garbage collection back for a day at most.
+/// share the safe points. So a user's barriers get a prefix, which isolates them from those of others, and block GC for
+/// a day at most.
 /// </summary>
 internal static class UserBarriers
 {
@@ -17,7 +17,7 @@ internal static class UserBarriers
     private static readonly TimeSpan _maxAge = TimeSpan.FromDays(1);
 
     /// <summary>Changes a request that is about barriers. Leaves all others alone.</summary>
-    /// <returns>The error for the caller; null if the request may go on.</returns>
+    /// <returns>The error for the caller; null if the request may continue.</returns>
     public static string? Confine(AccessRules rules, Caller caller, object request, DateTimeOffset now)
     {
         if (rules.Allow(caller, Level.Admin))

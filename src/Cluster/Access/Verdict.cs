@@ -4,7 +4,7 @@ using TiKvActors.Protocol.Kvrpcpb;
 
 namespace TiKvActors.Cluster.Access;
 
-/// <summary>What becomes of a request to a region. By default it goes on to the store.</summary>
+/// <summary>The result of the access check for a request to a region. The default allows the request.</summary>
 /// <param name="Answer">The response that the client gets instead.</param>
 /// <param name="Denial">The error, if the caller lacks a grant.</param>
 internal readonly record struct Verdict(IRegionResponse? Answer, string? Denial = null)
@@ -15,14 +15,14 @@ internal readonly record struct Verdict(IRegionResponse? Answer, string? Denial 
     public static Verdict Deny(IRegionRequest request, string denial)
     {
         var response = TikvResponses.ResponseTo(request).WithError(denial);
-        // Raw scans and batch gets have no field for an error, and client-go takes a pair with an error for an absent
+        // Raw scans and batch gets have no field for an error, and client-go treats a pair with an error as an absent
         // key.
         if (response is IPairsResponse and not IKeyErrorResponse)
             response.RegionError = RegionErrors.Other(denial);
         return new(response, denial);
     }
 
-    /// <summary>Returns an error after which clients wait, and try again.</summary>
+    /// <summary>Returns an error after which clients wait, and retry.</summary>
     public static Verdict Busy(IRegionRequest request, string reason) =>
         Retry(request, RegionErrors.ServerIsBusy(reason, _backoff));
 

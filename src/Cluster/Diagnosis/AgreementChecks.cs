@@ -20,7 +20,7 @@ internal static class AgreementChecks
     ];
 
     /// <summary>
-    /// Compares each clock with the middle one, because the clock of the node that reports may be the wrong one.
+    /// Compares each clock with the median, because the clock of the node that reports may be the wrong one.
     /// </summary>
     public static Finding? Clocks(IReadOnlyList<NodeReport> nodes)
     {
@@ -103,7 +103,7 @@ internal static class AgreementChecks
     public static IEnumerable<Finding> Settings(IReadOnlyList<NodeReport> nodes)
     {
         var compared = nodes.Where(n => n.Settings.Count > 0 && !n.Roles.Contains("client")).ToList();
-        // A node leaves out the settings of Akka that have their default value.
+        // A node omits the settings of Akka that have their default value.
         var different =
             from node in compared
             from setting in node.Settings

@@ -4,7 +4,7 @@ using Severity = TiKvActors.Protocol.Finding.Types.Severity;
 
 namespace TiKvActors.Cluster.Diagnosis;
 
-/// <summary>Checks that the nodes, PD and the meta group answer.</summary>
+/// <summary>Checks that the nodes, PD and the meta group respond.</summary>
 internal static class AvailabilityChecks
 {
     public static IEnumerable<Finding> Run(ClusterReport report, Outage outage)

@@ -5,7 +5,7 @@ using Severity = TiKvActors.Protocol.Finding.Types.Severity;
 
 namespace TiKvActors.Cluster.Diagnosis;
 
-/// <summary>Checks that schedules make their backups, and that feeds and imports make progress.</summary>
+/// <summary>Checks that scheduled backups succeed, and that log backup tasks and imports make progress.</summary>
 internal static class BackupChecks
 {
     private const int MaxIdleMinutes = 5;

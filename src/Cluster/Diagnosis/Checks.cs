@@ -1,6 +1,5 @@
 namespace TiKvActors.Cluster.Diagnosis;
 
-/// <summary>The names of the checks.</summary>
 internal static class Checks
 {
     public const string Nodes = "nodes";

@@ -3,7 +3,7 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Cluster.Diagnosis;
 
 /// <summary>
-/// Checks a report of the cluster. One cause gives one finding: a node that is away has no further findings for PD and
+/// Checks a cluster report. One cause gives one finding: a node that is unavailable has no further findings for PD and
 /// for regions, and nodes that fail the same check share one.
 /// </summary>
 internal static class ClusterDiagnosis

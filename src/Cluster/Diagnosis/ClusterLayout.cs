@@ -5,11 +5,11 @@ using Role = TiKvActors.Protocol.MetaMembersResponse.Types.Role;
 namespace TiKvActors.Cluster.Diagnosis;
 
 /// <summary>
-/// The parts of a cluster, whether they run or not. While PD is away, they are those that were last known.
+/// The parts of a cluster, whether they run or not. While PD is unavailable, they are those that were last known.
 /// </summary>
 /// <param name="Stores">All stores but tombstones.</param>
 /// <param name="PdNodes">The host:port of each voter of the meta group.</param>
-/// <param name="VoterSets">The stores on which the regions have their voters. Null if that is unknown.</param>
+/// <param name="VoterSets">The stores on which the regions have their voters. Null if unknown.</param>
 internal sealed record ClusterLayout(
     IReadOnlyList<Store> Stores,
     IReadOnlyList<string> PdNodes,
@@ -20,7 +20,8 @@ internal sealed record ClusterLayout(
         [.. meta.Members.Where(m => m.Role is Role.Voter or Role.Incoming).Select(m => m.Address)];
 
     /// <summary>
-    /// Adds the nodes that were not asked because they are not members, and the store ids of those that did not answer.
+    /// Adds the nodes that were not asked because they are not members, and the store ids of those that did not
+    /// respond.
     /// </summary>
     /// <returns>All nodes, ordered by address.</returns>
     public IEnumerable<NodeReport> Complete(IReadOnlyCollection<NodeReport> asked, ClusterStateResponse cluster)

@@ -4,7 +4,7 @@ using Severity = TiKvActors.Protocol.Finding.Types.Severity;
 
 namespace TiKvActors.Cluster.Diagnosis;
 
-/// <summary>Checks that keyspaces have room below their size limits.</summary>
+/// <summary>Checks that keyspaces have space below their size limits.</summary>
 internal static class KeyspaceChecks
 {
     public static IEnumerable<Finding> Run(ClusterReport report) =>

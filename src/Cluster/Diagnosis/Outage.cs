@@ -20,7 +20,7 @@ internal sealed class Outage
             .. report.Nodes.Where(n => n.Error.Length == 0 && silentStores.Exists(s => s.Store.Address == n.Address)),
         ];
         var addresses = Absent.Concat(Silent).Select(n => n.Address).ToHashSet();
-        // A node that answers may have another directory by now, so its address alone proves nothing.
+        // A node that responds may have another directory by now, so its address alone proves nothing.
         LostStores = layout
             .Stores.Where(s =>
                 s.PhysicallyDestroyed
@@ -47,7 +47,7 @@ internal sealed class Outage
             RegionsAtRisk += spare == 0 && lost > 0 ? set.Regions : 0;
         }
 
-        // If the meta group answers, it has its majority, whichever nodes the reporting one can reach.
+        // If the meta group responds, it has its majority, whichever nodes the reporting one can reach.
         var lostPds = layout.PdNodes.Count(LostPdNodes.Contains);
         var sparePds = Spare(layout.PdNodes.Count, lostPds);
         HasLostPdNode = lostPds > 0;
@@ -55,10 +55,10 @@ internal sealed class Outage
         IsPdAtRisk = HasLostPdNode && sparePds <= 0 && !PdLacksMajority;
     }
 
-    /// <summary>The nodes that don't answer.</summary>
+    /// <summary>The nodes that don't respond.</summary>
     public IReadOnlyList<NodeReport> Absent { get; }
 
-    /// <summary>The nodes that answer, but whose stores send no heartbeats to PD.</summary>
+    /// <summary>The nodes that respond, but whose stores send no heartbeats to PD.</summary>
     public IReadOnlyList<NodeReport> Silent { get; }
 
     /// <summary>The stores that don't serve.</summary>
@@ -67,7 +67,7 @@ internal sealed class Outage
     /// <summary>The addresses at which no voter of the meta group serves.</summary>
     public IReadOnlySet<string> LostPdNodes { get; }
 
-    /// <summary>The voters of the meta group at whose address a node answers that doesn't run them.</summary>
+    /// <summary>The meta group voters whose address belongs to a live node that doesn't run them.</summary>
     public IReadOnlyList<MetaMembersResponse.Types.Member> MissingMembers { get; }
 
     public bool HasNodes => Absent.Count + Silent.Count > 0;
@@ -87,7 +87,7 @@ internal sealed class Outage
     public ulong RegionsAtRisk { get; }
 
     /// <summary>
-    /// Returns whether the problems of a node that answers are a part of the outage, or follow from it.
+    /// Returns whether the problems of a node that responds are part of the outage, or follow from it.
     /// </summary>
     public bool Explains(NodeReport node) =>
         Silent.Contains(node)

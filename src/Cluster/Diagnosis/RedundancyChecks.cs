@@ -4,13 +4,15 @@ using Severity = TiKvActors.Protocol.Finding.Types.Severity;
 
 namespace TiKvActors.Cluster.Diagnosis;
 
-/// <summary>Checks what one more failure would break, apart from what follows from nodes that are away.</summary>
+/// <summary>
+/// Checks what one more failure would break, apart from what follows from nodes that are unavailable.
+/// </summary>
 internal static class RedundancyChecks
 {
     private const int SafeReplicas = 3;
 
     /// <summary>
-    /// Phrases of those warnings of PD that the checks find by themselves, in the figures of the report.
+    /// Phrases of those warnings of PD that the checks find on their own, in the statistics of the report.
     /// </summary>
     private static readonly string[] _knownWarnings =
     [

@@ -6,7 +6,7 @@ using Severity = TiKvActors.Protocol.Finding.Types.Severity;
 namespace TiKvActors.Cluster.Diagnosis;
 
 /// <summary>
-/// Checks the problems that PD has found with regions. What every split and move causes for a moment is no finding, and
+/// Checks the problems that PD has found with regions. Transient states of splits and moves are not reported, and
 /// neither are empty regions.
 /// </summary>
 internal static class RegionChecks
@@ -126,7 +126,7 @@ internal static class RegionChecks
 
     private static Finding? Damage(ClusterReport report, RegionProblemCount? replicas)
     {
-        // A node that answers names the damage among its problems.
+        // A node that responds names the damage among its problems.
         if (
             report
                 .Nodes.SelectMany(n => n.Problems)

@@ -19,7 +19,7 @@ internal static class ResourceChecks
         "docs/operating/troubleshooting.md#relieve-a-node-that-is-short-of-memory-or-file-descriptors";
 
     /// <param name="IsShort">Returns whether the resource is running out.</param>
-    /// <param name="Left">Returns the part of the resource that is left.</param>
+    /// <param name="Left">Returns the remaining fraction of the resource.</param>
     private sealed record Resource(
         string Check,
         string Name,
@@ -68,7 +68,7 @@ internal static class ResourceChecks
         ),
     ];
 
-    /// <param name="nodes">The nodes that have answered.</param>
+    /// <param name="nodes">The nodes that have responded.</param>
     public static IEnumerable<Finding> Run(IReadOnlyList<NodeReport> nodes)
     {
         // A shortage is the likely cause of a node's problems, so it gets no finding of its own.

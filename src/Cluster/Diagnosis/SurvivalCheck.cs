@@ -3,7 +3,7 @@ using Role = TiKvActors.Protocol.MetaMembersResponse.Types.Role;
 
 namespace TiKvActors.Cluster.Diagnosis;
 
-/// <summary>Finds out which further failures would leave PD and every region with a majority.</summary>
+/// <summary>Determines which further failures would leave PD and every region with a majority.</summary>
 internal static class SurvivalCheck
 {
     public static IEnumerable<Survival> Run(ClusterReport report, ClusterLayout layout, Outage outage)

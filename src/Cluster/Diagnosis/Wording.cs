@@ -5,7 +5,7 @@ using Severity = TiKvActors.Protocol.Finding.Types.Severity;
 
 namespace TiKvActors.Cluster.Diagnosis;
 
-/// <summary>Writes the sentences of findings.</summary>
+/// <summary>Formats the messages of findings.</summary>
 internal static class Wording
 {
     private const int MaxListed = 5;
@@ -33,7 +33,7 @@ internal static class Wording
         return finding;
     }
 
-    /// <summary>Returns "a, b and c". A long list ends with the number of the items that are left out.</summary>
+    /// <summary>Returns "a, b and c". A long list ends with the number of the items that are omitted.</summary>
     public static string List(IEnumerable<string> items)
     {
         var all = items.ToList();
@@ -54,7 +54,6 @@ internal static class Wording
     public static string Count(ulong count, string noun) =>
         string.Create(CultureInfo.InvariantCulture, $"{count:N0} {Words.Plural(count, noun)}");
 
-    /// <summary>Returns "1 region has", or "2 regions have".</summary>
     public static string RegionsHave(ulong count) => $"{Count(count, "region")} {(count == 1 ? "has" : "have")}";
 
     private static string Sentence(string text) =>

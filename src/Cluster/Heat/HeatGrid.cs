@@ -3,7 +3,7 @@ using TiKvActors.Protocol.Keys;
 
 namespace TiKvActors.Cluster.Heat;
 
-/// <summary>Joins the records of all stores into a <see cref="HeatMap"/>.</summary>
+/// <summary>Merges the records of all stores into a <see cref="HeatMap"/>.</summary>
 internal static class HeatGrid
 {
     public const int MaxRows = 200;
@@ -26,7 +26,7 @@ internal static class HeatGrid
         };
 
     /// <param name="request">
-    /// A valid request. The grid is widened to the borders of the ranges and intervals in which it ends.
+    /// A valid request. The grid is widened to the boundaries of the ranges and intervals in which it ends.
     /// </param>
     public static HeatMap Join(HeatMapRequest request, IReadOnlyList<HeatRecordsResponse> stores)
     {
@@ -37,8 +37,8 @@ internal static class HeatGrid
             .SelectMany(s => s.Records)
             .Select(r => (Record: r, Profile: KeyProfile.Decode(r.Ranges)))
             .ToList();
-        // A store may have recorded several regions as one range. Their borders let the grid give each region an equal
-        // share.
+        // A store may have recorded several regions as one range. Their boundaries let the grid give each region an
+        // equal share.
         var borders = KeyBorders.Of(
             stores
                 .SelectMany(s => KeyBorders.Decode(HeatRanges.Parser.ParseFrom(s.Borders)).Starts)
@@ -94,7 +94,7 @@ internal static class HeatGrid
         }
     }
 
-    /// <returns>The borders of the columns; empty if nothing was recorded in the time.</returns>
+    /// <returns>The boundaries of the columns; empty if nothing was recorded in the time.</returns>
     private static List<long> ChooseTimes(HeatMapRequest request, IReadOnlyList<HeatRecordsResponse> stores)
     {
         var records = stores.SelectMany(s => s.Records).ToList();
@@ -111,7 +111,7 @@ internal static class HeatGrid
             * Interval;
         if (from >= to)
             return [];
-        // Inner borders are multiples of the step, so that the columns stay the same from one request to the next.
+        // Inner boundaries are multiples of the step, so that the columns stay the same from one request to the next.
         var step = Interval;
         while (RoundUp(to, step) / step - from / step > MaxColumns)
             step += Interval;

@@ -12,7 +12,9 @@ internal sealed class HeatRecorder
 {
     public const long IntervalMillis = 10_000;
 
-    /// <summary>Longer borders are cut off, so that a record has room for some ranges whatever the keys are.</summary>
+    /// <summary>
+    /// Longer boundaries are truncated, so that a record has space for some ranges whatever the keys are.
+    /// </summary>
     public const int MaxKeyBytes = 256;
 
     private const int MaxBordersBytes = 128 << 10;
@@ -27,7 +29,6 @@ internal sealed class HeatRecorder
     private int _layoutHash;
     private long _recordedUntil;
 
-    /// <summary>Returns the time until the next call of <see cref="Record"/>.</summary>
     public static TimeSpan UntilNextRecord(long nowMillis) =>
         TimeSpan.FromMilliseconds(EndAt(nowMillis) + IntervalMillis - nowMillis);
 
@@ -94,7 +95,7 @@ internal sealed class HeatRecorder
     private static ByteString Shorten(ByteString key) =>
         key.Length <= MaxKeyBytes ? key : UnsafeByteOperations.UnsafeWrap(key.Memory[..MaxKeyBytes]);
 
-    /// <summary>The borders of some readings, and the place of each reading among them.</summary>
+    /// <summary>The boundaries of some readings, and the place of each reading among them.</summary>
     private sealed class Layout
     {
         private readonly IReadOnlyList<RegionReading> _readings;

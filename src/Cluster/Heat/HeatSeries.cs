@@ -12,15 +12,17 @@ internal sealed class HeatSeries
     public const int MaxRecordBytes = 4096;
     public const long RetentionMillis = 12 * 3600_000;
 
-    /// <summary>Oldest first. A record is replaced, never changed, because an answer may still refer to it.</summary>
+    /// <summary>Oldest first. A record is replaced, never changed, because a response may still refer to it.</summary>
     private readonly List<HeatRecord> _records = [];
 
     public IReadOnlyList<HeatRecord> Records => _records;
 
-    /// <param name="regions">Returns the borders of the store's regions. Merged records are divided along them.</param>
+    /// <param name="regions">
+    /// Returns the boundaries of the store's regions. Merged records are divided along them.
+    /// </param>
     public void Add(long from, long to, ByteString ranges, Func<KeyBorders> regions)
     {
-        // Records end after the start of the new one if the clock was set back.
+        // Records end after the start of the new one if the clock moved backwards.
         _records.RemoveAll(r => r.FromMillis >= from || r.ToMillis <= to - RetentionMillis);
         if (_records is [.., var last] && last.ToMillis >= from)
         {

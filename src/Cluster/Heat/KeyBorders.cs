@@ -19,7 +19,7 @@ internal sealed class KeyBorders
 
     public IReadOnlyList<ByteString> Starts => _starts;
 
-    /// <param name="keys">The borders, in any order and with repetitions.</param>
+    /// <param name="keys">The boundaries, in any order and with repetitions.</param>
     public static KeyBorders Of(IEnumerable<ByteString> keys)
     {
         var starts = keys.Append(ByteString.Empty).Distinct().ToArray();
@@ -61,7 +61,7 @@ internal sealed class KeyBorders
         return _starts[index] == end ? index : index + 1;
     }
 
-    /// <summary>Keeps only some of the borders.</summary>
+    /// <summary>Keeps only some of the boundaries.</summary>
     /// <param name="indexes">Ascending, and beginning with 0.</param>
     public KeyBorders Keep(IEnumerable<int> indexes) => new([.. indexes.Select(i => _starts[i])]);
 
@@ -80,7 +80,9 @@ internal sealed class KeyBorders
         return ranges;
     }
 
-    /// <summary>Encodes all borders if they fit into a size, and otherwise an even choice of them.</summary>
+    /// <summary>
+    /// Encodes all boundaries if they fit into a size, and otherwise an evenly spaced sample of them.
+    /// </summary>
     public ByteString EncodeWithin(int maxBytes)
     {
         for (var step = 1; ; step *= 2)

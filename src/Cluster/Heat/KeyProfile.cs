@@ -19,8 +19,8 @@ internal sealed class KeyProfile(KeyBorders borders, double[] values)
         );
     }
 
-    /// <summary>Returns the ranges that have a value, as indexes of finer borders.</summary>
-    /// <param name="finer">Includes all borders of this profile.</param>
+    /// <summary>Returns the ranges that have a value, as indexes of finer boundaries.</summary>
+    /// <param name="finer">Includes all boundaries of this profile.</param>
     public RangeValue[] Locate(KeyBorders finer) =>
         [
             .. Enumerable
@@ -64,7 +64,7 @@ internal sealed class KeyProfile(KeyBorders borders, double[] values)
                 )
             )
                 total += value;
-            // Neighbours without a value need no border between them.
+            // Neighbours without a value need no boundary between them.
             if (total == 0 && totals is [.., 0])
                 continue;
             kept.Add(rowStarts[row]);

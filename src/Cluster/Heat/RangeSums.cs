@@ -6,8 +6,8 @@ namespace TiKvActors.Cluster.Heat;
 internal readonly record struct RangeValue(int From, int To, double Value);
 
 /// <summary>
-/// Adds up values whose ranges overlap, because they come from several stores or times, or from before and after a
-/// split. A value that covers several ranges is divided evenly among them.
+/// Sums values whose ranges overlap, because they come from several stores or times, or from before and after a split.
+/// A value that covers several ranges is divided evenly among them.
 /// </summary>
 internal sealed class RangeSums(int count)
 {
@@ -32,7 +32,7 @@ internal sealed class RangeSums(int count)
         }
     }
 
-    /// <summary>Writes the sum of each range, and begins anew.</summary>
+    /// <summary>Writes the sum of each range, and starts over.</summary>
     public double[] TakeInto(double[] sums)
     {
         var sum = 0.0;

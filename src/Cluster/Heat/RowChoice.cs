@@ -1,8 +1,8 @@
 namespace TiKvActors.Cluster.Heat;
 
 /// <summary>
-/// Groups many ranges into few rows. A hot range gets a row of its own. The other rows have about equal numbers of
-/// ranges, so that their totals can be compared.
+/// Groups many ranges into few rows. A hot range gets its own row. The other rows have about equal numbers of ranges,
+/// so that their totals can be compared.
 /// </summary>
 internal static class RowChoice
 {

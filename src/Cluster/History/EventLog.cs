@@ -3,7 +3,7 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Cluster.History;
 
 /// <summary>
-/// The latest events of a node. Each kind has a ring of its own, so elections in thousands of regions push out only
+/// The latest events of a node. Each kind has its own ring buffer, so elections in thousands of regions push out only
 /// other elections. Thread-safe.
 /// </summary>
 internal sealed class EventLog(TimeProvider time)
@@ -17,7 +17,7 @@ internal sealed class EventLog(TimeProvider time)
 
     /// <summary>Records that something has just happened.</summary>
     /// <param name="kind">The ring that gets the event.</param>
-    /// <param name="text">One sentence. It is cut off after 500 characters.</param>
+    /// <param name="text">One sentence. It is truncated after 500 characters.</param>
     /// <param name="regionId">0 if the event is about no region.</param>
     /// <exception cref="ArgumentOutOfRangeException">There is no such kind.</exception>
     public void Record(NodeEvent.Types.Kind kind, string text, ulong regionId = 0)

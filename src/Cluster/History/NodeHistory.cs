@@ -5,7 +5,6 @@ namespace TiKvActors.Cluster.History;
 /// <summary>The samples of a node's last hour. Thread-safe.</summary>
 internal sealed class NodeHistory
 {
-    /// <summary>The time between two samples.</summary>
     public const int IntervalMillis = 2000;
 
     private const int KeptMillis = 3_600_000;
@@ -23,7 +22,6 @@ internal sealed class NodeHistory
     /// </summary>
     public static long EndAt(long nowMillis) => (nowMillis + ToleranceMillis) / IntervalMillis * IntervalMillis;
 
-    /// <summary>Returns the time until the next sample is due.</summary>
     public static TimeSpan UntilNext(long nowMillis) =>
         TimeSpan.FromMilliseconds(EndAt(nowMillis) + IntervalMillis - nowMillis);
 
@@ -48,7 +46,7 @@ internal sealed class NodeHistory
     }
 
     /// <summary>
-    /// Returns copies of the samples, oldest first, merged into steps. The first and the last one may cover only a part
+    /// Returns copies of the samples, oldest first, merged into steps. The first and the last one may cover only part
     /// of their step.
     /// </summary>
     /// <param name="historySeconds">How far to go back from the newest sample.</param>
@@ -72,7 +70,7 @@ internal sealed class NodeHistory
         return merged;
     }
 
-    /// <summary>Keeps the samples in order after the clock was set back.</summary>
+    /// <summary>Keeps the samples in order after the clock moved backwards.</summary>
     private void ForgetAfter(long endMillis)
     {
         var kept = _samples.Where(s => s.EndMillis <= endMillis).ToList();

@@ -33,7 +33,7 @@ internal static class ReportSize
         }
     }
 
-    /// <summary>Cuts a text that is too long, and marks the cut.</summary>
+    /// <summary>Truncates a string that is too long, and marks it as truncated.</summary>
     public static string Shorten(string text, int maxLength) =>
         text.Length <= maxLength
             ? text

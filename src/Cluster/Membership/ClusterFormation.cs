@@ -3,17 +3,17 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Cluster.Membership;
 
 /// <summary>
-/// Decides whether this node forms the cluster or joins it (docs/internals/adr/0002-cluster-formation.md), for the life
-/// of one actor system. It works in rounds: read the newest incarnation, ask the voters, decide.
+/// Decides whether this node forms the cluster or joins it (docs/internals/adr/0002-cluster-formation.md), for the
+/// lifetime of one actor system. It works in rounds: read the newest incarnation, ask the voters, decide.
 /// <code>
 ///   Idle ──► Reading ──► Asking ──► Idle        has joined, has to restart, or has nothing to do yet
 ///              ▲           │
 ///              └── Committing ◄─┘               only on the leader of the meta group; the next read shows which incarnation is the newest
 /// </code>
-/// The number of an incarnation is the revision of its record. A system is a member of the incarnation that it founded,
-/// or else of the one that another member of the same cluster reports. It never assumes the incarnation that it tried
-/// to join, because the node it asked may have restarted in another one by then. The caller passes in the time and
-/// random numbers. Actions to carry out are collected in <see cref="Actions"/>.
+/// The number of an incarnation is the revision of its record. A system is a member of the incarnation that it
+/// bootstrapped, or else of the one that another member of the same cluster reports. It never assumes the incarnation
+/// that it tried to join, because the node it asked may have restarted in another one by then. The caller passes in the
+/// time and random numbers. Actions to execute are collected in <see cref="Actions"/>.
 /// </summary>
 internal sealed class ClusterFormation
 {
@@ -45,7 +45,7 @@ internal sealed class ClusterFormation
     private TimeSpan _asked;
     private TimeSpan _nextRound = TimeSpan.MinValue;
 
-    /// <summary>The number of the newest incarnation, as last read; 0 if there is none yet.</summary>
+    /// <summary>The number of the newest incarnation, as last read; 0 if none yet.</summary>
     private ulong _newestIncarnation;
 
     private SystemAddress? _founder;
@@ -109,7 +109,7 @@ internal sealed class ClusterFormation
             BeginRound(now);
     }
 
-    /// <param name="record">The record of the newest incarnation; null if there is none.</param>
+    /// <param name="record">The record of the newest incarnation; null if none.</param>
     /// <param name="incarnation">The content of the record.</param>
     public void RecordRead(
         ulong round,
@@ -131,7 +131,7 @@ internal sealed class ClusterFormation
 
         if (_view.Phase == MemberPhase.Downed)
         {
-            // The meta group answers, so a new actor system of this node can join. Before that, this one continues to
+            // The meta group responds, so a new actor system of this node can join. Before that, this one continues to
             // serve what it can.
             Restart(Downed);
             return;
@@ -145,8 +145,8 @@ internal sealed class ClusterFormation
             return;
         if (!_view.IsMember && _self.Equals(_founder))
         {
-            // This system founded the newest incarnation, and no other system can join it before its founder. So form
-            // the cluster now.
+            // This system bootstrapped the newest incarnation, and no other system can join it before its initial
+            // member. So form the cluster now.
             Actions.Add(new FormationAction.Join(_self.Address));
             EndRound(now);
         }
@@ -163,8 +163,8 @@ internal sealed class ClusterFormation
     }
 
     /// <summary>
-    /// Called when a commit has ended, even if its outcome is unknown. The next round reads the record and shows which
-    /// incarnation is the newest.
+    /// Called when a commit has finished, even if its outcome is unknown. The next round reads the record and shows
+    /// which incarnation is the newest.
     /// </summary>
     public void CommitEnded(TimeSpan now)
     {
@@ -183,7 +183,7 @@ internal sealed class ClusterFormation
         Decide(leads, now);
     }
 
-    /// <returns>The answer; null if the request is invalid.</returns>
+    /// <returns>The response; null if the request is invalid.</returns>
     public MembershipResponse? Answer(MembershipRequest request, ClusterView view)
     {
         Observe(view);
@@ -227,7 +227,7 @@ internal sealed class ClusterFormation
     /// Called when this system has reached the one at an address, and has refused the connection because it has
     /// quarantined that system. Usually the other system learns of its quarantine, and restarts. If it has quarantined
     /// this one as well, neither learns anything, and no message passes between them, not even those of the meta group.
-    /// Then the side without a majority of the voters gives way.
+    /// Then the side without a majority of the voters restarts.
     /// </summary>
     public void ConnectionRefused(string address, ClusterView view, TimeSpan now)
     {
@@ -328,7 +328,7 @@ internal sealed class ClusterFormation
             return;
         }
 
-        // If this process was suspended, the answers may be out of date by now.
+        // If this process was suspended, the responses may be out of date by now.
         if (now - _asked > 2 * _settings.AnswerTimeout)
         {
             BeginRound(now);
@@ -372,8 +372,8 @@ internal sealed class ClusterFormation
     }
 
     /// <summary>
-    /// Joins the cluster through one of these members. Akka repeats the join by itself, so another member is tried only
-    /// after the join timeout.
+    /// Joins the cluster through one of these members. Akka repeats the join on its own, so another member is tried
+    /// only after the join timeout.
     /// </summary>
     private void JoinOneOf(List<string> contacts, TimeSpan now)
     {
@@ -385,8 +385,8 @@ internal sealed class ClusterFormation
     }
 
     /// <summary>
-    /// Whether this node may found a new incarnation. A majority of the voters, including this node, must have
-    /// answered, and none of them may be a member of the newest incarnation.
+    /// Whether this node may bootstrap a new incarnation. A majority of the voters, including this node, must have
+    /// responded, and none of them may be a member of the newest incarnation.
     /// </summary>
     private bool CanFoundCluster =>
         IsVoter && _answers.Values.All(IsOutside) && IsMajority([_self.Address, .. _answers.Keys]);
@@ -431,9 +431,9 @@ internal sealed class ClusterFormation
     }
 
     /// <summary>
-    /// Returns whether more of an incarnation's voters are apart from this system than with it. If the numbers are
-    /// equal, the part with the lowest address goes on. Voters that don't answer count for neither part: they may be
-    /// gone for good.
+    /// Returns whether more of an incarnation's voters are partitioned from this system than with it. If the numbers
+    /// are equal, the part with the lowest address continues. Voters that don't answer count for neither part: they may
+    /// be gone permanently.
     /// </summary>
     private bool IsOutnumbered(List<MembershipResponse> fellows)
     {

@@ -3,14 +3,14 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Cluster.Membership;
 
 /// <summary>
-/// Decides which cluster a node belongs to, for the life of one actor system
+/// Decides which cluster a node belongs to, for the lifetime of one actor system
 /// (docs/internals/adr/0002-cluster-formation.md). It probes the nodes of the join list, and takes these steps:
 /// <code>
 ///   empty directory ──► ClusterSearch ──┐
 ///                                       ├──► confirmed ──► (ClusterFormation, store registered) ──► MemberClaim
 ///   directory with data ► IdentityCheck ┘
 /// </code>
-/// The caller passes in the monotonic time. Actions to carry out are collected in <see cref="Actions"/>.
+/// The caller passes in the monotonic time. Actions to execute are collected in <see cref="Actions"/>.
 /// </summary>
 /// <param name="hasServed">Whether an earlier actor system of this process has been in the cluster.</param>
 internal sealed class ClusterJoin(JoinSettings settings, FormationSettings timing, bool hasServed)
@@ -40,13 +40,13 @@ internal sealed class ClusterJoin(JoinSettings settings, FormationSettings timin
     /// <summary>Whether the node may form or join the Akka cluster.</summary>
     public bool IsConfirmed { get; private set; }
 
-    /// <summary>What keeps the node outside of the cluster, with the remedy; empty if nothing is known to.</summary>
+    /// <summary>Why the node can't join the cluster, and how to fix it; empty if unknown.</summary>
     public string Obstacle { get; private set; } = "";
 
-    /// <summary>Whether the node runs the member of the meta group that it should, or needs none.</summary>
+    /// <summary>Whether the node runs the meta group member that it should, or needs none.</summary>
     public bool IsSettled { get; private set; } = !settings.MayRunPd;
 
-    /// <summary>Why the meta group has not added the node; empty if it has, or has not answered.</summary>
+    /// <summary>Why the meta group has not added the node; empty if it has, or has not responded.</summary>
     public string GroupError => IsSettled ? "" : _groupError;
 
     /// <summary>What is wrong with the join list of a node that serves, each with its remedy.</summary>
@@ -73,13 +73,13 @@ internal sealed class ClusterJoin(JoinSettings settings, FormationSettings timin
             Judge(node, _contacts.Read(now - _firstProbes >= timing.AnswerTimeout, now), now);
         _newResponders.Clear();
 
-        // The store comes first. If PD refuses it, the node will end, and must leave no dead member behind.
+        // The store comes first. If PD refuses it, the node will stop, and must leave no dead member behind.
         var isRegistered = node.IsStoreRegistered || !settings.HasStore;
         if (settings.MayRunPd && node is { View.Phase: MemberPhase.Up, Book.Table: not null } && isRegistered)
             Claim(node);
     }
 
-    /// <summary>Takes the response to a probe.</summary>
+    /// <summary>Handles the response to a probe.</summary>
     public void Receive(Contact contact, TimeSpan now)
     {
         _contacts.Add(contact, now);

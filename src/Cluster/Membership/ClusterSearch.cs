@@ -17,7 +17,7 @@ internal abstract record SearchResult
 /// <summary>
 /// Decides whether a node with an empty directory joins a cluster or bootstraps one. A node that has lost its directory
 /// looks like a new one, so a bootstrap needs proof that there is no cluster: every listed node responds, and is new,
-/// too. Silence proves nothing. Does no I/O.
+/// too. A missing response proves nothing. Does no I/O.
 /// </summary>
 internal static class ClusterSearch
 {

@@ -2,7 +2,9 @@ using TiKvActors.Protocol;
 
 namespace TiKvActors.Cluster.Membership;
 
-/// <summary>The state of an actor system's membership. An actor system joins a cluster only once in its life.</summary>
+/// <summary>
+/// The state of an actor system's membership. An actor system joins a cluster only once in its lifetime.
+/// </summary>
 internal enum MemberPhase
 {
     Outside,

@@ -4,7 +4,7 @@ namespace TiKvActors.Cluster.Membership;
 /// <param name="lifetime">A response counts for this long.</param>
 internal sealed class ContactTable(string self, TimeSpan lifetime)
 {
-    /// <summary>Keeps strangers from filling the memory.</summary>
+    /// <summary>Keeps unknown nodes from exhausting memory.</summary>
     private const int MaxCallers = 64;
 
     private readonly Dictionary<string, (Contact Contact, TimeSpan At)> _responses = [];
@@ -15,7 +15,7 @@ internal sealed class ContactTable(string self, TimeSpan lifetime)
     /// <summary>The join list.</summary>
     public IReadOnlyList<string> Listed { get; private set; } = [];
 
-    /// <summary>Remembers a node that has probed this one. It may know of a cluster that the list misses.</summary>
+    /// <summary>Records a node that has probed this one. It may know of a cluster that the list misses.</summary>
     public void NoteCaller(string address, TimeSpan now)
     {
         if (_callers.Count < MaxCallers)
@@ -47,7 +47,7 @@ internal sealed class ContactTable(string self, TimeSpan lifetime)
     public bool HasResponded(string address, TimeSpan now) =>
         _responses.TryGetValue(address, out var response) && now - response.At < lifetime;
 
-    /// <param name="isOverdue">Whether silent nodes have had the time to respond.</param>
+    /// <param name="isOverdue">Whether unresponsive nodes have had the time to respond.</param>
     public Contacts Read(bool isOverdue, TimeSpan now)
     {
         var responders = _probed

@@ -7,7 +7,7 @@ internal sealed record Contact(string Address, ClusterIdentity Identity, JoinSta
 {
     public bool HasData => !IdentityCheck.IsBlank(Identity);
 
-    /// <summary>The members of its meta group, as far as it knows them.</summary>
+    /// <summary>The members of its meta group, as far as it knows.</summary>
     public IReadOnlyList<MetaMember> Members => State.Book?.Table is { } table ? MemberTable.Present(table) : [];
 }
 

@@ -5,13 +5,12 @@ namespace TiKvActors.Cluster.Membership;
 /// <summary>An action that <see cref="CrashedMembers"/> requests.</summary>
 internal abstract record CrashAction(SystemAddress Member)
 {
-    /// <summary>Find out whether the member's process still listens. The result must always be reported.</summary>
+    /// <summary>Determine whether the member's process still listens. The result must always be reported.</summary>
     public sealed record Probe(SystemAddress Member) : CrashAction(Member);
 
     /// <summary>Record the crash in the meta group. The end of the attempt must always be reported.</summary>
     public sealed record Record(SystemAddress Member) : CrashAction(Member);
 
-    /// <summary>Remove the member from the cluster.</summary>
     public sealed record Remove(SystemAddress Member) : CrashAction(Member);
 }
 
@@ -22,7 +21,7 @@ internal abstract record CrashAction(SystemAddress Member)
 /// <code>
 ///   Probing ──(the port refuses connections)──► Crashed ──(this node leads the meta group)──► Recording ──► Recorded
 /// </code>
-/// The caller carries out the <see cref="Actions"/>.
+/// The caller executes the <see cref="Actions"/>.
 /// </summary>
 internal sealed class CrashedMembers
 {
@@ -79,7 +78,7 @@ internal sealed class CrashedMembers
         }
     }
 
-    /// <param name="isRecorded">False if the meta group did not accept the record, or its answer is missing.</param>
+    /// <param name="isRecorded">False if the meta group did not accept the record, or its response is missing.</param>
     public void RecordEnded(SystemAddress member, bool isRecorded)
     {
         if (!_steps.ContainsKey(member))

@@ -14,7 +14,7 @@ internal enum IdentityVerdict
     Refused,
 }
 
-/// <param name="Reason">The reason and the remedy in words, unless the verdict is Confirmed.</param>
+/// <param name="Reason">The reason and the remedy in words, unless the decision is Confirmed.</param>
 internal sealed record IdentityDecision(IdentityVerdict Verdict, string Reason = "");
 
 /// <summary>
@@ -42,13 +42,14 @@ internal static class IdentityCheck
         var members = node.Members.Select(m => m.Address).ToHashSet();
         var same = contacts.Responders.Count(c => AreSame(own, c.Identity) == true);
         var presumed = contacts.Silent.Count(address => !isMember || members.Contains(address));
-        // A cluster of one at a member's address is that member's node, started with an empty directory and no list.
+        // A single-node cluster at a member's address is that member's node, started with an empty directory and no
+        // join list.
         var foreign = contacts
             .Responders.Where(c => AreSame(own, c.Identity) == false && contacts.Listed.Contains(c.Address))
             .Where(c => !(members.Count > 1 && members.Contains(c.Address) && c.Members.Count == 1))
             .ToList();
 
-        // A stray node must not keep healthy ones from starting, so the foreign nodes must outnumber the own ones.
+        // A stray node must not keep healthy ones from starting, so the foreign nodes must outnumber this cluster's.
         if (!hasServed && contacts.IsComplete && foreign.Count > same + presumed)
             return new IdentityDecision(
                 IdentityVerdict.Refused,
@@ -68,8 +69,8 @@ internal static class IdentityCheck
     }
 
     /// <summary>
-    /// Returns whether the join list has anything to do with the node's own cluster. A list of nothing but strangers
-    /// more likely means that the node is to join their cluster.
+    /// Returns whether the join list refers to the node's own cluster. A list of only foreign nodes more likely means
+    /// that the node is to join their cluster.
     /// </summary>
     private static bool MayServeAlone(JoinSettings settings, LocalNode node, Contacts contacts) =>
         settings.Addresses.Count == 0
@@ -78,7 +79,7 @@ internal static class IdentityCheck
         || contacts.Responders.Any(c => c.State.IsNew && c.State.Listed.Contains(settings.Self));
 
     /// <summary>
-    /// Warns a node that serves of a node of another cluster, and says which of the two is the stray.
+    /// Returns a warning about a node of another cluster, which says which of the two nodes is misplaced.
     /// </summary>
     /// <returns>Null if the other node is neither listed, nor has this node's address among its members.</returns>
     public static string? DescribeRival(JoinSettings settings, LocalNode node, Contact other, bool isListed)

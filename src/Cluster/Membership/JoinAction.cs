@@ -13,7 +13,7 @@ internal abstract record JoinAction
 
     /// <summary>Send requests to this meta group from now on.</summary>
     /// <param name="GroupId">0 for a group that is about to be bootstrapped.</param>
-    /// <param name="ReplacesBook">False if the book counts only when it is newer than the known one.</param>
+    /// <param name="ReplacesBook">False if the member list is used only when it is newer than the cached one.</param>
     public sealed record UseGroup(ulong GroupId, MetaMemberBook Book, bool ReplacesBook) : JoinAction;
 
     /// <summary>Reach a member at this address, although the table has another one.</summary>
@@ -22,11 +22,11 @@ internal abstract record JoinAction
     /// <summary>Send a request to the meta group. The end of the attempt must always be reported.</summary>
     public sealed record AskGroup(MetaMembersRequest Request) : JoinAction;
 
-    /// <summary>Start a member of the meta group on this node, in place of a removed one if there is one.</summary>
+    /// <summary>Start a meta group member on this node, in place of a removed one if there is one.</summary>
     /// <param name="FirstMembers">The group's first configuration; empty if the group exists already.</param>
     public sealed record StartMember(ulong Id, IReadOnlyList<MetaMember> FirstMembers) : JoinAction;
 
-    /// <summary>Give up the role pd, because the meta group needs no member on this node.</summary>
+    /// <summary>Drop the role pd, because the meta group needs no member on this node.</summary>
     public sealed record BecomeStore : JoinAction;
 
     /// <summary>Stop the node. This is always the last action.</summary>

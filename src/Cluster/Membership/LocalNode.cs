@@ -7,22 +7,24 @@ namespace TiKvActors.Cluster.Membership;
 /// <param name="Book">The newest known table of the meta group's members. It has no table if none is known.</param>
 internal sealed record LocalNode(ClusterIdentity Identity, MetaMemberBook Book)
 {
-    /// <summary>The directory's member of the meta group, even if it was never admitted; null if it has none.</summary>
+    /// <summary>The directory's meta group member, even if it was never admitted; null if it has none.</summary>
     public MetaMembership? Membership { get; init; }
 
     /// <summary>The id of the member that runs on the node; 0 if none does.</summary>
     public ulong MemberId { get; init; }
 
-    /// <summary>The id of the meta group that the node sends requests to; 0 if it is not known.</summary>
+    /// <summary>The id of the meta group that the node sends requests to; 0 if unknown.</summary>
     public ulong GroupId { get; init; }
 
     public ClusterView View { get; init; } = ClusterView.None;
 
-    /// <summary>Whether PD has registered the node's store at its present address.</summary>
+    /// <summary>Whether PD has registered the node's store at its current address.</summary>
     public bool IsStoreRegistered { get; init; }
 
     public IReadOnlyList<MetaMember> Members => Book.Table is { } table ? MemberTable.Present(table) : [];
 
-    /// <summary>Whether the node has an empty directory, and has neither joined a cluster nor begun one.</summary>
+    /// <summary>
+    /// Whether the node has an empty directory, and has neither joined a cluster nor bootstrapped one.
+    /// </summary>
     public bool IsNew => IdentityCheck.IsBlank(Identity) && MemberId == 0 && View.Phase == MemberPhase.Outside;
 }

@@ -2,7 +2,7 @@ using TiKvActors.Protocol;
 
 namespace TiKvActors.Cluster.Membership;
 
-/// <summary>Decides whether a node of a running cluster becomes a member of the meta group. Does no I/O.</summary>
+/// <summary>Decides whether a node of a running cluster becomes a meta group member. Does no I/O.</summary>
 internal static class MemberClaim
 {
     /// <param name="isStarting">

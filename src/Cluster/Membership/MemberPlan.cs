@@ -41,7 +41,7 @@ internal sealed record MemberView(
     public ulong LagOf(ulong id) => id == Self ? 0 : LastIndex - Math.Min(LastIndex, Matches.GetValueOrDefault(id));
 }
 
-/// <summary>A step that brings the configuration closer to the table of members.</summary>
+/// <summary>A step that brings the configuration closer to the member table.</summary>
 internal abstract record MemberStep
 {
     public sealed record Change(ChangePeerV2Request Changes) : MemberStep;
@@ -54,14 +54,14 @@ internal abstract record MemberStep
 }
 
 /// <summary>
-/// Plans how the group's configuration follows the table of members. The leader asks for the next step until there is
-/// none. Each step depends only on the table and the state of the group, so a new leader can continue where the last
-/// one stopped. Does no I/O.
+/// Plans how the group's configuration follows the member table. The leader asks for the next step until there is none.
+/// Each step depends only on the table and the state of the group, so a new leader can continue where the last one
+/// stopped. Does no I/O.
 /// </summary>
 internal static class MemberPlan
 {
     /// <summary>
-    /// How many log entries a learner may lack when it becomes a voter. So few are replicated before its vote is
+    /// How many log entries a learner may lack when it becomes a voter. That many are replicated before its vote is
     /// needed.
     /// </summary>
     public const ulong MaxLag = 100;
@@ -69,7 +69,7 @@ internal static class MemberPlan
     /// <returns>The next step; null if there is nothing to do, or a member has to respond or catch up first.</returns>
     public static MemberStep? Next(MetaMemberTable table, MemberView view)
     {
-        // The leader ends a joint configuration by itself.
+        // The leader leaves a joint configuration on its own.
         if (view.IsJoint)
             return null;
         var members = table.Members;
@@ -133,7 +133,7 @@ internal static class MemberPlan
             return null;
         if (oldId != view.Self)
             return Changes((ConfChangeType.AddNode, newId), (ConfChangeType.AddLearnerNode, oldId));
-        // If the leader is the only voter, no other member could lead in the meantime. So add the new voter first.
+        // If the leader is the only voter, no other member could lead meanwhile. So add the new voter first.
         return others.Count == 0 ? Changes((ConfChangeType.AddNode, newId)) : TransferTo(others, view);
     }
 

@@ -56,7 +56,8 @@ internal static class MemberTable
         ];
 
     /// <summary>
-    /// Returns whether the member may be in the configuration: it is a founder, or its directory's token is recorded.
+    /// Returns whether the member may be in the configuration: it is an initial member, or its directory's token is
+    /// recorded.
     /// </summary>
     public static bool IsKnown(Entry member) => member.First || !member.Token.IsEmpty;
 
@@ -64,7 +65,7 @@ internal static class MemberTable
     public static int FinalSize(MetaMemberTable table) =>
         table.Members.Count(m => !m.Removed && Find(table, m.Replaces) is not { Removed: false });
 
-    /// <param name="view">Tells which members are voters, and which of them are alive.</param>
+    /// <param name="view">Reports which members are voters, and which of them are alive.</param>
     public static MemberDecision Change(MetaMembersRequest request, MetaMemberTable table, MemberView view) =>
         request.KindCase switch
         {
@@ -94,7 +95,7 @@ internal static class MemberTable
             : With(table, new Entry { Id = id, Address = address });
     }
 
-    /// <remarks>A repeated request changes nothing, even after the node's new member has been admitted.</remarks>
+    /// <remarks>A retried request changes nothing, even after the node's new member has been admitted.</remarks>
     private static MemberDecision Join(MetaMembersRequest.Types.Join join, MetaMemberTable table, MemberView view)
     {
         var present = table.Members.Where(m => !m.Removed).ToList();
@@ -239,8 +240,8 @@ internal static class MemberTable
             : table;
 
     /// <summary>
-    /// Decides about a member that asks for admission and isn't a founder, or whose first configuration differs from
-    /// this member's.
+    /// Decides about a member that asks for admission and isn't an initial member, or whose first configuration differs
+    /// from this member's.
     /// </summary>
     /// <param name="token">The token of the member's directory.</param>
     public static MemberAdmission Admit(ulong id, ByteString token, string address, MetaMemberTable table)

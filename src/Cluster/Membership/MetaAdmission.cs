@@ -8,8 +8,8 @@ using TiKvActors.Storage;
 namespace TiKvActors.Cluster.Membership;
 
 /// <summary>
-/// Decides whether this node may take part in the meta group. A founder may do so once all other members of the first
-/// configuration have durably recorded its directory's token; any other member, once the group has recorded it. A
+/// Decides whether this node may take part in the meta group. An initial member may do so once all other members of the
+/// first configuration have durably recorded its directory's token; any other member, once the group has recorded it. A
 /// member that lost its directory no longer knows its votes and acknowledged entries. It comes with a new token, and is
 /// refused. Does no I/O.
 /// </summary>
@@ -36,7 +36,8 @@ internal sealed class MetaAdmission
     public MetaMembership Membership { get; private set; }
 
     /// <summary>
-    /// Whether the group can be founded: this member and the other founders have recorded each other's tokens.
+    /// Whether the group can be bootstrapped: this member and the other initial members have recorded each other's
+    /// tokens.
     /// </summary>
     public bool IsComplete =>
         _members.Any(m => m.Id == _self) && Others.All(m => _met.Contains(m.Id) && TokenOf(m.Id) is not null);
@@ -62,7 +63,6 @@ internal sealed class MetaAdmission
         return BinaryPrimitives.ReadUInt64BigEndian(hash.GetHashAndReset());
     }
 
-    /// <summary>Returns the token of a new directory.</summary>
     public static ByteString NewToken() => ByteString.CopyFrom(RandomNumberGenerator.GetBytes(16));
 
     /// <summary>
@@ -77,7 +77,7 @@ internal sealed class MetaAdmission
 
     /// <summary>
     /// Returns whether this member and the sender of a notice were each made the only member. The one with the lower id
-    /// gives way.
+    /// yields.
     /// </summary>
     public bool GivesWayTo(MetaGroupSuperseded notice) =>
         notice.GroupId == Membership.GroupId
@@ -113,15 +113,15 @@ internal sealed class MetaAdmission
             );
 
     /// <summary>
-    /// Returns whether a hello comes from a member with the same first configuration. Founders admit each other. Always
-    /// false if this member was added later.
+    /// Returns whether a hello comes from a member with the same first configuration. Initial members admit each other.
+    /// Always false if this member was added later.
     /// </summary>
     public bool IsOfFounder(MetaHello hello) =>
         Membership.First.Count > 0
         && hello.Members.Select(m => m.Id).Order().SequenceEqual(_members.Select(m => m.Id).Order());
 
-    /// <summary>Returns the answer to a member that is not a founder.</summary>
-    /// <param name="admission">The decision according to the group's table of members.</param>
+    /// <summary>Returns the response to a member that is not an initial member.</summary>
+    /// <param name="admission">The decision according to the group's member table.</param>
     public MetaHelloResponse Answer(MetaHello hello, MemberAdmission admission) =>
         new()
         {
@@ -133,8 +133,8 @@ internal sealed class MetaAdmission
             GroupId = Membership.GroupId,
         };
 
-    /// <param name="table">The newest known table of members; null if there is none.</param>
-    /// <returns>The answer. It may be sent only after the current <see cref="Membership"/> is durable.</returns>
+    /// <param name="table">The newest known member table; null if none.</param>
+    /// <returns>The response. It may be sent only after the current <see cref="Membership"/> is durable.</returns>
     public MetaHelloResponse Receive(MetaHello hello, MetaMemberTable? table = null)
     {
         var response = new MetaHelloResponse { Header = HeaderTo(hello.Header?.FromStoreId ?? 0), Token = hello.Token };
@@ -146,13 +146,13 @@ internal sealed class MetaAdmission
     }
 
     /// <summary>
-    /// Handles the answer to a hello. If it says that this member was added, <see cref="Membership"/> changes and has
+    /// Handles the response to a hello. If it says that this member was added, <see cref="Membership"/> changes and has
     /// to be made durable.
     /// </summary>
     /// <returns>Why this member is refused, or has to wait; null if it is neither.</returns>
     public string? Receive(MetaHelloResponse response)
     {
-        // The answer is for another member, or for an earlier owner of this address.
+        // The response is for another member, or for an earlier owner of this address.
         if (response.Header is not { } header || header.ToStoreId != _self || response.Token != Membership.Token)
             return null;
         if (response.Refused.Length > 0 || response.Waits.Length > 0)

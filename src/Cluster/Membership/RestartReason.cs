@@ -23,10 +23,10 @@ internal enum RestartCause
     /// <summary>PD's singleton has handed over, although this system stays in the cluster.</summary>
     SingletonLost,
 
-    /// <summary>The node becomes a member of the meta group, so its next system needs the role pd.</summary>
+    /// <summary>The node becomes a meta group member, so its next system needs the role pd.</summary>
     BecomesPdNode,
 
-    /// <summary>The node is not a member of the meta group, so its next system should not have the role pd.</summary>
+    /// <summary>The node is not a meta group member, so its next system should not have the role pd.</summary>
     BecomesStore,
 }
 

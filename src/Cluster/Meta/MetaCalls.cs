@@ -18,9 +18,9 @@ internal static class MetaCallTimes
 }
 
 /// <summary>
-/// Manages calls to the meta group. Each call is attempted until a member answers or the call's deadline passes. If an
-/// answer is lost, the request may still have been executed, so all requests must be safe to execute twice. The group's
-/// commands are. Calls with the same key run one after the other, because a write that is repeated after a later write
+/// Manages calls to the meta group. Each call is attempted until a member answers or the call's deadline passes. If a
+/// response is lost, the request may still have been executed, so all requests must be safe to execute twice. The
+/// group's commands are. Calls with the same key run sequentially, because a write that is repeated after a later write
 /// of the same writer would be fenced. The caller passes in the time. Messages to send are collected in
 /// <see cref="Attempts"/>, results for callers in <see cref="Outcomes"/>.
 /// </summary>
@@ -28,7 +28,7 @@ internal sealed class MetaCalls<TCaller>
 {
     public sealed record Attempt(MetaMember To, MetaRequest Request);
 
-    /// <param name="Response">A result or an answer; null if the call failed.</param>
+    /// <param name="Response">A result or a response; null if the call failed.</param>
     public sealed record Outcome(TCaller Caller, MetaResponse? Response, MetaGroupException? Failure);
 
     private sealed class Call(MetaRequest request, TCaller caller, TimeSpan deadline)
@@ -42,12 +42,12 @@ internal sealed class MetaCalls<TCaller>
         /// <summary>The ids of all attempts. Each of them may still be answered.</summary>
         public List<ulong> Attempts { get; } = [];
 
-        /// <summary>The id of the newest attempt; 0 once it is answered or given up.</summary>
+        /// <summary>The id of the newest attempt; 0 once it is answered or abandoned.</summary>
         public ulong UnderWay { get; set; }
 
         public MetaMember? Asked { get; set; }
 
-        /// <summary>When the current attempt is given up, or when the next one starts.</summary>
+        /// <summary>When the current attempt is abandoned, or when the next one starts.</summary>
         public TimeSpan Next { get; set; }
 
         public int Redirects { get; set; }
@@ -140,7 +140,7 @@ internal sealed class MetaCalls<TCaller>
     }
 
     /// <summary>
-    /// Reports that an address can't be reached. The current attempts to this address are given up, and for the
+    /// Reports that an address can't be reached. The current attempts to this address are abandoned, and for the
     /// duration of one attempt other members are asked instead.
     /// </summary>
     public void Lost(string address, TimeSpan now)
@@ -156,8 +156,8 @@ internal sealed class MetaCalls<TCaller>
     public void Found(string address) => _lost.Remove(address);
 
     /// <summary>
-    /// Reports that the member at an address accepts requests from now on. Requests sent there earlier get no answer,
-    /// so they are given up.
+    /// Reports that the member at an address accepts requests from now on. Requests sent there earlier get no response,
+    /// so they are abandoned.
     /// </summary>
     public void Opened(string address, TimeSpan now) => GiveUp(address, "was still starting", now);
 
@@ -184,7 +184,7 @@ internal sealed class MetaCalls<TCaller>
             return;
         }
 
-        // This is an error from an attempt that was given up. Ignore it: the current attempt decides.
+        // This is an error from an attempt that was abandoned. Ignore it: the current attempt decides.
         if (call.UnderWay != response.Id)
             return;
         if (error.RaftEntryTooLarge is not null)
@@ -201,7 +201,7 @@ internal sealed class MetaCalls<TCaller>
             call.Next = now + MetaCallTimes.RetryBackoff;
     }
 
-    /// <returns>Whether the next attempt can start at once.</returns>
+    /// <returns>Whether the next attempt can start immediately.</returns>
     private bool Follow(Error error, Call call)
     {
         if (error.NotLeader is { } notLeader)

@@ -1,7 +1,7 @@
 namespace TiKvActors.Cluster.Meta;
 
 /// <summary>
-/// The meta group has not carried out a request. If a command got no answer in time, it is unknown whether the command
+/// The meta group has not executed a request. If a command got no response in time, it is unknown whether the command
 /// was executed.
 /// </summary>
 internal class MetaGroupException(string message) : Exception(message);

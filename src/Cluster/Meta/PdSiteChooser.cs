@@ -1,7 +1,7 @@
 namespace TiKvActors.Cluster.Meta;
 
 /// <summary>
-/// Chooses the site in which PD serves, for as long as a member leads the meta group. PD leaves a failed site at once,
+/// Chooses the site in which PD serves, as long as a member leads the meta group. PD leaves a failed site immediately,
 /// but returns to a better one only when that has been usable for a while. Does no I/O.
 /// </summary>
 internal sealed class PdSiteChooser
@@ -30,9 +30,7 @@ internal sealed class PdSiteChooser
                 .FirstOrDefault(site => site == current || IsSettled(site, now) || !usable.Contains(current), "");
     }
 
-    /// <summary>
-    /// Returns whether the site has been usable for long enough to move something there without need.
-    /// </summary>
+    /// <summary>Returns whether the site has been usable for long enough for a voluntary move to it.</summary>
     public bool IsSettled(string site, TimeSpan now) =>
         _usableSince.TryGetValue(site, out var since) && now - since >= _settlingTime;
 }

@@ -29,7 +29,6 @@ internal sealed class ChunkColumn(SqlType type)
     private int _rows;
     private int _nulls;
 
-    /// <summary>Writes a value that is not NULL.</summary>
     public static void WriteValue(ArrayBufferWriter<byte> output, Datum value, SqlType type)
     {
         switch (type.Kind)

@@ -5,7 +5,8 @@ using TiKvActors.Protocol.Keys;
 namespace TiKvActors.Coprocessor.Codecs;
 
 /// <summary>
-/// Encodes a value as a tag and its bytes, as in keys, in rows of format 1, and in results that are not chunks.
+/// Encodes a value as a tag and its bytes, as in keys, in rows of format 1, and in results that are not chunks. Compare
+/// TiKV's components/tidb_query_datatype/src/codec/datum.rs.
 /// </summary>
 internal static class DatumCodec
 {
@@ -64,7 +65,7 @@ internal static class DatumCodec
         }
     }
 
-    /// <summary>Gives a stored value the meaning that it has in a column of a type.</summary>
+    /// <summary>Converts a stored value to the column's type.</summary>
     public static Datum Interpret(Datum stored, SqlType type) =>
         stored.IsNull
             ? stored

@@ -5,7 +5,8 @@ namespace TiKvActors.Coprocessor.Codecs;
 
 /// <summary>
 /// A row of format 2, in which a column can be found without reading the others. Numbers are little-endian. A column id
-/// has one byte, and the offset at which a value ends has two. In a large row both have four.
+/// has one byte, and the offset at which a value ends has two. In a large row both have four. Compare TiKV's
+/// components/tidb_query_datatype/src/codec/row/v2.
 /// <code>
 /// 128  flags(1)  values(2)  nulls(2)  sorted ids of values  sorted ids of nulls  ends of values  values  [checksum]
 /// </code>

@@ -29,7 +29,7 @@ internal sealed class TableDecoder(IReadOnlyList<ColumnInfo> columns, IList<long
     /// <summary>
     /// Makes <see cref="Decode"/> read only these columns, so that a row that is filtered out costs less.
     /// </summary>
-    /// <returns>An action that reads the other columns of the current row; null if there are none.</returns>
+    /// <returns>An action that reads the other columns of the current row; null if none.</returns>
     public Action? DeferAllBut(IEnumerable<int> positions)
     {
         int[] deferred = [.. _eager.Except(positions)];

@@ -9,6 +9,7 @@ namespace TiKvActors.Coprocessor.Executors;
 /// <summary>
 /// Produces a row for each group: its aggregates, then its values. Rows form a group only if their values are
 /// identical. TiDB merges groups that are merely equal, such as 'a' and 'A', as it merges those of different regions.
+/// Compare TiKV's components/tidb_query_executors/src/slow_hash_aggr_executor.rs.
 /// </summary>
 /// <param name="isSorted">
 /// True if the rows of a group arrive together (stream aggregation), so that only one group is kept.

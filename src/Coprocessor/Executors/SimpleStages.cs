@@ -3,7 +3,7 @@ using TiKvActors.Coprocessor.Types;
 
 namespace TiKvActors.Coprocessor.Executors;
 
-/// <summary>Passes on the rows that meet all conditions.</summary>
+/// <summary>Forwards the rows that meet all conditions.</summary>
 internal sealed class SelectionStage(SqlType[] types, Expression[] conditions, Session session) : Stage(types, session)
 {
     /// <summary>Reads the columns that the conditions don't need; null if rows arrive complete.</summary>
@@ -37,7 +37,7 @@ internal sealed class ProjectionStage(Expression[] columns, Session session)
     }
 }
 
-/// <summary>Passes on the first rows.</summary>
+/// <summary>Forwards the first rows.</summary>
 internal sealed class LimitStage(SqlType[] types, ulong limit, Session session) : Stage(types, session)
 {
     public override bool Add(Datum[] row) => (ulong)ProducedRows < limit && Produce(row) && (ulong)ProducedRows < limit;

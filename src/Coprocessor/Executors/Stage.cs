@@ -3,10 +3,10 @@ using TiKvActors.Coprocessor.Types;
 namespace TiKvActors.Coprocessor.Executors;
 
 /// <summary>
-/// A step of a plan. The scan pushes each row through the stages, so it can pause after any row without keeping a
-/// cursor. This base class passes all rows on.
+/// An executor of a plan. The scan pushes each row through the executors, so it can pause after any row without keeping
+/// a cursor. This base class forwards all rows.
 /// </summary>
-/// <param name="types">The types of the columns that the stage produces.</param>
+/// <param name="types">The types of the columns that the executor produces.</param>
 internal class Stage(SqlType[] types, Session session)
 {
     public SqlType[] Types => types;
@@ -15,7 +15,7 @@ internal class Stage(SqlType[] types, Session session)
 
     public long ProducedRows { get; private set; }
 
-    /// <summary>About the memory of what the stage keeps.</summary>
+    /// <summary>The executor's approximate memory usage.</summary>
     public long MemoryBytes { get; protected set; }
 
     protected Session Session => session;
@@ -24,7 +24,7 @@ internal class Stage(SqlType[] types, Session session)
     /// <returns>False if further rows would change nothing.</returns>
     public virtual bool Add(Datum[] row) => Produce(row);
 
-    /// <summary>Returns the rows that the stage has held back until the end of its input.</summary>
+    /// <summary>Returns the rows that the executor has buffered until the end of its input.</summary>
     public virtual IEnumerable<Datum[]> Drain() => [];
 
     /// <inheritdoc cref="Add" path="/returns"/>

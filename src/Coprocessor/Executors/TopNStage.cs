@@ -4,7 +4,7 @@ using TiKvActors.Coprocessor.Types;
 namespace TiKvActors.Coprocessor.Executors;
 
 /// <summary>
-/// Keeps the first rows of an order. NULL comes before all values, and equal rows stay in the order of the scan.
+/// Keeps the first N rows in sort order. NULL comes before all values, and equal rows stay in the order of the scan.
 /// </summary>
 internal sealed class TopNStage : Stage
 {

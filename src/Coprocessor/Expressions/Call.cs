@@ -4,14 +4,12 @@ using TiKvActors.Coprocessor.Types;
 
 namespace TiKvActors.Coprocessor.Expressions;
 
-/// <summary>
-/// A call of a function that is being compiled. Its methods build the evaluators that most functions need.
-/// </summary>
+/// <summary>A call of a function being compiled. Its methods build the evaluators that most functions need.</summary>
 /// <param name="Type">The type of the result. Its collation is the one by which the function compares strings.</param>
 /// <param name="Metadata">A message with further settings, for some functions.</param>
 internal sealed record Call(SqlType Type, Expression[] Arguments, Session Session, ByteString Metadata)
 {
-    /// <summary>The function that has this call as an argument; null if there is none.</summary>
+    /// <summary>The function that has this call as an argument; null if none.</summary>
     public ScalarFuncSig? Caller { get; init; }
 
     public Expression this[int index] =>
@@ -21,7 +19,6 @@ internal sealed record Call(SqlType Type, Expression[] Arguments, Session Sessio
 
     public Evaluator Argument(int index, Kind kind) => this[index].As(kind, Session);
 
-    /// <summary>Returns the arguments from an index on.</summary>
     public Evaluator[] Rest(int index, Kind kind) =>
         [.. Arguments.Skip(index).Select(argument => argument.As(kind, Session))];
 

@@ -15,7 +15,7 @@ internal sealed class Casts(Call call)
     private readonly Session _session = call.Session;
 
     /// <summary>
-    /// True for a cast to the type of a UNION's column. If that has no sign, negative numbers become 0.
+    /// True for a cast to the type of a UNION's column. If that is unsigned, negative numbers become 0.
     /// </summary>
     private readonly bool _isInUnion = InUnionMetadata.Parser.ParseFrom(call.Metadata).InUnion;
 
@@ -181,7 +181,7 @@ internal sealed class Casts(Call call)
         return (long)clamped;
     }
 
-    /// <summary>Reads the bits of an integer without a sign if the target has none.</summary>
+    /// <summary>Reinterprets an integer as unsigned if the target is unsigned.</summary>
     private Datum WithTargetSign(Datum value) =>
         ClampsNegative && value.Integer < 0 ? 0 : value.WithSign(value.IsUnsigned || _to.IsUnsigned);
 
@@ -315,7 +315,7 @@ internal sealed class Casts(Call call)
         return text[..end];
     }
 
-    /// <summary>Cuts a binary string, or pads it with zeros.</summary>
+    /// <summary>Truncates a binary string, or pads it with zeros.</summary>
     private byte[] Resize(ReadOnlySpan<byte> bytes, int length)
     {
         _session.Spend(length);

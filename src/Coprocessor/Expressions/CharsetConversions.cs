@@ -6,12 +6,11 @@ using TiKvActors.Coprocessor.Types;
 namespace TiKvActors.Coprocessor.Expressions;
 
 /// <summary>
-/// The conversions that TiDB inserts where a text is used as bytes, or bytes as a text. It keeps all texts as they are,
-/// except that those in GBK are kept as UTF-8.
+/// The conversions that TiDB inserts where a string is used as bytes, or bytes as a string. It keeps all strings as
+/// they are, except that those in GBK are kept as UTF-8.
 /// </summary>
 internal static class CharsetConversions
 {
-    /// <summary>The number of bytes that an error quotes.</summary>
     private const int QuotedBytes = 6;
 
     /// <summary>The characters of GBK by their codes.</summary>
@@ -52,8 +51,8 @@ internal static class CharsetConversions
             var text = decodeOrNull(bytes);
             if (!text.IsNull)
                 return text;
-            // A cast of invalid bytes gives a warning in TiDB and MySQL, and an error in TiKV. TiDB doesn't send its SQL
-            // mode, so the store does what TiDB does in the default mode.
+            // A cast of invalid bytes gives a warning in TiDB and MySQL, and an error in TiKV. TiDB doesn't send its
+            // SQL mode, so the store does what TiDB does in the default mode.
             var message = $"Cannot convert string '{Quote(bytes.Bytes)}' from binary to {charset}";
             if (call.Caller != ScalarFuncSig.CastStringAsString)
                 throw new SqlException(SqlError.CannotConvertString, message);

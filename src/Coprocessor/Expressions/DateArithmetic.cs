@@ -3,7 +3,8 @@ using TiKvActors.Coprocessor.Types;
 namespace TiKvActors.Coprocessor.Expressions;
 
 /// <summary>
-/// Computes <c>DATE_ADD</c> and <c>DATE_SUB</c>. The result is a time for a time, and a text for a text or a number.
+/// Computes <c>DATE_ADD</c> and <c>DATE_SUB</c>. The result is a time for a time, and a string for a string or a
+/// number.
 /// </summary>
 /// <param name="sign">1 to add, -1 to subtract.</param>
 internal sealed class DateArithmetic(Call call, int sign)
@@ -87,7 +88,7 @@ internal sealed class DateArithmetic(Call call, int sign)
         return time is { Type: ColumnType.DateTime } whole ? SqlCalendar.Add(whole, microseconds) : time;
     }
 
-    // With NO_ZERO_DATE, TiDB rejects a text with the year 0 here. MySQL and TiKV don't.
+    // With NO_ZERO_DATE, TiDB rejects a string with the year 0 here. MySQL and TiKV don't.
     private SqlTime? FromText(string text) =>
         TimeParser
             .Parse(text, SqlTime.MaxFsp, _session)

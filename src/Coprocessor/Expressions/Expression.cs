@@ -105,7 +105,7 @@ internal sealed record Expression(SqlType Type, Evaluator Evaluate, Datum? Const
     }
 
     /// <summary>
-    /// Restores what the encoding of a decimal drops. The 0 of 0.5 counts as a digit when a product runs out of room.
+    /// Restores what the encoding of a decimal drops. The 0 of 0.5 counts as a digit when a product runs out of digits.
     /// </summary>
     private static SqlDecimal AsWritten(SqlDecimal number, SqlType type)
     {

@@ -3,7 +3,7 @@ using TiKvActors.Coprocessor.Types;
 
 namespace TiKvActors.Coprocessor.Expressions;
 
-/// <summary>The table of the implemented scalar functions. What it lacks goes into TiDB's blacklist.</summary>
+/// <summary>The table of the implemented scalar functions. All others belong into TiDB's blacklist.</summary>
 internal sealed class Functions
 {
     private static readonly Functions _all = new();

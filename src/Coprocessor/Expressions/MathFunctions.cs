@@ -106,7 +106,7 @@ internal static class MathFunctions
     }
 
     /// <summary>
-    /// Converts the number at the beginning of a text. A negative base stands for a number with a sign.
+    /// Converts the number at the start of a string. A negative base represents a number with a sign.
     /// </summary>
     private static string ChangeBase(string text, int from, int to)
     {

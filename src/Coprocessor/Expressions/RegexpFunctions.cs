@@ -21,7 +21,7 @@ internal sealed class RegexpFunctions
     private readonly PatternFlags _collationFlags;
     private readonly int _groups;
 
-    /// <summary>A value for each parameter, which stands in for an argument that is left out.</summary>
+    /// <summary>A value for each parameter, which stands in for an argument that is omitted.</summary>
     private readonly Datum[] _defaults;
 
     /// <summary>The pattern of the last row. A constant pattern is therefore compiled only once.</summary>
@@ -73,11 +73,11 @@ internal sealed class RegexpFunctions
         static SqlException OutOfBounds() => PatternReader.Invalid("Index out of bounds in regular expression search");
     }
 
-    /// <summary>Takes a text, a pattern and flags.</summary>
+    /// <summary>Takes a string, a pattern and flags.</summary>
     private Datum Like(Datum[] row) =>
         Evaluate(row) is { } values ? Compile(values).IsMatch(values[0].Bytes) : Datum.Null;
 
-    /// <summary>Takes a text, a pattern, a position, an occurrence and flags.</summary>
+    /// <summary>Takes a string, a pattern, a position, an occurrence and flags.</summary>
     private Datum Substring(Datum[] row)
     {
         if (Evaluate(row) is not { } values)
@@ -87,7 +87,7 @@ internal sealed class RegexpFunctions
     }
 
     /// <summary>
-    /// Takes a text, a pattern, a position, an occurrence, 0 for the start or 1 for the end, and flags.
+    /// Takes a string, a pattern, a position, an occurrence, 0 for the start or 1 for the end, and flags.
     /// </summary>
     private Datum Position(Datum[] row)
     {
@@ -103,7 +103,7 @@ internal sealed class RegexpFunctions
         return position + Utf8Text.Count(text.Span[..(side == 0 ? match.Start : match.End)]);
     }
 
-    /// <summary>Takes a text, a pattern, a replacement, a position, an occurrence or 0 for all, and flags.</summary>
+    /// <summary>Takes a string, a pattern, a replacement, a position, an occurrence or 0 for all, and flags.</summary>
     private Datum Replace(Datum[] row)
     {
         if (Evaluate(row) is not { } values)

@@ -7,7 +7,7 @@ using TiKvActors.Coprocessor.Types;
 
 namespace TiKvActors.Coprocessor.Expressions;
 
-/// <summary>The functions of strings. Signatures that end in UTF8 count characters, their twins count bytes.</summary>
+/// <summary>The string functions. Signatures that end in UTF8 count characters, the others count bytes.</summary>
 internal static class StringFunctions
 {
     public static void AddTo(Functions table)
@@ -87,7 +87,7 @@ internal static class StringFunctions
         }
     }
 
-    // .NET's invariant culture leaves out the mappings from other letters to ASCII.
+    // .NET's invariant culture omits the mappings from other letters to ASCII.
     private static Rune ToUpper(Rune rune) =>
         rune.Value switch
         {

@@ -23,7 +23,7 @@ internal static class VectorFunctions
         table.Add("CastVectorFloat32AsVectorFloat32", call => call.Map(Kind.Vector, vector => Fit(vector, call.Type)));
     }
 
-    /// <summary>Returns a text such as <c>[1,2.5]</c>.</summary>
+    /// <summary>Returns a string such as <c>[1,2.5]</c>.</summary>
     public static string Format(Datum vector, Session session)
     {
         // An element of four bytes can have 48 characters.

@@ -8,9 +8,7 @@ namespace TiKvActors.Coprocessor.Jobs;
 /// <summary>Computes the result of <c>ADMIN CHECKSUM TABLE</c>.</summary>
 internal sealed class ChecksumJob : Job
 {
-    /// <summary>
-    /// Replaces the beginning of each key, so that a copy of a table has the checksum of the original.
-    /// </summary>
+    /// <summary>Replaces the prefix of each key, so that a copy of a table has the checksum of the original.</summary>
     private readonly ChecksumRewriteRule _rule;
     private RangeChecksum _sum;
 

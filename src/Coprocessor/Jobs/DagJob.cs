@@ -8,7 +8,8 @@ using TiKvActors.Coprocessor.Types;
 namespace TiKvActors.Coprocessor.Jobs;
 
 /// <summary>
-/// Executes a plan: a scan, and a list of executors, each of which takes the rows of the one before it.
+/// Executes a plan: a scan, and a list of executors, each of which takes the rows of the one before it. Compare TiKV's
+/// components/tidb_query_executors/src/runner.rs.
 /// </summary>
 internal sealed class DagJob : Job
 {
@@ -95,7 +96,7 @@ internal sealed class DagJob : Job
     public override ByteString Finish(TimeSpan elapsed)
     {
         _output.EndChunk();
-        // The stages take turns for each row, so they all report the time of the whole plan.
+        // The executors run interleaved, so they all report the time of the whole plan.
         var summaries = _stages.Select(stage => new ExecutorExecutionSummary
         {
             NumProducedRows = (ulong)stage.ProducedRows,

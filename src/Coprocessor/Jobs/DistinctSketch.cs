@@ -3,9 +3,9 @@ using TiKvActors.Coprocessor.Tipb;
 namespace TiKvActors.Coprocessor.Jobs;
 
 /// <summary>
-/// Estimates a number of distinct values (Flajolet and Martin). It keeps the hashes that end in some zero bits, and
-/// asks for one more whenever there are too many. TiDB merges the sketches of all regions, so all stores must use the
-/// same hash function.
+/// An FM sketch, which estimates the number of distinct values (Flajolet and Martin, 1985). It keeps the hashes that
+/// end in some zero bits, and requires one more zero bit whenever there are too many. TiDB merges the sketches of all
+/// regions, so all stores must use the same hash function. Compare TiKV's src/coprocessor/statistics/fmsketch.rs.
 /// </summary>
 internal sealed class DistinctSketch(long maxHashes)
 {

@@ -7,7 +7,7 @@ namespace TiKvActors.Coprocessor.Jobs;
 
 /// <summary>
 /// Builds the histogram and the most frequent values of an index. TiDB asks for this if it can't derive them from the
-/// table's rows, as for an index on an expression or a prefix.
+/// table's rows, as for an index on an expression or a prefix. Compare TiKV's src/coprocessor/statistics/analyze.rs.
 /// </summary>
 internal sealed class IndexStatisticsJob(AnalyzeIndexReq request) : Job
 {

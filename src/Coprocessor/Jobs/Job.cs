@@ -34,7 +34,7 @@ internal abstract class Job
     /// <summary>True if the last pair has taken so much work that the caller should check its time.</summary>
     public virtual bool WasLastPairCostly => false;
 
-    /// <summary>About the memory of what the job keeps.</summary>
+    /// <summary>The job's approximate memory usage.</summary>
     public abstract long MemoryBytes { get; }
 
     /// <param name="seed">Decides which rows are sampled for statistics.</param>
@@ -89,7 +89,7 @@ internal abstract class Job
     /// <exception cref="SqlException">The statement fails.</exception>
     public abstract bool Add(ReadOnlyMemory<byte> key, ReadOnlyMemory<byte> value);
 
-    /// <summary>After the last pair, moves one row that the job has held back into the result.</summary>
+    /// <summary>After the last pair, moves one row that the job has buffered into the result.</summary>
     /// <returns>False if there was none.</returns>
     /// <exception cref="SqlException">The statement fails.</exception>
     public virtual bool Drain() => false;

@@ -9,7 +9,8 @@ namespace TiKvActors.Coprocessor.Jobs;
 
 /// <summary>
 /// Collects what <c>ANALYZE TABLE</c> builds its histograms from: a sample of the rows, and the nulls, sizes and
-/// distinct values of each column and of the columns of each index.
+/// distinct values of each column and of the columns of each index. Compare TiKV's
+/// src/coprocessor/statistics/analyze.rs.
 /// </summary>
 internal sealed class TableStatisticsJob : Job
 {

@@ -43,7 +43,7 @@ internal static class CaseFolding
             .SelectMany(cases => cases, (cases, character) => (character, cases))
             .ToDictionary();
 
-    // .NET's invariant culture leaves out the mapping of the long s to ASCII.
+    // .NET's invariant culture omits the mapping of the long s to ASCII.
     private static int Fold(int character) =>
         character == 'ſ' ? 's' : Rune.ToLowerInvariant(Rune.ToUpperInvariant(new Rune(character))).Value;
 }

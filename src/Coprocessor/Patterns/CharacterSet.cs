@@ -39,7 +39,7 @@ internal sealed class CharacterSet
 
     public ReadOnlySpan<CharacterRange> Ranges => _ranges;
 
-    /// <summary>A bit for each character of ASCII, which saves the search for most texts.</summary>
+    /// <summary>A bit for each character of ASCII, which saves the search for most strings.</summary>
     public UInt128 Ascii { get; }
 
     /// <summary>Reads hexadecimal code points and ranges, such as <c>30-39 5F</c>.</summary>

@@ -3,8 +3,9 @@ using TiKvActors.Coprocessor.Types;
 namespace TiKvActors.Coprocessor.Patterns;
 
 /// <summary>
-/// Finds the matches of a pattern by following all of its states at once (Pike's algorithm). Its memory is fixed, and
-/// it charges each state that it visits. Not thread-safe.
+/// Finds the matches of a pattern by following all its states in parallel (the Pike VM; see Cox, "Regular Expression
+/// Matching: the Virtual Machine Approach"). Its memory is fixed, and it charges each visited state to the request's
+/// budget. Not thread-safe.
 /// </summary>
 /// <remarks>
 /// The matcher finds the leftmost match. If several begin there, the order of the pattern's alternatives and the greed
@@ -28,7 +29,7 @@ internal sealed class PatternMatcher
     /// <summary>The slots of the last match.</summary>
     private readonly int[] _found;
 
-    /// <summary>What <see cref="Follow"/> has to come back to. Each state adds at most one entry.</summary>
+    /// <summary>The backtracking stack of <see cref="Follow"/>. Each state adds at most one entry.</summary>
     private readonly Detour[] _detours;
 
     private StateList _current;
@@ -54,7 +55,7 @@ internal sealed class PatternMatcher
     public bool IsMatch(ReadOnlySpan<byte> text) => Find(text, position: 0);
 
     /// <summary>
-    /// Returns the matches that don't overlap. TiDB and TiKV leave out an empty match right after another match. MySQL
+    /// Returns the matches that don't overlap. TiDB and TiKV omit an empty match right after another match. MySQL
     /// doesn't.
     /// </summary>
     public IEnumerable<Range> FindAll(ReadOnlyMemory<byte> text)
@@ -136,7 +137,7 @@ internal sealed class PatternMatcher
         return distance >= 0;
     }
 
-    /// <summary>Lets the current states take a character, in the order of their priority.</summary>
+    /// <summary>Advances the current states by one character, in the order of their priority.</summary>
     /// <param name="character"><see cref="Unset"/> at the end of the text.</param>
     /// <param name="position">The position after the character.</param>
     /// <returns>True if a match ends before the character. The states with a lower priority are then dropped.</returns>

@@ -16,10 +16,9 @@ internal enum Anchors : byte
 /// <summary>A part of a parsed pattern.</summary>
 /// <param name="CanBeEmpty">True if the node can match without taking a character.</param>
 /// <param name="Height">The number of levels below the node.</param>
-/// <param name="Copies">How often the most repeated part is there when all counts are written out.</param>
+/// <param name="Copies">The number of copies of the most repeated part after counted repetitions are expanded.</param>
 internal abstract record PatternNode(bool CanBeEmpty, int Height = 0, int Copies = 1)
 {
-    /// <summary>One character.</summary>
     internal sealed record Character(CharacterSet Set) : PatternNode(CanBeEmpty: false);
 
     internal sealed record Anchor(Anchors Condition) : PatternNode(CanBeEmpty: true);

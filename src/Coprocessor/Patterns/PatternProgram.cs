@@ -6,16 +6,15 @@ namespace TiKvActors.Coprocessor.Patterns;
 
 internal enum Operation : byte
 {
-    /// <summary>The pattern has matched.</summary>
     Accept,
 
-    /// <summary>Takes one character of a set.</summary>
+    /// <summary>Consumes one character of a set.</summary>
     Take,
 
-    /// <summary>Goes on in two places, of which the first is preferred.</summary>
+    /// <summary>Branches to two instructions, and prefers the first.</summary>
     Split,
 
-    /// <summary>Goes on only if the position fulfils a condition.</summary>
+    /// <summary>Continues only if the position fulfils a condition.</summary>
     Assert,
 
     /// <summary>Writes the position into a slot. Each group has two slots: for its start and its end.</summary>
@@ -23,7 +22,7 @@ internal enum Operation : byte
 }
 
 /// <param name="Next">The index of the next instruction.</param>
-/// <param name="Operand">The second place of a split, the condition of an assertion, or a slot.</param>
+/// <param name="Operand">The second branch of a split, the condition of an assertion, or a slot.</param>
 internal readonly record struct Instruction(
     Operation Operation,
     int Next = 0,
@@ -58,7 +57,7 @@ internal sealed class PatternProgram
         Code = [.. _code];
         FirstBytes = FindFirstBytes();
         var sets = Code.Select(instruction => instruction.Set).OfType<CharacterSet>().Distinct();
-        // The list can have room for twice as many instructions as the array.
+        // The list can have space for twice as many instructions as the array.
         MemoryBytes =
             3L * InstructionBytes * Code.Length + sets.Sum(set => SetBytes + RangeBytes * (long)set.Ranges.Length);
     }
@@ -70,7 +69,7 @@ internal sealed class PatternProgram
     public int Slots { get; }
 
     /// <summary>
-    /// The bytes with which a match can begin anywhere after the start of a text; null if it can be empty there.
+    /// The bytes with which a match can begin anywhere after the start of a string; null if it can be empty there.
     /// </summary>
     public SearchValues<byte>? FirstBytes { get; }
 

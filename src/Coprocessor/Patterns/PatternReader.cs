@@ -3,7 +3,9 @@ using TiKvActors.Coprocessor.Types;
 
 namespace TiKvActors.Coprocessor.Patterns;
 
-/// <summary>Reads the characters, escapes and classes of a pattern, and charges the sets that it builds.</summary>
+/// <summary>
+/// Reads the characters, escapes and classes of a pattern, and charges the sets that it builds to the request's budget.
+/// </summary>
 internal sealed class PatternReader(string pattern, Session session)
 {
     /// <summary>The work of copying and sorting one range of a set.</summary>
@@ -33,7 +35,7 @@ internal sealed class PatternReader(string pattern, Session session)
         return character.Value;
     }
 
-    /// <summary>Reads a text and the delimiter after it.</summary>
+    /// <summary>Reads a string and the delimiter after it.</summary>
     /// <returns>The text; null if there is no such delimiter, and nothing was read.</returns>
     public string? ReadUntil(string delimiter)
     {
@@ -140,7 +142,7 @@ internal sealed class PatternReader(string pattern, Session session)
         return Adjust(UnicodeClasses.Of(name), ignoresCase, isNegated);
     }
 
-    /// <summary>Reads a character, or an escape that stands for one.</summary>
+    /// <summary>Reads a character, or an escape that represents one.</summary>
     private int ReadLiteral()
     {
         if (!TrySkip(@"\"))

@@ -107,7 +107,7 @@ internal static class UnicodeClasses
         runs.RemoveAll(run => run.Category == UnicodeCategory.OtherNotAssigned);
         var names = CategoryNames.Split(' ');
         var sets = new Dictionary<string, CharacterSet> { ["Any"] = CharacterSet.All };
-        // One letter stands for all categories that begin with it.
+        // One letter represents all categories that begin with it.
         foreach (var length in new[] { 1, 2 })
         {
             foreach (var ranges in runs.GroupBy(run => names[(int)run.Category][..length], run => run.Range))

@@ -56,7 +56,7 @@ internal abstract class Collation
 
     /// <summary>Compares two strings, without allocating memory.</summary>
     /// <remarks>
-    /// TiDB and TiKV end the comparison at an invalid byte, so such a text would match every row. MySQL refuses it.
+    /// TiDB and TiKV end the comparison at an invalid byte, so such a string would match every row. MySQL refuses it.
     /// Here it counts as U+FFFD.
     /// </remarks>
     public abstract int Compare(ReadOnlySpan<byte> a, ReadOnlySpan<byte> b);
@@ -67,7 +67,7 @@ internal abstract class Collation
     /// <summary>Returns whether <c>LIKE</c> takes two different characters as the same.</summary>
     public abstract bool AreAlike(int a, int b);
 
-    /// <summary>Removes the first character from a text that isn't empty, and returns it.</summary>
+    /// <summary>Removes the first character from a string that isn't empty, and returns it.</summary>
     public int Take(ref ReadOnlySpan<byte> text)
     {
         var first = text[0];
@@ -77,7 +77,7 @@ internal abstract class Collation
         return first;
     }
 
-    /// <summary>Removes the characters with which both texts begin.</summary>
+    /// <summary>Removes the characters with which both strings begin.</summary>
     protected static void SkipCommonPrefix(ref ReadOnlySpan<byte> a, ref ReadOnlySpan<byte> b)
     {
         var length = a.CommonPrefixLength(b);

@@ -47,7 +47,7 @@ internal readonly struct Datum
 
     public bool IsNull => Kind == Kind.Null;
 
-    /// <summary>The 64 bits of an integer, whether it has a sign or not.</summary>
+    /// <summary>The 64 bits of an integer, signed or unsigned.</summary>
     public long Bits => BitsOf(Kind.Int);
 
     public Int128 Integer => IsUnsigned ? (ulong)Bits : Bits;
@@ -71,7 +71,7 @@ internal readonly struct Datum
 
     public Json Json => _reference as Json ?? throw IsNot(Kind.Json);
 
-    /// <summary>About the memory that the result of <see cref="Detach"/> takes.</summary>
+    /// <summary>The approximate memory usage of the result of <see cref="Detach"/>.</summary>
     public int Size =>
         _reference switch
         {
@@ -124,7 +124,7 @@ internal readonly struct Datum
 
     private static Comparison<Datum> OrderOf(Collation collation) => (a, b) => collation.Compare(a.Bytes, b.Bytes);
 
-    /// <summary>Reads the bits of an integer with or without a sign. Other values stay as they are.</summary>
+    /// <summary>Reinterprets an integer as signed or unsigned. Other values stay as they are.</summary>
     public Datum WithSign(bool isUnsigned) => new(Kind, _bits, _reference, isUnsigned);
 
     /// <summary>Converts a stored timestamp to the session's time zone. Other values stay as they are.</summary>

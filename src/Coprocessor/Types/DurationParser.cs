@@ -4,18 +4,20 @@ using System.Text.RegularExpressions;
 
 namespace TiKvActors.Coprocessor.Types;
 
-/// <summary>Reads values of the type TIME from texts, by TiDB's rules.</summary>
+/// <summary>Reads values of the type TIME from strings, by TiDB's rules.</summary>
 internal static partial class DurationParser
 {
-    /// <summary>A text of this many bytes is invalid if garbage follows the time. A shorter one is only cut.</summary>
+    /// <summary>
+    /// A string of this many bytes is invalid if garbage follows the time. A shorter one is only truncated.
+    /// </summary>
     private const int LongText = 12;
 
     private const string Space = @"[\t-\r\ ]";
     private const string Part = "(?<part>(?>[0-9]+))";
     private const string Colon = $"{Space}*:{Space}*";
 
-    /// <summary>Reads a text such as -1 23:59:59.5, 23:59, 235959 or a date-time.</summary>
-    /// <param name="isExact">False if the text was cut, clamped or invalid. The caller reports that.</param>
+    /// <summary>Reads a string such as -1 23:59:59.5, 23:59, 235959 or a date-time.</summary>
+    /// <param name="isExact">False if the text was truncated, clamped or invalid. The caller reports that.</param>
     /// <returns>Null if the text is invalid.</returns>
     public static SqlDuration? Parse(string text, int fsp, Session session, out bool isExact)
     {

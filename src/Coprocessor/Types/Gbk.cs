@@ -23,7 +23,9 @@ internal static class Gbk
         return _gb18030.GetBytes([(char)character], code) == 2 ? code[0] << 8 | code[1] : null;
     }
 
-    /// <summary>Returns whether <c>UPPER</c> and <c>LOWER</c> keep a letter, because GBK lacks its other case.</summary>
+    /// <summary>
+    /// Returns whether <c>UPPER</c> and <c>LOWER</c> keep a letter, because GBK lacks its other case.
+    /// </summary>
     public static bool HasOneCase(Rune letter) =>
         letter.IsBmp && "àáāǎèéêēěìíīǐńňòóōǒùúüūǔǖǘǚǜⅪⅫ".Contains((char)letter.Value);
 }

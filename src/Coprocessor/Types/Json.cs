@@ -110,7 +110,7 @@ internal sealed class Json(JsonType type, ReadOnlyMemory<byte> data, int level =
             },
         };
 
-    /// <summary>Reads the value at the beginning of some bytes.</summary>
+    /// <summary>Reads the value at the start of some bytes.</summary>
     public static Json Read(JsonType type, ReadOnlyMemory<byte> bytes, int level = 0)
     {
         var reader = new ByteReader(bytes);
@@ -151,7 +151,7 @@ internal sealed class Json(JsonType type, ReadOnlyMemory<byte> data, int level =
         return new Json(type, output.WrittenMemory);
     }
 
-    /// <param name="opaque">The type of a binary string; null for a text.</param>
+    /// <param name="opaque">The type of a binary string; null for a character string.</param>
     public static Json OfString(ReadOnlySpan<byte> bytes, ColumnType? opaque = null)
     {
         var output = new ArrayBufferWriter<byte>(bytes.Length + 16);
@@ -255,7 +255,7 @@ internal sealed class Json(JsonType type, ReadOnlyMemory<byte> data, int level =
 
         return members;
 
-        // Only forward: members that overlap would let a few bytes stand for a huge document.
+        // Only forward: members that overlap would let a few bytes represent a huge document.
         void SkipTo(uint offset) => content.Read(offset - (data.Length - content.Rest.Length));
     }
 }

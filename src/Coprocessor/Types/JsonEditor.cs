@@ -1,9 +1,9 @@
 namespace TiKvActors.Coprocessor.Types;
 
-/// <summary>Builds JSON values from other ones, and charges each container that it builds.</summary>
+/// <summary>Builds JSON values from other ones, and charges each container to the request's budget.</summary>
 internal sealed class JsonEditor(Session session)
 {
-    /// <summary>About the memory of a decoded member.</summary>
+    /// <summary>The approximate memory usage of a decoded member.</summary>
     private const int MemberBytes = 32;
 
     public Json ArrayOf(ICollection<Json> elements)
@@ -113,7 +113,7 @@ internal sealed class JsonEditor(Session session)
     private static long SizeOf(IEnumerable<Json> values) => values.Sum(value => (long)MemberBytes + value.Data.Length);
 
     /// <summary>
-    /// Returns whether a leg is <c>[0]</c> of a value that is no array, and so stands for that value.
+    /// Returns whether a leg is <c>[0]</c> of a value that is no array, and so represents that value.
     /// </summary>
     private static bool IsItself(Json json, JsonLeg leg) =>
         json.Type != JsonType.Array && leg is { Key: null, Index: 0 };
@@ -150,7 +150,7 @@ internal sealed class JsonEditor(Session session)
         return depth;
     }
 
-    /// <returns>The position of the member that a leg names; -1 if there is none.</returns>
+    /// <returns>The position of the member that a leg names; -1 if none.</returns>
     private int IndexOf(Json json, JsonLeg leg)
     {
         if (json.Type != (leg.Key is null ? JsonType.Array : JsonType.Object))

@@ -44,7 +44,7 @@ internal static class JsonText
         return IsValid(text) && reader.Read() ? ReadValue(ref reader, session) : throw Invalid();
     }
 
-    /// <summary>Returns the content of a JSON string. A text without quotes stays as it is.</summary>
+    /// <summary>Returns the content of a JSON string. A string without quotes stays as it is.</summary>
     /// <exception cref="SqlException">The text has quotes, but is not valid.</exception>
     public static ReadOnlyMemory<byte> Unquote(ReadOnlyMemory<byte> text)
     {

@@ -5,7 +5,8 @@ using System.Text.RegularExpressions;
 namespace TiKvActors.Coprocessor.Types;
 
 /// <summary>
-/// Converts between numbers and text. As in MySQL, a text counts up to its first character that is no part of a number.
+/// Converts between numbers and text. As in MySQL, a string counts up to its first character that is no part of a
+/// number.
 /// </summary>
 internal static partial class NumberText
 {
@@ -31,7 +32,9 @@ internal static partial class NumberText
     public static long MicrosecondsOf(string fraction) =>
         long.Parse(fraction.PadRight(SqlTime.MaxFsp, '0').AsSpan(0, SqlTime.MaxFsp), CultureInfo.InvariantCulture);
 
-    /// <summary>Returns the number with which a text begins, with its fraction and exponent. It can be empty.</summary>
+    /// <summary>
+    /// Returns the number with which a string begins, with its fraction and exponent. It can be empty.
+    /// </summary>
     public static string PrefixOf(string text) => RealPrefix().Match(text).Value;
 
     /// <param name="acceptsEmpty">True if an empty text is 0 without a warning.</param>
@@ -114,7 +117,7 @@ internal static partial class NumberText
             );
     }
 
-    /// <param name="point">The number of digits before the point. It may lie outside of the digits.</param>
+    /// <param name="point">The number of digits before the point. It may lie outside the digits.</param>
     private static SqlDecimal PlacePoint(int sign, string digits, int point, ref SqlError? problem)
     {
         point -= digits.Length - digits.TrimStart('0').Length;

@@ -3,7 +3,8 @@ using TiKvActors.Coprocessor.Tipb;
 namespace TiKvActors.Coprocessor.Types;
 
 /// <summary>
-/// The settings of the SQL statement that a plan belongs to, and the warnings that the plan has raised.
+/// The evaluation context: the settings of the SQL statement that a plan belongs to, and the warnings that the plan has
+/// raised.
 /// </summary>
 internal sealed class Session(DAGRequest request)
 {
@@ -35,7 +36,7 @@ internal sealed class Session(DAGRequest request)
 
     public bool IsInsert => _flags.HasFlag(StatementFlags.Insert);
 
-    /// <summary>True if a text or a number may be read as a date without a month or a day.</summary>
+    /// <summary>True if a string or a number may be read as a date without a month or a day.</summary>
     public bool AllowsZeroInDate => _flags.HasFlag(StatementFlags.AllowZeroInDate);
 
     /// <summary>When the store began to execute the plan. TiDB doesn't send the time of its statement.</summary>
@@ -55,7 +56,7 @@ internal sealed class Session(DAGRequest request)
 
     public TimeZoneInfo Zone => field ??= FindZone();
 
-    /// <summary>Returns as much of a value as a message shows.</summary>
+    /// <summary>Truncates a value for a message.</summary>
     public static string Quote(string value) => value[..Math.Min(value.Length, QuotedChars)];
 
     public void Warn(SqlError code, string message)
@@ -66,7 +67,7 @@ internal sealed class Session(DAGRequest request)
     }
 
     /// <summary>
-    /// Reports a value that was cut or clamped. The statement ignores that, gets a warning, or fails.
+    /// Reports a value that was truncated or clamped. The statement ignores that, gets a warning, or fails.
     /// </summary>
     public void ReportTruncation(SqlError code, string message)
     {

@@ -20,11 +20,11 @@ internal static class SqlCalendar
     /// <summary>Returns false for dates such as 2025-00-00 and 2025-02-31.</summary>
     public static bool Contains(SqlTime time) => !time.LacksMonthOrDay && time.Day <= DaysIn(time.Year, time.Month);
 
-    /// <summary>Returns the year from 1970 to 2069 that two digits stand for.</summary>
+    /// <summary>Returns the year from 1970 to 2069 that two digits represent.</summary>
     public static int WithCentury(int year) => year + (year < 70 ? 2000 : 1900);
 
     /// <summary>Returns the time at a number of microseconds after the beginning of the year 0.</summary>
-    /// <returns>Null outside of the years 0 to 10000.</returns>
+    /// <returns>Null outside the years 0 to 10000.</returns>
     public static SqlTime? At(Int128 microseconds)
     {
         if (microseconds < 0 || microseconds >= _end)
@@ -35,7 +35,7 @@ internal static class SqlCalendar
         return SqlTime.Of(date.Year + (cycles - 1) * CycleYears, date.Month, date.Day, clock);
     }
 
-    /// <returns>Null outside of the years 0 to 10000, and for leaving a day that is not in the calendar.</returns>
+    /// <returns>Null outside the years 0 to 10000, and for leaving a day that is not in the calendar.</returns>
     public static SqlTime? Add(SqlTime time, Int128 microseconds)
     {
         var clock = time.TimeOfDay.TotalMicroseconds + microseconds;
@@ -45,7 +45,7 @@ internal static class SqlCalendar
     }
 
     /// <summary>Adds months. A day that the new month lacks becomes its last one.</summary>
-    /// <returns>Null outside of the years 0 to 9999.</returns>
+    /// <returns>Null outside the years 0 to 9999.</returns>
     public static SqlTime? AddMonths(SqlTime time, Int128 months)
     {
         var total = time.Year * 12 + time.Month - 1 + months;
@@ -67,7 +67,7 @@ internal static class SqlCalendar
     }
 
     /// <summary>Converts a time that is a number of minutes ahead of UTC to a zone.</summary>
-    /// <returns>Null outside of the years 0 to 10000, and for a day that is not in the calendar.</returns>
+    /// <returns>Null outside the years 0 to 10000, and for a day that is not in the calendar.</returns>
     public static SqlTime? ToZone(SqlTime time, int offsetMinutes, TimeZoneInfo zone)
     {
         if (!Contains(time))

@@ -43,7 +43,6 @@ internal sealed record SqlDecimal(BigInteger Coefficient, int Scale, int Display
     /// <summary>The number of digits before the point, without leading zeros.</summary>
     public int IntegerDigits => Math.Max(0, DigitsOf(Coefficient) - FractionWords * WordDigits);
 
-    /// <summary>The value without its fraction.</summary>
     public BigInteger IntegerPart => WithFractionWords(0);
 
     public static BigInteger PowerOfTen(int exponent) => _powers[exponent];
@@ -105,7 +104,7 @@ internal sealed record SqlDecimal(BigInteger Coefficient, int Scale, int Display
     /// <param name="moreDigits">
     /// How many fractional digits the quotient has at least, beyond those of the operands.
     /// </param>
-    /// <param name="isTruncated">True if there was no room for them.</param>
+    /// <param name="isTruncated">True if there was no space for them.</param>
     /// <exception cref="SqlException">The quotient has too many digits before the point.</exception>
     public SqlDecimal Divide(SqlDecimal divisor, int moreDigits, out bool isTruncated)
     {
@@ -141,7 +140,7 @@ internal sealed record SqlDecimal(BigInteger Coefficient, int Scale, int Display
     }
 
     /// <summary>
-    /// Rounds half away from zero, or appends zeros. The result has a smaller scale if there is no room for this one.
+    /// Rounds half away from zero, or appends zeros. The result has a smaller scale if there is no space for this one.
     /// </summary>
     public SqlDecimal Round(int scale)
     {

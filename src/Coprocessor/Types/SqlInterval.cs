@@ -28,7 +28,9 @@ internal sealed partial record SqlInterval(Int128 Amount, string? Malformed = nu
         return unit.IsCompound ? ParseFields(text, unit) : ParseNumber(text, unit);
     }
 
-    /// <summary>Returns the number with which a text begins. Only seconds can have a fraction or an exponent.</summary>
+    /// <summary>
+    /// Returns the number with which a string begins. Only seconds can have a fraction or an exponent.
+    /// </summary>
     private static string NumberIn(string text, IntervalUnit unit, Session session)
     {
         if (unit.IsSecond)

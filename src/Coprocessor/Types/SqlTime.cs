@@ -69,7 +69,7 @@ internal readonly record struct SqlTime(ulong Bits) : IComparable<SqlTime>
     public DayOfWeek DayOfWeek => new DateOnly(2000 + Year % 400, Month, 1).AddDays(Day - 1).DayOfWeek;
 
     /// <summary>Returns a value of the type DATETIME(0).</summary>
-    /// <param name="microseconds">The time of day.</param>
+    /// <param name="microseconds">The wall-clock time.</param>
     public static SqlTime Of(int year, int month, int day, long microseconds = 0)
     {
         var time = SqlDuration.OfMicroseconds(microseconds);

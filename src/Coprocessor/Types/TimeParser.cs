@@ -5,8 +5,8 @@ using System.Text.RegularExpressions;
 namespace TiKvActors.Coprocessor.Types;
 
 /// <summary>
-/// Reads dates and date-times from texts and numbers. MySQL, TiDB and TiKV all accept different malformed texts, and
-/// these are TiDB's rules. The methods return null for an invalid value, and leave it to the caller to report that.
+/// Reads dates and date-times from strings and numbers. MySQL, TiDB and TiKV all accept different malformed strings,
+/// and these are TiDB's rules. The methods return null for an invalid value, and leave it to the caller to report that.
 /// </summary>
 internal static partial class TimeParser
 {
@@ -25,7 +25,7 @@ internal static partial class TimeParser
         .. Punctuation.Except("+-"),
     ]);
 
-    /// <summary>Reads a text such as 25/12/31 23.59, 20251231235959.5 or 2025-12-31T23:59:59+01:00.</summary>
+    /// <summary>Reads a string such as 25/12/31 23.59, 20251231235959.5 or 2025-12-31T23:59:59+01:00.</summary>
     public static SqlTime? Parse(string text, int fsp, Session session)
     {
         // TiDB trims later, and so takes a space after a fraction or an offset for garbage. MySQL and TiKV don't.
@@ -102,7 +102,7 @@ internal static partial class TimeParser
         return Accept(SqlCalendar.Add(time, microseconds), session)?.As(ColumnType.DateTime, fsp);
     }
 
-    /// <summary>Returns whether a text has the form of a date without a time of day.</summary>
+    /// <summary>Returns whether a string has the form of a date without a time of day.</summary>
     public static bool IsDate(string text) => Split(text) is [_, _, _] or [{ Length: 5 or 6 or 8 }];
 
     /// <summary>Returns the microseconds for the digits after a point. They can round up to a whole second.</summary>
@@ -141,7 +141,7 @@ internal static partial class TimeParser
         return digits;
     }
 
-    /// <summary>Splits a text at its separators. The last part can be empty, or end with any character.</summary>
+    /// <summary>Splits a string at its separators. The last part can be empty, or end with any character.</summary>
     /// <returns>At most one part more than there are fields. Null if a character is out of place.</returns>
     private static List<string>? Split(string text)
     {
@@ -195,7 +195,7 @@ internal static partial class TimeParser
         return Compose(fields);
     }
 
-    /// <summary>Reads fields without separators. Without seconds, the fields go on after the point.</summary>
+    /// <summary>Reads fields without separators. Without seconds, the fields continue after the point.</summary>
     private static SqlTime? ReadDigits(string digits, string fraction, out bool isTruncated)
     {
         isTruncated = false;

@@ -21,10 +21,8 @@ internal sealed class UnicodeCollation : Collation
         IgnoresCase = true;
     }
 
-    /// <summary>Creates the collation of Unicode 4.0.0.</summary>
     public static UnicodeCollation Create0400() => new("utf8mb4_unicode_ci", is0400: true) { IsPadded = true };
 
-    /// <summary>Creates the collation of Unicode 9.0.0.</summary>
     public static UnicodeCollation Create0900() => new("utf8mb4_0900_ai_ci", is0400: false);
 
     public override int Compare(ReadOnlySpan<byte> a, ReadOnlySpan<byte> b)

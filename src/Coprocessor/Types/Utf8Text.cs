@@ -14,14 +14,14 @@ internal static class Utf8Text
     /// <summary>Removes ASCII's white space from both ends.</summary>
     public static string TrimAscii(string text) => text[Ascii.Trim(text)];
 
-    /// <summary>Removes the first character from a text that isn't empty, and returns it.</summary>
+    /// <summary>Removes the first character from a string that isn't empty, and returns it.</summary>
     public static int Take(ref ReadOnlySpan<byte> text)
     {
         TryTake(ref text, out var character);
         return character;
     }
 
-    /// <summary>Removes the first character from a text that isn't empty.</summary>
+    /// <summary>Removes the first character from a string that isn't empty.</summary>
     /// <returns>False if it was an invalid byte. U+FFFD itself is a valid character.</returns>
     public static bool TryTake(ref ReadOnlySpan<byte> text, out int character)
     {
@@ -50,7 +50,6 @@ internal static class Utf8Text
         return text.Length - rest.Length;
     }
 
-    /// <summary>Replaces the invalid bytes.</summary>
     public static ReadOnlyMemory<byte> Repair(ReadOnlyMemory<byte> text) =>
         System.Text.Unicode.Utf8.IsValid(text.Span) ? text : Map(text.Span, rune => rune);
 

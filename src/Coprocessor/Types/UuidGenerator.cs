@@ -8,7 +8,7 @@ internal sealed class UuidGenerator(DateTimeOffset start, long nonce)
     private const int Version = 0x1000;
     private const int Variant = 0x8000;
 
-    /// <summary>Says that the node is not the address of a network card.</summary>
+    /// <summary>Indicates that the node is not the address of a network card.</summary>
     private const long MulticastBit = 1L << 40;
 
     private static readonly DateTimeOffset _epoch = new(1582, 10, 15, 0, 0, 0, TimeSpan.Zero);

@@ -3,7 +3,7 @@ using TiKvActors.Host.Terminal;
 
 namespace TiKvActors.Host.Bench;
 
-/// <summary>Prints the results of a load.</summary>
+/// <summary>Prints the results of a workload.</summary>
 internal static class BenchReport
 {
     private static readonly (string Name, double Share)[] _percentiles =

@@ -3,7 +3,7 @@ using TiKvActors.Client;
 
 namespace TiKvActors.Host.Bench;
 
-/// <summary>Adds to counters, or takes numbers from sequences. Each key of the load is one of them.</summary>
+/// <summary>Adds to counters, or takes numbers from sequences. Each key of the workload is one of them.</summary>
 /// <param name="maxBlockSize">That of the sequences.</param>
 internal sealed class CounterLoad(ITransactionClient client, int maxBlockSize)
 {
@@ -17,6 +17,6 @@ internal sealed class CounterLoad(ITransactionClient client, int maxBlockSize)
     public Task NextAsync(byte[] key, byte[] value, CancellationToken cancellation) =>
         _sequences.GetOrAdd(KeyOf("sequence", key), own => new(client, own, maxBlockSize)).NextAsync(cancellation);
 
-    /// <summary>Returns a key outside those of the other loads, whose values are no numbers.</summary>
+    /// <summary>Returns a key outside those of the other workloads, whose values are no numbers.</summary>
     private static TupleKey KeyOf(string kind, byte[] key) => new("bench", kind, key);
 }

@@ -7,7 +7,7 @@ namespace TiKvActors.Host.Bench;
 /// <summary>
 /// Runs many clients. In a closed loop, every client sends its next operation when the previous one is answered. In an
 /// open loop (<see cref="LoadOptions.Rate"/>), operations are due at fixed times, and their latency includes the wait
-/// for a free client. So a stall counts for all operations that it has held up. Operations that began during the
+/// for a free client. So a stall counts for all operations that it has delayed. Operations that began during the
 /// warm-up are not counted.
 /// </summary>
 internal sealed class LoadGenerator
@@ -15,10 +15,10 @@ internal sealed class LoadGenerator
     /// <summary>One operation on a key; the buffer holds the value to write.</summary>
     public delegate Task Operation(byte[] key, byte[] value, CancellationToken cancellation);
 
-    /// <summary>One kind of operation in a mixed load. The percentages of all kinds add up to 100.</summary>
+    /// <summary>One kind of operation in a mixed workload. The percentages of all kinds add up to 100.</summary>
     public sealed record Kind(string Name, int Percent, Operation Run);
 
-    /// <summary>The exclusive end of the range in which loads keep their keys.</summary>
+    /// <summary>The exclusive end of the range in which workloads keep their keys.</summary>
     public static readonly byte[] EndKey = "benci"u8.ToArray();
 
     public static readonly byte[] FirstKey = "bench"u8.ToArray();
@@ -43,7 +43,6 @@ internal sealed class LoadGenerator
     public static byte[] Key(int number) =>
         Encoding.ASCII.GetBytes("bench" + number.ToString("D10", CultureInfo.InvariantCulture));
 
-    /// <summary>Returns the mix of a load that has one kind of operation.</summary>
     public static Kind[] Only(Operation operation) => [new("", 100, operation)];
 
     /// <param name="progress">Called twice a second with the number of successful operations.</param>
@@ -99,7 +98,7 @@ internal sealed class LoadGenerator
         }
     }
 
-    /// <returns>How long the next operation has waited for a free client; null if the load is over.</returns>
+    /// <returns>How long the next operation has waited for a free client; null if the workload is over.</returns>
     private async ValueTask<TimeSpan?> WaitForTurnAsync(CancellationToken cancellation)
     {
         cancellation.ThrowIfCancellationRequested();

@@ -1,7 +1,7 @@
 namespace TiKvActors.Host.Bench;
 
 /// <summary>
-/// The settings of a load. Keys are <c>bench</c> and ten digits. Values are random bytes, which don't compress.
+/// The settings of a workload. Keys are <c>bench</c> and ten digits. Values are random bytes, which don't compress.
 /// </summary>
 internal sealed record LoadOptions
 {
@@ -17,7 +17,7 @@ internal sealed record LoadOptions
 
     public required int ValueBytes { get; init; }
 
-    /// <summary>The operations that are due in a second, in an open loop; null for a closed loop.</summary>
+    /// <summary>The target operations per second in an open loop; null for a closed loop.</summary>
     public int? Rate { get; init; }
 
     /// <summary>How many items one operation reads or writes; the throughput counts items.</summary>

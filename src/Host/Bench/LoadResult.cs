@@ -3,10 +3,10 @@ using System.Collections.Concurrent;
 namespace TiKvActors.Host.Bench;
 
 /// <summary>
-/// Collects the results of a load while it runs: latencies of successful operations, and errors by kind (warm-up
+/// Collects the results of a workload while it runs: latencies of successful operations, and errors by kind (warm-up
 /// included). Thread-safe.
 /// </summary>
-/// <param name="kinds">The kinds of operations in a mixed load; empty for other loads.</param>
+/// <param name="kinds">The kinds of operations in a mixed workload; empty for other workloads.</param>
 internal sealed class LoadResult(LoadOptions options, IEnumerable<string> kinds)
 {
     private readonly ConcurrentDictionary<string, long> _errors = new(StringComparer.Ordinal);
@@ -24,7 +24,7 @@ internal sealed class LoadResult(LoadOptions options, IEnumerable<string> kinds)
 
     public IEnumerable<KeyValuePair<string, long>> Errors => _errors.OrderBy(e => e.Key, StringComparer.Ordinal);
 
-    /// <summary>The number of operations of which it isn't known whether they had an effect.</summary>
+    /// <summary>The number of operations whose outcome is unknown.</summary>
     public long Undetermined =>
         _errors.GetValueOrDefault(nameof(Client.UndeterminedException))
         + _errors.GetValueOrDefault(nameof(Client.CommitUndeterminedException));
@@ -35,7 +35,7 @@ internal sealed class LoadResult(LoadOptions options, IEnumerable<string> kinds)
     /// </summary>
     public long Done => Volatile.Read(ref _done);
 
-    /// <summary>The check of a load that increments values; null for other loads.</summary>
+    /// <summary>The check of a workload that increments values; null for other workloads.</summary>
     public Increments? Increments { get; set; }
 
     /// <summary>
@@ -46,7 +46,7 @@ internal sealed class LoadResult(LoadOptions options, IEnumerable<string> kinds)
     /// <summary>The throughput: operations a second, each counted <see cref="LoadOptions.Batch"/> times.</summary>
     public double PerSecond => Latencies.Count * Options.Batch / Measured.TotalSeconds;
 
-    /// <summary>The time from the end of the warm-up to the answer of the last operation.</summary>
+    /// <summary>The time from the end of the warm-up to the response of the last operation.</summary>
     public TimeSpan Measured { get; internal set; } = options.Duration;
 
     internal void Record(string kind, TimeSpan latency)
@@ -61,7 +61,7 @@ internal sealed class LoadResult(LoadOptions options, IEnumerable<string> kinds)
 }
 
 /// <summary>
-/// The result of a load that increments values. Their sum must have grown by the number of acknowledged increments.
+/// The result of a workload that increments values. Their sum must have grown by the number of acknowledged increments.
 /// </summary>
 /// <param name="Undetermined">Increments that may have taken effect or not.</param>
 internal sealed record Increments(long Acknowledged, long Found, long Undetermined)

@@ -2,7 +2,7 @@ using TiKvActors.Client;
 
 namespace TiKvActors.Host.Bench;
 
-/// <summary>Stores the raw keys that a load reads.</summary>
+/// <summary>Stores the raw keys that a workload reads.</summary>
 internal static class RawPrefill
 {
     private const int MaxBatchKeys = 2048;

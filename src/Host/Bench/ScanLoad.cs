@@ -2,7 +2,7 @@ using TiKvActors.Client;
 
 namespace TiKvActors.Host.Bench;
 
-/// <summary>Scans all keys of a load again and again, each time at a new timestamp.</summary>
+/// <summary>Scans all keys of a workload repeatedly, each time at a new timestamp.</summary>
 internal sealed class ScanLoad(ITransactionClient client, int keys)
 {
     /// <summary>The largest number of keys that an async commit can have.</summary>
@@ -34,7 +34,6 @@ internal sealed class ScanLoad(ITransactionClient client, int keys)
         );
     }
 
-    /// <summary>Scans once. Can be used as a <see cref="LoadGenerator.Operation"/>.</summary>
     public async Task RunAsync(byte[] key, byte[] value, CancellationToken cancellation)
     {
         var found = await CountAsync(null, cancellation);

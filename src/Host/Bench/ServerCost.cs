@@ -4,7 +4,9 @@ using TiKvActors.Protocol;
 
 namespace TiKvActors.Host.Bench;
 
-/// <summary>The sum of what all stores that answered have used. CPU and memory count once for each process.</summary>
+/// <summary>
+/// The total resource usage of the stores that responded. CPU and memory count once for each process.
+/// </summary>
 internal sealed record ServerCost
 {
     private readonly string _stores;
@@ -44,7 +46,7 @@ internal sealed record ServerCost
             }
             catch (ConnectionFailedException)
             {
-                // A stopped store costs nothing. If a store stops or starts during the load, Since returns null.
+                // A stopped store costs nothing. If a store stops or starts during the workload, Since returns null.
             }
         }
 

@@ -9,7 +9,7 @@ namespace TiKvActors.Host.Bench;
 /// Runs transactions that each write the same number of keys: with random values, or with the previous value plus one.
 /// </summary>
 /// <param name="apart">
-/// Whether each key of a transaction has a range of its own, so that regions can be split between them.
+/// Whether each key of a transaction has its own range, so that regions can be split between them.
 /// </param>
 internal sealed class TxnLoad(ITransactionClient client, int writes, bool pessimistic, bool increments, bool apart)
 {
@@ -18,7 +18,7 @@ internal sealed class TxnLoad(ITransactionClient client, int writes, bool pessim
 
     private long _committed;
 
-    /// <summary>The number of random keys that each transaction reads before it writes, one after the other.</summary>
+    /// <summary>The number of random keys that each transaction reads before it writes, sequentially.</summary>
     public int Reads { get; init; }
 
     /// <summary>The number of keys among which the reads choose.</summary>
@@ -60,8 +60,8 @@ internal sealed class TxnLoad(ITransactionClient client, int writes, bool pessim
     }
 
     /// <summary>
-    /// Returns the sum of all values that loads can have written. Compare two sums: earlier loads may have left values
-    /// behind.
+    /// Returns the sum of all values that workloads can have written. Compare two sums: earlier workloads may have left
+    /// values behind.
     /// </summary>
     public async Task<long> SumAsync(CancellationToken cancellation)
     {
@@ -83,7 +83,7 @@ internal sealed class TxnLoad(ITransactionClient client, int writes, bool pessim
     }
 
     /// <summary>
-    /// Returns a key that sorts behind all keys of smaller numbers. The load's own keys have the number 0.
+    /// Returns a key that sorts behind all keys of smaller numbers. The workload's own keys have the number 0.
     /// </summary>
     private static byte[] DistantKey(byte[] key, int number) =>
         [

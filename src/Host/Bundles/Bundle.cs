@@ -54,7 +54,7 @@ internal sealed class Bundle
             WithShards = true,
         };
 
-    /// <summary>Returns a bundle of the report, and of what PD knows, as far as PD answers.</summary>
+    /// <summary>Returns a bundle of the report, and of what PD knows, as far as PD responds.</summary>
     /// <param name="warn">Receives a message for each part that is missing.</param>
     public static async Task<Bundle> GatherAsync(
         AdminApi admin,

@@ -7,8 +7,9 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Host.Bundles;
 
 /// <summary>
-/// Removes from a message all that may contain keys, values or secrets. Numbers stay, bytes go, and a text stays only
-/// if its field is listed here. So a field that is added to a message later is left out until someone has looked at it.
+/// Removes from a message all that may contain keys, values or secrets. Numbers are kept, bytes are dropped, and a
+/// string is kept only if its field is listed here. So a field that is added to a message later is omitted until
+/// someone has reviewed it.
 /// </summary>
 internal static partial class Redaction
 {
@@ -38,7 +39,7 @@ internal static partial class Redaction
         ["tikvactors.StageTime"] = ["stage"],
     };
 
-    /// <summary>Returns a copy of the message with only what may be shown to strangers.</summary>
+    /// <summary>Returns a copy of the message with only what may be shared publicly.</summary>
     public static IMessage Of(IMessage message)
     {
         var copy = message.Descriptor.Parser.ParseFrom(message.ToByteString());
@@ -81,7 +82,7 @@ internal static partial class Redaction
         {
             (Finding finding, "problem" or "remedy") => !finding.HasQuote,
 
-            // Nodes hide secrets, but show their operators paths and labels, which strangers need not see.
+            // Nodes hide secrets, but show their operators paths and labels, which third parties need not see.
             (NodeSetting setting, "value") => setting.Origin == "default" || Quantity().IsMatch(setting.Value),
             _ => _allowed.TryGetValue(message.Descriptor.FullName, out var fields) && fields.Contains(field.Name),
         };

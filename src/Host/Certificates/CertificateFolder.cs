@@ -8,11 +8,11 @@ using TiKvActors.Host.Terminal;
 namespace TiKvActors.Host.Certificates;
 
 /// <summary>
-/// A folder with an authority and the certificates that it has signed. Each has the files NAME.pem and NAME.key.
+/// A directory with a CA and the certificates that it has signed. Each has the files NAME.pem and NAME.key.
 /// </summary>
 internal sealed partial class CertificateFolder(string path)
 {
-    /// <summary>The name of the authority's files.</summary>
+    /// <summary>The name of the CA's files.</summary>
     public const string Authority = "ca";
 
     private const string ForServers = "1.3.6.1.5.5.7.3.1";
@@ -27,8 +27,8 @@ internal sealed partial class CertificateFolder(string path)
 
     public bool Has(string name) => File.Exists(CertificateFile(name)) || File.Exists(KeyFile(name));
 
-    /// <returns>When the authority expires.</returns>
-    /// <exception cref="CommandException">The folder already has an authority.</exception>
+    /// <returns>When the CA expires.</returns>
+    /// <exception cref="CommandException">The directory already has a CA.</exception>
     public DateTimeOffset CreateAuthority(TimeSpan validFor)
     {
         if (Has(Authority))
@@ -37,7 +37,7 @@ internal sealed partial class CertificateFolder(string path)
                 $"{path} already has an authority. A new one needs a folder of its own"
             );
         using var key = NewKey();
-        // Two authorities must have different names, so that nodes can trust both while one replaces the other.
+        // Two CAs must have different names, so that nodes can trust both while one replaces the other.
         var request = NewRequest(
             $"TiKvActors authority {RandomNumberGenerator.GetHexString(8, lowercase: true)}",
             key,
@@ -52,9 +52,9 @@ internal sealed partial class CertificateFolder(string path)
     /// <param name="hosts">
     /// The names and addresses of a node. Empty for a user, whose certificate is then valid only for clients.
     /// </param>
-    /// <returns>When the certificate expires, which is never after the authority does.</returns>
+    /// <returns>When the certificate expires, which is never after the CA does.</returns>
     /// <exception cref="CommandException">
-    /// The name or a host is invalid, a node would replace a user or a user a node, or the authority cannot be used.
+    /// The name or a host is invalid, a node would replace a user or a user a node, or the CA cannot be used.
     /// </exception>
     public DateTimeOffset Issue(string name, IReadOnlyCollection<string> hosts, TimeSpan validFor)
     {

@@ -5,7 +5,7 @@ namespace TiKvActors.Host.Commands;
 
 /// <summary>
 /// Placeholders for the commands that the script <c>./tkv</c> builds from the sources and runs itself. Help and
-/// completion show them only if the script has started this program.
+/// completion show them only if the script has started this binary.
 /// </summary>
 internal static class ScriptCommand
 {

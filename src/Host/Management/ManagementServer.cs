@@ -48,7 +48,7 @@ internal sealed class ManagementServer : IAsyncDisposable
         await _web.DisposeAsync();
     }
 
-    /// <summary>Creates a server whose URLs have room for the longest key, with all its bytes escaped.</summary>
+    /// <summary>Creates a server whose URLs have space for the longest key, with all its bytes escaped.</summary>
     public static WebApplicationBuilder NewBuilder()
     {
         var builder = WebServer.NewBuilder(ConnectionKind.Management);

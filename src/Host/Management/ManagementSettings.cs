@@ -23,7 +23,7 @@ internal sealed record ManagementSettings(bool Enabled, string Host, int Port, b
         ConfigurationFactory.FromResource("TiKvActors.Host.reference.conf", typeof(ManagementSettings).Assembly);
 
     /// <summary>
-    /// Returns a node's configuration with the port that is really used, so that the node shows the settings in force.
+    /// Returns a node's configuration with the port that is really used, so that the node shows the settings in effect.
     /// </summary>
     public Config AddTo(Config node) =>
         ConfigurationFactory

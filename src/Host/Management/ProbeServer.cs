@@ -9,7 +9,7 @@ namespace TiKvActors.Host.Management;
 
 /// <summary>
 /// Serves the statuses of <c>/alive</c> and <c>/ready</c> to supervisors that can't show a certificate, such as
-/// Kubernetes' kubelet. The port has no TLS, so its answers have no body.
+/// Kubernetes' kubelet. The port has no TLS, so its responses have no body.
 /// </summary>
 internal sealed class ProbeServer : IAsyncDisposable
 {

@@ -5,7 +5,7 @@ using System.Threading.Channels;
 namespace TiKvActors.Host.Playground;
 
 /// <summary>
-/// Sends data to a socket some time later, and in order. It has a thread of its own, because timers may be several
+/// Sends data to a socket some time later, and in order. It has its own thread, because timers may be several
 /// milliseconds late.
 /// </summary>
 internal sealed class DelayLine

@@ -6,8 +6,8 @@ using TiKvActors.Client;
 namespace TiKvActors.Host.Playground;
 
 /// <summary>
-/// The load of <c>tkv playground --demo</c>. Raw requests go to a range of users that wanders through all users and
-/// then begins again. Transactions transfer money between a few accounts, and now and then one of them keeps another
+/// The workload of <c>tkv playground --demo</c>. Raw requests go to a range of users that moves through all users and
+/// then starts over. Transactions transfer money between a few accounts, and occasionally one of them keeps another
 /// waiting for a lock.
 /// </summary>
 /// <param name="messages">
@@ -23,7 +23,7 @@ internal sealed class DemoLoad(ITikvClient client, Action<string> messages)
     private const int HotUsersPerSecond = 50;
 
     /// <summary>
-    /// Only every fourth user exists at the start. The load adds the others, so regions keep splitting for minutes.
+    /// Only every fourth user exists at the start. The workload adds the others, so regions keep splitting for minutes.
     /// </summary>
     private const int FirstUsersStep = 4;
 

@@ -23,7 +23,7 @@ internal interface IPlaygroundNode
     /// <exception cref="StorageException">The data directory can't be used.</exception>
     Task StartAsync();
 
-    /// <summary>Completes when the node answers on its ports for clients, if it has any.</summary>
+    /// <summary>Completes when the node answers on its client ports, if it has any.</summary>
     Task ClientsServedAsync();
 
     /// <summary>Describes what the node lacks to be ready; empty if it is ready.</summary>
@@ -31,7 +31,7 @@ internal interface IPlaygroundNode
 
     /// <summary>Stops the store in an orderly way.</summary>
     /// <param name="handsOver">
-    /// Whether the store first hands its regions over to other stores. False if those stop as well.
+    /// Whether the store first transfers its leaders to other stores. False if those stop as well.
     /// </param>
     Task StopAsync(bool handsOver = true);
 }

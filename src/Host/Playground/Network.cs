@@ -1,6 +1,8 @@
 namespace TiKvActors.Host.Playground;
 
-/// <summary>A node or a client process. Connections of anything else are never delayed or cut.</summary>
+/// <summary>
+/// A network endpoint: a node or a client process. Connections of anything else are never delayed or partitioned.
+/// </summary>
 internal readonly record struct Party(bool IsStore, int Number)
 {
     public static Party Store(int number) => new(true, number);
@@ -8,7 +10,7 @@ internal readonly record struct Party(bool IsStore, int Number)
     public static Party Client(int number) => new(false, number);
 }
 
-/// <summary>Decides what doesn't get through from one party to another. Cuts may overlap. Thread-safe.</summary>
+/// <summary>Decides which traffic between endpoints is blocked. Partitions may overlap. Thread-safe.</summary>
 /// <param name="sites">Null: nothing is delayed.</param>
 internal sealed class Network(SiteLayout? sites = null)
 {
@@ -16,12 +18,12 @@ internal sealed class Network(SiteLayout? sites = null)
     private readonly List<NetworkCut> _cuts = [];
     private TaskCompletionSource _changed = NewChange();
 
-    /// <summary>Raised with each cut when it begins, on the thread that begins it.</summary>
+    /// <summary>Raised when a partition starts, on the thread that starts it.</summary>
     public event Action<NetworkCut>? CutBegun;
 
     /// <summary>
-    /// Completes when data from <paramref name="from"/> can reach <paramref name="to"/>. Null stands for a process that
-    /// is never cut off.
+    /// Completes when data from <paramref name="from"/> can reach <paramref name="to"/>. Null represents a process that
+    /// is never partitioned.
     /// </summary>
     public async Task ReachesAsync(Party? from, Party? to, CancellationToken cancellation)
     {
@@ -35,7 +37,7 @@ internal sealed class Network(SiteLayout? sites = null)
     public TimeSpan? NextDelay(Party? from, Party? to) =>
         from is { } sender && to is { } receiver ? sites?.NextDelay(sender, receiver) : null;
 
-    /// <summary>Whether new connections between the two parties are refused.</summary>
+    /// <summary>Whether new connections between the two endpoints are refused.</summary>
     public bool Refuses(Party from, Party to)
     {
         lock (_gate)
@@ -71,6 +73,6 @@ internal sealed class Network(SiteLayout? sites = null)
     private static TaskCompletionSource NewChange() => new(TaskCreationOptions.RunContinuationsAsynchronously);
 }
 
-/// <param name="Holds">Whether data from the first party to the second is held back.</param>
+/// <param name="Holds">Whether data from the first endpoint to the second is blocked.</param>
 /// <param name="Resets">Whether connections are reset and refused instead.</param>
 internal sealed record NetworkCut(Func<Party, Party, bool> Holds, bool Resets);

@@ -6,12 +6,13 @@ namespace TiKvActors.Host.Playground;
 
 /// <summary>
 /// Runs one store of a playground in its own process (<c>tkv playground-node</c>), which can also be killed, paused and
-/// resumed. The process executes the lines on its standard input. It ends when that is closed, which also happens when
-/// this process ends in any way.
+/// resumed. The process executes the lines on its standard input. It exits when that is closed, which also happens when
+/// this process exits in any way.
 /// </summary>
 /// <param name="root">The directory with the data of all stores.</param>
 /// <param name="messages">
-/// Receives the output of the process except for answers, and a message if it ends unexpectedly. Called on any thread.
+/// Receives the output of the process except for responses, and a message if it ends unexpectedly. Called on any
+/// thread.
 /// </param>
 internal sealed class NodeProcess(int number, string root, PlaygroundOptions options, Action<string> messages)
     : IPlaygroundNode,
@@ -49,7 +50,7 @@ internal sealed class NodeProcess(int number, string root, PlaygroundOptions opt
     /// <exception cref="CommandException">The process ended instead; the message is what it printed.</exception>
     public async Task StartAsync()
     {
-        // The process reports its start like an answer: no other caller may take it for its own.
+        // The process reports its start like a response: no other caller may take it for its own.
         await _requestLock.WaitAsync();
         try
         {
@@ -124,7 +125,7 @@ internal sealed class NodeProcess(int number, string root, PlaygroundOptions opt
         IsPaused = false;
     }
 
-    /// <summary>Sends a line to the process and returns its answer.</summary>
+    /// <summary>Sends a line to the process and returns its response.</summary>
     /// <exception cref="CommandException">The process refused the command or ended.</exception>
     public async Task<string> AskAsync(string line)
     {
@@ -242,7 +243,7 @@ internal sealed class NodeProcess(int number, string root, PlaygroundOptions opt
             }
             catch (IOException) when (Process.HasExited)
             {
-                // OnExit completes the answer.
+                // OnExit completes the response.
             }
             finally
             {
@@ -250,7 +251,7 @@ internal sealed class NodeProcess(int number, string root, PlaygroundOptions opt
             }
         }
 
-        /// <summary>Returns the next answer, which may be a refusal, and then prepares for another one.</summary>
+        /// <summary>Returns the next response, which may be a refusal, and then prepares for another one.</summary>
         public async Task<string> AnswerAsync()
         {
             try
@@ -344,7 +345,7 @@ internal sealed class NodeProcess(int number, string root, PlaygroundOptions opt
                     ) || (wasServing && !IsEndExpected)
                 )
                 {
-                    // No caller waits for an answer, so the message is the only report.
+                    // No caller waits for a response, so the message is the only report.
                     if (!IsEndExpected)
                         _messages(text);
                 }

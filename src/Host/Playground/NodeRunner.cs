@@ -5,23 +5,23 @@ namespace TiKvActors.Host.Playground;
 
 /// <summary>
 /// Runs in the process that <see cref="NodeProcess"/> starts: serves until standard input is closed or has the command
-/// to stop. Each line gets one answer.
+/// to stop. Each line gets one response.
 /// </summary>
 internal sealed class NodeRunner
 {
     public const string Answer = "tkv-node-answer ";
     public const string Refusal = "tkv-node-refusal ";
 
-    /// <summary>Asks for an answer once clients are served.</summary>
+    /// <summary>Asks for a response once clients are served.</summary>
     public const string ClientsServed = "clients-served";
 
     /// <summary>Asks what the node lacks to be ready.</summary>
     public const string Missing = "missing";
 
-    /// <summary>Stops the store after it has handed its regions over to other stores.</summary>
+    /// <summary>Stops the store after it has transferred its leaders to other stores.</summary>
     public const string Stop = "stop";
 
-    /// <summary>Stops the store without handing over regions, because the other stores stop as well.</summary>
+    /// <summary>Stops the store without transferring leaders, because the other stores stop as well.</summary>
     public const string StopAtOnce = "stop-at-once";
 
     private enum End
@@ -29,11 +29,11 @@ internal sealed class NodeRunner
         Stop,
         StopAtOnce,
 
-        /// <summary>The parent process has ended.</summary>
+        /// <summary>The parent process has exited.</summary>
         Orphan,
     }
 
-    /// <summary>How long the store may take to close its engines after its parent has ended.</summary>
+    /// <summary>How long the store may take to close its engines after its parent has stopped.</summary>
     private static readonly TimeSpan _orphanTimeout = TimeSpan.FromSeconds(20);
 
     private readonly PlaygroundNode _node;
@@ -50,7 +50,7 @@ internal sealed class NodeRunner
     /// </exception>
     public async Task RunAsync(TextReader commands, CancellationToken cancellation)
     {
-        // The parent waits for this answer after it has started the process.
+        // The parent waits for this response after it has started the process.
         await _node.StartAsync();
         WriteLine(Answer + "serving");
         var executing = ExecuteCommandsAsync(commands, cancellation);

@@ -27,7 +27,7 @@ internal static class PlaygroundAddress
     public static int PublicPortOf(int store, PlaygroundOptions options) =>
         options.PublicPorts.Count == 0 ? PortOf(store, options.PortOffset) : options.PublicPorts[store - 1];
 
-    /// <summary>Returns the settings as a server has them, with the ports of the stores one after the other.</summary>
+    /// <summary>Returns the settings as a server has them, with the ports of the stores sequentially.</summary>
     public static ManagementSettings ManagementOf(int store, PlaygroundOptions options)
     {
         var settings = ManagementSettings.From(options.ReadSettings());

@@ -252,7 +252,7 @@ internal sealed class PlaygroundCluster : IAsyncDisposable
     }
 
     /// <summary>
-    /// Waits for a step of the start. If that takes long, tells the user now and then what is missing.
+    /// Waits for a step of the start. If that takes long, tells the user occasionally what is missing.
     /// </summary>
     private async Task WaitAsync(Task step, Func<Task<string>> missing)
     {

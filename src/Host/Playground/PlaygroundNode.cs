@@ -35,7 +35,7 @@ internal sealed class PlaygroundNode(int number, string root, PlaygroundOptions 
 
     public int? ProcessId => null;
 
-    /// <summary>Completes when the node has ended; see <see cref="TikvNode.Ended"/>.</summary>
+    /// <summary>Completes when the node has stopped; see <see cref="TikvNode.Ended"/>.</summary>
     public Task Ended => _node?.Ended ?? Task.CompletedTask;
 
     private int Port => PlaygroundAddress.PortOf(number, options.PortOffset);
@@ -122,7 +122,7 @@ internal sealed class PlaygroundNode(int number, string root, PlaygroundOptions 
         }
         catch (ObjectDisposedException)
         {
-            // The engines were closed in the meantime, because the actor system restarts.
+            // The engines were closed meanwhile, because the actor system restarts.
             return "";
         }
     }

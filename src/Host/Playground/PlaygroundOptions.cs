@@ -9,9 +9,7 @@ internal sealed record PlaygroundOptions
 {
     public required int Stores { get; init; }
 
-    /// <summary>
-    /// How many nodes may run PD, counted from the first one. These are the members of the meta group.
-    /// </summary>
+    /// <summary>How many nodes may run PD, counted from the first one. These are the meta group members.</summary>
     public required int Pds { get; init; }
 
     /// <summary>Returns how many nodes may run PD by default.</summary>
@@ -46,7 +44,7 @@ internal sealed record PlaygroundOptions
     /// <summary>Whether the playground creates certificates, and uses them on all ports.</summary>
     public bool CreatesCertificates { get; init; }
 
-    /// <summary>Whether the playground runs a small load of its own, on small regions.</summary>
+    /// <summary>Whether the playground runs its own small load, on small regions.</summary>
     public bool IsDemo { get; init; }
 
     /// <summary>The path of a <c>tidb-server</c> to run beside the cluster; null for none.</summary>

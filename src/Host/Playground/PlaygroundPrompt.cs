@@ -4,7 +4,7 @@ using TiKvActors.Host.Terminal;
 namespace TiKvActors.Host.Playground;
 
 /// <summary>
-/// Executes the lines on a playground's standard input, which stop and start nodes and sites, and cut sites off.
+/// Executes the lines on a playground's standard input, which stop and start nodes and sites, and partition sites.
 /// </summary>
 /// <param name="links">Null if the playground has no sites.</param>
 internal sealed class PlaygroundPrompt(
@@ -15,8 +15,8 @@ internal sealed class PlaygroundPrompt(
 )
 {
     /// <summary>
-    /// Executes commands until it is cancelled. Without a terminal standard input may be closed at once, which doesn't
-    /// end the cluster.
+    /// Executes commands until it is cancelled. Without a terminal standard input may be closed immediately, which
+    /// doesn't end the cluster.
     /// </summary>
     public async Task RunAsync(TextReader commands, CancellationToken cancellation)
     {
@@ -82,7 +82,7 @@ internal sealed class PlaygroundPrompt(
     private async Task StartAsync(IPlaygroundNode node)
     {
         await node.StartAsync();
-        // A node in a site that is cut off can't serve. Waiting for it would keep the prompt from reading 'heal'.
+        // A node in a partitioned site can't serve. Waiting for it would keep the prompt from reading 'heal'.
         if (links is null)
             await node.ClientsServedAsync();
     }

@@ -5,7 +5,7 @@ using TiKvActors.Host.Terminal;
 namespace TiKvActors.Host.Playground;
 
 /// <summary>
-/// The certificates of <c>playground --tls</c>: a lasting authority, and new ones for the nodes and a user.
+/// The certificates of <c>playground --tls</c>: a persistent CA, and new certificates for the nodes and a user.
 /// </summary>
 internal sealed class PlaygroundTls
 {
@@ -36,7 +36,9 @@ internal sealed class PlaygroundTls
             $"tikv.tls.authority-file={JsonSerializer.Serialize(_folder.CertificateFile(CertificateFolder.Authority))}",
         ];
 
-    /// <summary>TiDB's configuration file. TiDB both connects and serves with its certificate, as a node does.</summary>
+    /// <summary>
+    /// TiDB's configuration file. TiDB both connects and serves with its certificate, as a node does.
+    /// </summary>
     public string TidbConfig =>
         $"""
             [security]

@@ -17,7 +17,7 @@ internal sealed partial class SiteLayout
     /// <param name="sites">For example a=2,b=2,c=1.</param>
     /// <param name="delays">For example a-b=30ms,a-c=80ms.</param>
     /// <param name="jitter">For example 20ms.</param>
-    /// <exception cref="CommandException">A text is not valid.</exception>
+    /// <exception cref="CommandException">A string is not valid.</exception>
     public SiteLayout(string sites, string? delays = null, string? jitter = null)
     {
         var sizes = sites
@@ -32,7 +32,7 @@ internal sealed partial class SiteLayout
                 ExitCode.BadUsage,
                 $"--sites {sites}: name each site once, and at most {MaxStores} nodes in all"
             );
-        // The sites take turns, because PD runs on the first nodes.
+        // Assign sites round-robin, because PD runs on the first nodes.
         _nodes =
         [
             .. Enumerable
@@ -99,7 +99,7 @@ internal sealed partial class SiteLayout
             ? null
             : (RoundTrip(SiteOf(from), SiteOf(to)) + _jitter * (2 * Random.Shared.NextDouble() - 1)) / 2;
 
-    /// <summary>Returns a cut between the site and all others.</summary>
+    /// <summary>Returns a partition between the site and all others.</summary>
     internal NetworkCut Isolate(string site) =>
         new((from, to) => (SiteOf(from) == site) != (SiteOf(to) == site), Resets: false);
 

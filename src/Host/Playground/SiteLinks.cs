@@ -6,8 +6,8 @@ using TiKvActors.Host.Terminal;
 namespace TiKvActors.Host.Playground;
 
 /// <summary>
-/// The network between the sites of a playground. Nodes reach each other through relays, which delay data and can cut a
-/// site off. Clients connect to the nodes directly.
+/// The network between the sites of a playground. Nodes reach each other through relays, which delay data and can
+/// partition a site. Clients connect to the nodes directly.
 /// </summary>
 internal sealed class SiteLinks(SiteLayout sites, int portOffset) : IAsyncDisposable
 {

@@ -4,9 +4,9 @@ using System.Net.Sockets;
 namespace TiKvActors.Host.Playground;
 
 /// <summary>
-/// Relays all connections to one port of a store. While the network between the two ends is cut, it holds the data back
-/// by not reading it. So the sender's buffers fill, as they do when a cable is pulled, and everything arrives later,
-/// after the cut.
+/// Relays all connections to one port of a store. While the network between the two ends is partitioned, it holds the
+/// data back by not reading it. So the sender's buffers fill, as they do when a cable is pulled, and everything arrives
+/// once the partition heals.
 /// </summary>
 internal sealed class StoreRelay : IAsyncDisposable
 {
@@ -113,8 +113,8 @@ internal sealed class StoreRelay : IAsyncDisposable
     }
 
     /// <summary>
-    /// Copies data until the sender closes its side, and passes that on too. During a cut, the close is held back like
-    /// the data.
+    /// Copies data until the sender closes its side, and forwards the close. During a partition, the close is delayed
+    /// like the data.
     /// </summary>
     private async Task PumpAsync(Socket from, Socket to, Party? sender, Party? receiver)
     {

@@ -91,7 +91,7 @@ internal sealed class TidbProcess(string program, string directory, int portOffs
     }
 
     /// <summary>
-    /// Lets TiDB give up its leases while the cluster runs. Otherwise its next start would wait for them to expire.
+    /// Lets TiDB release its leases while the cluster runs. Otherwise its next start would wait for them to expire.
     /// </summary>
     public async ValueTask DisposeAsync()
     {

@@ -4,7 +4,7 @@ using TiKvActors.Protocol.Common;
 
 namespace TiKvActors.Host.Playground;
 
-/// <summary>The texts that a playground prints when it serves.</summary>
+/// <summary>The messages that a playground prints when it is ready.</summary>
 internal static class Welcome
 {
     /// <summary>Returns the line for which scripts wait, and the addresses, beginning with the console's.</summary>

@@ -68,7 +68,7 @@ internal sealed record ServerOptions
     /// <summary>The address of the <see cref="ProbeServer"/>; null for none.</summary>
     public (string Host, int Port)? Probes { get; init; }
 
-    /// <summary>The longest time for which a node that is told to stop waits until the cluster can spare it.</summary>
+    /// <summary>The longest time for which a node that is told to stop waits until that is safe.</summary>
     public TimeSpan StopWait { get; init; }
 
     /// <exception cref="CommandException">A file, a setting or an address is invalid.</exception>

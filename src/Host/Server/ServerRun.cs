@@ -175,7 +175,7 @@ internal sealed class ServerRun(ServerOptions options, Output output)
         }
     }
 
-    /// <returns>False if the node has ended.</returns>
+    /// <returns>False if the node has stopped.</returns>
     private Task<bool> ReadyAsync(TikvNode node, CancellationToken cancellation)
     {
         var reported = Stopwatch.StartNew();

@@ -42,7 +42,8 @@ internal sealed class TraceExport : IDisposable
     }
 
     /// <summary>
-    /// Ends this use. The last one sends the remaining spans, and waits a few seconds at most for that.
+    /// Releases this reference to the exporter. The last one sends the remaining spans, and waits a few seconds at most
+    /// for that.
     /// </summary>
     public void Dispose()
     {

@@ -10,7 +10,7 @@ internal static class HostNames
     /// <summary>
     /// Finds the only address, <c>host:port</c>, that leads to the same machine and port as the given one.
     /// </summary>
-    /// <returns>Null if there is none, or more than one.</returns>
+    /// <returns>Null if none, or more than one.</returns>
     public static async Task<string?> FindAsync(
         string given,
         IEnumerable<string> addresses,

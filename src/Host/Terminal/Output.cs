@@ -4,8 +4,8 @@ using Spectre.Console;
 namespace TiKvActors.Host.Terminal;
 
 /// <summary>
-/// Prints a command's output. Results go to standard output: tables for people, or one JSON document or JSON lines with
-/// <c>--json</c>. Messages and progress go to standard error.
+/// Prints a command's output. Results go to standard output: tables for display, or one JSON document or JSON lines
+/// with <c>--json</c>. Messages and progress go to standard error.
 /// </summary>
 internal sealed class Output(TextWriter results, TextWriter messages, bool json)
 {
@@ -16,10 +16,9 @@ internal sealed class Output(TextWriter results, TextWriter messages, bool json)
 
     public bool Json { get; } = json;
 
-    /// <summary>Whether the results go to a terminal.</summary>
     public bool IsTerminal => ReferenceEquals(results, Console.Out) && !Console.IsOutputRedirected;
 
-    /// <summary>Prints a line of the result, for people.</summary>
+    /// <summary>Prints a line of the result, for display.</summary>
     public void Line(string text) => results.Write(text + "\n");
 
     /// <summary>Prints a line that is not part of the result.</summary>
@@ -79,7 +78,7 @@ internal sealed class Output(TextWriter results, TextWriter messages, bool json)
     }
 
     /// <summary>
-    /// Tables are never wrapped: a key that is cut at the edge of the terminal can't be copied. There is room for the
+    /// Tables are never wrapped: a key that is cut at the edge of the terminal can't be copied. There is space for the
     /// largest value, escaped.
     /// </summary>
     private sealed class WideOutput(TextWriter writer) : IAnsiConsoleOutput

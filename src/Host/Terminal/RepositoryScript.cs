@@ -1,6 +1,6 @@
 namespace TiKvActors.Host.Terminal;
 
-/// <summary>The script <c>./tkv</c>, which builds this program in a checkout and starts it.</summary>
+/// <summary>The script <c>./tkv</c>, which builds this binary in a checkout and starts it.</summary>
 internal static class RepositoryScript
 {
     /// <summary>Whether the script has started this process.</summary>

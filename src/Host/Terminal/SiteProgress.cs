@@ -4,20 +4,20 @@ using TiKvActors.Protocol.Common;
 
 namespace TiKvActors.Host.Terminal;
 
-/// <summary>What has yet to move until a cluster follows its plans for sites.</summary>
+/// <summary>The replicas and leaders that must still move to satisfy the cluster's site plans.</summary>
 /// <param name="Replicas">
 /// The number of regions whose replicas are not as their rules want, by the most frequent problem.
 /// </param>
 /// <param name="Leaders">The number of regions without a leader in the right place.</param>
 /// <param name="PdSite">The site in which PD runs; empty if its node has none.</param>
 /// <param name="MovesPd">Whether PD could run in the primary site, but doesn't.</param>
-/// <param name="Example">The id of one of these regions; 0 if there is none.</param>
+/// <param name="Example">The id of one of these regions; 0 if none.</param>
 internal sealed record SiteProgress(long Replicas, long Leaders, string PdSite, bool MovesPd, ulong Example)
 {
     private static readonly TimeSpan _pollInterval = TimeSpan.FromMilliseconds(250);
 
     /// <summary>
-    /// A store that has just returned gets no leaders for a while, and a failed transfer is not repeated at once.
+    /// A store that has just returned gets no leaders for a while, and a failed transfer is not repeated immediately.
     /// </summary>
     private static readonly TimeSpan _minTimeout = TimeSpan.FromSeconds(30);
 

@@ -1,7 +1,7 @@
 namespace TiKvActors.Host.Terminal;
 
 /// <summary>
-/// Tells whether a command that waits for the cluster is getting anywhere. Numbers that only go up and down, as they do
+/// Detects that a command that waits for the cluster makes no progress. Numbers that only go up and down, as they do
 /// while regions split and merge, are no progress.
 /// </summary>
 /// <param name="timeout">How long to wait for the next progress.</param>

@@ -34,7 +34,7 @@ internal static class UserSettings
             .Where(source => !source.Config.IsEmpty)
             .Aggregate(Config.Empty, (all, next) => all.WithFallback(next.Config));
 
-    /// <summary>Returns the setup that tells a node of this program where its settings come from.</summary>
+    /// <summary>Returns the setup that tells a node of this binary where its settings come from.</summary>
     public static SettingOrigins OriginsOf(IReadOnlyList<SettingSource> sources) =>
         new SettingOrigins(sources, SettingOrigins.CommandLine).WithDefaults(ManagementSettings.Reference());
 
@@ -79,7 +79,7 @@ internal static class UserSettings
         );
     }
 
-    /// <summary>Reads a file whose name is relative to the folder of the one that includes it.</summary>
+    /// <summary>Reads a file whose name is relative to the directory of the one that includes it.</summary>
     private static HoconRoot Include(string name, ImmutableList<string> including)
     {
         var file = Path.GetFullPath(name, Path.GetDirectoryName(including[^1])!);

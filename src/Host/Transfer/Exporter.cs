@@ -4,20 +4,18 @@ using TiKvActors.Client;
 namespace TiKvActors.Host.Transfer;
 
 /// <summary>
-/// Adds the time to live to each pair. TiKV's protocol returns it for only one key at a time, so many requests are sent
-/// in parallel.
+/// Adds the TTL to each pair. TiKV's protocol returns it for only one key at a time, so many requests are sent in
+/// parallel.
 /// </summary>
 internal static class Exporter
 {
     public const int RequestsInFlight = 256;
 
-    /// <summary>The approximate limit of keys and values that wait for an answer.</summary>
+    /// <summary>The approximate limit of keys and values that wait for a response.</summary>
     public const int BytesInFlight = 16 * 1024 * 1024;
 
     /// <param name="ask">Returns null for a key that no longer exists.</param>
-    /// <returns>
-    /// The pairs in their order, without those whose keys have expired or were deleted in the meantime.
-    /// </returns>
+    /// <returns>The pairs in their order, without those whose keys have expired or were deleted meanwhile.</returns>
     public static async IAsyncEnumerable<TransferLine> WithTimesToLiveAsync(
         IAsyncEnumerable<Pair> pairs,
         Func<byte[], Task<RawTtl?>> ask,

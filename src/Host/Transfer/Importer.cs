@@ -24,7 +24,7 @@ internal sealed class Importer(Importer.Put put, Action<long, long> progress, bo
 
     public delegate Task Put(IReadOnlyList<TransferLine> lines, CancellationToken cancellation);
 
-    /// <summary>The number of lines from the beginning of the file that are certainly stored.</summary>
+    /// <summary>The number of lines from the start of the file that are certainly stored.</summary>
     public long ImportedLines { get; private set; }
 
     public long Keys { get; private set; }
@@ -83,7 +83,7 @@ internal sealed class Importer(Importer.Put put, Action<long, long> progress, bo
         _inFlight.Enqueue((lines.Count == 0 ? Task.CompletedTask : put(lines, cancellation), lastLine, lines));
     }
 
-    /// <summary>Waits, oldest first, until at most this many batches are under way.</summary>
+    /// <summary>Waits, oldest first, until at most this many batches are in progress.</summary>
     private async Task DrainAsync(int remaining)
     {
         while (_inFlight.Count > remaining)

@@ -9,15 +9,13 @@ namespace TiKvActors.Host.Transfer;
 /// A line of the commands <c>import</c> and <c>export</c>: <c>key TAB value</c>, followed by <c>TAB ttl=SECONDS</c> if
 /// the key expires. Key and value are either hexadecimal, or escaped so that they contain no tab or newline.
 /// </summary>
-/// <param name="Ttl">
-/// The time to live, which is written rounded up to whole seconds; null if the key never expires.
-/// </param>
+/// <param name="Ttl">The TTL, which is written rounded up to whole seconds; null if the key never expires.</param>
 internal readonly record struct TransferLine(byte[] Key, byte[] Value, TimeSpan? Ttl = null)
 {
     private const string TtlField = "ttl=";
 
     /// <exception cref="FormatException">
-    /// No tab, an empty key, a malformed escape or time to live, or one field too many.
+    /// No tab, an empty key, a malformed escape or TTL, or one field too many.
     /// </exception>
     public static TransferLine Parse(ReadOnlySpan<char> line, bool hex = false)
     {

@@ -57,7 +57,7 @@ internal sealed class AkkaHostingSetup(TikvNodeOptions options, SharedActorSyste
         );
         // No service can be added any more. This event is the only other way to make the host wait for the node.
         lifetime?.ApplicationStopped.Register(new NodeHostedService(node).Dispose);
-        // Akka.Hosting ends a shared system among the host's services, so the node must wait before they stop.
+        // Akka.Hosting terminates a shared system among the host's services, so the node must wait before they stop.
 #pragma warning disable VSTHRD002 // The event's handlers can't await.
         if (shared is not null)
             lifetime?.ApplicationStopping.Register(() => node.WaitUntilSparedAsync().GetAwaiter().GetResult());

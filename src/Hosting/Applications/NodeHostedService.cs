@@ -25,7 +25,7 @@ internal sealed class NodeHostedService(TikvService node) : IHostedLifecycleServ
     public async Task StoppedAsync(CancellationToken cancellationToken)
     {
         using var impatience = cancellationToken.Register(node.EndStopWait);
-        // Leaving takes longer if the other nodes stop, too. That is no failure, and disposal waits for the rest.
+        // Leaving takes longer if the other nodes stop, too. That is not a failure, and disposal waits for the rest.
         await node.StopAsync().WaitAsync(cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
     }
 

@@ -6,10 +6,12 @@ using TiKvActors.Node.Lifecycle;
 
 namespace TiKvActors.Hosting.Applications;
 
-/// <summary>Lets the node of a stopping application serve on until the cluster can spare it. Thread-safe.</summary>
+/// <summary>Keeps the node of a stopping application running until it is safe to stop. Thread-safe.</summary>
 internal sealed class StopWait
 {
-    /// <summary>The part of the host's time that is left for handing over the leaders and leaving.</summary>
+    /// <summary>
+    /// The part of the host's shutdown timeout that is reserved for transferring leaders and leaving.
+    /// </summary>
     private static readonly TimeSpan _leavingTime = TimeSpan.FromSeconds(5);
 
     private readonly CancellationTokenSource _over = new();

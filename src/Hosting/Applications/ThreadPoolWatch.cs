@@ -7,7 +7,7 @@ namespace TiKvActors.Hosting.Applications;
 
 /// <summary>
 /// Keeps a node alive in an application that blocks the threads of .NET's pool. The node's sockets and Akka's timers
-/// need that pool, so without it other nodes would hear nothing. A thread of its own notices the starvation, and adds
+/// need that pool, so without it the node would be unresponsive. Its own thread notices the starvation, and adds
 /// threads until the pool makes progress again.
 /// </summary>
 internal sealed class ThreadPoolWatch(bool addsThreads, ILogger log)
@@ -38,7 +38,7 @@ internal sealed class ThreadPoolWatch(bool addsThreads, ILogger log)
     private long _starvedAt;
     private long? _reportedAt;
 
-    /// <summary>Watches until the token is cancelled.</summary>
+    /// <summary>Monitors the pool until the token is cancelled.</summary>
     public void Start(CancellationToken stop) =>
         new Thread(() => Run(stop)) { IsBackground = true, Name = "tikv.pool-watch" }.UnsafeStart();
 

@@ -56,7 +56,7 @@ public sealed class TikvSharding
     /// <param name="shardIds">Null for all shards.</param>
     /// <returns>
     /// Null if the coordinator has received the request, otherwise the reason why not. The request can safely be
-    /// repeated.
+    /// retried.
     /// </returns>
     public Task<string?> MoveToLeadersAsync(string typeName, IEnumerable<string>? shardIds, TimeSpan timeout) =>
         _extension.MoveToLeadersAsync(typeName, shardIds, timeout);

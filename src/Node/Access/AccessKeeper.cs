@@ -7,9 +7,9 @@ using TiKvActors.Protocol.Pdpb;
 namespace TiKvActors.Node.Access;
 
 /// <summary>
-/// <c>/user/tikv/access</c>: keeps the node's policy up to date. The node that makes a change sends it here, and the
-/// keeper also asks PD regularly. It never goes back to an older policy. If PD has lost its state, the keeper gives the
-/// policy back to it.
+/// <c>/user/tikv/access</c>: keeps the node's policy up to date. The node that makes a change sends it here, and this
+/// actor also polls PD regularly. It never goes back to an older policy. If PD has lost its state, this actor restores
+/// the policy there.
 /// </summary>
 internal sealed class AccessKeeper(NodeAccess access) : UntypedActor, IWithTimers
 {
@@ -101,7 +101,7 @@ internal sealed class AccessKeeper(NodeAccess access) : UntypedActor, IWithTimer
             );
         else if (response.Policy is { } policy)
             access.Learn(policy);
-        // A PD that is cut off may still answer from its memory, but it issues no timestamps.
+        // A partitioned PD may still answer from its memory, but it issues no timestamps.
         if (Known.IsEnabled)
             _pd.Tell(
                 new TsoRequest
@@ -113,7 +113,7 @@ internal sealed class AccessKeeper(NodeAccess access) : UntypedActor, IWithTimer
             );
         else
             access.Confirm();
-        // This also repeats a write that has failed.
+        // This also retries a write that has failed.
         _ = access.SaveAsync();
     }
 

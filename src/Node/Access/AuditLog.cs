@@ -12,7 +12,7 @@ using Kind = TiKvActors.Protocol.NodeEvent.Types.Kind;
 namespace TiKvActors.Node.Access;
 
 /// <summary>
-/// Records administrative changes and refusals: in the node's events, in its log, and as JSON lines in the folder
+/// Records administrative changes and refusals: in the node's events, in its log, and as JSON lines in the directory
 /// <c>audit</c>. Each of the two kinds has files of its own, so a flood of refusals pushes out no change. Thread-safe.
 /// </summary>
 /// <param name="directory">The node's data directory; empty if it has none.</param>
@@ -34,7 +34,7 @@ internal sealed partial class AuditLog(Func<ActorSystem> system, string director
         DefaultIgnoreCondition = System.Text.Json.Serialization.JsonIgnoreCondition.WhenWritingDefault,
     };
 
-    /// <summary>The callers by their names. Only the authority can make more of those.</summary>
+    /// <summary>The callers by their names. Only the CA can make more of those.</summary>
     private readonly Dictionary<string, (TokenBucket Bucket, int LeftOut)> _refused = [];
     private readonly long _origin = time.GetTimestamp();
 
@@ -73,7 +73,7 @@ internal sealed partial class AuditLog(Func<ActorSystem> system, string director
     }
 
     /// <summary>
-    /// Records some refusals of each caller in a second. The next record says how many were left out.
+    /// Records a limited number of refusals per caller and second. The next record says how many were omitted.
     /// </summary>
     public void RecordRefusal(Caller caller, string action, string denial)
     {

@@ -7,7 +7,7 @@ using TiKvActors.Cluster.Access;
 namespace TiKvActors.Node.Access;
 
 /// <summary>
-/// Finds out who is calling. The TLS handshake leaves the <see cref="Caller"/> among the features of its connection.
+/// Identifies the caller. The TLS handshake leaves the <see cref="Caller"/> among the features of its connection.
 /// </summary>
 internal static class Callers
 {

@@ -10,7 +10,7 @@ internal sealed class EndpointGuard(NodeAccess access)
     private const int MaxRefusedActionLength = 200;
 
     /// <summary>
-    /// Answers with 403 if the caller lacks the grant for an endpoint, and passes the request on otherwise.
+    /// Responds with 403 if the caller lacks the grant for an endpoint, and passes the request on otherwise.
     /// </summary>
     public async Task CheckAsync(HttpContext http, RequestDelegate next)
     {

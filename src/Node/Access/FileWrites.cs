@@ -3,9 +3,7 @@ using System.Threading.Channels;
 
 namespace TiKvActors.Node.Access;
 
-/// <summary>
-/// Writes files one after the other in the background, so that no call waits for a disk. Thread-safe.
-/// </summary>
+/// <summary>Writes files sequentially in the background, so that no call waits for a disk. Thread-safe.</summary>
 internal sealed class FileWrites
 {
     private const int MaxWaiting = 10_000;

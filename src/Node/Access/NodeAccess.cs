@@ -13,7 +13,7 @@ using Status = Grpc.Core.Status;
 namespace TiKvActors.Node.Access;
 
 /// <summary>
-/// The access control of a node: the rules in force, the open streams that rely on them, and the audit log. All ports
+/// The access control of a node: the rules in effect, the open streams that rely on them, and the audit log. All ports
 /// of the node share it, and it outlives restarts of the actor system. Thread-safe.
 /// </summary>
 internal sealed class NodeAccess : IAsyncDisposable
@@ -64,7 +64,7 @@ internal sealed class NodeAccess : IAsyncDisposable
             _rules = new AccessRules(saved);
             _saved = saved;
             _known.SetResult();
-            // A time in the future means that the clock was set back, so the age is unknown.
+            // A time in the future means that the clock moved backwards, so the age is unknown.
             var age = _time.GetUtcNow() - _policyFile.ConfirmedAt;
             if (age >= TimeSpan.Zero)
                 _age.Confirm(LeaseTime.Read(_time), age);
@@ -74,7 +74,7 @@ internal sealed class NodeAccess : IAsyncDisposable
     internal AuditLog Audit { get; }
 
     /// <summary>
-    /// The rules in force. Call <see cref="WaitForRulesAsync"/> first: until the node knows a policy, they allow all.
+    /// The rules in effect. Call <see cref="WaitForRulesAsync"/> first: until the node knows a policy, they allow all.
     /// </summary>
     internal AccessRules Rules => _rules;
 
@@ -116,7 +116,7 @@ internal sealed class NodeAccess : IAsyncDisposable
     public ValueTask DisposeAsync() => new(_files.CloseAsync());
 
     /// <summary>
-    /// Puts a policy in force, and ends the streams that it no longer allows. Only one thread may call this at a time.
+    /// Applies a policy, and closes the streams that it no longer allows. Only one thread may call this at a time.
     /// </summary>
     internal void Learn(AccessPolicy policy)
     {
@@ -132,14 +132,14 @@ internal sealed class NodeAccess : IAsyncDisposable
             Log.AccessNotEnforced(NotEnforced);
     }
 
-    /// <summary>Notes that the policy in force is PD's current one.</summary>
+    /// <summary>Records that the policy in effect is PD's current one.</summary>
     internal void Confirm()
     {
         _age.Confirm(LeaseTime.Read(_time));
         _confirmed.TrySetResult();
     }
 
-    /// <summary>Ends the streams of users if PD has not confirmed the policy for too long.</summary>
+    /// <summary>Closes the streams of users if PD has not confirmed the policy for too long.</summary>
     internal void EndStreamsIfStale()
     {
         if (!IsStale)
@@ -149,9 +149,9 @@ internal sealed class NodeAccess : IAsyncDisposable
     }
 
     /// <summary>
-    /// Saves the policy in force, and its age. Call it from the thread that calls <see cref="Learn"/>.
+    /// Saves the policy in effect, and its age. Call it from the thread that calls <see cref="Learn"/>.
     /// </summary>
-    /// <returns>The version that the node would go by after a restart.</returns>
+    /// <returns>The version that the node would use after a restart.</returns>
     internal async Task<ulong> SaveAsync()
     {
         var policy = Rules.Policy;
@@ -179,7 +179,7 @@ internal sealed class NodeAccess : IAsyncDisposable
 
     /// <summary>Waits until the node knows a policy, if the caller's rights depend on it.</summary>
     /// <exception cref="RpcException">
-    /// UNAVAILABLE: the node has no policy or a stale one, and PD does not answer.
+    /// UNAVAILABLE: the node has no policy or a stale one, and PD does not respond.
     /// </exception>
     internal async ValueTask WaitForRulesAsync(Caller caller)
     {
@@ -194,7 +194,7 @@ internal sealed class NodeAccess : IAsyncDisposable
             throw new RpcException(new Status(StatusCode.Unavailable, Stale));
     }
 
-    /// <summary>Holds a request for PD back while its user is ahead of the <see cref="PdPace"/>.</summary>
+    /// <summary>Delays a request to PD while its user exceeds the rate limit of <see cref="PdPace"/>.</summary>
     internal async ValueTask PaceAsync(Caller caller, object request, CancellationToken cancellation)
     {
         while (!_pace.TryAdmit(Rules, caller, request, Now))
@@ -217,7 +217,7 @@ internal sealed class NodeAccess : IAsyncDisposable
     {
         // The context decides how the store reads the keys, so the guard must see the one that the store will get.
         request.Context ??= new Context();
-        // Metrics and the slow log leave out the nodes' own requests, which never come this way.
+        // Metrics and the slow log omit the nodes' own requests, which never come this way.
         request.Context.Sender = RequestSender.Client;
         var arrivedAt = _time.GetTimestamp();
         var (answer, denial) = _store.Check(Rules, caller, request, _time.GetElapsedTime(_origin, arrivedAt));
@@ -234,7 +234,7 @@ internal sealed class NodeAccess : IAsyncDisposable
         return answer;
     }
 
-    /// <summary>Begins to follow a stream. The caller disposes the permit when the stream has ended.</summary>
+    /// <summary>Starts tracking a stream. The caller disposes the permit when the stream has ended.</summary>
     internal StreamPermit Follow(Caller caller, string method)
     {
         var permit = new StreamPermit(this, caller, method);

@@ -5,7 +5,7 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Node.Access;
 
 /// <summary>
-/// Records in the audit log who makes the node use the files of a backup. A job has thousands of pieces, so each
+/// Records in the audit log who makes the node use the files of a backup. A job has thousands of chunks, so each
 /// caller, backup and kind of work gets one line an hour. Thread-safe.
 /// </summary>
 internal sealed class PieceAudit(AuditLog audit)
@@ -33,7 +33,7 @@ internal sealed class PieceAudit(AuditLog audit)
                 return;
         }
 
-        // The rest of the order has keys of users.
+        // The rest of the task contains user keys.
         var work = order.WorkCase.ToString().ToLowerInvariant();
         audit.RecordChange(caller, Action, order.Backup.ToString(), $"accepted: {work}");
     }

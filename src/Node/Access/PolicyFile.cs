@@ -8,7 +8,7 @@ namespace TiKvActors.Node.Access;
 
 /// <summary>
 /// The file <c>access</c> in a data directory: a CRC-32, and the last <see cref="AccessPolicy"/>. With it, a node that
-/// starts while PD is away can serve users.
+/// starts while PD is unavailable can serve users.
 /// </summary>
 internal sealed class PolicyFile(string directory)
 {
@@ -26,7 +26,7 @@ internal sealed class PolicyFile(string directory)
     }
 
     /// <returns>
-    /// Null if the file is missing, unreadable or damaged. The node then refuses users until PD answers.
+    /// Null if the file is missing, unreadable or damaged. The node then refuses users until PD responds.
     /// </returns>
     public AccessPolicy? Read()
     {

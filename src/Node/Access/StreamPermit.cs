@@ -14,7 +14,7 @@ internal sealed class StreamPermit(NodeAccess access, Caller caller, string meth
     /// <summary>Cancelled when the stream must end.</summary>
     public CancellationToken Revoked => _revoked.Token;
 
-    /// <summary>Why the stream must end; null while it may go on.</summary>
+    /// <summary>Why the stream must end; null while it may continue.</summary>
     public RpcException? Failure { get; private set; }
 
     /// <summary>Returns the permit of a stream; null if its server checks no access.</summary>

@@ -26,9 +26,9 @@ using TikvRpc = TiKvActors.Protocol.Tikvpb.Tikv;
 namespace TiKvActors.Node.Grpc;
 
 /// <summary>
-/// The ports on which a node serves clients: PD's port, and two for the store if the node has one. They open at once,
-/// but calls to TiKV and PD fail with UNAVAILABLE until the node can answer them quickly (<see cref="Serving"/>).
-/// Thread-safe.
+/// The ports on which a node serves clients: PD's port, and two for the store if the node has one. They open
+/// immediately, but calls to TiKV and PD fail with UNAVAILABLE until the node can serve them quickly
+/// (<see cref="Serving"/>). Thread-safe.
 /// </summary>
 internal sealed class ClientPorts : IAsyncDisposable
 {
@@ -43,7 +43,7 @@ internal sealed class ClientPorts : IAsyncDisposable
     /// </summary>
     private static readonly TimeSpan _knownStoreStartTimeout = TimeSpan.FromSeconds(1);
 
-    /// <summary>How long one attempt to find PD waits for its answer.</summary>
+    /// <summary>How long one attempt to find PD waits for its response.</summary>
     private static readonly TimeSpan _attemptTimeout = TimeSpan.FromSeconds(1);
 
     private static readonly TimeSpan _pollInterval = TimeSpan.FromMilliseconds(50);
@@ -59,7 +59,7 @@ internal sealed class ClientPorts : IAsyncDisposable
     private readonly LargeMessages _largeCalls;
     private readonly NodeAccess _access;
 
-    /// <summary>The client for pieces of backups and restores.</summary>
+    /// <summary>The client for chunks of backups and restores.</summary>
     private readonly Lazy<TikvClient> _client;
     private GrpcServer? _store;
     private Task _registration = Task.CompletedTask;
@@ -77,7 +77,7 @@ internal sealed class ClientPorts : IAsyncDisposable
         _access = access;
         _largeBatches = new LargeMessages(settings.LargeBatchesBytes, TimeProvider.System);
         _largeCalls = new LargeMessages(Tikv.Get(system()).MaxRequestsBytes, TimeProvider.System);
-        // This mode doesn't remember a failure, such as a certificate that is being replaced.
+        // This mode doesn't remember a failure, such as a certificate being replaced.
         _client = new Lazy<TikvClient>(createClient, LazyThreadSafetyMode.PublicationOnly);
         _rules = new StoreCallRules(settings.MaxResponseBytes, _redirections);
     }
@@ -94,7 +94,7 @@ internal sealed class ClientPorts : IAsyncDisposable
     /// <summary>The addresses at which clients on other machines reach the ports.</summary>
     public ClientAddresses Advertised => _settings.Advertised;
 
-    /// <summary>The way to the store for clients in this process; null on a node without a store.</summary>
+    /// <summary>The direct path to the store for clients in this process; null on a node without a store.</summary>
     internal LocalStore? LocalStore { get; private set; }
 
     /// <param name="system">
@@ -124,8 +124,8 @@ internal sealed class ClientPorts : IAsyncDisposable
     }
 
     /// <summary>
-    /// Closes the ports. If the node has handed over its regions, the store's port stays open for as long as clients
-    /// need it to learn of the new leaders.
+    /// Closes the ports. If the node has transferred its leaders, the store's port stays open as long as clients need
+    /// it to learn of the new leaders.
     /// </summary>
     public ValueTask DisposeAsync()
     {
@@ -137,7 +137,7 @@ internal sealed class ClientPorts : IAsyncDisposable
     /// Finds the addresses of PD for a client in this process: the node's own port, if it serves PD, and those that PD
     /// names.
     /// </summary>
-    /// <returns>host:port of each. Empty if PD did not answer in time.</returns>
+    /// <returns>host:port of each. Empty if PD did not respond in time.</returns>
     internal async Task<IReadOnlyList<string>> FindPdAsync(TimeSpan timeout, CancellationToken cancellation)
     {
         var actors = new NodeActors(_system);
@@ -283,7 +283,7 @@ internal sealed class ClientPorts : IAsyncDisposable
         actors.WhyClosed = null;
     }
 
-    /// <summary>Waits for PD, then warms up. If either fails, the node serves all the same.</summary>
+    /// <summary>Waits for PD, then warms up. If either fails, the node serves anyway.</summary>
     private async Task PrepareAsync(NodeActors own, bool hasStore)
     {
         try
@@ -302,7 +302,7 @@ internal sealed class ClientPorts : IAsyncDisposable
         }
     }
 
-    /// <summary>Asks PD until it answers. By then PD has recorded where clients reach this node.</summary>
+    /// <summary>Asks PD until it responds. By then PD has recorded where clients reach this node.</summary>
     private async Task RegisterAsync()
     {
         var members = new PdMembers(new NodeActors(_system));

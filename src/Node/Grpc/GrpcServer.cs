@@ -19,7 +19,7 @@ namespace TiKvActors.Node.Grpc;
 internal sealed class GrpcServer : IAsyncDisposable
 {
     /// <summary>
-    /// How long calls under way may still take when the server stops. Their deadlines may be far away, and the actors
+    /// How long calls in progress may still take when the server stops. Their deadlines may be far away, and the actors
     /// that should answer may be gone.
     /// </summary>
     private static readonly TimeSpan _lastAnswersTimeout = TimeSpan.FromSeconds(2);
@@ -58,7 +58,7 @@ internal sealed class GrpcServer : IAsyncDisposable
         builder
             .Logging.AddProvider(new ErrorLog(report))
             .SetMinimumLevel(LogLevel.Error)
-            // A health check that fails only says that the node doesn't serve yet: that is no error.
+            // A health check that fails only says that the node doesn't serve yet: that is not an error.
             .AddFilter("Microsoft.Extensions.Diagnostics.HealthChecks", LogLevel.None);
         builder.WebHost.ConfigureKestrel(kestrel => Limit(kestrel.Limits, settings));
         ListenOptions? endpoint = null;
@@ -82,8 +82,8 @@ internal sealed class GrpcServer : IAsyncDisposable
     }
 
     /// <summary>
-    /// Returns the routes for endpoints. The route, and not a header that a client chooses, tells an endpoint from a
-    /// gRPC call.
+    /// Returns the routes for endpoints. The route, and not a header that a client chooses, distinguishes an endpoint
+    /// from a gRPC call.
     /// </summary>
     private static IEndpointRouteBuilder GuardEndpoints(WebApplication web, GrpcSettings settings)
     {
@@ -99,7 +99,8 @@ internal sealed class GrpcServer : IAsyncDisposable
     }
 
     /// <summary>
-    /// Replaces the gRPC package's text for an unknown method by one with its name. TiDB shows such errors to its users.
+    /// Replaces the gRPC package's text for an unknown method by one with its name. TiDB shows such errors to its
+    /// users.
     /// </summary>
     private static async Task NameUnknownMethodAsync(HttpContext context, RequestDelegate serve)
     {
@@ -122,7 +123,7 @@ internal sealed class GrpcServer : IAsyncDisposable
     }
 
     /// <summary>
-    /// Ends all streams and waits a moment for other calls. Calls that are still open then lose their connection.
+    /// Closes all streams and waits a moment for other calls. Calls that are still open then lose their connection.
     /// </summary>
     public async ValueTask DisposeAsync()
     {

@@ -14,10 +14,10 @@ internal sealed record GrpcSettings(string Host, int Port)
     /// <summary>The memory for requests that have partly arrived. The ports of a node share it.</summary>
     public MemoryQuota ReceiveMemory { get; init; } = new(long.MaxValue);
 
-    /// <summary>Whether answers are compressed for clients that accept it.</summary>
+    /// <summary>Whether responses are compressed for clients that accept it.</summary>
     public bool CompressesResponses { get; init; }
 
-    /// <summary>How long an HTTP/2 connection may be silent before the server sends a ping.</summary>
+    /// <summary>How long an HTTP/2 connection may be unresponsive before the server sends a ping.</summary>
     public TimeSpan KeepAliveTime { get; init; } = TimeSpan.FromSeconds(10);
 
     /// <summary>The certificates of the port; null for plaintext.</summary>

@@ -2,7 +2,7 @@ using Akka.Event;
 
 namespace TiKvActors.Node.Grpc;
 
-/// <summary>The log events of the ports for clients, with stable ids: TKA90x.</summary>
+/// <summary>The log events of the client ports, with stable ids: TKA90x.</summary>
 internal static class LogMessages
 {
     public static void PortFailed(this ILoggingAdapter log, string problem, Exception? cause) =>

@@ -10,8 +10,8 @@ namespace TiKvActors.Node.Grpc;
 
 /// <summary>
 /// Limits the memory of requests that have partly arrived. The gRPC package collects a whole message before a service
-/// sees it, for any number of calls at once. A call that finds no room fails with RESOURCE_EXHAUSTED. It can't wait,
-/// because its unread bytes would block the other calls of its connection.
+/// sees it, for any number of concurrent calls. A call that exceeds the limit fails with RESOURCE_EXHAUSTED. It can't
+/// wait, because its unread bytes would block the other calls of its connection.
 /// </summary>
 internal sealed class MeteredBody(PipeReader inner, MemoryAccount memory) : PipeReader, IRequestBodyPipeFeature
 {
@@ -38,7 +38,9 @@ internal sealed class MeteredBody(PipeReader inner, MemoryAccount memory) : Pipe
         await serve(context);
     }
 
-    /// <exception cref="RpcException">RESOURCE_EXHAUSTED: there is no room for the bytes that have arrived.</exception>
+    /// <exception cref="RpcException">
+    /// RESOURCE_EXHAUSTED: there is no space for the bytes that have arrived.
+    /// </exception>
     public override async ValueTask<ReadResult> ReadAsync(CancellationToken cancellationToken = default) =>
         Reserve(await inner.ReadAsync(cancellationToken));
 

@@ -64,7 +64,6 @@ internal sealed class StreamEnds(CallGuard? guard, CancellationToken stopping)
         }
     }
 
-    /// <summary>A call with a different cancellation token.</summary>
     private sealed class Call(ServerCallContext inner, CancellationToken end) : ServerCallContext
     {
         protected override string MethodCore => inner.Method;

@@ -4,7 +4,7 @@ using TiKvActors.Actors.Nodes;
 
 namespace TiKvActors.Node.Http;
 
-/// <summary>Shows the settings in force, key by key, without secrets.</summary>
+/// <summary>Shows the settings in effect, key by key, without secrets.</summary>
 internal static class ConfigJson
 {
     public const string ContentType = "application/json";

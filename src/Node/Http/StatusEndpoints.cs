@@ -25,7 +25,7 @@ internal static class StatusEndpoints
         actors.System.Settings.Setup.Get<StatusEndpointsSetup>().Value?.Map(routes);
     }
 
-    /// <summary>Returns the settings in force, with some of them repeated under TiKV's names.</summary>
+    /// <summary>Returns the settings in effect, with some of them repeated under TiKV's names.</summary>
     private static string Settings(ActorSystem system, APIVersion mode)
     {
         var region = system.Settings.Config.GetConfig("tikv.region");
@@ -43,7 +43,8 @@ internal static class StatusEndpoints
                 "coprocessor",
                 new Dictionary<string, object>
                 {
-                    // TiDB makes the regions of a new index this large. So they get the size that splits would give them.
+                    // TiDB makes the regions of a new index this large. So they get the size that splits would give
+                    // them.
                     ["region-split-size"] = $"{region.GetByteSize("split-size") / 2}B",
                     ["region-split-keys"] = region.GetLong("split-keys") / 2,
                 }

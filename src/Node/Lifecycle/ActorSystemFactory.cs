@@ -17,9 +17,9 @@ namespace TiKvActors.Node.Lifecycle;
 
 /// <summary>Creates the actor system of a node, at its start and at each restart.</summary>
 /// <remarks>
-/// A node with the roles pd and store gets Akka's role pd only if it is a member of the meta group, because Akka counts
-/// that role when it decides which side of a partition survives. An actor system can't change its roles, so the first
-/// one starts with the likely role, and asks for a restart if that is wrong.
+/// A node with the roles pd and store gets Akka's role pd only if it is a meta group member, because Akka counts that
+/// role when it decides which side of a partition survives. An actor system can't change its roles, so the first one
+/// starts with the likely role, and asks for a restart if that is wrong.
 /// </remarks>
 internal sealed class ActorSystemFactory(NodeConfig node)
 {
@@ -34,7 +34,7 @@ internal sealed class ActorSystemFactory(NodeConfig node)
     public static bool ChangesRole(RestartReason reason) =>
         reason.Cause is RestartCause.BecomesPdNode or RestartCause.BecomesStore;
 
-    /// <param name="restart">Why the previous actor system has ended; null for the first one.</param>
+    /// <param name="restart">Why the previous actor system has terminated; null for the first one.</param>
     /// <exception cref="Storage.CorruptionException">The data directory is corrupt.</exception>
     /// <exception cref="ConfigurationException">A setting is invalid.</exception>
     /// <exception cref="PortInUseException">The port for other nodes is in use.</exception>

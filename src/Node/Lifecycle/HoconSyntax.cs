@@ -3,7 +3,7 @@ using System.Text.RegularExpressions;
 namespace TiKvActors.Node.Lifecycle;
 
 /// <summary>
-/// Finds errors that Akka.NET's HOCON parser silently accepts: brackets that don't match, and strings without an end.
+/// Finds errors that Akka.NET's HOCON parser silently accepts: brackets that don't match, and unterminated strings.
 /// </summary>
 internal static partial class HoconSyntax
 {

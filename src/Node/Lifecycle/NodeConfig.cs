@@ -8,7 +8,7 @@ using TiKvActors.Node.Grpc;
 
 namespace TiKvActors.Node.Lifecycle;
 
-/// <summary>What a node's actor system is created from, and the settings of its ports for clients.</summary>
+/// <summary>What a node's actor system is created from, and the settings of its client ports.</summary>
 internal sealed record NodeConfig(Config Hocon, IReadOnlyList<Setup> Setups, ClientPortSettings Ports)
 {
     public const string OneSerializationSetup =
@@ -19,7 +19,7 @@ internal sealed record NodeConfig(Config Hocon, IReadOnlyList<Setup> Setups, Cli
         "akka.remote.dot-netty.tcp.enable-ssl = on"
     );
 
-    /// <summary>Adds what TLS, the ports for clients and the node's reports need.</summary>
+    /// <summary>Adds what TLS, the client ports and the node's reports need.</summary>
     /// <exception cref="ConfigurationException">
     /// A setting is out of range, or a port would have no TLS where it needs it.
     /// </exception>

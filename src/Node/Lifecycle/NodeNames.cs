@@ -20,12 +20,12 @@ internal static class NodeNames
     private static readonly TimeSpan _reportInterval = TimeSpan.FromSeconds(5);
 
     /// <summary>
-    /// Waits, without a time limit, until each name resolves to an address on which this machine can listen.
+    /// Waits, without a timeout, until each name resolves to an address on which this machine can listen.
     /// </summary>
     /// <param name="hosts">
     /// The hosts on which the node listens. IP addresses, paths of Unix sockets and empty strings are skipped.
     /// </param>
-    /// <param name="report">Told what is missing: at once, and then every five seconds.</param>
+    /// <param name="report">Told what is missing: immediately, and then every five seconds.</param>
     /// <exception cref="ConfigurationException">A host is malformed, so it would never resolve.</exception>
     /// <exception cref="OperationCanceledException">The token was cancelled.</exception>
     public static async Task WaitAsync(
@@ -62,7 +62,7 @@ internal static class NodeNames
         }
     }
 
-    /// <summary>Waits for the names of the actor protocol and of the ports for clients.</summary>
+    /// <summary>Waits for the names of the actor protocol and of the client ports.</summary>
     internal static Task WaitAsync(Config config, Action<string> report, CancellationToken cancellationToken) =>
         WaitAsync(
             [config.GetString($"{Tcp}.hostname", ""), config.GetString("tikv.grpc.host", "")],
@@ -103,7 +103,7 @@ internal static class NodeNames
         && !NetworkAddress.IsIPv6(host)
         && Uri.CheckHostName(host) != UriHostNameType.IPv4;
 
-    /// <returns>Empty if the name doesn't exist, or no name server answers.</returns>
+    /// <returns>Empty if the name doesn't exist, or no name server responds.</returns>
     private static async Task<IPAddress[]> ResolveAsync(string name, CancellationToken cancellationToken)
     {
         try

@@ -64,7 +64,7 @@ internal sealed record NodeOptions
             .WithFallback(TikvSettings.Reference());
     }
 
-    /// <summary>Returns the site in the store's labels; null if there is none.</summary>
+    /// <summary>Returns the site in the store's labels; null if none.</summary>
     public static string? SiteIn(Config config) =>
         config
             .GetStringList(LabelsKey, [])
@@ -93,7 +93,7 @@ internal sealed record NodeOptions
         Set("akka.remote.dot-netty.tcp.port", Number(Port));
         if (PublicPort is { } publicPort)
             Set("akka.remote.dot-netty.tcp.public-port", Number(publicPort));
-        // TikvNode terminates the actor system itself, and the process ends after that.
+        // TikvNode terminates the actor system itself, and the process exits after that.
         Set("akka.coordinated-shutdown { exit-clr", "off, run-by-clr-shutdown-hook = off }");
         if (Join.Count > 0)
             Set(JoinConfig.ListPath, List(Join));

@@ -19,20 +19,19 @@ namespace TiKvActors.Node.Lifecycle;
 internal sealed record NodeReadiness(bool StorageOpen, bool MemberUp, bool PdKnown, bool Accepted)
 {
     /// <summary>
-    /// The reasons why PD refuses the store, or the meta group the member. Empty if there is none, or no response yet.
+    /// The reasons why PD refuses the store, or the meta group the member. Empty if none, or no response yet.
     /// </summary>
     public IReadOnlyList<string> Refusals { get; init; } = [];
 
     /// <summary>
-    /// The reason why the node can neither join an existing cluster nor form a new one at the moment; empty if there is
-    /// none.
+    /// The reason why the node can neither join an existing cluster nor form a new one at the moment; empty if none.
     /// </summary>
     public string Obstacle { get; init; } = "";
 
     /// <summary>
     /// What the node's replicas have yet to catch up with since it started, or which regions still lack a voter; empty
-    /// if there is nothing. Checked only if nothing else is missing.
-    /// The node serves clients meanwhile, but the cluster can't spare another node yet.
+    /// if there is nothing. Checked only if nothing else is missing. The node serves clients meanwhile, but it is not
+    /// yet safe to stop another node.
     /// </summary>
     public string CatchingUp { get; init; } = "";
 

@@ -20,8 +20,8 @@ namespace TiKvActors.Node.Lifecycle;
 /// the playground and applications all use this class. Its methods appear in the order in which they run. Thread-safe.
 /// </summary>
 /// <remarks>
-/// A node is an actor system plus its ports for clients. Akka never readmits an actor system that the cluster has
-/// removed, for example during a long pause. The node then replaces its actor system, and its ports stay open.
+/// A node is an actor system plus its client ports. Akka never readmits an actor system that the cluster has removed,
+/// for example during a long pause. The node then replaces its actor system, and its ports stay open.
 /// </remarks>
 internal sealed class TikvNode : IAsyncDisposable
 {
@@ -62,7 +62,7 @@ internal sealed class TikvNode : IAsyncDisposable
     /// <summary>The current actor system.</summary>
     public ActorSystem System => _system;
 
-    /// <summary>The ports for clients; null if <c>tikv.grpc.enabled</c> is off.</summary>
+    /// <summary>The client ports; null if <c>tikv.grpc.enabled</c> is off.</summary>
     public ClientPorts? Ports => _ports;
 
     /// <summary>The access control of all ports.</summary>
@@ -72,7 +72,7 @@ internal sealed class TikvNode : IAsyncDisposable
     public TlsSettings? Tls => _config.Ports.Common.Tls;
 
     /// <summary>
-    /// Completes when the node has stopped for good: after <see cref="StopAsync"/>, or because an administrator has
+    /// Completes when the node has stopped permanently: after <see cref="StopAsync"/>, or because an administrator has
     /// made it leave the cluster, or has decommissioned its store.
     /// </summary>
     /// <exception cref="StorageException">
@@ -83,7 +83,7 @@ internal sealed class TikvNode : IAsyncDisposable
 
     /// <summary>Starts a node. Its host names must resolve: see <see cref="NodeNames"/>.</summary>
     /// <param name="hocon">The result of <see cref="NodeOptions.ToConfig"/>.</param>
-    /// <param name="restarted">Runs after each restart of the actor system. If it fails, the node ends.</param>
+    /// <param name="restarted">Runs after each restart of the actor system. If it fails, the node stops.</param>
     /// <returns>The node, once its engines and ports are open. It may not have joined its cluster yet.</returns>
     /// <exception cref="StorageException">The data directory cannot be used.</exception>
     /// <exception cref="ConfigurationException">A setting is invalid, or a port lacks the TLS it needs.</exception>
@@ -197,7 +197,7 @@ internal sealed class TikvNode : IAsyncDisposable
     /// ports serve clients.
     /// </summary>
     /// <param name="report">Receives the result of each check.</param>
-    /// <returns>False if the node has ended first.</returns>
+    /// <returns>False if the node has stopped first.</returns>
     public async Task<bool> WaitUntilReadyAsync(Action<NodeReadiness>? report, CancellationToken cancellation)
     {
         while (!Ended.IsCompleted)
@@ -233,7 +233,7 @@ internal sealed class TikvNode : IAsyncDisposable
         }
     }
 
-    /// <returns>The reason for a restart; null if the actor system has terminated for good.</returns>
+    /// <returns>The reason for a restart; null if the actor system has terminated permanently.</returns>
     private async Task<RestartReason?> WaitForEndOrRestartAsync()
     {
         var actors = Tikv.Get(_system);
@@ -302,7 +302,9 @@ internal sealed class TikvNode : IAsyncDisposable
 
     /// <summary>Waits until every region, and the meta group, would keep a quorum without this node.</summary>
     /// <param name="report">Receives the reason for the wait whenever it changes.</param>
-    /// <param name="giveUp">Ends the wait. It needs a limit, because the other nodes may have stopped for good.</param>
+    /// <param name="giveUp">
+    /// Ends the wait. It needs a limit, because the other nodes may have stopped permanently.
+    /// </param>
     /// <returns>Null if the node may stop; otherwise why the cluster still needs it.</returns>
     public async Task<string?> WaitUntilSafeToStopAsync(Action<string>? report, CancellationToken giveUp)
     {
@@ -318,7 +320,7 @@ internal sealed class TikvNode : IAsyncDisposable
                 reason = string.Join("; ", reasons);
                 if (reason != reported)
                     report?.Invoke(reason);
-                // The jitter separates nodes that were told to stop at the same time.
+                // The jitter separates nodes that were told to stop concurrently.
                 await Task.Delay(_stopCheckInterval * (0.5 + Random.Shared.NextDouble()), giveUp).ConfigureAwait(false);
             }
 

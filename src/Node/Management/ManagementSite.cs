@@ -14,7 +14,7 @@ namespace TiKvActors.Node.Management;
 /// Answers a node's management requests: those of the console, and of supervisors, load balancers and Prometheus. The
 /// caller has checked who sends them. Thread-safe.
 /// </summary>
-/// <param name="application">The actor system of the application that the node runs in; null if there is none.</param>
+/// <param name="application">The actor system of the application that the node runs in; null if none.</param>
 internal sealed class ManagementSite(
     TikvNode node,
     ManagementRights rights,

@@ -2,9 +2,7 @@ using Microsoft.AspNetCore.Http;
 
 namespace TiKvActors.Node.Management;
 
-/// <summary>
-/// Answers the probes of callers that can't prove who they are: with a status, and no body. Thread-safe.
-/// </summary>
+/// <summary>Answers the probes of callers that can't authenticate: with a status, and no body. Thread-safe.</summary>
 /// <param name="isReady">Checks the node.</param>
 internal sealed class StatusProbes(Func<Task<bool>> isReady)
 {
@@ -18,7 +16,7 @@ internal sealed class StatusProbes(Func<Task<bool>> isReady)
             ? StatusCodes.Status200OK
             : StatusCodes.Status503ServiceUnavailable;
 
-    /// <summary>Concurrent requests share one check, so that strangers can't flood PD.</summary>
+    /// <summary>Concurrent requests share one check, so that unauthenticated callers can't flood PD.</summary>
     private Task<bool> CheckAsync()
     {
         lock (_gate)

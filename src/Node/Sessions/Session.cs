@@ -9,13 +9,13 @@ using Kind = TiKvActors.Protocol.TxnSessionError.Types.Kind;
 namespace TiKvActors.Node.Sessions;
 
 /// <summary>
-/// Runs one transaction for an owner, the actor that sends the requests. Requests are carried out one after another,
-/// in the order of arrival.
+/// Runs one transaction for an owner, the actor that sends the requests. Requests are executed sequentially, in arrival
+/// order.
 /// <code>
 ///   New ──Begin──► Open ──Commit or Rollback; fatal error; owner ended or silent; node leaves──► Ended ──► (stops)
 ///    └─────────────────────────(any other request: the session is unknown)─────────────────────────┘
 /// </code>
-/// A failed session stays for a while, so that later requests learn the reason. A session never stops by itself, but
+/// A failed session stays for a while, so that later requests learn the reason. A session never stops on its own, but
 /// asks its shard to stop it. So no message is lost: the shard delivers later messages to a new session.
 /// </summary>
 internal sealed class Session : UntypedActor, IWithTimers
@@ -62,9 +62,7 @@ internal sealed class Session : UntypedActor, IWithTimers
     private TimeSpan _idleTimeout;
     private long _bytes;
 
-    /// <summary>
-    /// The request that is being carried out; its response arrives as a message. Null if there is none.
-    /// </summary>
+    /// <summary>The request being executed; its response arrives as a message. Null if none.</summary>
     private ITxnSessionRequest? _current;
 
     private bool _hasToStop;
@@ -277,7 +275,7 @@ internal sealed class Session : UntypedActor, IWithTimers
         End(SessionErrors.Of(Kind.Aborted, $"session {_name} was rolled back, because {why}: begin a new transaction"));
 
     /// <summary>
-    /// Ends the session. Rolls back the transaction unless it is being committed. The request that is being carried out
+    /// Ends the session. Rolls back the transaction unless it is being committed. The request that is being executed
     /// still gets its response.
     /// </summary>
     /// <param name="failure">

@@ -113,7 +113,7 @@ internal sealed class SessionHost(ActorSystem system, SessionSettings settings)
 
     /// <summary>
     /// Closes the client. Waits a short time until the locks of ended transactions are removed. Any that remain are
-    /// removed by the transactions that meet them.
+    /// removed by the transactions that encounter them.
     /// </summary>
     public async Task CloseAsync()
     {

@@ -6,7 +6,7 @@ namespace TiKvActors.Node.Sessions;
 
 /// <summary>
 /// The endpoint <c>/user/tikv/txn</c>. Gives new sessions their names, and forwards requests to the nodes on which the
-/// sessions run. Answers questions about the outcome of a transaction itself, because they need no session.
+/// sessions run. Answers requests about the outcome of a transaction itself, because they need no session.
 /// </summary>
 /// <param name="region">The shard region of the sessions.</param>
 internal sealed class SessionRouter(SessionHost host, IActorRef region) : UntypedActor

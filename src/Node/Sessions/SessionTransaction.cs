@@ -7,8 +7,8 @@ using Kind = TiKvActors.Protocol.TxnSessionError.Types.Kind;
 namespace TiKvActors.Node.Sessions;
 
 /// <summary>
-/// Carries out the requests of a session, one at a time, with a transaction of the client library. <see cref="End"/>
-/// may be called on any thread.
+/// Executes the requests of a session, one at a time, with a transaction of the client library. <see cref="End"/> may
+/// be called on any thread.
 /// </summary>
 /// <param name="name">The name of the session.</param>
 /// <param name="maxResponseBytes">The largest response that can reach the caller.</param>
@@ -32,7 +32,7 @@ internal sealed class SessionTransaction(ITransaction transaction, string name, 
     public bool IsOpen => transaction.IsOpen;
 
     /// <summary>
-    /// Rolls back the transaction as soon as no request is being carried out. A commit that is already running is
+    /// Rolls back the transaction as soon as no request is being executed. A commit that is already running is
     /// completed.
     /// </summary>
     public void End()

@@ -77,7 +77,7 @@ internal sealed class SessionsExtension : IExtension
     {
         if (!_tikv.HandsOver)
         {
-            // The whole cluster stops, so no other node can take over the shards or acknowledge their handover.
+            // The whole cluster stops, so no other node can take over the shards or acknowledge their handoff.
             _region?.Tell(PoisonPill.Instance, ActorRefs.NoSender);
             return Done.Instance;
         }

@@ -7,7 +7,9 @@ using TiKvActors.Protocol.Kvrpcpb;
 
 namespace TiKvActors.Node.Sharding;
 
-/// <summary>Formats and parses the ids of shards that are key ranges, as <c>PlacementShards</c> describes them.</summary>
+/// <summary>
+/// Formats and parses the ids of shards that are key ranges, as <c>PlacementShards</c> describes them.
+/// </summary>
 internal sealed class RangeShardIds(int prefixBytes)
 {
     public const int MaxPrefixBytes = 32;
@@ -86,7 +88,7 @@ internal sealed class RangeShardIds(int prefixBytes)
         );
         mode = text[0];
         keyspace = new KeyspaceId(id);
-        // Zeros at the end may stand for missing bytes. The key without them is the smallest one in the range.
+        // Zeros at the end may represent missing bytes. The key without them is the smallest one in the range.
         start = Convert.FromHexString(text.AsSpan(HeadLength)).AsSpan().TrimEnd((byte)0).ToArray();
         return true;
     }

@@ -12,11 +12,11 @@ namespace TiKvActors.Node.Sharding;
 
 /// <summary>
 /// Places entities near the leader of their data: a shard of <see cref="RangeShardIds"/> goes to the node that leads
-/// the region in which its range begins. If PD doesn't name the leader in time, or the
-/// leader's node hosts no shards, the shard goes to the node with the fewest shards; among equals, to the first by
-/// address. A shard stays where it is, even if another node becomes the leader, until a move is requested
-/// (<see cref="ShardingExtension.MoveToLeadersAsync"/>). While a member joins, leaves or is unreachable, requested moves
-/// wait too. One instance serves one entity type. Thread-safe.
+/// the region in which its range begins. If PD doesn't name the leader in time, or the leader's node hosts no shards,
+/// the shard goes to the node with the fewest shards; among equals, to the first by address. A shard stays where it is,
+/// even if another node becomes the leader, until a move is requested
+/// (<see cref="ShardingExtension.MoveToLeadersAsync"/>). While a member joins, leaves or is unreachable, requested
+/// moves wait too. One instance serves one entity type. Thread-safe.
 /// </summary>
 /// <param name="typeName">The name of the entity type, which requests for moves use.</param>
 internal sealed class RegionLeaderAllocationStrategy(string typeName) : IActorSystemDependentAllocationStrategy
@@ -43,7 +43,7 @@ internal sealed class RegionLeaderAllocationStrategy(string typeName) : IActorSy
     /// <summary>How long PD is asked for a shard's leader. Messages for a new shard wait meanwhile.</summary>
     internal TimeSpan LeaderTimeout { get; init; } = TimeSpan.FromSeconds(2);
 
-    /// <summary>The maximum number of shards that move at the same time.</summary>
+    /// <summary>The maximum number of shards that move concurrently.</summary>
     internal int MaxMoving { get; init; } = 16;
 
     /// <summary>Called by Akka when the coordinator of the entity type starts on this node.</summary>

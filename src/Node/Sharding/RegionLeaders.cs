@@ -66,7 +66,7 @@ internal sealed class RegionLeaders(ICanTell pd, MonotonicClock clock, TimeSpan 
             ? new Identity(identity.Header.ClusterId, identity.ApiVersion)
             : null;
 
-    /// <returns>Null if PD refused or didn't answer in time; it may be moving to another node.</returns>
+    /// <returns>Null if PD refused or didn't respond in time; it may be moving to another node.</returns>
     private async Task<T?> AskAsync<T>(IPdRequest request, TimeSpan deadline)
         where T : class, IPdResponse
     {

@@ -57,8 +57,8 @@ internal static class ShardPlacement
 }
 
 /// <summary>
-/// Keeps track of the shards for which a move to their leaders was requested. A request that can't be fulfilled in time
-/// is dropped, so that it has no effect on a later coordinator on this node.
+/// Tracks the shards for which a move to their leaders was requested. A request that can't be fulfilled in time is
+/// dropped, so that it has no effect on a later coordinator on this node.
 /// </summary>
 internal sealed class ShardMoves(TimeSpan timeout)
 {
@@ -77,7 +77,7 @@ internal sealed class ShardMoves(TimeSpan timeout)
     }
 
     /// <summary>
-    /// Returns the allocated shards, in their order, for which a move is still requested and not under way.
+    /// Returns the allocated shards, in their order, for which a move is still requested and not in progress.
     /// </summary>
     public IReadOnlyList<string> Due(IReadOnlyCollection<string> living, IReadOnlySet<string> moving, TimeSpan now)
     {

@@ -31,10 +31,10 @@ internal sealed class ActorWatch(SubscribeRequest request, long maxMessageBytes,
     private ChangeBatch _batch = new() { Id = request.Id, Number = 1 };
     private long _bytes;
 
-    /// <summary>The number of the batch that is not acknowledged yet; 0 if there is none.</summary>
+    /// <summary>The number of the batch that is not acknowledged yet; 0 if none.</summary>
     private ulong _awaited;
 
-    /// <summary>Notes that the subscriber has processed a batch. Thread-safe.</summary>
+    /// <summary>Records that the subscriber has processed a batch. Thread-safe.</summary>
     public void Acknowledge(ulong number)
     {
         if (number != 0 && Interlocked.CompareExchange(ref _awaited, 0, number) == number)

@@ -6,11 +6,11 @@ namespace TiKvActors.Node.Web;
 
 /// <summary>
 /// Keeps other web sites from using a port through the browser of their visitor. A site can send a form to the port,
-/// which the Origin header gives away. Or it can point its own name at the port (DNS rebinding), which the Host header
-/// gives away. Immutable.
+/// which the Origin header reveals. Or it can point its own name at the port (DNS rebinding), which the Host header
+/// reveals. Immutable.
 /// </summary>
 /// <param name="names">
-/// The host names of the port, besides localhost; <c>*</c> stands for all. IP addresses are always allowed.
+/// The host names of the port, besides localhost; <c>*</c> represents all. IP addresses are always allowed.
 /// </param>
 internal sealed class BrowserGuard(IReadOnlyCollection<string> names)
 {
@@ -39,12 +39,12 @@ internal sealed class BrowserGuard(IReadOnlyCollection<string> names)
     }
 
     /// <summary>
-    /// Like <see cref="CheckAsync"/>, but passes on all requests of supervisors, load balancers and Prometheus.
+    /// Like <see cref="CheckAsync"/>, but forwards all requests of supervisors, load balancers and Prometheus.
     /// </summary>
     public Task CheckUnlessProbeAsync(HttpContext http, RequestDelegate next) =>
         _probes.Contains(http.Request.Path.Value) ? next(http) : CheckAsync(http, next);
 
-    /// <summary>Answers a request with 403 if it may come from another site, and passes it on otherwise.</summary>
+    /// <summary>Answers a request with 403 if it may come from another site, and forwards it otherwise.</summary>
     public Task CheckAsync(HttpContext http, RequestDelegate next) =>
         WhyRefused(http.Request) is { } why
             ? Results.Text(why + "\n", statusCode: StatusCodes.Status403Forbidden).ExecuteAsync(http)
@@ -62,7 +62,7 @@ internal sealed class BrowserGuard(IReadOnlyCollection<string> names)
         )
             return $"this port does not answer to \"{host}\": "
                 + "use its IP address, or add the name to tikv.allowed-hosts";
-        // The scheme is not compared, because a reverse proxy may have ended TLS.
+        // The scheme is not compared, because a reverse proxy may have terminated TLS.
         var isForeign =
             request.Headers.Origin is { Count: > 0 } origin
             && !(

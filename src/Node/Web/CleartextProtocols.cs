@@ -10,7 +10,7 @@ namespace TiKvActors.Node.Web;
 /// <summary>
 /// Serves HTTP/2 with prior knowledge and HTTP/1.1 on one port without TLS (docs/internals/adr/0005-grpc.md). There are
 /// two endpoints. The one for HTTP/2 listens on the port, and its connection middleware looks at the first bytes. A
-/// connection that doesn't begin as HTTP/2 is passed on to the second endpoint, for HTTP/1.1, whose listener is this
+/// connection that doesn't begin as HTTP/2 is forwarded to the second endpoint, for HTTP/1.1, whose listener is this
 /// class.
 /// </summary>
 internal sealed class CleartextProtocols
@@ -18,7 +18,7 @@ internal sealed class CleartextProtocols
         IConnectionListenerFactorySelector,
         IConnectionListener
 {
-    // Unbounded, because Kestrel accepts each connection at once.
+    // Unbounded, because Kestrel accepts each connection immediately.
     private readonly Channel<ConnectionContext> _http1 = Channel.CreateUnbounded<ConnectionContext>();
 
     public EndPoint EndPoint { get; } = new Http1EndPoint();

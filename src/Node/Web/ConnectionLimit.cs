@@ -14,7 +14,7 @@ namespace TiKvActors.Node.Web;
 /// Closes new connections when file descriptors are short (<see cref="FileDescriptors"/>). It checks each one before
 /// the next is accepted. Kestrel's own limit acts later, on another thread, so a burst of connections would get past
 /// it. A refusal also closes some of the process's connections that have never made a request, so that the refused
-/// client finds room when it tries again.
+/// client is accepted when it retries.
 /// </summary>
 internal sealed class ConnectionLimit(SocketTransportFactory sockets, ConnectionKind kind)
     : IConnectionListenerFactory,
@@ -26,7 +26,8 @@ internal sealed class ConnectionLimit(SocketTransportFactory sockets, Connection
     private const long GraceMilliseconds = 1000;
 
     /// <summary>
-    /// The number of unused connections that are sure of that time. If there are more, each refusal closes the oldest.
+    /// The number of unused connections that are guaranteed that time. If there are more, each refusal closes the
+    /// oldest.
     /// </summary>
     private const int MaxSpared = 16;
 

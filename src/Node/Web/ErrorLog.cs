@@ -3,7 +3,7 @@ using Microsoft.Extensions.Logging;
 namespace TiKvActors.Node.Web;
 
 /// <summary>
-/// Passes on what the web server and the gRPC package log as errors, except for connections that clients have closed.
+/// Forwards what the web server and the gRPC package log as errors, except for connections that clients have closed.
 /// </summary>
 /// <param name="report">Called on any thread.</param>
 internal sealed class ErrorLog(Action<string, Exception?> report) : ILoggerProvider, ILogger
@@ -20,7 +20,7 @@ internal sealed class ErrorLog(Action<string, Exception?> report) : ILoggerProvi
 
     /// <summary>
     /// The gRPC package logs this event if it cannot set the status of a call whose deadline has passed, because the
-    /// answer has just begun.
+    /// response has just begun.
     /// </summary>
     private const string DeadlineEvent = "DeadlineCancellationError";
 
@@ -49,7 +49,7 @@ internal sealed class ErrorLog(Action<string, Exception?> report) : ILoggerProvi
 
     public void Dispose() { }
 
-    /// <summary>The call was reset, or its deadline passed, while its answer was being written.</summary>
+    /// <summary>The call was reset, or its deadline passed, while its response was being written.</summary>
     private static bool IsFromEndedCall(EventId eventId, Exception? exception) =>
         exception is InvalidOperationException
         && (

@@ -4,7 +4,7 @@ using Microsoft.AspNetCore.Connections.Features;
 
 namespace TiKvActors.Node.Web;
 
-/// <summary>Tells HTTP/2 from HTTP/1.1 by the first bytes that a client sends.</summary>
+/// <summary>Distinguishes HTTP/2 from HTTP/1.1 by the first bytes that a client sends.</summary>
 internal static class Http2Preface
 {
     private static readonly TimeSpan _firstBytesTimeout = TimeSpan.FromSeconds(30);
@@ -27,8 +27,8 @@ internal static class Http2Preface
                 var result = await input.ReadAsync(end.Token);
                 var begin = result.Buffer.Slice(0, Math.Min(result.Buffer.Length, _preface.Length));
                 var isHttp2 = begin.Length == 0 ? null : Compare(begin);
-                // Once the protocol is known, mark the new bytes as not examined, so that the next reader gets them at
-                // once.
+                // Once the protocol is known, mark the new bytes as not examined, so that the next reader gets them
+                // immediately.
                 var upTo = isHttp2 is null ? result.Buffer.End : result.Buffer.GetPosition(examined);
                 examined = result.Buffer.Length;
                 input.AdvanceTo(result.Buffer.Start, upTo);

@@ -69,14 +69,13 @@ internal sealed class TlsFiles
                     accepted(certificate, peer, peer.WhyNotOfNode(loaded) is null);
                     return true;
                 },
-            // With a resumed session, the client's certificate would not be checked against authorities that have
-            // changed.
+            // With a resumed session, the client's certificate would not be checked against CAs that have changed.
             AllowTlsResume = false,
             EnabledSslProtocols = SslProtocols.Tls12 | SslProtocols.Tls13,
         };
     }
 
-    /// <summary>Returns the certificates in force. The result is the same object until the files change.</summary>
+    /// <summary>Returns the certificates in effect. The result is the same object until the files change.</summary>
     public NodeCertificates ReloadIfChanged()
     {
         lock (_lock)

@@ -5,10 +5,10 @@ using TiKvActors.Actors.Tls;
 namespace TiKvActors.Node.Web;
 
 /// <summary>The certificate files, in PEM. They are read again after a change.</summary>
-/// <param name="CertificateFile">The server's certificate, followed by those of the intermediate authorities.</param>
+/// <param name="CertificateFile">The server's certificate, followed by those of the intermediate CAs.</param>
 /// <param name="KeyFile">The certificate's private key, not encrypted.</param>
 /// <param name="ClientAuthorityFile">
-/// The authorities that may sign clients' certificates. Null: clients need no certificate.
+/// The CAs that may sign clients' certificates. Null: clients need no certificate.
 /// </param>
 internal sealed record TlsSettings(string CertificateFile, string KeyFile, string? ClientAuthorityFile)
 {

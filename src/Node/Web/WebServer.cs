@@ -138,7 +138,7 @@ internal static class WebServer
         }
     }
 
-    /// <summary>Whether a host stands for all addresses of the machine.</summary>
+    /// <summary>Whether a host represents all addresses of the machine.</summary>
     public static bool IsAnyAddress(string host) =>
         IPAddress.TryParse(host, out var address)
         && (address.Equals(IPAddress.Any) || address.Equals(IPAddress.IPv6Any));
@@ -147,7 +147,7 @@ internal static class WebServer
         e is SocketException { SocketErrorCode: SocketError.AddressAlreadyInUse }
         || (e is not null && IsInUse(e.InnerException));
 
-    /// <returns>The first IPv4 address of a name, or else its first IPv6 address; null if there is none.</returns>
+    /// <returns>The first IPv4 address of a name, or else its first IPv6 address; null if none.</returns>
     private static IPAddress? AddressOf(string host)
     {
         try

@@ -6,8 +6,8 @@ using TiKvActors.Protocol.Kvrpcpb;
 namespace TiKvActors.Placement.Access;
 
 /// <summary>
-/// Adds up the sizes of the regions of keyspaces that have a limit. Every node asks for them, so they are kept a
-/// moment, and for as long as no size changes.
+/// Sums the sizes of the regions of keyspaces that have a limit. Every node asks for them, so they are cached briefly,
+/// and as long as no size changes.
 /// </summary>
 internal sealed class KeyspaceSizes(RegionTable regions)
 {
@@ -15,7 +15,7 @@ internal sealed class KeyspaceSizes(RegionTable regions)
 
     private (ulong Version, long SizesVersion, TimeSpan At, Dictionary<uint, ulong> Sizes)? _last;
 
-    /// <returns>Bytes by the id of the keyspace.</returns>
+    /// <returns>Bytes by the keyspace's id.</returns>
     public Dictionary<uint, ulong> Of(AccessPolicy policy, TimeSpan now)
     {
         if (

@@ -2,7 +2,7 @@ using TiKvActors.Protocol;
 
 namespace TiKvActors.Placement.Backups;
 
-/// <summary>Work that PD gives to its node.</summary>
+/// <summary>A backup task that PD assigns to its node.</summary>
 internal abstract record BackupOrder;
 
 /// <summary>
@@ -13,7 +13,7 @@ internal sealed record StartBackup(string Name, BackupScheduleSpec Spec, BackupS
 internal sealed record StopBackup(string Name) : BackupOrder;
 
 /// <summary>
-/// Asks to open the ranges of an import whose client has gone. PD repeats it until the import has ended.
+/// Asks to unfence the ranges of an import whose client has gone. PD retries it until the import has ended.
 /// </summary>
 internal sealed record FinishImport(Import Import) : BackupOrder;
 
@@ -24,9 +24,11 @@ internal sealed record BackupProgressed(string Name, BackupRunProgress Progress)
 /// </param>
 internal sealed record BackupEnded(string Name, BackupRun Outcome);
 
-/// <summary>Asks what a location has. The node reports <see cref="LocationChecked"/> in any case.</summary>
+/// <summary>
+/// Asks to list the contents of a backup location. The node reports <see cref="LocationChecked"/> in any case.
+/// </summary>
 /// <param name="Expected">The backups that schedules have completed there.</param>
-/// <param name="KnownFolders">If the location has just these folders, the node reads no manifests.</param>
+/// <param name="KnownFolders">If the location has just these directories, the node reads no manifests.</param>
 internal sealed record CheckLocation(
     string Location,
     ulong ClusterId,
@@ -35,15 +37,17 @@ internal sealed record CheckLocation(
     IReadOnlyList<string>? KnownFolders
 ) : BackupOrder;
 
-/// <param name="Status">Null if the folders are the known ones.</param>
+/// <param name="Status">Null if the directories are the known ones.</param>
 internal sealed record LocationChecked(string Location, IReadOnlyList<string> Folders, BackupLocationStatus? Status);
 
-/// <summary>Asks to run a feed from its checkpoint. The node reports <see cref="FeedEnded"/> in any case.</summary>
+/// <summary>
+/// Asks to run a log backup task from its checkpoint. The node reports <see cref="FeedEnded"/> in any case.
+/// </summary>
 internal sealed record StartFeed(FeedRecord Feed) : BackupOrder;
 
 internal sealed record StopFeed(string Name) : BackupOrder;
 
 internal sealed record FeedProgressed(string Name, FeedProgress Progress);
 
-/// <param name="Error">Null if the feed was stopped.</param>
+/// <param name="Error">Null if the log backup task was stopped.</param>
 internal sealed record FeedEnded(string Name, string? Error);

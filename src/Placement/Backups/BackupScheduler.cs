@@ -11,7 +11,7 @@ using State = TiKvActors.Protocol.BackupScheduleStatus.Types.State;
 namespace TiKvActors.Placement.Backups;
 
 /// <summary>
-/// Keeps the backup schedules, and decides when their backups begin, are retried, and are given up. A backup's name is
+/// Keeps the backup schedules, and decides when their backups begin, are retried, and are abandoned. A backup's name is
 /// durable before its first attempt, so the next incarnation of PD resumes it. Records are replaced, not changed, so
 /// responses may share them.
 /// </summary>
@@ -35,7 +35,7 @@ internal sealed class BackupScheduler(
     private const long FirstBackoffMillis = 5_000;
     private const long MaxBackoffMillis = 600_000;
 
-    /// <summary>The time that a backup may take without being overdue, however often its schedule is due.</summary>
+    /// <summary>The minimum time before a backup counts as overdue, whatever its schedule's interval.</summary>
     private const long GraceMillis = 600_000;
 
     private readonly SortedDictionary<string, BackupScheduleRecord> _schedules = new(StringComparer.Ordinal);
@@ -131,7 +131,7 @@ internal sealed class BackupScheduler(
         Record(schedule, call);
     }
 
-    /// <summary>Begins the backups that are due. One backup makes up for all that a schedule has missed.</summary>
+    /// <summary>Starts the backups that are due. One backup makes up for all that a schedule has missed.</summary>
     public void BeginDue(List<IMessage> events, long wall)
     {
         foreach (var schedule in All.Where(s => IsDue(s, wall)).Select(s => s.Clone()))
@@ -188,7 +188,7 @@ internal sealed class BackupScheduler(
             run.FailedAttempts++;
         }
 
-        // A failed backup also gives way to the next one, which has newer data.
+        // A failed backup is also replaced by the next one, which has newer data.
         if (run.IsComplete || run.FailedAttempts >= MaxAttempts || schedule.RetryAt >= schedule.NextAt)
             EndRun(schedule, wall);
         return new PdDecision(cluster.OkHeader(), [EventOf(schedule)]);
@@ -202,18 +202,18 @@ internal sealed class BackupScheduler(
             _schedules.Remove(changed.Name);
     }
 
-    /// <summary>Returns PD's time at which a schedule is due next. A cron expression names times of day.</summary>
+    /// <summary>Returns PD's time at which a schedule is due next. A cron expression uses wall-clock time.</summary>
     private long NextTime(string cron, long after) =>
         Math.Min(CronTimes.Never, CronTimes.Next(cron, after - timeline.Lead) + timeline.Lead);
 
-    /// <summary>Returns a series whose backups don't age by the jumps of PD's time.</summary>
+    /// <summary>Returns a series in which jumps of PD's clock don't count towards the age of backups.</summary>
     private BackupSeries SeriesOf(BackupScheduleSpec spec, long wall)
     {
         var keepMillis = timeline.Read().WithJumps(spec.KeepMillis, wall);
         return new BackupSeries(cluster.Id, new BackupScheduleSpec(spec) { KeepMillis = keepMillis });
     }
 
-    /// <summary>Returns a copy for people, with times of day instead of PD's times.</summary>
+    /// <summary>Returns a copy for display, with wall-clock times instead of PD's times.</summary>
     private BackupScheduleRecord WithTimesOfDay(BackupScheduleRecord schedule)
     {
         var known = timeline.Read();

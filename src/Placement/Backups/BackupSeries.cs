@@ -9,7 +9,7 @@ namespace TiKvActors.Placement.Backups;
 /// Names the backups of one schedule, and decides which of them to delete. A name consists of the schedule's name, the
 /// time, and a hash of the cluster and the keyspace. So a schedule recognizes its own backups in a location that others
 /// use, too. It looks only at backups before its current one, so a PD that was superseded deletes nothing that its
-/// successor has begun.
+/// successor has started.
 /// </summary>
 internal sealed class BackupSeries(ulong clusterId, BackupScheduleSpec spec)
 {
@@ -24,7 +24,6 @@ internal sealed class BackupSeries(ulong clusterId, BackupScheduleSpec spec)
     public string NameAt(long wall) =>
         $"{spec.Name}-{DateTimeOffset.FromUnixTimeMilliseconds(wall).ToString(TimeFormat, CultureInfo.InvariantCulture)}-{_tag}";
 
-    /// <summary>Returns the unfinished backups that the schedule has given up.</summary>
     public IEnumerable<string> Abandoned(IEnumerable<string> unfinished, string current) => Before(current, unfinished);
 
     /// <summary>Returns the backups that expire once <paramref name="current"/> is complete, oldest first.</summary>

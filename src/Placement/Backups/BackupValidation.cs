@@ -4,8 +4,8 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Placement.Backups;
 
 /// <summary>
-/// Checks a new schedule or feed, or the backup that a job asks a node to use. A refusal never repeats the location or
-/// the key's source, which may contain a secret.
+/// Checks a new schedule or log backup task, or the backup that a job asks a node to use. An error never quotes the
+/// location or the key's source, which may contain a secret.
 /// </summary>
 internal static partial class BackupValidation
 {

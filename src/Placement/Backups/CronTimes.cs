@@ -2,7 +2,7 @@ using Cronos;
 
 namespace TiKvActors.Placement.Backups;
 
-/// <summary>Evaluates cron expressions in UTC. Times are milliseconds since 1970.</summary>
+/// <summary>Evaluates cron expressions in UTC. Times are Unix milliseconds.</summary>
 internal static class CronTimes
 {
     /// <summary>The result if no time matches.</summary>

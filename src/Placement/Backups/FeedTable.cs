@@ -11,7 +11,7 @@ using State = TiKvActors.Protocol.FeedStatus.Types.State;
 namespace TiKvActors.Placement.Backups;
 
 /// <summary>
-/// Keeps the named feeds with their checkpoints and GC barriers, and decides which ones PD's node runs. The next
+/// Keeps the log backup tasks with their checkpoints and GC barriers, and decides which ones PD's node runs. The next
 /// incarnation of PD resumes them at their checkpoints. Records are replaced, not changed, so responses may share them.
 /// </summary>
 internal sealed class FeedTable(ClusterInfo cluster, KeyspaceTable keyspaces, SafePointTable safePoints)
@@ -23,7 +23,7 @@ internal sealed class FeedTable(ClusterInfo cluster, KeyspaceTable keyspaces, Sa
     private readonly SortedDictionary<string, FeedRecord> _feeds = new(StringComparer.Ordinal);
 
     /// <summary>
-    /// The creation times of the feeds that run on this incarnation's node. A new feed may have the name of a removed
+    /// The creation times of the tasks that run on this incarnation's node. A new task may have the name of a removed
     /// one.
     /// </summary>
     private readonly Dictionary<string, long> _running = [];
@@ -31,7 +31,7 @@ internal sealed class FeedTable(ClusterInfo cluster, KeyspaceTable keyspaces, Sa
 
     public IReadOnlyCollection<FeedRecord> All => _feeds.Values;
 
-    /// <summary>The feeds that still run, although they were paused or removed.</summary>
+    /// <summary>The tasks that still run, although they were paused or removed.</summary>
     private IEnumerable<string> Stopping => _running.Keys.Where(name => FindRunning(name) is not { IsPaused: false });
 
     public void List(ListFeedsRequest request, PdCall<ListFeedsResponse> call)
@@ -104,7 +104,7 @@ internal sealed class FeedTable(ClusterInfo cluster, KeyspaceTable keyspaces, Sa
             call.Fail(ErrorType.InvalidValue, $"{(int)request.Change} is not a change of a feed");
     }
 
-    /// <summary>Returns the feeds that the node has to stop, and those that it has to start.</summary>
+    /// <summary>Returns the log backup tasks that the node has to stop, and those that it has to start.</summary>
     public IReadOnlyList<BackupOrder> TakeOrders(long wall)
     {
         List<BackupOrder> orders = [.. Stopping.Select(name => new StopFeed(name))];
@@ -118,7 +118,7 @@ internal sealed class FeedTable(ClusterInfo cluster, KeyspaceTable keyspaces, Sa
     }
 
     /// <summary>
-    /// Records a feed's progress, and moves its barrier. The barrier expires when the lag reaches the feed's limit.
+    /// Records a task's progress, and moves its GC barrier. The barrier expires when the lag reaches the task's limit.
     /// </summary>
     public PdDecision NoteProgress(FeedProgressed report, long wall)
     {

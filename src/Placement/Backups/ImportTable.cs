@@ -6,9 +6,8 @@ using TiKvActors.Protocol.Pdpb;
 namespace TiKvActors.Placement.Backups;
 
 /// <summary>
-/// The restores and bulk loads that have begun and not ended. An import's record decides whether its rows become
-/// visible: it is either committed or aborted, never both. Records are replaced, not changed, so responses may share
-/// them.
+/// The unfinished restores and bulk loads. An import's record decides whether its rows become visible: it is either
+/// committed or aborted, never both. Records are replaced, not changed, so responses may share them.
 /// </summary>
 internal sealed class ImportTable
 {
@@ -16,12 +15,13 @@ internal sealed class ImportTable
     private const int MaxBytes = 1 << 20;
 
     /// <summary>
-    /// How long a decided import may go without a keepalive, and how often PD tries to end it afterwards.
+    /// How long a decided import may go without a keepalive, and how often PD tries to finish it afterwards.
     /// </summary>
     private const long FinishMillis = 10_000;
 
     /// <summary>
-    /// How long an import may be closing without a keepalive. It has written nothing, but holds backups and logs up.
+    /// How long an import may spend fencing its regions without a keepalive. It has written nothing, but blocks backups
+    /// and log backups.
     /// </summary>
     private const long ClosingMillis = 30_000;
 
@@ -98,7 +98,7 @@ internal sealed class ImportTable
                 changed.CommitTs = request.CommitTs;
                 changed.HadNoHistory = request.HadNoHistory;
                 break;
-            // A keepalive of the client that closes or opens the regions.
+            // A keepalive of the client that fences or unfences the regions.
             case (not ImportState.Writing, _) when request.State == import.State:
                 changed.ChangedAt = call.Wall;
                 break;
@@ -130,9 +130,7 @@ internal sealed class ImportTable
         call.Fail(ErrorType.InvalidValue, $"import {import.Id} cannot end before it is committed or aborted");
     }
 
-    /// <summary>
-    /// Returns orders for the imports that their client has left, except those that have rows to resume with.
-    /// </summary>
+    /// <summary>Returns cleanup tasks for abandoned imports, except those with rows, which can be resumed.</summary>
     public IReadOnlyList<BackupOrder> TakeOrders(long wall)
     {
         if (wall < _nextFinish)

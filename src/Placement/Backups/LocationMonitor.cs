@@ -5,8 +5,9 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Placement.Backups;
 
 /// <summary>
-/// Decides when PD's node checks the locations of schedules and feeds, and keeps the results for reports. Manifests can
-/// be large, so most checks only list the folders. Not durable: whatever deletes reads the location itself.
+/// Decides when PD's node checks the locations of schedules and log backup tasks, and keeps the results for reports.
+/// Manifests can be large, so most checks only list the directories. Not durable: whatever deletes reads the location
+/// itself.
 /// </summary>
 internal sealed class LocationMonitor(ClusterInfo cluster, TimelineTable timeline)
 {
@@ -68,7 +69,7 @@ internal sealed class LocationMonitor(ClusterInfo cluster, TimelineTable timelin
         /// <summary>When the next check is due; never while one is running.</summary>
         public long ListAt { get; set; }
 
-        /// <summary>From when a check reads the manifests even if the folders are the same.</summary>
+        /// <summary>From when a check reads the manifests even if the directories are the same.</summary>
         public long ReadAt { get; private set; }
 
         public IReadOnlyList<string> Expected { get; set; } = [];
@@ -83,7 +84,7 @@ internal sealed class LocationMonitor(ClusterInfo cluster, TimelineTable timelin
             if (report.Status is not { } found)
                 return;
             var hasFailed = found.Error.Length > 0;
-            // A folder gets its manifest after it has appeared, so a change is read twice.
+            // A directory gets its manifest after it has appeared, so a change is read twice.
             ReadAt = hasFailed || !report.Folders.SequenceEqual(Folders) ? wall : wall + ReadIntervalMillis;
             Folders = report.Folders;
             Status = hasFailed ? new BackupLocationStatus(Status ?? found) { Error = found.Error } : found;

@@ -31,7 +31,7 @@ internal sealed class LeaderChecker
             ]
             : [];
 
-    /// <param name="goal">The goal that the region is waiting to reach; null if there is none.</param>
+    /// <param name="goal">The target of the region's pending operator; null if none.</param>
     /// <returns>Null if the leader stays.</returns>
     public RegionStep? Next(RegionInfo info, RegionGoal? goal, ClusterView view)
     {
@@ -49,7 +49,7 @@ internal sealed class LeaderChecker
 
         while (_byAge.TryPeek(out var oldest) && view.Now - oldest.At >= _retryInterval)
             _recent.Remove((oldest.RegionId, _byAge.Dequeue().StoreId));
-        // The stores take turns, because their scores don't show the transfers that are under way.
+        // Choose stores round-robin, because their scores don't show the transfers in progress.
         var target = better[_byAge.Count % better.Count];
         if (better.Exists(id => _recent.Contains((region.Id, id))))
             return null;

@@ -7,8 +7,8 @@ using TiKvActors.Protocol.Metapb;
 namespace TiKvActors.Placement.Checkers;
 
 /// <summary>
-/// Finds out whether a small region can merge into a neighbour. The region serves no requests for a moment then, so it
-/// must be worth it: the merged region must not be split again soon.
+/// Determines whether a small region can merge into a neighbour. The region serves no requests briefly then, so it must
+/// be worth it: the merged region must not be split again soon. Compare PD's pkg/schedule/checker/merge_checker.go.
 /// </summary>
 /// <param name="splitBytes">The size at which stores split a region.</param>
 /// <param name="splitRows">The number of rows at which they do.</param>
@@ -16,7 +16,7 @@ internal sealed class MergeChecker(long splitBytes, long splitRows)
 {
     public const string Name = "merge-region";
 
-    /// <summary>The merged region has at most this part of the size at which it would be split.</summary>
+    /// <summary>The merged region's maximum size, as a fraction of the split size.</summary>
     private const double MaxPart = 0.75;
 
     /// <summary>
@@ -36,7 +36,7 @@ internal sealed class MergeChecker(long splitBytes, long splitRows)
         }
     }
 
-    /// <summary>Returns why the two regions can't become one, whatever their sizes; null if they can.</summary>
+    /// <summary>Returns why the two regions can't merge, whatever their sizes; null if they can.</summary>
     internal static string? WhyIncompatible(Region source, Region target, ClusterView view)
     {
         var (left, right) =

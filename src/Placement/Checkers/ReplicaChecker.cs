@@ -6,9 +6,9 @@ using TiKvActors.Protocol.Metapb;
 namespace TiKvActors.Placement.Checkers;
 
 /// <summary>
-/// Finds out whether a region needs a repair: a voter or learner is missing, a peer is on a store that is down, being
-/// removed, or not allowed by the region's placement rule, a replica is unfit, there is a voter or learner too many, or
-/// the replicas could be farther apart.
+/// Determines whether a region needs a repair: a voter or learner is missing, a peer is on a store that is down, being
+/// removed, or not allowed by the region's placement rule, a replica is unhealthy, there is a voter or learner too
+/// many, or the replicas could be better isolated. Compare PD's pkg/schedule/checker/rule_checker.go.
 /// </summary>
 internal sealed class ReplicaChecker(ClusterView view)
 {
@@ -19,7 +19,7 @@ internal sealed class ReplicaChecker(ClusterView view)
     public const string RemoveExtra = "remove-extra-replica";
     public const string ImproveLocation = "improve-location";
 
-    /// <returns>The goal of the repair; null if the region needs none.</returns>
+    /// <returns>The target of the repair; null if the region needs none.</returns>
     public RegionGoal? Check(RegionInfo info)
     {
         var region = info.Region;
@@ -37,7 +37,7 @@ internal sealed class ReplicaChecker(ClusterView view)
 
     /// <summary>
     /// Returns whether isolation-level would leave no store that can take the region's voter from this one. Stores that
-    /// are silent or full count, because they may recover.
+    /// are unresponsive or full count, because they may recover.
     /// </summary>
     public bool IsolationNeeds(RegionInfo info, ulong storeId)
     {
@@ -148,14 +148,14 @@ internal sealed class ReplicaChecker(ClusterView view)
         Promote(learners.Where(view.IsUp));
         while (chosen.Count < needed && BestStore(info, chosen, fit) is { } best)
             chosen.Add(best);
-        // A learner on a silent store is still better than nothing.
+        // A learner on an unresponsive store is still better than nothing.
         Promote(learners);
         // A voter matters more than a learner that a rule wants. Another store gets a learner afterwards, if there is
         // one.
         Promote(wantedLearners.Where(view.IsUp));
         var waits = chosen.Count > staying.Count ? "" : WhyNoStore(region, fit, staying);
         var leaving = voters.Except(staying).ToList();
-        // Voters that can't be replaced yet stay, at first those that are alive.
+        // Keep the voters that can't be replaced yet, preferring live ones.
         chosen.AddRange(leaving.OrderBy(id => !view.Stores.IsAlive(id, view.Now)).Take(needed - chosen.Count));
         var goal =
             leaving.Count == 0
@@ -184,7 +184,7 @@ internal sealed class ReplicaChecker(ClusterView view)
         }
     }
 
-    /// <summary>Returns why no store can take a new peer of the region, and the way out.</summary>
+    /// <summary>Returns why no store can take a new peer of the region, and how to fix it.</summary>
     /// <param name="others">The stores of the other peers with the same role.</param>
     private string WhyNoStore(Region region, RuleFit fit, List<ulong> others)
     {
@@ -211,7 +211,7 @@ internal sealed class ReplicaChecker(ClusterView view)
     }
 
     /// <summary>
-    /// Returns the goal with one more learner. If only stores with a voter may have the learner, one voter moves to
+    /// Returns the target with one more learner. If only stores with a voter may have the learner, one voter moves to
     /// another store and leaves a learner behind.
     /// </summary>
     private RegionGoal AddLearner(RegionInfo info, List<ulong> staying, List<ulong> learners)
@@ -228,7 +228,7 @@ internal sealed class ReplicaChecker(ClusterView view)
         foreach (var id in staying.Where(id => fit.Takes(id, learners)))
         {
             var others = staying.Where(s => s != id).ToList();
-            // This goal must not be determined anew for each step: once the other store has a learner, BestStore no
+            // This target must not be determined again for each step: once the other store has a learner, BestStore no
             // longer returns it.
             if (BestStore(info, others, view.VoterFit(info.Region)) is { } other)
                 return goal with
@@ -247,8 +247,8 @@ internal sealed class ReplicaChecker(ClusterView view)
     }
 
     /// <summary>
-    /// Orders the stores for a new peer. One that balance would soon take the peer away from, or that has little space
-    /// left, is a last resort.
+    /// Orders the stores for a new peer. One that balancing would soon move the peer away from, or that has little
+    /// space left, is a last resort.
     /// </summary>
     private (double, bool, bool, bool, double, ulong) BySuitability(
         RegionInfo info,
@@ -268,7 +268,7 @@ internal sealed class ReplicaChecker(ClusterView view)
         );
     }
 
-    /// <summary>Returns the best store for a new peer that its rule allows; null if there is none.</summary>
+    /// <summary>Returns the best store for a new peer that its rule allows; null if none.</summary>
     /// <param name="others">The stores of the other peers with the same role.</param>
     private ulong? BestStore(RegionInfo info, List<ulong> others, RuleFit fit)
     {
@@ -284,7 +284,7 @@ internal sealed class ReplicaChecker(ClusterView view)
     }
 
     /// <summary>
-    /// Returns the goal without one voter. A voter that doesn't respond or has not caught up goes first. If all are
+    /// Returns the target without one voter. A voter that doesn't respond or has not caught up goes first. If all are
     /// healthy, it is the one closest to the others, and among equals the one on the fullest store.
     /// </summary>
     private RegionGoal RemoveVoter(RegionInfo info, RuleFit fit, List<ulong> staying, int needed)
@@ -329,8 +329,8 @@ internal sealed class ReplicaChecker(ClusterView view)
                 )
             )
             {
-                // This goal must not be determined anew for each step: once the better store has a learner, BestStore
-                // no longer returns it.
+                // This target must not be determined again for each step: once the better store has a learner,
+                // BestStore no longer returns it.
                 var goal = Goal(
                     info.Region,
                     ImproveLocation,

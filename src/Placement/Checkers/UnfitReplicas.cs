@@ -5,8 +5,8 @@ using TiKvActors.Protocol.Metapb;
 namespace TiKvActors.Placement.Checkers;
 
 /// <summary>
-/// Completes the repair of a region with unfit replicas (see <see cref="ReplicaHealth"/>). If no other store can take a
-/// replica, it is replaced in place: it is removed first, and its store then gets the one that the region lacks.
+/// Completes the repair of a region with unhealthy replicas (see <see cref="ReplicaHealth"/>). If no other store can
+/// take a replica, it is replaced in place: it is removed first, and its store then gets the one that the region lacks.
 /// </summary>
 internal sealed class UnfitReplicas(ClusterView view)
 {
@@ -19,7 +19,7 @@ internal sealed class UnfitReplicas(ClusterView view)
     private const int MaxRepairs = 4;
 
     /// <param name="goal">
-    /// The goal in which other stores take the place of the unfit replicas, as far as there are any.
+    /// The target in which other stores take the place of the unhealthy replicas, as far as there are any.
     /// </param>
     public RegionGoal Complete(RegionInfo info, RegionGoal goal, IReadOnlyList<Peer> unfit)
     {
@@ -51,7 +51,7 @@ internal sealed class UnfitReplicas(ClusterView view)
             };
     }
 
-    /// <summary>Returns why the region must not give up the replica before it has a new one; null if it may.</summary>
+    /// <summary>Returns why the region must not remove the replica before it has a new one; null if it may.</summary>
     private string? WhyNotInPlace(RegionInfo info, Peer unfit)
     {
         var region = info.Region;

@@ -2,7 +2,7 @@ using TiKvActors.Protocol;
 
 namespace TiKvActors.Placement.Etcd;
 
-/// <summary>Ends a request with an error for its client.</summary>
+/// <summary>Fails a request with an error for its client.</summary>
 internal sealed class EtcdException(EtcdError error) : Exception(error.ToString())
 {
     public EtcdError Error => error;

@@ -4,13 +4,13 @@ using TiKvActors.Protocol.Etcdserverpb;
 namespace TiKvActors.Placement.Etcd;
 
 /// <summary>
-/// One incarnation of the server. It executes the waiting requests in rounds, one round at a time. A round's answers
+/// One incarnation of the server. It executes the waiting requests in rounds, one round at a time. A round's responses
 /// leave only after the journal has confirmed that no other incarnation has written to it
 /// (docs/internals/adr/0012-etcd.md). Its calls take monotonic times.
 /// </summary>
 /// <param name="store">The state that was recovered from the journal.</param>
 /// <param name="header">The header of responses, without a revision.</param>
-/// <param name="startedAt">The time of day at which this incarnation begins.</param>
+/// <param name="startedAt">The wall-clock time at which this incarnation begins.</param>
 internal sealed class EtcdServer<TCaller>(EtcdStore store, ResponseHeader header, DateTimeOffset startedAt)
 {
     /// <summary>
@@ -19,7 +19,7 @@ internal sealed class EtcdServer<TCaller>(EtcdStore store, ResponseHeader header
     public static readonly TimeSpan TickInterval = TimeSpan.FromMilliseconds(250);
 
     /// <summary>
-    /// The size of changes and answers that completes a round. Small rounds don't hold up PD's own writes.
+    /// The size of changes and responses that completes a round. Small rounds don't delay PD's own writes.
     /// </summary>
     private const int RoundBytes = 256 << 10;
 
@@ -38,8 +38,8 @@ internal sealed class EtcdServer<TCaller>(EtcdStore store, ResponseHeader header
 
     /// <summary>
     /// Whether the first round must write before it serves. Renewals are not in the journal, so TTLs can start only
-    /// after a write has fenced the earlier incarnation. That write also skips revisions, because the journal may be an
-    /// old copy that was put back.
+    /// after a write has fenced the earlier incarnation. That write also skips revisions, because the journal may be
+    /// restored from an old copy.
     /// </summary>
     private bool _mustFence = store.Leases.Count > 0 || store.Keys.Revision > 1;
 
@@ -47,7 +47,7 @@ internal sealed class EtcdServer<TCaller>(EtcdStore store, ResponseHeader header
 
     private bool HasRoom => store.ChangedBytes + _answerBytes < RoundBytes;
 
-    /// <returns>The refusal, to be sent at once; null if the request waits for a round.</returns>
+    /// <returns>The refusal, to be sent immediately; null if the request waits for a round.</returns>
     public EtcdResponse? Enqueue(TCaller caller, EtcdRequest request)
     {
         // A lease must not expire because its renewal waits behind other requests.
@@ -66,7 +66,7 @@ internal sealed class EtcdServer<TCaller>(EtcdStore store, ResponseHeader header
         return null;
     }
 
-    /// <summary>Begins a round, unless one is under way or there is nothing to do.</summary>
+    /// <summary>Starts a round, unless one is in progress or there is nothing to do.</summary>
     /// <param name="changes">
     /// The event to append to the journal. If it is null, the caller instead checks that the journal still ends with
     /// the last event that this incarnation knows. Then it calls <see cref="EndRound"/>, or <see cref="Stop"/> after a
@@ -85,13 +85,13 @@ internal sealed class EtcdServer<TCaller>(EtcdStore store, ResponseHeader header
     /// <summary>
     /// Ends a round that the journal has confirmed. Until the next round the store holds exactly what the journal does.
     /// </summary>
-    /// <returns>The answers to send.</returns>
+    /// <returns>The responses to send.</returns>
     public List<(TCaller Caller, EtcdResponse Response)> EndRound(TimeSpan now)
     {
         store.Leases.AdvanceTo(now);
         if (_mustFence)
             store.Leases.RenewAll(_takeoverGrace);
-        // Clients count a TTL from the answer.
+        // Clients count a TTL from the response.
         foreach (var id in _answers.Select(a => a.Response.Grant?.ID ?? a.Response.KeepAlive?.ID).OfType<long>())
             store.Leases.Renew(id);
         var answers = _answers;

@@ -27,7 +27,7 @@ internal sealed class EtcdStore(EtcdConfig config, Random random)
 
     // ---- The journal
 
-    /// <returns>The changes since the last call; null if there are none.</returns>
+    /// <returns>The changes since the last call; null if none.</returns>
     public EtcdChanged? TakeChanges()
     {
         var taken = _changes;
@@ -42,7 +42,7 @@ internal sealed class EtcdStore(EtcdConfig config, Random random)
     public static EtcdChanged SkipUntil(DateTimeOffset time) =>
         new() { SkipsTo = time.ToUnixTimeMilliseconds() * TimeSpan.MicrosecondsPerMillisecond };
 
-    /// <summary>Repeats the changes of an earlier incarnation.</summary>
+    /// <summary>Replays the changes of an earlier incarnation.</summary>
     public void Replay(EtcdChanged changes)
     {
         foreach (var pair in changes.Keys)

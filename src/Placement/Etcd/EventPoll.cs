@@ -12,13 +12,12 @@ internal sealed class EventPoll(EtcdPoll poll)
     /// <summary>How long a poll waits for an event. Its sender then knows that the server is alive.</summary>
     public static readonly TimeSpan MaxWait = TimeSpan.FromSeconds(2);
 
-    /// <summary>The size after which an answer begins no further revision.</summary>
+    /// <summary>The size after which a response begins no further revision.</summary>
     private const int PageBytes = 256 << 10;
 
-    /// <summary>The answer so far.</summary>
     public EtcdEvents Found { get; } = new();
 
-    /// <summary>Looks at the revisions since the last call. Not called again once it has returned true.</summary>
+    /// <summary>Scans the revisions since the last call. Not called again once it has returned true.</summary>
     /// <returns>Whether there is something to tell the client.</returns>
     public bool Search(KeyTable keys)
     {

@@ -4,7 +4,7 @@ using TiKvActors.Protocol.Keys;
 namespace TiKvActors.Placement.Etcd;
 
 /// <summary>
-/// The keys of a request. An empty end means the start alone, and a single zero byte means all keys from the start on.
+/// A request's keys. An empty end means the start alone, and a single zero byte means all keys from the start on.
 /// </summary>
 internal readonly record struct KeyInterval(ByteString Start, ByteString End)
 {

@@ -7,7 +7,7 @@ namespace TiKvActors.Placement.Etcd;
 
 /// <summary>
 /// The current keys, and the events since the last compaction. Each event has its key's previous state, so an earlier
-/// revision is read by undoing the later events. Stored messages are shared with answers and snapshots, and are never
+/// revision is read by undoing the later events. Stored messages are shared with responses and snapshots, and are never
 /// modified.
 /// </summary>
 internal sealed class KeyTable
@@ -23,7 +23,6 @@ internal sealed class KeyTable
     /// <summary>The oldest revision that can be read and watched; 0 before the first compaction.</summary>
     public long CompactRevision { get; private set; }
 
-    /// <summary>The size of the current keys and values.</summary>
     public long Bytes { get; private set; }
 
     public long HistoryBytes { get; private set; }
@@ -108,7 +107,7 @@ internal sealed class KeyTable
     }
 
     /// <summary>
-    /// Goes on at a later revision. A client that names a skipped one has it from a history that was lost.
+    /// Continues at a later revision. A client that names a skipped one has it from a history that was lost.
     /// </summary>
     public void SkipTo(long revision)
     {
@@ -155,7 +154,6 @@ internal sealed class KeyTable
             Gaps = { _gaps },
         };
 
-    /// <summary>Fills an empty table.</summary>
     public void Restore(EtcdSnapshot snapshot)
     {
         Revision = snapshot.Revision;

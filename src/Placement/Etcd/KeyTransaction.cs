@@ -8,10 +8,12 @@ using static TiKvActors.Protocol.Etcdserverpb.RangeRequest.Types;
 
 namespace TiKvActors.Placement.Etcd;
 
-/// <summary>Executes one request of etcd's service KV. All of its writes share the next revision.</summary>
+/// <summary>Executes one request of etcd's service KV. All its writes share the next revision.</summary>
 internal sealed class KeyTransaction(KeyTable keys, LeaseTable leases)
 {
-    /// <summary>The most keys and events that a request may look at. Other requests wait meanwhile.</summary>
+    /// <summary>
+    /// The maximum number of keys and events that a request may look at. Other requests wait meanwhile.
+    /// </summary>
     private const int MaxVisits = 500_000;
 
     private readonly long _startRevision = keys.Revision;
@@ -151,7 +153,7 @@ internal sealed class KeyTransaction(KeyTable keys, LeaseTable leases)
         return pairs;
     }
 
-    /// <summary>Counts a key that the response returns. A response has room for all keys once.</summary>
+    /// <summary>Counts a key that the response returns. A response has space for all keys once.</summary>
     private KeyValue Counted(KeyValue pair)
     {
         _responseBytes += KeyTable.SizeOf(pair);

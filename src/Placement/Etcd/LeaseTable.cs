@@ -4,7 +4,7 @@ namespace TiKvActors.Placement.Etcd;
 
 /// <summary>
 /// The leases, and when they expire. Only ids and TTLs are persisted, so a new incarnation gives each lease its whole
-/// TTL again. The table has a time of its own, which stands still while the server stalls: clients can't renew their
+/// TTL again. The table has its own clock, which stops advancing while the server stalls: clients can't renew their
 /// leases then.
 /// </summary>
 internal sealed class LeaseTable

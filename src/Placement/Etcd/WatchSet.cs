@@ -8,7 +8,7 @@ namespace TiKvActors.Placement.Etcd;
 
 /// <summary>
 /// The watches of one stream, on the node to which the client is connected. Each poll names the revision that each
-/// watch needs next. So no event is lost or repeated if a poll gets no answer, or if PD moves.
+/// watch needs next. So no event is lost or repeated if a poll gets no response, or if PD moves.
 /// </summary>
 /// <param name="streamId">A random number other than 0.</param>
 internal sealed class WatchSet(long streamId)
@@ -36,7 +36,7 @@ internal sealed class WatchSet(long streamId)
         && new KeyInterval(watch.Key, watch.RangeEnd).Contains(change.Kv.Key)
         && !watch.Filters.Contains(change.Type == Event.Types.EventType.Put ? FilterType.Noput : FilterType.Nodelete);
 
-    /// <summary>Handles a client's request. The answers to earlier polls must not be delivered afterwards.</summary>
+    /// <summary>Handles a client's request. The responses to earlier polls must not be delivered afterwards.</summary>
     /// <param name="header">The current revision, read after the request arrived.</param>
     /// <returns>Null if there is nothing to send now.</returns>
     public WatchResponse? Handle(WatchRequest request, ResponseHeader header)
@@ -64,7 +64,7 @@ internal sealed class WatchSet(long streamId)
             },
         };
 
-    /// <summary>Advances the watches by the answer to a poll, and returns the responses for the client.</summary>
+    /// <summary>Advances the watches by the response to a poll, and returns the responses for the client.</summary>
     /// <param name="age">How long the stream has been open.</param>
     public List<WatchResponse> Deliver(EtcdResponse answer, TimeSpan age)
     {
@@ -118,7 +118,7 @@ internal sealed class WatchSet(long streamId)
 
     private WatchResponse Create(WatchCreateRequest watch, ResponseHeader header)
     {
-        // No key is empty, so etcd takes that for the smallest key.
+        // Keys are never empty, so etcd treats an empty key as the smallest one.
         if (watch.Key.IsEmpty)
             watch.Key = ByteString.CopyFrom(0);
         if (WhyRefused(watch) is { } why)

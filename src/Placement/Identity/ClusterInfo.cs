@@ -7,10 +7,10 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 namespace TiKvActors.Placement.Identity;
 
 /// <summary>
-/// The facts decided once in a cluster's life: its id, its API mode, its first region, and the kind of its keys.
+/// The immutable properties of a cluster: its id, its API mode, its first region, and the kind of its keys.
 /// </summary>
-/// <param name="initialMode">The API mode that the cluster gets when it is founded.</param>
-/// <param name="clientUrl">The URL of this node's PD port for clients; empty if it has none.</param>
+/// <param name="initialMode">The API mode that the cluster gets when it is bootstrapped.</param>
+/// <param name="clientUrl">The URL of this node's PD client port; empty if it has none.</param>
 internal sealed class ClusterInfo(
     int initialStores,
     APIVersion initialMode,
@@ -19,7 +19,7 @@ internal sealed class ClusterInfo(
     long splitRows
 )
 {
-    /// <summary>The event that founded the cluster; null before that.</summary>
+    /// <summary>The event that bootstrapped the cluster; null before that.</summary>
     public ClusterIdentityDecided? Identity { get; set; }
 
     /// <summary>The region that PD created for the initial stores; null until they have registered.</summary>

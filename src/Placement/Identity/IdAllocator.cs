@@ -6,13 +6,14 @@ using TiKvActors.Protocol.Pdpb;
 namespace TiKvActors.Placement.Identity;
 
 /// <summary>
-/// Issues the ids of stores, regions and peers. One event reserves a window of ids, so most ids need no write.
+/// Issues the ids of stores, regions and peers. One event reserves a window of ids, so most ids need no write. Compare
+/// PD's pkg/id.
 /// </summary>
 /// <param name="windowSize">The number of ids that one event reserves.</param>
 internal sealed class IdAllocator(uint windowSize)
 {
     /// <summary>
-    /// Invariant: <c>_nextId &lt;= WindowEnd + 1</c> once the events of the last answer are applied. Not durable.
+    /// Invariant: <c>_nextId &lt;= WindowEnd + 1</c> once the events of the last response are applied. Not durable.
     /// </summary>
     private ulong _nextId = 1;
 
@@ -40,7 +41,7 @@ internal sealed class IdAllocator(uint windowSize)
     internal void Allocate(AllocIDRequest request, PdCall<AllocIDResponse> call)
     {
         var count = Math.Max(request.Count, 1);
-        // As in TiKV's PD, the answer contains the highest id of the batch.
+        // As in TiKV's PD, the response contains the highest id of the batch.
         call.Response.Id = Take(count, call.Events) + count - 1;
         call.Response.Count = count;
     }

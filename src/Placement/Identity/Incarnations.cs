@@ -21,7 +21,7 @@ internal sealed class Incarnations(ByteString self, string address)
     /// </summary>
     public TimestampWindowExtended? TimestampWindow { get; set; }
 
-    /// <summary>The time that no issued timestamp exceeds, in milliseconds since 1970 UTC.</summary>
+    /// <summary>The time that no issued timestamp exceeds, in Unix milliseconds.</summary>
     public long TimestampWindowEnd => TimestampWindow?.End ?? 0;
 
     /// <summary>The reason in the error that callers get; null while this incarnation serves. Not durable.</summary>

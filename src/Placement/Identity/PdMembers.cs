@@ -6,14 +6,14 @@ using TiKvActors.Protocol.Pdpb;
 namespace TiKvActors.Placement.Identity;
 
 /// <summary>The nodes that can run PD, and the URLs at which clients reach them.</summary>
-/// <param name="metaMembers">Returns the current members of the meta group.</param>
+/// <param name="metaMembers">Returns the current meta group members.</param>
 /// <param name="ownAddress">The host:port of the node on which this PD runs.</param>
-/// <param name="ownClientUrl">The URL of this node's PD port for clients; empty if it has none.</param>
+/// <param name="ownClientUrl">The URL of this node's PD client port; empty if it has none.</param>
 internal sealed class PdMembers(Func<IReadOnlyList<MetaMember>> metaMembers, string ownAddress, string ownClientUrl)
 {
     /// <summary>
-    /// The URLs that nodes have reported, by peer URL. Includes nodes that are not members of the meta group: they may
-    /// become members.
+    /// The URLs that nodes have reported, by peer URL. Includes nodes that are not meta group members: they may become
+    /// members.
     /// </summary>
     private readonly SortedDictionary<string, Member> _urls = new(StringComparer.Ordinal);
 
@@ -24,7 +24,7 @@ internal sealed class PdMembers(Func<IReadOnlyList<MetaMember>> metaMembers, str
     /// <summary>The number of nodes that store PD's state.</summary>
     public int Count => metaMembers().Count;
 
-    /// <summary>Returns the id of the meta group's member on a node; null if there is none.</summary>
+    /// <summary>Returns the id of the meta group's member on a node; null if none.</summary>
     public ulong? IdAt(string address) => metaMembers().FirstOrDefault(m => m.Address == address)?.Id;
 
     public void Put(Member member) => _urls[member.PeerUrls[0]] = member;

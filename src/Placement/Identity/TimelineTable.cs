@@ -9,14 +9,14 @@ namespace TiKvActors.Placement.Identity;
 internal sealed class TimelineTable(Incarnations incarnations)
 {
     /// <summary>
-    /// The number of eras, and of spans, that are kept. Older positions and times of day are refused.
+    /// The number of eras, and of spans, that are kept. Older positions and wall-clock times are refused.
     /// </summary>
     private const int MaxItems = Timeline.MaxEras;
 
-    /// <summary>How far the lead of timestamps may change within a span.</summary>
+    /// <summary>How much the offset between timestamps and the wall clock may vary within a span.</summary>
     private const long PrecisionMillis = 10;
 
-    /// <summary>A smaller change of the clock is taken for the difference between two good clocks.</summary>
+    /// <summary>Smaller clock steps are treated as normal skew between two clocks.</summary>
     private const long MinStepMillis = 2_000;
 
     /// <summary>The spans that the next window of timestamps makes durable.</summary>
@@ -49,10 +49,10 @@ internal sealed class TimelineTable(Incarnations incarnations)
     }
 
     /// <summary>
-    /// Begins a span if PD has just started, or if timestamps no longer keep their distance from the time of day.
+    /// Starts a span if PD has just started, or if the offset between timestamps and the wall clock has changed.
     /// </summary>
     /// <param name="now">Monotonic.</param>
-    /// <param name="time">The time of day.</param>
+    /// <param name="time">The wall-clock time.</param>
     /// <param name="pdTime">The time that timestamps follow.</param>
     /// <param name="next">The lowest timestamp that was not issued yet.</param>
     public void NoteClock(TimeSpan now, long time, long pdTime, ulong next)

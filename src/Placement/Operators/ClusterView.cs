@@ -14,7 +14,7 @@ internal sealed class LeaderRules
     /// <summary>The stores that lead as many regions as possible.</summary>
     public HashSet<ulong> Granted { get; } = [];
 
-    /// <summary>The store that evict-slow-store keeps leaders away from; null if there is none.</summary>
+    /// <summary>The store that evict-slow-store keeps leaders away from; null if none.</summary>
     public ulong? SlowStore { get; set; }
 }
 
@@ -23,7 +23,7 @@ internal sealed class LeaderRules
 /// running operators will make.
 /// </summary>
 /// <param name="wellPlaced">See <see cref="WellPlaced"/>.</param>
-/// <param name="expected">The changes by the running operators; null to find them out when they are needed.</param>
+/// <param name="expected">The changes by the running operators; null to compute them on demand.</param>
 internal sealed class ClusterView(
     StoreTable stores,
     RegionTable regions,
@@ -39,15 +39,13 @@ internal sealed class ClusterView(
     ExpectedChanges? expected = null
 )
 {
-    /// <summary>A store with less than this part of its capacity available gets no peers at all.</summary>
+    /// <summary>A store with less than this fraction of its capacity available gets no peers at all.</summary>
     private const double FullRatio = 0.05;
 
     /// <summary>A disk that others have filled is not short of space with this much, if the store can double.</summary>
     private const ulong AmpleBytes = 5UL << 30;
 
-    /// <summary>
-    /// The score of a store that has something, but whose weight is 0. Short enough to be read in messages.
-    /// </summary>
+    /// <summary>The score of a store that is not empty but has weight 0. Short enough to be read in messages.</summary>
     public const double HighestScore = 1e12;
 
     private ExpectedChanges? _expected = expected;
@@ -75,8 +73,8 @@ internal sealed class ClusterView(
     public PausedRanges? Pauses { get; init; }
 
     /// <summary>
-    /// Groups of stores that were found to be as far from each other as they can. Many regions have the same stores,
-    /// and each of them is checked at each heartbeat.
+    /// Caches the sets of stores that are known to be optimally isolated. Many regions have the same stores, and each
+    /// of them is checked at each heartbeat.
     /// </summary>
     public HashSet<string> WellPlaced => wellPlaced;
 
@@ -121,9 +119,7 @@ internal sealed class ClusterView(
     /// </summary>
     public double MeanRegionScore => _meanRegionScore ??= Mean(id => RegionScore(id));
 
-    /// <summary>
-    /// Returns the store's load of writes, with that of the quiet regions that balancing has yet to bring or take.
-    /// </summary>
+    /// <summary>Returns the store's expected write load, including the cold regions that balancing will move.</summary>
     public double ExpectedWrites(ulong storeId)
     {
         var writes = regions.On(storeId).Writes;
@@ -164,7 +160,7 @@ internal sealed class ClusterView(
 
     // ---- Whether a store can get peers and leaders
 
-    /// <summary>Returns why the store can't get a new peer in order to balance the cluster; empty if it can.</summary>
+    /// <summary>Returns why the store can't get a new peer to balance the cluster; empty if it can.</summary>
     public string WhyCannotAddPeer(ulong storeId, Region region, ulong size, bool isBalancing = false)
     {
         if (region.Peers.Any(p => p.StoreId == storeId))
@@ -174,9 +170,7 @@ internal sealed class ClusterView(
         return WhyThrottled(storeId, size, isBalancing);
     }
 
-    /// <summary>
-    /// Returns why the store gets no new peers at all in order to balance the cluster; empty if it does.
-    /// </summary>
+    /// <summary>Returns why the store gets no new peers at all to balance the cluster; empty if it does.</summary>
     public string WhyTakesNoPeers(ulong storeId)
     {
         if (!IsUp(storeId))
@@ -216,7 +210,7 @@ internal sealed class ClusterView(
         && stats.Available < Math.Max(stats.UsedSize, AmpleBytes);
 
     /// <summary>
-    /// Returns why a full disk keeps the region from having a peer on each of these stores, and the way out; empty if
+    /// Returns why a full disk keeps the region from having a peer on each of these stores, and how to fix it; empty if
     /// none does.
     /// </summary>
     public string WhyNoSpace(Region region, IEnumerable<ulong> storeIds) =>
@@ -231,7 +225,7 @@ internal sealed class ClusterView(
     /// </summary>
     public string WhyNoSpace(Region region, Region target) => WhyNoSpace(region, target.Peers.Select(p => p.StoreId));
 
-    /// <summary>Returns the available part of the store's capacity; 1 if it is unknown.</summary>
+    /// <summary>Returns the available fraction of the store's capacity; 1 if unknown.</summary>
     public double FreeRatio(ulong storeId) =>
         stores.StatsOf(storeId) is { Capacity: > 0 } stats ? (double)stats.Available / stats.Capacity : 1;
 

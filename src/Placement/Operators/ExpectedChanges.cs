@@ -4,8 +4,7 @@ using TiKvActors.Protocol.Metapb;
 namespace TiKvActors.Placement.Operators;
 
 /// <summary>
-/// The leaders, peers and bytes that stores will get or lose by the running operators, as far as these haven't moved
-/// them yet.
+/// The pending changes in each store's leaders, peers and bytes from running operators (PD's operator influence).
 /// </summary>
 internal sealed class ExpectedChanges
 {
@@ -22,7 +21,6 @@ internal sealed class ExpectedChanges
 
     public (double Leaders, double Peers, double Size) On(ulong storeId) => _stores.GetValueOrDefault(storeId);
 
-    /// <summary>Adds the changes of an operator that has just begun.</summary>
     public void Add(RegionGoal goal, RegionInfo info)
     {
         if (goal.Leader != 0 && info.Leader is { } leader && leader.StoreId != goal.Leader)

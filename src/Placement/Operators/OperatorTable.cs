@@ -4,10 +4,10 @@ using TiKvActors.Protocol.Pdpb;
 
 namespace TiKvActors.Placement.Operators;
 
-/// <summary>An operator: a change of one region that PD has begun, with its goal and its progress.</summary>
+/// <summary>An operator: a change of one region that PD has started, with its target and its progress.</summary>
 internal sealed class RegionOperator(RegionGoal goal, TimeSpan began)
 {
-    /// <summary>How long an operator goes on after the last heartbeat from the region's leader.</summary>
+    /// <summary>How long an operator survives without a heartbeat from the region's leader.</summary>
     private static readonly TimeSpan _silenceLimit = TimeSpan.FromMinutes(1);
 
     private static readonly TimeSpan _leaderTime = TimeSpan.FromSeconds(30);
@@ -153,7 +153,7 @@ internal sealed class OperatorTable
     }
 
     /// <summary>
-    /// Ends the operators that take too long, and those of regions that no longer exist. A repair goes on, but no
+    /// Ends the operators that take too long, and those of regions that no longer exist. A repair continues, but no
     /// longer keeps other regions waiting.
     /// </summary>
     public void Expire(RegionTable regions, TimeSpan now)

@@ -2,7 +2,7 @@ using TiKvActors.Placement.Tables;
 
 namespace TiKvActors.Placement.Operators;
 
-/// <summary>The setting that limits how many operators run at the same time.</summary>
+/// <summary>The setting that limits how many operators run concurrently.</summary>
 internal enum OperatorLimit
 {
     /// <summary>An administrator's operators have no limit.</summary>
@@ -15,10 +15,10 @@ internal enum OperatorLimit
 }
 
 /// <summary>
-/// The state that an operator wants for a region. <see cref="RegionPlanner"/> derives the steps from the region's
+/// An operator's target placement for a region. <see cref="RegionPlanner"/> derives the steps from the region's
 /// configuration, so neither a lost step nor a new PD leaves anything half done.
 /// </summary>
-/// <param name="Kind">The name of the scheduler or checker that has this goal, or admin.</param>
+/// <param name="Kind">The name of the scheduler or checker that set this target, or admin.</param>
 internal sealed record RegionGoal(ulong RegionId, string Kind, string Reason, OperatorLimit Limit)
 {
     public const string Admin = "admin";
@@ -27,13 +27,13 @@ internal sealed record RegionGoal(ulong RegionId, string Kind, string Reason, Op
     public IReadOnlyList<ulong> Stores { get; init; } = [];
 
     /// <summary>
-    /// The stores that are to have a learner. Learners on other stores are removed if the goal has
+    /// The stores that are to have a learner. Learners on other stores are removed if the target has
     /// <see cref="Stores"/>.
     /// </summary>
     public IReadOnlyList<ulong> Learners { get; init; } = [];
 
     /// <summary>
-    /// Whether a learner moves to another store. The goal is reached only when the new one has caught up.
+    /// Whether a learner moves to another store. The target is reached only when the new one has caught up.
     /// </summary>
     public bool MovesLearner { get; init; }
 
@@ -41,13 +41,14 @@ internal sealed record RegionGoal(ulong RegionId, string Kind, string Reason, Op
     public ulong Leader { get; init; }
 
     /// <summary>
-    /// The adjacent region into which the region is to merge; its stores then replace those of this goal. 0 if the
+    /// The adjacent region into which the region is to merge; its stores then replace those of this target. 0 if the
     /// region is not to merge.
     /// </summary>
     public ulong MergeInto { get; init; }
 
     /// <summary>
-    /// Stores that had a voter when the goal was set, or whose learner moves. A learner that remains there is removed.
+    /// Stores that had a voter when the target was set, or whose learner moves. A learner that remains there is
+    /// removed.
     /// </summary>
     public IReadOnlyList<ulong> OriginalStores { get; init; } = [];
 
@@ -57,18 +58,18 @@ internal sealed record RegionGoal(ulong RegionId, string Kind, string Reason, Op
     public IReadOnlyList<ulong> Unfit { get; init; } = [];
 
     /// <summary>
-    /// Whether the goal is a repair. A repair follows from the state of the region and the stores, so it is determined
-    /// anew for each step.
+    /// Whether the target is a repair. A repair follows from the state of the region and the stores, so it is
+    /// determined again for each step.
     /// </summary>
     public bool IsRepair { get; init; }
 
-    /// <summary>Whether the goal replaces an operator that the region already has.</summary>
+    /// <summary>Whether the target replaces an operator that the region already has.</summary>
     public bool IsUrgent { get; init; }
 
-    /// <summary>Why the goal cannot be reached now; empty if it can.</summary>
+    /// <summary>Why the target cannot be reached now; empty if it can.</summary>
     public string WaitReason { get; init; } = "";
 
-    /// <summary>Returns this goal with the move of the region's voter or learner from one store to another.</summary>
+    /// <summary>Returns this target with the move of the region's voter or learner from one store to another.</summary>
     internal RegionGoal Moving(RegionInfo info, ulong from, ulong to) =>
         info.Voters.Contains(from)
             ? this with

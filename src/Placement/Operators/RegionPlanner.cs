@@ -7,7 +7,7 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 namespace TiKvActors.Placement.Operators;
 
 /// <param name="Waits">Why the region's next step has to wait; empty if it doesn't.</param>
-/// <param name="IsDone">Whether the region has reached its goal.</param>
+/// <param name="IsDone">Whether the region has reached its target.</param>
 internal readonly record struct RegionStep(
     TransferLeader? Transfer = null,
     ChangePeerV2? Change = null,
@@ -32,12 +32,12 @@ internal readonly record struct RegionStep(
 }
 
 /// <summary>
-/// Plans how a region reaches its goal, one step at a time. A leader on a store that has to be left hands over first.
-/// Then a store that shall have a voter gets a learner. Once the learner has caught up, one joint change makes it a
-/// voter and turns a leaving voter into a learner, which is removed next, unless the goal wants a learner there. So the
-/// region never has fewer voters than before. Then missing learners are added, and finally the leadership moves to the
-/// store that shall lead. Each step depends only on the goal, the region's configuration and the stores, so a lost step
-/// is simply decided again.
+/// Plans how a region reaches its target, one step at a time. A leader on a store that must be vacated first transfers
+/// leadership. Then a store that needs a voter gets a learner. Once the learner has caught up, one joint change makes
+/// it a voter and turns a leaving voter into a learner, which is removed next, unless the target has a learner there.
+/// So the region never has fewer voters than before. Then missing learners are added, and finally the leadership moves
+/// to the target store. Each step depends only on the target, the region's configuration and the stores, so a lost step
+/// is simply decided again. Compare PD's pkg/schedule/operator/builder.go.
 /// </summary>
 /// <param name="leaderRank">Returns a number that is lower the more the store should lead the region.</param>
 internal sealed class RegionPlanner(StoreTable stores, bool removesExtraReplicas, Func<ulong, int> leaderRank)
@@ -55,7 +55,7 @@ internal sealed class RegionPlanner(StoreTable stores, bool removesExtraReplicas
         TimeSpan now
     )
     {
-        // The region's leader ends a joint configuration by itself.
+        // The region's leader leaves a joint configuration on its own.
         if (region.IsJoint())
             return RegionStep.None;
         var voters = region.Peers.Where(p => p.Role == PeerRole.Voter).OrderBy(p => p.StoreId).ToList();
@@ -90,7 +90,7 @@ internal sealed class RegionPlanner(StoreTable stores, bool removesExtraReplicas
                 "the leader's replica has to be replaced, but no voter with a good copy can take over"
             );
 
-        // A goal without stores leaves the learner of a repair as it is.
+        // A target without stores leaves the learner of a repair as it is.
         var unneeded = learners.Find(p =>
             !wanted.Contains(p.StoreId) && !goal.Learners.Contains(p.StoreId) && IsRemovable(p, goal, now)
         );
@@ -121,7 +121,7 @@ internal sealed class RegionPlanner(StoreTable stores, bool removesExtraReplicas
     }
 
     /// <summary>
-    /// Returns the step that moves the leadership to a better store that the goal keeps; null if none can.
+    /// Returns the step that moves the leadership to a better store that the target keeps; null if none can.
     /// </summary>
     public RegionStep? HandOver(
         Region region,

@@ -5,13 +5,13 @@ using TiKvActors.Protocol.Pdpb;
 namespace TiKvActors.Placement.Operators;
 
 /// <summary>
-/// Limits the new peers of each store. Only so many bytes are on their way to it, so it fills as fast as it receives
-/// snapshots. TiKV's limit of peers in a minute applies, too. A store that got none for a while may get as many as a
-/// minute's worth at once. Not durable.
+/// Limits how fast each store gets new peers. The bytes in flight to a store are capped, so it fills only as fast as it
+/// receives snapshots. TiKV's limit of peers per minute also applies, with a burst of one minute's worth. Not durable.
+/// Compare PD's pkg/core/storelimit.
 /// </summary>
 internal sealed class StoreLimits
 {
-    /// <summary>The bytes that may be on their way for each snapshot that a store can receive at a time.</summary>
+    /// <summary>The bytes that may be in flight for each snapshot that a store can receive at a time.</summary>
     private const long BytesPerReceiver = 256 << 20;
 
     /// <summary>The number of such snapshots for a store that has not reported it.</summary>
@@ -25,7 +25,7 @@ internal sealed class StoreLimits
 
     /// <summary>
     /// Returns the incoming bytes at which a store gets no further peer. Balancing only keeps its receivers busy.
-    /// Repairs may add as much again, so they always find room, and wait for about one transfer.
+    /// Repairs may add as much again, so they are never starved, and wait for about one transfer.
     /// </summary>
     public static long WindowOf(StoreStats? stats, bool isBalancing)
     {
@@ -58,7 +58,7 @@ internal sealed class StoreLimits
         var storeId = adding.CountedStore;
         BucketOf(storeId).Take(perMinute, now, cost);
         _incoming.TryAdd(storeId, []);
-        // Even a small snapshot takes its time, and even a large one takes only one receiver.
+        // Even a small snapshot has a fixed cost, and even a large one takes only one receiver.
         _incoming[storeId].Add((adding, (long)Math.Clamp(regionSize, SmallRegion, BytesPerReceiver)));
     }
 

@@ -11,11 +11,11 @@ internal sealed class PeerReports
     private static readonly TimeSpan _interval = TimeSpan.FromSeconds(1);
 
     /// <summary>
-    /// After this time without an answer PD asks again, because the question or an answer may be lost.
+    /// After this time without a response PD asks again, because the request or a response may be lost.
     /// </summary>
     private static readonly TimeSpan _retryInterval = TimeSpan.FromSeconds(5);
 
-    /// <summary>After this time PD gives up a question. A later answer would describe an old state.</summary>
+    /// <summary>After this time PD abandons a request. A later response would describe an old state.</summary>
     private static readonly TimeSpan _maxDelay = TimeSpan.FromMinutes(2);
 
     /// <summary>
@@ -25,15 +25,14 @@ internal sealed class PeerReports
 
     private sealed class Reporter
     {
-        /// <summary>When the last question was asked for the first time.</summary>
+        /// <summary>When the last request was first sent.</summary>
         public TimeSpan AskedAt { get; set; }
 
-        /// <summary>When PD last sent the question or got a part of the answer.</summary>
+        /// <summary>When PD last sent the request or got a part of the response.</summary>
         public TimeSpan ActiveAt { get; set; }
 
         public bool IsAnswered { get; set; }
 
-        /// <summary>The regions of the report that is arriving.</summary>
         public Dictionary<ulong, Region> Arriving { get; } = [];
 
         public Dictionary<ulong, ulong> LearnerIndices { get; } = [];
@@ -47,16 +46,16 @@ internal sealed class PeerReports
 
     private readonly Dictionary<ulong, Reporter> _stores = [];
 
-    /// <summary>Returns the regions of a store's last report; null if there is none, or if it is too old.</summary>
+    /// <summary>Returns the regions of a store's last report; null if none, or if it is too old.</summary>
     public IReadOnlyList<Region>? Find(ulong storeId, TimeSpan now) =>
         _stores.TryGetValue(storeId, out var store) && now - store.LastArrivedAt < _maxAge ? store.Last : null;
 
     /// <summary>
-    /// Asks a store for a new report, or repeats a question without an answer. A repeated question keeps its number, so
-    /// that a store that needs long is heard. But if only a part of the answer has arrived, the rest is lost, and parts
-    /// of two answers would not fit together.
+    /// Asks a store for a new report, or retries a request without a response. A retried request keeps its number, so
+    /// that a slow store's response still counts. But if only part of the response has arrived, the rest is lost, and
+    /// parts of two responses would not fit together.
     /// </summary>
-    /// <returns>The number of the question; 0 if it is too early for one.</returns>
+    /// <returns>The number of the request; 0 if it is too early for one.</returns>
     public ulong Ask(ulong storeId, TimeSpan now)
     {
         var isNew = !_stores.TryGetValue(storeId, out var store);
@@ -79,9 +78,7 @@ internal sealed class PeerReports
     public ulong LearnerIndex(ulong storeId, ulong regionId) =>
         _stores[storeId].LearnerIndices.GetValueOrDefault(regionId);
 
-    /// <summary>
-    /// Returns when a store last heard from another one, in milliseconds since 1970 UTC; 0 if that is unknown.
-    /// </summary>
+    /// <summary>Returns when a store last heard from another one, in Unix milliseconds; 0 if unknown.</summary>
     public long HeardAt(ulong storeId, ulong otherId) =>
         _stores.GetValueOrDefault(storeId)?.HeardAt.GetValueOrDefault(otherId) ?? 0;
 

@@ -7,8 +7,8 @@ using KeyRange = TiKvActors.Protocol.Pdpb.KeyRange;
 namespace TiKvActors.Placement.Recovery;
 
 /// <summary>
-/// What is left of the regions after stores were lost. This is found from the peers of the remaining stores, because
-/// PD's own table may be older than the last split, or newer than all remaining replicas.
+/// The regions that survive the loss of stores. They are derived from the peers of the remaining stores, because PD's
+/// own table may be older than the last split, or newer than all remaining replicas.
 /// </summary>
 /// <param name="Regions">
 /// The regions that lost the majority of their voters, in the configuration of the best remaining peer.
@@ -137,7 +137,7 @@ internal sealed record RecoveryPlan(
     }
 }
 
-/// <summary>A peer on a remaining store that doesn't fit to the regions of the <see cref="RecoveryPlan"/>.</summary>
+/// <summary>A peer on a remaining store that doesn't match the regions of the <see cref="RecoveryPlan"/>.</summary>
 /// <param name="Region">The region as the peer knows it.</param>
 internal sealed record Leftover(ulong StoreId, Region Region, LeftoverKind Kind);
 
@@ -154,7 +154,7 @@ internal enum LeftoverKind
 
     /// <summary>
     /// The peer cannot take its region over, or it has missed newer regions of some of its keys. The peer stays as long
-    /// as no empty region needs its place, because the reports may be from different times.
+    /// as no empty region replaces it, because the reports may be from different times.
     /// </summary>
     Abandoned,
 }

@@ -7,9 +7,9 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 namespace TiKvActors.Placement.Recovery;
 
 /// <summary>
-/// Lets PD go on after the majority of its members was lost for good. What is left of its state may be old, or nothing
-/// at all. So PD adds what the surviving node knows of the cluster, and skips all ids and timestamps that the lost
-/// members may have issued. Regions come back with their leaders' heartbeats.
+/// Lets PD continue after the majority of its members was lost permanently. What is left of its state may be old, or
+/// nothing at all. So PD adds what the surviving node knows of the cluster, and skips all ids and timestamps that the
+/// lost members may have issued. Regions come back with their leaders' heartbeats.
 /// </summary>
 internal sealed class StateReset(
     ClusterInfo cluster,

@@ -13,9 +13,9 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 namespace TiKvActors.Placement.Recovery;
 
 /// <summary>
-/// Recovers regions whose majority was lost for good. The caller repeats its request until nothing is left to do. Each
-/// time PD compares the reports of the remaining stores, and tells them the next step. So a recovery can be interrupted
-/// anywhere, and PD may move to another node.
+/// Recovers regions whose majority was lost permanently. The caller retries its request until nothing is left to do.
+/// Each time PD compares the reports of the remaining stores, and tells them the next step. So a recovery can be
+/// interrupted anywhere, and PD may move to another node. Compare PD's pkg/unsaferecovery.
 /// </summary>
 internal sealed class UnsafeRecovery(
     ClusterInfo cluster,
@@ -25,7 +25,7 @@ internal sealed class UnsafeRecovery(
     ReplicaCount replicas
 )
 {
-    /// <summary>The maximum number of regions, and of lost ranges, in the answer to the caller.</summary>
+    /// <summary>The maximum number of regions, and of lost ranges, in the response to the caller.</summary>
     private const int MaxListed = 10_000;
 
     /// <summary>
@@ -46,7 +46,7 @@ internal sealed class UnsafeRecovery(
     private readonly PeerReports _reports = new();
 
     /// <summary>
-    /// The stores of the learners that were told to take over, by region. A second heir would make a second group.
+    /// The stores of the learners that were told to take over, by region. A second successor would make a second group.
     /// </summary>
     private IReadOnlyDictionary<ulong, ulong> _heirs = RecoveryPlan.Empty.Heirs;
     private TimeSpan? _lastRequestAt;
@@ -142,7 +142,7 @@ internal sealed class UnsafeRecovery(
             );
         }
 
-        // The caller has to wait for these stores: they can take no replicas of the new regions until they have
+        // The caller has to wait for these stores: they can accept no replicas of the new regions until they have
         // destroyed the old peers.
         answer.WaitsForStoreIds.AddRange(givenUp.Select(l => l.StoreId).Distinct());
         var calls = new List<StoreCall>();
@@ -196,7 +196,7 @@ internal sealed class UnsafeRecovery(
     }
 
     /// <summary>
-    /// Returns for each lost voter's store the earliest time at which a replica that goes on last heard from it.
+    /// Returns for each lost voter's store the earliest time at which a replica that continues last heard from it.
     /// </summary>
     private Dictionary<ulong, long> FindLastContacts(RecoveryPlan plan, HashSet<ulong> lost)
     {
@@ -252,7 +252,7 @@ internal sealed class UnsafeRecovery(
     }
 
     /// <summary>
-    /// Forgets lost leaders and their terms. The next leader may have a lower term, and PD would ignore its reports.
+    /// Discards lost leaders and their terms. The next leader may have a lower term, and PD would ignore its reports.
     /// </summary>
     private void ForgetLeaders(IReadOnlyList<Region> recovered, HashSet<ulong> lost)
     {
@@ -266,7 +266,7 @@ internal sealed class UnsafeRecovery(
     }
 
     /// <summary>
-    /// Returns the version that the region needs to replace what PD knows of its keys; 0 if it can keep its own. The
+    /// Returns the version that the region needs to replace PD's record of its range; 0 if it can keep its own. The
     /// lost stores may have reported a split or another change that no remaining peer has.
     /// </summary>
     private ulong MinVersion(Region region)
@@ -289,7 +289,7 @@ internal sealed class UnsafeRecovery(
     /// <summary>
     /// Creates an empty region with a single peer for a key range that has lost all replicas. PD adds more peers later.
     /// </summary>
-    /// <param name="givenUp">Gets the peers that keep all stores from taking the region.</param>
+    /// <param name="givenUp">Receives the peers that block the region on every store.</param>
     /// <returns>
     /// Null if no store can take it yet, or if a region there is alive and has moved during the reports.
     /// </returns>

@@ -21,7 +21,9 @@ internal sealed class RegionInspector(
     private const int MaxListed = 10_000;
     private const int MaxSamples = 10;
 
-    /// <summary>The number of regions that PD examines at once for an answer. It takes a few milliseconds.</summary>
+    /// <summary>
+    /// The number of regions that PD examines in one batch for a response. It takes a few milliseconds.
+    /// </summary>
     private const int SliceSize = 4096;
 
     public void List(ListRegionsRequest request, PdCall<ListRegionsResponse> call)
@@ -57,7 +59,7 @@ internal sealed class RegionInspector(
         void Complete(TimeSpan now)
         {
             call.Response.HasMore = found.Count > limit;
-            // Regions that have merged since they were examined are left out.
+            // Regions that have merged since they were examined are omitted.
             call.Response.Regions.AddRange(
                 (order is null ? found.AsEnumerable() : found.OrderByDescending(order))
                     .Take(limit)
@@ -114,8 +116,8 @@ internal sealed class RegionInspector(
     /// <summary>
     /// Visits the regions of a key range. If there are many, the call continues later: PD issues timestamps in between.
     /// </summary>
-    /// <param name="visit">Returns whether the answer needs further regions.</param>
-    /// <param name="complete">Completes the answer.</param>
+    /// <param name="visit">Returns whether the response needs further regions.</param>
+    /// <param name="complete">Completes the response.</param>
     /// <param name="last">
     /// The last region of the previous slice. If another one has merged into it since, it comes again.
     /// </param>

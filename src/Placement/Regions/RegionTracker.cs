@@ -9,7 +9,7 @@ using TiKvActors.Protocol.Pdpb;
 namespace TiKvActors.Placement.Regions;
 
 /// <summary>
-/// Follows the heartbeats and splits that leaders report, and answers each heartbeat with the region's next step.
+/// Processes the heartbeats and splits that leaders report, and answers each heartbeat with the region's next step.
 /// </summary>
 internal sealed class RegionTracker(
     Incarnations incarnations,
@@ -24,7 +24,7 @@ internal sealed class RegionTracker(
     private const int MaxSplitIds = 1 << 18;
 
     /// <summary>
-    /// Heartbeats whose region change isn't applied yet. Their leaders and sizes are taken over once it is.
+    /// Heartbeats whose region change isn't applied yet. Their leaders and sizes are recorded once it is.
     /// </summary>
     private readonly Dictionary<ulong, RegionHeartbeatRequest> _pending = [];
 
@@ -36,7 +36,7 @@ internal sealed class RegionTracker(
     }
 
     /// <summary>
-    /// Takes over the leaders and sizes from pending heartbeats. Called after the events of an answer are applied.
+    /// Records the leaders and sizes from pending heartbeats. Called after the events of a response are applied.
     /// </summary>
     public void ApplyPendingHeartbeats()
     {
@@ -184,8 +184,8 @@ internal sealed class RegionTracker(
             if (stale || !changed)
                 continue;
             change.Regions.Add(region);
-            // The new regions' peers on the parent leader's store campaign at once. Name them as leaders until the real
-            // leaders report.
+            // The new regions' peers on the parent leader's store campaign immediately. Name them as leaders until the
+            // real leaders report.
             if (
                 regions.Find(region.Id) is null
                 && region.Peers.FirstOrDefault(p => p.StoreId == request.Header.SenderId) is { } leader

@@ -12,7 +12,7 @@ internal abstract class PdCall(ResponseHeader header, TimeSpan now, long wall)
     /// <summary>The monotonic time at which the request arrived.</summary>
     public TimeSpan Now => now;
 
-    /// <summary>The same time in milliseconds since 1970 UTC.</summary>
+    /// <summary>The same time in Unix milliseconds.</summary>
     public long Wall => wall;
 
     /// <summary>The events to persist. The response is sent once they are durable.</summary>
@@ -41,7 +41,6 @@ internal abstract class PdCall(ResponseHeader header, TimeSpan now, long wall)
         _reports++;
     }
 
-    /// <summary>Puts an error into the header of the response.</summary>
     public void Fail(ErrorType type, string message) => header.Error = new Error { Type = type, Message = message };
 
     public void FailNoStore(ulong id) => Fail(ErrorType.EntryNotFound, $"there is no store {id}");

@@ -5,15 +5,15 @@ namespace TiKvActors.Placement.Requests;
 /// <param name="Address">The host:port of the store.</param>
 internal sealed record StoreCall(string Address, IMessage Message);
 
-/// <summary>The result of a command: the events to persist, and the answer to send once they are durable.</summary>
+/// <summary>The result of a command: the events to persist, and the response to send once they are durable.</summary>
 internal readonly record struct PdDecision(IMessage Answer, IReadOnlyList<IMessage> Events)
 {
-    /// <summary>The host:port of a store that PD has to ask for a sign of life; null if there is none.</summary>
+    /// <summary>The host:port of a store that PD has to ask for a liveness signal; null if none.</summary>
     public string? StoreToProbe { get; init; }
 
     /// <summary>
-    /// Continues a long decision at the given time; null if the decision is complete. Until then it has no answer, and
-    /// PD can process other commands.
+    /// Continues a long decision at the given time; null if the decision is complete. Until then it has no response,
+    /// and PD can process other commands.
     /// </summary>
     public Func<TimeSpan, PdDecision>? Continuation { get; init; }
 
@@ -21,8 +21,8 @@ internal readonly record struct PdDecision(IMessage Answer, IReadOnlyList<IMessa
     public IReadOnlyList<StoreCall> Calls { get; init; } = [];
 
     /// <summary>
-    /// Whether the events only record what leaders have reported. PD may apply them and answer before they are durable:
-    /// they are true anyway, and leaders report again to a new incarnation.
+    /// Whether the events only record what leaders have reported. PD may apply them and respond before they are
+    /// durable: they are true anyway, and leaders report again to a new incarnation.
     /// </summary>
     public bool IsReport { get; init; }
 

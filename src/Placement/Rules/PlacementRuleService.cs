@@ -32,7 +32,7 @@ internal sealed class PlacementRuleService(
     public bool LacksVoters(RegionInfo info) =>
         RegionTable.VotersOf(info.Region) < CountOf(placement.Of(info.Region).Voters);
 
-    /// <summary>Returns whether the rules for its role have no room for one of the region's peers.</summary>
+    /// <summary>Returns whether one of the region's peers fits no rule for its role.</summary>
     public bool HasMisplacedPeer(Protocol.Metapb.Region region, RegionRules rules) =>
         !rules.AreDefault
         && region
@@ -46,7 +46,7 @@ internal sealed class PlacementRuleService(
         + (rule.IsolationLevel.Length == 0 ? "" : $", each in another {rule.IsolationLevel}");
 
     /// <summary>
-    /// Returns why rules that have enough stores now would have too few without this one; null if there are none.
+    /// Returns why rules that have enough stores now would have too few without this one; null if none.
     /// </summary>
     public string? WhyStoreIsNeeded(ulong storeId) =>
         placement
@@ -70,7 +70,7 @@ internal sealed class PlacementRuleService(
         );
     }
 
-    /// <summary>Makes all of the changes, or none.</summary>
+    /// <summary>Applies the changes atomically.</summary>
     public void Change(ChangePlacementRuleRequest request, PdCall<ChangePlacementRuleResponse> call)
     {
         var next = new PlacementRules();
@@ -101,7 +101,7 @@ internal sealed class PlacementRuleService(
             return;
         }
 
-        // Without a number that was set, regions would keep the number of a rule when the rule is gone.
+        // Without an explicit replica count, regions would keep a rule's count after its removal.
         if (added.Any(r => r.Role == PeerRole.Voter))
             replicas.MakeExplicit(call.Events);
         if (!next.All.SequenceEqual(placement.All) || !next.Groups.SequenceEqual(placement.Groups))
@@ -183,7 +183,7 @@ internal sealed class PlacementRuleService(
     private RuleFit FitOf(PlacementRule[] rules) =>
         new(rules, stores, settings.Current with { MaxReplicas = replicas.Current });
 
-    /// <summary>Returns the stores that the rule allows, without those that are being removed.</summary>
+    /// <summary>Returns the stores that the rule allows, without those being removed.</summary>
     private List<ulong> AllowedStores(PlacementRule rule, ulong leaving = 0) =>
         [
             .. stores

@@ -7,9 +7,9 @@ namespace TiKvActors.Placement.Rules;
 
 /// <summary>
 /// The rules that say how many replicas the regions of a key range have, and on which stores. As in TiKV's PD, they are
-/// ordered by group and index. All rules that contain a key add up, but one that overrides cancels the earlier ones of
-/// its group, and a group that overrides cancels the earlier groups. Among rules with the same index, a narrower one
-/// comes later.
+/// ordered by group and index. All rules that contain a key apply together, but one that overrides cancels the earlier
+/// ones of its group, and a group that overrides cancels the earlier groups. Among rules with the same index, a
+/// narrower one comes later. Compare PD's pkg/schedule/placement/rule_manager.go.
 /// </summary>
 internal sealed class PlacementRules
 {
@@ -21,7 +21,7 @@ internal sealed class PlacementRules
     private readonly Dictionary<(string Group, string Id), PlacementRule> _rules = [];
     private readonly SortedDictionary<string, RuleGroup> _groups = new(StringComparer.Ordinal);
 
-    // These follow from the rules and groups. Null after a change.
+    // Derived from the rules and groups. Null after a change.
     private PlacementRule[]? _ordered;
     private ByteString[]? _bounds;
     private RegionRules?[]? _betweenBounds;
@@ -45,15 +45,15 @@ internal sealed class PlacementRules
     /// <summary>The groups that have an index, or override.</summary>
     public IEnumerable<RuleGroup> Groups => _groups.Values;
 
-    /// <summary>Whether some rule is for only a part of the keys.</summary>
+    /// <summary>Whether some rule is for only part of the keys.</summary>
     public bool HasRanges => Bounds.Length > 1;
 
     public bool LacksDefault => Find(PlacementRule.NewDefault()) is null;
 
-    /// <summary>The rules that apply where no rule has a range of its own.</summary>
+    /// <summary>The rules that apply where no rule has its own range.</summary>
     internal RegionRules General => _general ??= Select(ByteString.Empty, ByteString.Empty);
 
-    /// <summary>The rules of each range in which they don't change.</summary>
+    /// <summary>The rule set of each range between two rule boundaries.</summary>
     internal IEnumerable<RegionRules> Combinations => Enumerable.Range(0, Bounds.Length).Select(After);
 
     /// <summary>The keys at which a rule begins or ends, ascending. The first one is empty.</summary>
@@ -66,7 +66,7 @@ internal sealed class PlacementRules
                 .Order(_keyOrder),
         ];
 
-    /// <summary>Returns the rule with the same group and id; null if there is none.</summary>
+    /// <summary>Returns the rule with the same group and id; null if none.</summary>
     public PlacementRule? Find(PlacementRule rule) => _rules.GetValueOrDefault((rule.Group, rule.Id));
 
     /// <summary>
@@ -111,7 +111,7 @@ internal sealed class PlacementRules
     internal RegionRules Of(Region region)
     {
         var at = LastBoundUpTo(region.StartKey);
-        // A region that has yet to be split follows the rules that all of its keys have.
+        // A region that has yet to be split follows the rules that all its keys have.
         return
             at + 1 < Bounds.Length
             && KeyRanges.Contains(region, Bounds[at + 1])
@@ -128,7 +128,7 @@ internal sealed class PlacementRules
         Bounds.Skip(LastBoundUpTo(region.StartKey) + 1).TakeWhile(key => KeyRanges.Contains(region, key));
 
     /// <summary>
-    /// Returns a rule that would override this one, or the other way round, only by chance: neither is narrower.
+    /// Returns a rule whose precedence over this one is ambiguous, because neither range is narrower.
     /// </summary>
     public PlacementRule? FindRival(PlacementRule rule) =>
         !rule.Override
@@ -141,7 +141,7 @@ internal sealed class PlacementRules
                 && Contains(r, rule.StartKey, rule.EndKey) == Contains(rule, r.StartKey, r.EndKey)
             );
 
-    /// <summary>Gives a rule without a group the place in which it replaces the wider ones of its role.</summary>
+    /// <summary>Assigns a rule without a group to the group in which it overrides wider rules of its role.</summary>
     private static PlacementRule WithGroup(PlacementRule rule) =>
         rule.Group.Length > 0
             ? rule

@@ -4,7 +4,7 @@ using TiKvActors.Protocol.Metapb;
 
 namespace TiKvActors.Placement.Rules;
 
-/// <summary>The rules that apply to one region. They add up: each wants replicas of its own.</summary>
+/// <summary>The rules that apply to one region. Each requires its own replicas.</summary>
 internal sealed class RegionRules(IReadOnlyList<PlacementRule> rules)
 {
     /// <summary>Above the rank of every rule.</summary>

@@ -5,9 +5,9 @@ using TiKvActors.Protocol.Common;
 namespace TiKvActors.Placement.Rules;
 
 /// <summary>
-/// Finds out which stores can have the replicas that some rules want. A store may suit several rules, but serves only
-/// one, so this is a bipartite matching. Stores that fit together can always be completed to a largest such set. So
-/// callers choose them one by one, the best first, and never have to take one back.
+/// Assigns stores to the replicas that placement rules require. A store may match several rules, but serves only one,
+/// so this is a bipartite matching. Any matched set of stores can be extended to a maximum matching. So callers choose
+/// stores greedily, without backtracking. Compare PD's pkg/schedule/placement/fit.go.
 /// </summary>
 internal readonly struct RuleFit(PlacementRule[] rules, StoreTable stores, SchedulingConfig config)
 {
@@ -25,10 +25,10 @@ internal readonly struct RuleFit(PlacementRule[] rules, StoreTable stores, Sched
         }
     }
 
-    /// <summary>The labels by which the replicas should be far apart, the largest unit first.</summary>
+    /// <summary>The location labels by which replicas are isolated, from the top level down.</summary>
     public IReadOnlyList<string> Locations => LocationsOf(Array.Find(rules, r => r.LocationLabels.Count > 0));
 
-    /// <summary>A text such as "placement rules a, b".</summary>
+    /// <summary>A string such as "placement rules a, b".</summary>
     public string Names =>
         $"placement {Words.Plural(rules.Length, "rule")} {string.Join(", ", rules.Select(r => r.Name))}";
 
@@ -37,11 +37,11 @@ internal readonly struct RuleFit(PlacementRule[] rules, StoreTable stores, Sched
     /// <summary>The label in which the replicas of a rule must differ; empty if no rule has one.</summary>
     public string IsolationLevel => rules.Select(IsolationOf).FirstOrDefault(level => level.Length > 0, "");
 
-    /// <summary>The end of a sentence about a store for which the rules have room, but that they don't take.</summary>
+    /// <summary>The end of the message for a store that matches the rules but violates their isolation level.</summary>
     public string IsolationConflict =>
         $"is in the {IsolationLevel} of another replica, and isolation-level allows only one in each {IsolationLevel}";
 
-    /// <summary>Returns the constraints as a text that follows "stores with"; empty if there are none.</summary>
+    /// <summary>Returns the constraints as a string that follows "stores with"; empty if none.</summary>
     public static string Describe(PlacementRule rule) =>
         string.Join(
             " and ",
@@ -92,8 +92,8 @@ internal readonly struct RuleFit(PlacementRule[] rules, StoreTable stores, Sched
     }
 
     /// <summary>
-    /// Returns how far a store is from others, by the location labels. A difference in a larger unit counts for more
-    /// than any number of differences in smaller ones.
+    /// Returns a store's isolation score, by location labels. A difference at a higher level counts for more than any
+    /// number of differences at lower levels.
     /// </summary>
     public double Distance(ulong storeId, IEnumerable<ulong> others)
     {
@@ -110,7 +110,8 @@ internal readonly struct RuleFit(PlacementRule[] rules, StoreTable stores, Sched
     }
 
     /// <summary>
-    /// Returns whether the store differs from all others in the largest unit. Then no other store is farther.
+    /// Returns whether the store differs from all others in the top-level label. Then no other store is better
+    /// isolated.
     /// </summary>
     public bool IsFarthest(ulong storeId, IEnumerable<ulong> others)
     {
@@ -152,9 +153,7 @@ internal readonly struct RuleFit(PlacementRule[] rules, StoreTable stores, Sched
         return matched;
     }
 
-    /// <summary>
-    /// Gives the store to a rule. If need be, it takes the place of another store, which goes to another rule.
-    /// </summary>
+    /// <summary>Assigns the store to a rule, reassigning another store if necessary (an augmenting path).</summary>
     private bool TryAssign(ulong storeId, List<ulong>[] holders, bool isolates, List<ulong> moved)
     {
         moved.Add(storeId);
@@ -186,7 +185,7 @@ internal readonly struct RuleFit(PlacementRule[] rules, StoreTable stores, Sched
     }
 
     /// <returns>
-    /// The position of the store that the rule's isolation level forbids beside this one; -1 if there is none.
+    /// The position of the store that the rule's isolation level forbids beside this one; -1 if none.
     /// </returns>
     private int FindNeighbour(ulong storeId, PlacementRule rule, List<ulong> held)
     {

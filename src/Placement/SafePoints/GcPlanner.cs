@@ -6,7 +6,7 @@ using TiKvActors.Protocol.Pdpb;
 namespace TiKvActors.Placement.SafePoints;
 
 /// <summary>
-/// Asks whether there is garbage to collect. The answer is an <see cref="AdvanceTxnSafePointResponse"/>. Its new safe
+/// Asks whether there is garbage to collect. The response is an <see cref="AdvanceTxnSafePointResponse"/>. Its new safe
 /// point is 0 if there is nothing to do. Otherwise all locks older than it have to be resolved before the GC safe point
 /// may follow.
 /// </summary>
@@ -22,12 +22,12 @@ internal sealed record GcEnded(string Problem);
 /// Advances the safe point according to <see cref="GcPolicy"/> when the GC worker asks for its next run. Progress is
 /// stored only in the safe points, so another worker can continue at any moment.
 /// </summary>
-/// <param name="policy">Null: PD doesn't run garbage collection.</param>
+/// <param name="policy">Null: PD doesn't run GC.</param>
 internal sealed class GcPlanner(GcPolicy? policy, ClusterInfo cluster, Incarnations incarnations, SafePointTable points)
 {
     private string _problem = "";
 
-    /// <summary>When a client last requested a timestamp, in milliseconds since 1970 UTC.</summary>
+    /// <summary>When a client last requested a timestamp, in Unix milliseconds.</summary>
     private long _lastTxnStart;
 
     /// <summary>
@@ -50,7 +50,7 @@ internal sealed class GcPlanner(GcPolicy? policy, ClusterInfo cluster, Incarnati
     /// Records that a client requested a timestamp and may start a transaction. Ignores requests from stores, which
     /// need timestamps for other purposes.
     /// </summary>
-    /// <param name="wall">Milliseconds since 1970 UTC.</param>
+    /// <param name="wall">Unix milliseconds.</param>
     public void NoteTimestamps(TsoRequest request, long wall)
     {
         if (request.Header?.SenderId is null or 0)
@@ -58,7 +58,7 @@ internal sealed class GcPlanner(GcPolicy? policy, ClusterInfo cluster, Incarnati
     }
 
     /// <param name="uptime">How long this incarnation has been serving.</param>
-    /// <param name="wall">Milliseconds since 1970 UTC.</param>
+    /// <param name="wall">Unix milliseconds.</param>
     public PdDecision BeginRun(TimeSpan uptime, long wall)
     {
         var answer = new AdvanceTxnSafePointResponse { Header = cluster.OkHeader() };
@@ -89,7 +89,7 @@ internal sealed class GcPlanner(GcPolicy? policy, ClusterInfo cluster, Incarnati
         return PdDecision.Reply(new ResponseHeader());
     }
 
-    /// <summary>Adds the policy, and the problem of the last run, to an answer.</summary>
+    /// <summary>Adds the policy, and the problem of the last run, to a response.</summary>
     public void AddStatus(GetGCStateResponse answer)
     {
         answer.Problem = IsLeftToTidb && !FinishesRunsOfTidb ? "" : _problem;

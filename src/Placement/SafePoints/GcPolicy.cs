@@ -13,7 +13,7 @@ internal sealed record GcPolicy(TimeSpan LifeTime, TimeSpan Interval)
     private TimeSpan Grace => LifeTime < TimeSpan.FromMinutes(1) ? LifeTime : TimeSpan.FromMinutes(1);
 
     /// <param name="lastTxnStart">
-    /// When a transaction last started. In milliseconds since 1970 UTC, like <paramref name="wall"/>.
+    /// When a transaction last started. In Unix milliseconds, like <paramref name="wall"/>.
     /// </param>
     /// <param name="wall">The current time.</param>
     /// <param name="uptime">How long this PD has been running.</param>

@@ -99,9 +99,9 @@ internal sealed class SafePointService(
     }
 
     /// <summary>
-    /// Answers with the lowest safe point of all services. This is the barrier that has just blocked the transaction
+    /// Responds with the lowest safe point of all services. This is the barrier that has just blocked the transaction
     /// safe point, or else the transaction safe point itself, because no barrier is below it. A service that asks for a
-    /// lower safe point gets no error; it sees from the answer that it is too late.
+    /// lower safe point gets no error; it sees from the response that it is too late.
     /// </summary>
     public void UpdateService(UpdateServiceGCSafePointRequest request, PdCall<UpdateServiceGCSafePointResponse> call)
     {
@@ -221,7 +221,7 @@ internal sealed class SafePointService(
 
     /// <summary>
     /// Returns whether a service is TiDB's backup tool. This call is the only one whose error the tool shows: it would
-    /// repeat a refused backup forever, and a restore would first create empty tables.
+    /// retry a refused backup forever, and a restore would first create empty tables.
     /// </summary>
     private static bool IsOfBr(string id) =>
         id.StartsWith("br-", StringComparison.Ordinal) && Guid.TryParse(id[3..], out _);

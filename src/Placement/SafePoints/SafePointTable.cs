@@ -5,9 +5,7 @@ namespace TiKvActors.Placement.SafePoints;
 /// <param name="Txn">The transaction safe point once <paramref name="Event"/> is applied.</param>
 /// <param name="Gc">The GC safe point once <paramref name="Event"/> is applied.</param>
 /// <param name="Event">The event to persist; null if nothing changes.</param>
-/// <param name="Blocker">
-/// The barrier that keeps the transaction safe point below the target; null if there is none.
-/// </param>
+/// <param name="Blocker">The barrier that keeps the transaction safe point below the target; null if none.</param>
 /// <param name="Refusal">Why the request is invalid; null if it is valid.</param>
 internal readonly record struct SafePointDecision(
     ulong Txn,
@@ -22,8 +20,8 @@ internal readonly record struct SafePointDecision(
 /// Versions that no read at or above <see cref="Gc"/> needs may be removed. Both safe points only grow. A barrier
 /// blocks <see cref="Txn"/> until the barrier is removed or expires, and can't be set below it. The older API calls
 /// these service safe points: the one of <see cref="GcWorker"/> is <see cref="Txn"/>, every other one is a barrier.
-/// Timestamps have the format of <see cref="TimestampLayout"/>. The caller passes in the wall clock, in milliseconds
-/// since 1970 UTC. Does no I/O. Invariant: <c>Gc &lt;= Txn &lt;= Ts</c> of every barrier.
+/// Timestamps have the format of <see cref="TimestampLayout"/>. The caller passes in the wall clock, in Unix
+/// milliseconds. Does no I/O. Invariant: <c>Gc &lt;= Txn &lt;= Ts</c> of every barrier. Compare PD's pkg/gc.
 /// </summary>
 internal sealed class SafePointTable
 {
@@ -44,8 +42,8 @@ internal sealed class SafePointTable
     public ulong Gc { get; private set; }
 
     /// <summary>
-    /// The start of the oldest transaction of the TiDB servers in keyspaces; null if there are none. It counts as a
-    /// barrier, but is not durable: etcd's store has it.
+    /// The start of the oldest transaction of the TiDB servers in keyspaces; null if none. It counts as a barrier, but
+    /// is not durable: etcd's store has it.
     /// </summary>
     public ulong? OldestTidbTs { get; set; }
 
@@ -71,8 +69,8 @@ internal sealed class SafePointTable
     {
         if (target < Txn)
             return Refuse($"the transactions' safe point cannot decrease from {Txn} to {target}");
-        // Remove the expired barriers in the same event. Otherwise they would become valid again if the clock were set
-        // back.
+        // Remove the expired barriers in the same event. Otherwise they would become valid again if the clock moved
+        // backwards.
         var expired = Expired(wall);
         var blocker = Barriers(wall).FirstOrDefault(b => b.Ts < target);
         var reached = blocker?.Ts ?? target;
@@ -92,8 +90,8 @@ internal sealed class SafePointTable
     }
 
     /// <summary>
-    /// Advances both safe points at once, for clients that know only one. A target below the current safe point changes
-    /// nothing.
+    /// Advances both safe points together, for clients that know only one. A target below the current safe point
+    /// changes nothing.
     /// </summary>
     public SafePointDecision AdvanceBoth(ulong target, long wall)
     {
@@ -144,7 +142,7 @@ internal sealed class SafePointTable
             _barriers[barrier.Id] = barrier;
     }
 
-    /// <returns>One event that leads from an empty state to the current one.</returns>
+    /// <returns>A single event that rebuilds the current state.</returns>
     public SafePointsChanged ToSnapshot() =>
         new()
         {

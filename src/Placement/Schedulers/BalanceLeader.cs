@@ -6,13 +6,13 @@ namespace TiKvActors.Placement.Schedulers;
 /// <summary>
 /// Gives each store the same number of leaders, in proportion to its weight. A leader moves only if its old store still
 /// has at least as many as the new one afterwards, and if the difference exceeds a tolerance. Otherwise leaders would
-/// move between old stores while new ones get their peers.
+/// move between old stores while new ones get their peers. Compare PD's pkg/schedule/schedulers/balance_leader.go.
 /// </summary>
 internal sealed class BalanceLeader : IScheduler
 {
     public const string Name = "balance-leader";
 
-    /// <summary>The tolerance, as a part of the mean score.</summary>
+    /// <summary>The tolerance, as a fraction of the mean score.</summary>
     private const double Tolerance = 0.02;
 
     /// <summary>The number of stores that are tried in one run, at each end of the order.</summary>
@@ -56,20 +56,20 @@ internal sealed class BalanceLeader : IScheduler
         );
     }
 
-    /// <summary>Returns the goal that a leader of the store moves to another one; null if there is none.</summary>
+    /// <summary>Returns a target that moves a leader off the store; null if none.</summary>
     private RegionGoal? MoveLeaderFrom(ClusterView view, ulong source, Random random) =>
         view.PickLeaders(view.Regions.On(source).Leaders, random)
             .Select(info => view.BestLeader(info) is { } target ? Propose(view, info, source, target) : null)
             .FirstOrDefault(g => g is not null);
 
-    /// <summary>Returns the goal that a leader moves to the store from another one; null if there is none.</summary>
+    /// <summary>Returns a target that moves a leader to the store; null if none.</summary>
     private RegionGoal? MoveLeaderTo(ClusterView view, ulong target, Random random) =>
         view.PickLeaders(view.Regions.On(target).Peers, random)
             .Where(info => info.Leader!.StoreId != target && view.WhyCannotLead(target, info).Length == 0)
             .Select(info => Propose(view, info, info.Leader!.StoreId, target))
             .FirstOrDefault(g => g is not null);
 
-    /// <summary>Returns whether a leader should move. All leave a store whose weight is 0.</summary>
+    /// <summary>Returns whether a leader should move. A store with weight 0 is drained.</summary>
     public static bool IsWorthIt(ClusterView view, ulong source, ulong target) =>
         view.LeaderScore(source) >= ClusterView.HighestScore
         || (

@@ -6,13 +6,13 @@ namespace TiKvActors.Placement.Schedulers;
 /// <summary>
 /// Gives each store the same amount of data, in proportion to its weight and capacity. A peer moves only if its old
 /// store still has at least as much data as the new one afterwards, and if the difference exceeds a tolerance:
-/// otherwise growing regions would move back and forth.
+/// otherwise growing regions would move back and forth. Compare PD's pkg/schedule/schedulers/balance_region.go.
 /// </summary>
 internal sealed class BalanceRegion : IScheduler
 {
     public const string Name = "balance-region";
 
-    /// <summary>The tolerance, as a part of the mean score.</summary>
+    /// <summary>The tolerance, as a fraction of the mean score.</summary>
     private const double Tolerance = 0.02;
 
     public OperatorLimit Limit => OperatorLimit.Region;
@@ -33,7 +33,7 @@ internal sealed class BalanceRegion : IScheduler
         var open = new Dictionary<double, List<(ulong Id, double Score)>>();
         foreach (var (source, score) in stores.TakeWhile(s => s.Score > lowest.Score + tolerance))
         {
-            // A follower moves without an interruption.
+            // Moving a follower doesn't interrupt service.
             foreach (
                 var info in view.Pick(view.Regions.On(source).Peers, random).OrderBy(r => r.Leader!.StoreId == source)
             )
@@ -73,10 +73,7 @@ internal sealed class BalanceRegion : IScheduler
         );
     }
 
-    /// <summary>
-    /// Returns a sentence about a region that should move from one store to the other, but can't; null if none is
-    /// found.
-    /// </summary>
+    /// <summary>Explains why a region that should move between the stores is blocked; null if none is found.</summary>
     private static string? FindObstacle(ClusterView view, ulong source, ulong target, double tolerance) =>
         view
             .Regions.On(source)
@@ -114,8 +111,7 @@ internal sealed class BalanceRegion : IScheduler
                 waits |= target.Score < view.MeanRegionScore;
         }
 
-        // While stores that lack data only have to wait, a store above the mean would soon have to pass the peer on to
-        // them.
+        // While underloaded stores are only throttled, a peer moved to a store above the mean would soon move again.
         if (waits)
             open.RemoveAll(s => s.Score >= view.MeanRegionScore);
         return open;
@@ -123,7 +119,7 @@ internal sealed class BalanceRegion : IScheduler
 
     public static double ToleranceOf(ClusterView view) => Tolerance * view.MeanRegionScore;
 
-    /// <summary>Returns whether a peer should move. All leave a store whose weight is 0.</summary>
+    /// <summary>Returns whether a peer should move. A store with weight 0 is drained.</summary>
     public static bool IsWorthIt(ClusterView view, RegionInfo info, ulong source, ulong target, double tolerance) =>
         view.RegionScore(source) >= ClusterView.HighestScore
         || (
@@ -146,7 +142,7 @@ internal sealed class BalanceRegion : IScheduler
         var (fit, others) = view.RoleOf(info, source);
         if (fit.WhyNoRoom(target, others) is { Length: > 0 } forbidden)
             return forbidden;
-        // The operator would be replaced at once.
+        // The operator would be replaced immediately.
         if (info.Voters.Count() < view.VoterFit(info.Region).Wanted)
             return "the region lacks a replica, which comes first";
         return !fit.Takes(target, others) || fit.Distance(target, others) < fit.Distance(source, others)

@@ -4,15 +4,15 @@ using TiKvActors.Placement.Tables;
 namespace TiKvActors.Placement.Schedulers;
 
 /// <summary>
-/// Moves busy regions away from the store with the highest load. Reads cost the store that leads, so the leader moves;
-/// writes cost every store with a peer, so a peer moves.
+/// Moves hot regions away from the store with the highest load. Reads cost the store that leads, so the leader moves;
+/// writes cost every store with a peer, so a peer moves. Compare PD's pkg/schedule/schedulers/hot_region.go.
 /// </summary>
 internal sealed class HotRegions(bool areReads) : IScheduler
 {
     public const string Reads = "hot-read";
     public const string Writes = "hot-write";
 
-    /// <summary>Stores whose loads differ by less than this part of the higher one are balanced.</summary>
+    /// <summary>Stores whose loads differ by less than this fraction of the higher one are balanced.</summary>
     private const double Tolerance = 0.2;
 
     public OperatorLimit Limit => OperatorLimit.Hot;
@@ -21,7 +21,7 @@ internal sealed class HotRegions(bool areReads) : IScheduler
 
     public Proposal Next(ClusterView view, Random random)
     {
-        // The leaders of a store with grant-leader would come back at once.
+        // The leaders of a store with grant-leader would come back immediately.
         var stores = view
             .UpStores.Where(id => !areReads || !view.Rules.Granted.Contains(id))
             .OrderByDescending(id => LoadOf(view, id))
@@ -44,7 +44,7 @@ internal sealed class HotRegions(bool areReads) : IScheduler
             var isMovable = areReads ? view.IsLeaderMovable(info) : view.IsMovable(info);
             if (!isMovable || TargetOf(view, info, source, stores) is not { } target)
                 continue;
-            // After the move, the new store must not have more than the old one had.
+            // After the move, the new store must not have more load than the old one had.
             var difference = LoadOf(view, source) - LoadOf(view, target);
             if (difference < Tolerance * LoadOf(view, source) || load > difference * (1 - Tolerance))
                 continue;
@@ -64,8 +64,8 @@ internal sealed class HotRegions(bool areReads) : IScheduler
     }
 
     /// <summary>
-    /// Returns why other schedulers should leave a busy region on its store; empty if they can move it. If the new
-    /// store became busier than the old one, the region would soon return.
+    /// Returns why other schedulers should leave a hot region on its store; empty if they can move it. If the new store
+    /// became busier than the old one, the region would soon return.
     /// </summary>
     /// <param name="areReads">Whether the leader would move, which serves the reads. Otherwise a peer would.</param>
     public static string WhyTooBusy(ClusterView view, RegionInfo info, ulong source, ulong target, bool areReads)
@@ -82,7 +82,7 @@ internal sealed class HotRegions(bool areReads) : IScheduler
     }
 
     /// <summary>
-    /// Returns a store's load. By its present writes, a store that is being filled would get so many busy regions that
+    /// Returns a store's load. By its current writes, a store that is being filled would get so many hot regions that
     /// some would have to return.
     /// </summary>
     private static double LoadOf(ClusterView view, ulong storeId, bool areReads) =>

@@ -14,10 +14,9 @@ internal interface IScheduler
     Proposal Next(ClusterView view, Random random);
 }
 
-/// <summary>Methods that several schedulers use.</summary>
 internal static class SchedulerExtensions
 {
-    /// <summary>How many regions of a store are looked at in one run. They are different ones each time.</summary>
+    /// <summary>The number of a store's regions that one run samples.</summary>
     public const int Samples = 16;
 
     /// <summary>Returns some regions that can be moved now, in random order.</summary>
@@ -33,10 +32,8 @@ internal static class SchedulerExtensions
         int samples = Samples
     ) => regions.Pick(random, samples).Select(id => view.Regions.Find(id)!).Where(view.IsLeaderMovable);
 
-    /// <summary>
-    /// Returns a sentence about why one of the store's regions keeps its leader; empty if the store leads none.
-    /// </summary>
-    /// <param name="otherwise">The obstacle of a store that could lead the region.</param>
+    /// <summary>Explains why one of the store's regions keeps its leader; empty if the store leads none.</summary>
+    /// <param name="otherwise">The reason why a store that could lead the region is blocked.</param>
     public static string ExplainLeader(this ClusterView view, ulong storeId, string otherwise)
     {
         if (view.Regions.On(storeId).Leaders.All.Select(view.Regions.Find).FirstOrDefault() is not { } info)
@@ -52,9 +49,7 @@ internal static class SchedulerExtensions
             + $"{(view.WhyLeaderStays(info) is { Length: > 0 } why ? why : string.Join("; ", obstacles))}";
     }
 
-    /// <summary>
-    /// Returns the store with the fewest leaders that can take over the region; null if there is none.
-    /// </summary>
+    /// <summary>Returns the store with the fewest leaders that can take over the region; null if none.</summary>
     public static ulong? BestLeader(this ClusterView view, RegionInfo info) =>
         info
             .Region.Peers.Select(p => (ulong?)p.StoreId)
@@ -69,7 +64,7 @@ internal static class SchedulerExtensions
         string reason
     ) => new(info.Region.Id, kind, reason, scheduler.Limit) { Leader = storeId };
 
-    /// <summary>Returns the goal that the region's peer moves from one store to another.</summary>
+    /// <summary>Returns a target that moves the region's peer between two stores.</summary>
     public static RegionGoal MoveGoal(
         this IScheduler scheduler,
         string kind,

@@ -2,7 +2,10 @@ using TiKvActors.Placement.Operators;
 
 namespace TiKvActors.Placement.Schedulers;
 
-/// <summary>Moves all leaders away from a store. Used for evict-leader, and by evict-slow-store.</summary>
+/// <summary>
+/// Moves all leaders away from a store. Used for evict-leader, and by evict-slow-store. Compare PD's
+/// pkg/schedule/schedulers/evict_leader.go.
+/// </summary>
 internal sealed class EvictLeader(string kind, Func<ClusterView, ulong?> choose) : IScheduler
 {
     public const string Name = "evict-leader";

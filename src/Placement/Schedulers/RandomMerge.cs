@@ -41,7 +41,7 @@ internal sealed class RandomMerge : IScheduler
         return Proposal.Nothing("no region can merge now");
     }
 
-    /// <summary>Returns the adjacent regions that no border separates from this one.</summary>
+    /// <summary>Returns the adjacent regions that no boundary separates from this one.</summary>
     private static IEnumerable<RegionInfo> Neighbours(ClusterView view, RegionInfo info)
     {
         var start = info.Region.StartKey;

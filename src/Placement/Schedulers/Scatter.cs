@@ -5,7 +5,7 @@ namespace TiKvActors.Placement.Schedulers;
 
 /// <summary>
 /// Spreads regions that were created together, as after the split of a new table, evenly over all stores. Other regions
-/// don't count. It remembers what it has placed until no request came for a while.
+/// don't count. It remembers what it has placed until no request came for a while. Compare PD's pkg/schedule/scatter.
 /// </summary>
 internal sealed class Scatterer
 {
@@ -68,7 +68,10 @@ internal sealed class Scatterer
     }
 }
 
-/// <summary>Spreads the peers and leaders of a key range evenly over all stores.</summary>
+/// <summary>
+/// Spreads the peers and leaders of a key range evenly over all stores. Compare PD's
+/// pkg/schedule/schedulers/scatter_range.go.
+/// </summary>
 internal sealed class ScatterRange(Google.Protobuf.ByteString startKey, Google.Protobuf.ByteString endKey) : IScheduler
 {
     public const string Name = "scatter-range";
@@ -106,7 +109,7 @@ internal sealed class ScatterRange(Google.Protobuf.ByteString startKey, Google.P
                     );
             }
 
-            // The leaders of a store with grant-leader would come back at once.
+            // The leaders of a store with grant-leader would come back immediately.
             if (view.Rules.Granted.Contains(info.Leader!.StoreId))
                 continue;
             var leader = info

@@ -15,7 +15,7 @@ internal sealed class ActiveScheduler(Scheduler description, IScheduler algorith
 
     public IScheduler Algorithm => algorithm;
 
-    /// <summary>Milliseconds since 1970 UTC. 0: it is not paused.</summary>
+    /// <summary>Unix milliseconds. 0: it is not paused.</summary>
     public long PausedUntil { get; set; }
 
     /// <summary>The name of its key range; empty if it has none.</summary>
@@ -144,9 +144,9 @@ internal sealed class SchedulerTable
         return null;
     }
 
-    /// <summary>Returns the leaders' rules that follow from the schedulers that are not paused.</summary>
-    /// <param name="slow">The store that was slow until now; 0 if there was none.</param>
-    /// <param name="wall">Milliseconds since 1970 UTC.</param>
+    /// <summary>Returns the leader constraints of the schedulers that are not paused.</summary>
+    /// <param name="slow">The store that was slow until now; 0 if none.</param>
+    /// <param name="wall">Unix milliseconds.</param>
     internal LeaderRules LeaderRulesAt(Tables.StoreTable stores, ulong slow, TimeSpan now, long wall)
     {
         var rules = new LeaderRules();

@@ -2,7 +2,9 @@ using TiKvActors.Placement.Tables;
 
 namespace TiKvActors.Placement.Schedulers;
 
-/// <summary>Finds the store that is too slow to lead regions.</summary>
+/// <summary>
+/// Finds the store that is too slow to lead regions. Compare PD's pkg/schedule/schedulers/evict_slow_store.go.
+/// </summary>
 internal static class SlowStores
 {
     /// <summary>
@@ -15,7 +17,7 @@ internal static class SlowStores
     /// Returns the only slow store. If several are slow, the reason is not one store's disk or network, and moving
     /// leaders wouldn't help.
     /// </summary>
-    /// <param name="before">The store that was slow until now; 0 if there was none.</param>
+    /// <param name="before">The store that was slow until now; 0 if none.</param>
     public static ulong? Find(StoreTable stores, ulong before, TimeSpan now) =>
         All(stores, before, now) is [var only] ? only : null;
 

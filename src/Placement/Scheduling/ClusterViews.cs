@@ -6,8 +6,7 @@ using TiKvActors.Placement.Tables;
 namespace TiKvActors.Placement.Scheduling;
 
 /// <summary>
-/// Creates the <see cref="ClusterView"/> for each decision, and keeps what lasts from one view to the next. Not
-/// durable.
+/// Creates the <see cref="ClusterView"/> for each decision, and caches state between views. Not durable.
 /// </summary>
 internal sealed class ClusterViews(
     StoreTable stores,
@@ -21,7 +20,6 @@ internal sealed class ClusterViews(
 {
     private readonly StoreLimits _limits = new();
 
-    /// <summary>See <see cref="ClusterView.WellPlaced"/>.</summary>
     private readonly HashSet<string> _wellPlaced = [];
 
     /// <summary>
@@ -45,7 +43,6 @@ internal sealed class ClusterViews(
 
     public void RefreshExpectedChanges() => _expected = new ExpectedChanges(operators, regions);
 
-    /// <summary>Adds an operator that has just begun to the cached scores.</summary>
     internal void Expect(RegionGoal goal, RegionInfo info) => _expected?.Add(goal, info);
 
     public void ForgetWellPlaced() => _wellPlaced.Clear();

@@ -6,7 +6,8 @@ using TiKvActors.Placement.Tables;
 namespace TiKvActors.Placement.Scheduling;
 
 /// <summary>
-/// Does PD's periodic work: ends operators that take too long, and runs the patrol and the schedulers that are due.
+/// Does PD's periodic work: times out operators, and runs the patrol and the schedulers that are due. Compare PD's
+/// pkg/schedule/coordinator.go.
 /// </summary>
 internal sealed class Coordinator(
     StoreTable stores,
@@ -21,20 +22,22 @@ internal sealed class Coordinator(
     /// <summary>The maximum number of operators that a scheduler begins in one run.</summary>
     private const int MaxOperatorsPerRun = 64;
 
-    /// <summary>The part of the regions whose leaders must have reported before schedulers run.</summary>
+    /// <summary>The fraction of the regions whose leaders must have reported before schedulers run.</summary>
     private const double MinReportedRatio = 0.8;
 
     /// <summary>How long schedulers wait for these reports.</summary>
     private static readonly TimeSpan _maxWaitForReports = TimeSpan.FromMinutes(5);
 
-    /// <summary>PD schedules several times a second. After a pause of this length, its process was suspended.</summary>
+    /// <summary>
+    /// PD schedules several times per second. After a pause of this length, its process was suspended.
+    /// </summary>
     private static readonly TimeSpan _minSuspension = TimeSpan.FromSeconds(5);
 
     private TimeSpan? _lastRun;
 
-    /// <param name="wall">Milliseconds since 1970 UTC.</param>
+    /// <param name="wall">Unix milliseconds.</param>
     /// <param name="isRecovering">
-    /// Whether regions are being recovered. Only repairs and transfers of leaders begin then.
+    /// Whether regions are being recovered. Only repairs and leader transfers begin then.
     /// </param>
     /// <returns>The events to persist before the new steps are sent.</returns>
     public IReadOnlyList<IMessage> Run(TimeSpan now, long wall, bool isRecovering, Random random)
@@ -58,8 +61,8 @@ internal sealed class Coordinator(
     }
 
     /// <summary>
-    /// Detects that PD's process was suspended. This time doesn't count as silence of the stores, because PD could not
-    /// receive heartbeats.
+    /// Detects that PD's process was suspended. This time doesn't count as store downtime, because PD could not receive
+    /// heartbeats.
     /// </summary>
     public void NoteTime(TimeSpan now)
     {

@@ -18,8 +18,9 @@ namespace TiKvActors.Placement.Scheduling;
 internal sealed record PdPush(string Address, RegionHeartbeatsResponse Steps);
 
 /// <summary>
-/// Leads each region to its goal. A region's next step is decided whenever its leader reports, and the first step of a
-/// new operator is sent at once. The step may also begin a repair, or end an operator.
+/// Drives each region towards its operator's target. A region's next step is decided whenever its leader reports, and
+/// the first step of a new operator is sent immediately. The step may also begin a repair, or end an operator. Compare
+/// PD's pkg/schedule/operator/operator_controller.go.
 /// </summary>
 internal sealed class OperatorController(
     ClusterInfo cluster,
@@ -36,7 +37,7 @@ internal sealed class OperatorController(
     private readonly List<(ulong StoreId, RegionHeartbeatResponse Step)> _unsent = [];
     private readonly LeaderChecker _leaders = new();
 
-    /// <summary>Begins an operator, and sends its first step.</summary>
+    /// <summary>Starts an operator, and sends its first step.</summary>
     public RegionOperator Begin(RegionGoal goal, List<IMessage> events, TimeSpan now)
     {
         var begun = operators.Begin(goal, now);
@@ -53,7 +54,7 @@ internal sealed class OperatorController(
         || LeaderChecker.FindBetter(info, view).Count > 0
         || borders.In(info.Region).Count > 0;
 
-    /// <summary>Decides a region's next step, and writes it into the answer to its leader's heartbeat.</summary>
+    /// <summary>Decides a region's next step, and writes it into the response to its leader's heartbeat.</summary>
     internal void WriteNextStep(RegionInfo info, RegionHeartbeatResponse answer, List<IMessage> events, TimeSpan now)
     {
         var step = Advance(info, events, now);
@@ -206,7 +207,7 @@ internal sealed class OperatorController(
             goal = goal with { Learners = [.. goal.Learners.Union(view.WantedLearners(info))] };
         }
 
-        // Improvements of locations leave half of the limit to regions that lack a replica.
+        // Moves that improve isolation use at most half of the limit. The rest is for regions that lack a replica.
         var limit = goal.IsUrgent
             ? view.Config.ReplicaScheduleLimit
             : (int)((view.Config.ReplicaScheduleLimit + 1L) / 2);
@@ -251,7 +252,9 @@ internal sealed class OperatorController(
         return new RegionStep(Merge: new Merge { Target = target });
     }
 
-    /// <summary>Returns why a running operator has to end before its region's next step; null if it goes on.</summary>
+    /// <summary>
+    /// Returns why a running operator has to end before its region's next step; null if it continues.
+    /// </summary>
     private (OperatorStatus Status, string Why)? WhyMustEnd(
         RegionOperator running,
         RegionGoal? repair,
@@ -260,13 +263,12 @@ internal sealed class OperatorController(
     )
     {
         var goal = running.Goal;
-        // What is left to do may have a goal that doesn't change with each step. It gets an operator and a deadline of
-        // its own.
+        // The remaining work may have a stable target. It then gets its own operator and deadline.
         if (goal.IsRepair)
             return repair is not { IsRepair: true } ? (OperatorStatus.Success, "") : null;
         if (goal.MergeInto != 0 && WhyMergeMustEnd(running, region, view) is { } why)
             return (OperatorStatus.Cancel, why);
-        // A transfer of the leader takes a moment and touches no peers. A repair that no store can take must not keep
+        // A leader transfer takes a moment and touches no peers. A repair that no store can take must not keep
         // administrators from other moves.
         var movesPeers = goal.Stores.Count > 0 || goal.MergeInto != 0;
         if (movesPeers && repair is { IsUrgent: true, WaitReason: "" })
@@ -286,7 +288,7 @@ internal sealed class OperatorController(
     {
         if (regions.Find(merge.Goal.MergeInto)?.Region is not { } target)
             return $"region {merge.Goal.MergeInto} no longer exists";
-        // Otherwise the region would give up a replica to be on the same stores.
+        // Otherwise the region would drop a replica to be on the same stores.
         if (RegionTable.VotersOf(target) < RegionTable.VotersOf(region))
             return $"region {target.Id} has fewer replicas";
         if (MergeChecker.WhyIncompatible(region, target, view) is { } why)
@@ -296,7 +298,7 @@ internal sealed class OperatorController(
         // A merge raises the version when it begins, and again when it is rolled back.
         if (merge.MergeStartVersion == 0 || region.RegionEpoch.Version <= merge.MergeStartVersion + 1)
             return null;
-        // Trying again at once would interrupt the service again.
+        // Trying again immediately would interrupt the service again.
         merges.Postpone(region.Id, view.Now);
         return "the merge was not possible, and the region serves again";
     }

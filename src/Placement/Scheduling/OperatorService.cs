@@ -79,7 +79,7 @@ internal sealed class OperatorService(
     }
 
     /// <summary>
-    /// Begins to spread the regions over the stores. Clients ask for the operators' states with <see cref="Get"/>.
+    /// Starts to spread the regions over the stores. Clients ask for the operators' states with <see cref="Get"/>.
     /// </summary>
     public void Scatter(ScatterRegionRequest request, PdCall<ScatterRegionResponse> call)
     {

@@ -8,8 +8,8 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Placement.Scheduling;
 
 /// <summary>
-/// Walks through all regions, a slice at a time. Finds those that need a step though they have not changed, and
-/// small ones that can merge. Not durable.
+/// Scans all regions in batches. Finds those that need a step though they have not changed, and small ones that can
+/// merge. Not durable. Compare PD's pkg/schedule/checker/checker_controller.go.
 /// </summary>
 internal sealed class Patrol(
     ClusterViews views,
@@ -34,7 +34,7 @@ internal sealed class Patrol(
     private int _incompleteInRound;
     private List<(StoreCondition Condition, bool HasJustReturned)> _conditions = [];
 
-    /// <summary>The id of the last region that was found without enough voters; 0 if there was none.</summary>
+    /// <summary>The id of the last region that was found without enough voters; 0 if none.</summary>
     public ulong LastIncompleteRegion { get; private set; }
 
     /// <summary>The number of regions without enough voters, as of the last complete round.</summary>
@@ -90,7 +90,7 @@ internal sealed class Patrol(
             IncompleteRegions = _incompleteInRound;
     }
 
-    /// <summary>Begins further repairs as soon as others have made room, instead of in the next round.</summary>
+    /// <summary>Begins further repairs as soon as others have finished, instead of in the next round.</summary>
     private void ResumeWaiting(ClusterView view, List<IMessage> events)
     {
         for (var left = Math.Min(_waiting.Count, SliceSize); left > 0; left--)
@@ -118,7 +118,7 @@ internal sealed class Patrol(
         && view.Stores.IsAlive(leader.StoreId, view.Now)
         && view.Operators.Find(info.Region.Id) is null;
 
-    /// <summary>Notices stores that have gone down or come back. No event tells of that.</summary>
+    /// <summary>Detects stores that have gone down or come back, for which there is no event.</summary>
     private void WatchStores(ClusterView view)
     {
         var conditions = view.Stores.All.Select(store =>

@@ -8,7 +8,7 @@ using TiKvActors.Protocol.Metapb;
 namespace TiKvActors.Placement.Scheduling;
 
 /// <summary>
-/// Reports whether the regions have the replicas that they should, and warns if the loss of one node would do harm.
+/// Reports whether regions are fully replicated, and warns if the cluster can't tolerate the loss of one node.
 /// </summary>
 internal sealed class ReplicationMonitor(
     ClusterInfo cluster,

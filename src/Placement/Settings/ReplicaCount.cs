@@ -14,7 +14,7 @@ namespace TiKvActors.Placement.Settings;
 /// with the number of its first region, and grows to the configured one as stores arrive. A number that an
 /// administrator sets replaces both.
 /// </summary>
-/// <param name="configured">The number to grow to; 0 if the cluster doesn't grow.</param>
+/// <param name="configured">The target replica count; 0 if the cluster doesn't grow.</param>
 internal sealed class ReplicaCount(ClusterInfo cluster, StoreTable stores, uint configured = 0)
 {
     /// <summary>
@@ -22,16 +22,16 @@ internal sealed class ReplicaCount(ClusterInfo cluster, StoreTable stores, uint 
     /// </summary>
     public const int Safe = 3;
 
-    /// <summary>The number that was set durably; 0 if none was set.</summary>
+    /// <summary>The persisted replica count; 0 if none was set.</summary>
     public uint Explicit { get; set; }
 
-    /// <summary>Whether PD has set <see cref="Explicit"/> by itself.</summary>
+    /// <summary>Whether PD has set <see cref="Explicit"/> on its own.</summary>
     public bool IsAutomatic { get; set; }
 
-    /// <summary>The number that applies unless an administrator sets another.</summary>
+    /// <summary>The replica count that applies unless an administrator sets another.</summary>
     public uint Initial => Math.Max((uint)cluster.InitialStores, configured);
 
-    /// <summary>The number that regions have once there are enough stores.</summary>
+    /// <summary>The replica count once there are enough stores.</summary>
     public uint Wanted =>
         Explicit == 0 || IsAutomatic ? Math.Max(Current, IsAutomatic ? Initial : configured) : Current;
 
@@ -49,7 +49,7 @@ internal sealed class ReplicaCount(ClusterInfo cluster, StoreTable stores, uint 
     public static string Describe(uint replicas) => Words.Count(replicas, "replica");
 
     /// <summary>
-    /// Adds the event that sets the current number, unless one is set already. PD enforces it from then on.
+    /// Adds the event that sets the current replica count, unless one is set already. PD enforces it from then on.
     /// </summary>
     public void MakeExplicit(List<IMessage> events)
     {
@@ -58,9 +58,8 @@ internal sealed class ReplicaCount(ClusterInfo cluster, StoreTable stores, uint 
     }
 
     /// <summary>
-    /// Adds the event that raises the number if there are stores for that. On the way it skips even numbers, which
-    /// depend on one more store and survive no more losses. It never lowers the number: stores may be missing by
-    /// accident.
+    /// Adds the event that raises the replica count if there are enough stores. It skips even numbers, which depend on
+    /// one more store and survive no more losses. It never lowers the number: stores may be missing by accident.
     /// </summary>
     public void Grow(List<IMessage> events, TimeSpan now)
     {
@@ -71,14 +70,14 @@ internal sealed class ReplicaCount(ClusterInfo cluster, StoreTable stores, uint 
             events.Add(new ReplicasChanged { Replicas = (uint)reachable, IsAutomatic = true });
     }
 
-    /// <summary>Returns the number to which the stores that are up let the cluster grow.</summary>
+    /// <summary>Returns the replica count that the live stores allow.</summary>
     internal int ReachableAt(TimeSpan now)
     {
         var up = stores.All.Count(s => stores.IsUp(s.Id, now));
         return up >= Wanted ? (int)Wanted : up - (1 - up % 2);
     }
 
-    /// <summary>Returns to the configured number.</summary>
+    /// <summary>Restores the configured replica count.</summary>
     internal void Reset(PdCall call) =>
         call.Events.Add(new ReplicasChanged { Replicas = Math.Min(Current, Initial), IsAutomatic = true });
 

@@ -19,7 +19,7 @@ internal sealed class RuntimeSettings(SchedulingConfig initial, StoreTable store
 
     public SchedulingConfig Current => _current ?? initial;
 
-    /// <summary>The events that lead from the configuration file to the current settings.</summary>
+    /// <summary>The events that record differences from the configuration file.</summary>
     public IEnumerable<SettingChanged> Changes =>
         _values.Select(s => new SettingChanged
         {
@@ -42,7 +42,7 @@ internal sealed class RuntimeSettings(SchedulingConfig initial, StoreTable store
     }
 
     /// <summary>
-    /// Computes <see cref="Current"/> anew. Must also be called when the number of replicas has changed.
+    /// Computes <see cref="Current"/> again. Must also be called when the number of replicas has changed.
     /// </summary>
     public void Refresh()
     {

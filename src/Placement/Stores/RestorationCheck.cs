@@ -12,9 +12,9 @@ using TiKvActors.Protocol.Metapb;
 namespace TiKvActors.Placement.Stores;
 
 /// <summary>
-/// Finds the regions that a starting node waits for, because an operator takes its readiness as permission to replace
-/// the next node. These are the regions with a voter on a destroyed store at the node's address, and those that are
-/// still growing to three voters. The result follows from PD's tables, so a restart of the node or of PD changes
+/// Finds the regions that a starting node waits for, because an orchestrator takes its readiness as permission to
+/// replace the next node. These are the regions with a voter on a destroyed store at the node's address, and those that
+/// are still growing to three voters. The result follows from PD's tables, so a restart of the node or of PD changes
 /// nothing.
 /// </summary>
 internal sealed class RestorationCheck(

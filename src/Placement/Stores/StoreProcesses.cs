@@ -12,15 +12,15 @@ internal enum StoreClaim
     /// </summary>
     Waits,
 
-    /// <summary>Another process serves the store: it has given a sign of life since this one first asked.</summary>
+    /// <summary>Another process serves the store: it has given a liveness signal since this one first asked.</summary>
     Refused,
 }
 
 /// <summary>
-/// Tells a store that was started at another address from a second process with the same identity, such as one on a
-/// copy of its directory. Only one process can be at an address, so the one at the registered address serves the store;
-/// any other process has to wait until that address has been silent for <paramref name="timeout"/>. Not durable. All
-/// times are monotonic.
+/// Distinguishes a store that was started at another address from a second process with the same identity, such as one
+/// on a copy of its directory. Only one process can be at an address, so the one at the registered address serves the
+/// store; any other process has to wait until that address has been unresponsive for <paramref name="timeout"/>. Not
+/// durable. All times are monotonic.
 /// </summary>
 internal sealed class StoreProcesses(TimeSpan timeout)
 {
@@ -33,10 +33,10 @@ internal sealed class StoreProcesses(TimeSpan timeout)
     /// <param name="registered">The store as PD has registered it; null if PD doesn't know it.</param>
     /// <param name="incarnation">A different number for each process.</param>
     /// <param name="lastSeenAt">
-    /// The last sign of life from the registered process; null if there was none since PD started.
+    /// The last liveness signal from the registered process; null if none since PD started.
     /// </param>
     /// <param name="isSilent">
-    /// Whether the registered process has been silent for so long that it counts as gone.
+    /// Whether the registered process has been unresponsive for so long that it counts as gone.
     /// </param>
     public StoreClaim Claim(
         Store? registered,

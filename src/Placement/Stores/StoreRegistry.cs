@@ -11,7 +11,7 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 namespace TiKvActors.Placement.Stores;
 
 /// <summary>
-/// Registers stores, takes their heartbeats, and creates the first region once the initial stores have registered.
+/// Registers stores, handles their heartbeats, and creates the first region once the initial stores have registered.
 /// </summary>
 internal sealed class StoreRegistry(
     ClusterInfo cluster,
@@ -22,7 +22,7 @@ internal sealed class StoreRegistry(
 )
 {
     /// <summary>
-    /// How long a store that was started at a new address has to wait for a sign of life from its old address.
+    /// How long a store that was started at a new address has to wait for a liveness signal from its old address.
     /// </summary>
     private static readonly TimeSpan _moveTime = TimeSpan.FromSeconds(3);
 

@@ -13,7 +13,7 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 namespace TiKvActors.Placement.Stores;
 
 /// <summary>
-/// Begins and cancels the removal of stores, follows its progress, and turns a store into a tombstone once it is empty.
+/// Begins and cancels the removal of stores, tracks its progress, and turns a store into a tombstone once it is empty.
 /// </summary>
 internal sealed class StoreRemoval(
     ClusterInfo cluster,
@@ -29,7 +29,9 @@ internal sealed class StoreRemoval(
     /// <summary>The number of regions that are examined to explain why a removal has to wait.</summary>
     private const int MaxExamined = 100;
 
-    /// <summary>When each removal began to be watched, and how many regions the store had then. Not durable.</summary>
+    /// <summary>
+    /// When tracking of each removal started, and the store's region count at that time. Not durable.
+    /// </summary>
     private readonly Dictionary<ulong, (int Regions, TimeSpan At)> _began = [];
 
     /// <summary>
@@ -54,7 +56,7 @@ internal sealed class StoreRemoval(
         Begin(store, request.PhysicallyDestroyed, call);
     }
 
-    /// <summary>Removes a store as destroyed, because a new one has its address, unless that would do harm.</summary>
+    /// <summary>Removes a store as destroyed, because a new one has its address, unless that is unsafe.</summary>
     /// <returns>Null if it is removed; otherwise why not.</returns>
     public string? TryRemoveLost(Store store, PdCall call)
     {
@@ -67,8 +69,8 @@ internal sealed class StoreRemoval(
     }
 
     /// <summary>
-    /// Returns a member of the meta group whose store is removed and empty; null if there is none. The group keeps as
-    /// many members as regions have replicas.
+    /// Returns a meta group member whose store is removed and empty; null if none. The group keeps as many members as
+    /// regions have replicas.
     /// </summary>
     public ulong? FindMemberToRetire() =>
         members.Count <= replicas.Current
@@ -132,7 +134,7 @@ internal sealed class StoreRemoval(
         }
     }
 
-    /// <summary>Begins to watch new removals, and forgets those that have ended.</summary>
+    /// <summary>Starts tracking new removals, and drops finished ones.</summary>
     public void Watch(TimeSpan now)
     {
         foreach (var id in _began.Keys.Where(id => stores.Find(id) is not { State: StoreState.Offline }))
@@ -141,7 +143,7 @@ internal sealed class StoreRemoval(
             _began.TryAdd(store.Id, (regions.PeersOn(store.Id), now));
     }
 
-    /// <summary>Returns an estimate from the speed until now; zero if there is none.</summary>
+    /// <summary>Estimates the remaining time from the rate so far; zero if unknown.</summary>
     public TimeSpan RemainingTime(ulong storeId, TimeSpan now)
     {
         var left = regions.PeersOn(storeId);
@@ -150,9 +152,7 @@ internal sealed class StoreRemoval(
             : TimeSpan.Zero;
     }
 
-    /// <summary>
-    /// Returns why the store's removal has to wait, such as the obstacle of one of its regions; empty if it doesn't.
-    /// </summary>
+    /// <summary>Returns why the store's removal has to wait, such as a blocked region; empty if it doesn't.</summary>
     public string WhyWaits(Store store, TimeSpan now)
     {
         foreach (var info in regions.On(store.Id).Peers.All.Take(MaxExamined).Select(id => regions.Find(id)!))
@@ -226,8 +226,8 @@ internal sealed class StoreRemoval(
     }
 
     /// <summary>
-    /// Returns a region that would lose its majority for good if the store were destroyed; null if there is none. Only
-    /// stores that may come back count towards the majority.
+    /// Returns a region that would lose its majority permanently if the store were destroyed; null if none. Only stores
+    /// that may come back count towards the majority.
     /// </summary>
     private Region? FindRegionLosingMajority(ulong storeId) =>
         regions
@@ -239,10 +239,9 @@ internal sealed class StoreRemoval(
             );
 
     /// <summary>
-    /// Returns the id of the meta group's member on the store's node; null if there is none. Such a store must not
-    /// become a tombstone: its node would stop, and the member's directory would be deleted with the store's. After a
-    /// few such losses PD would never have a majority again. A store that is already destroyed has nothing left to
-    /// lose.
+    /// Returns the id of the meta group's member on the store's node; null if none. Such a store must not become a
+    /// tombstone: its node would stop, and the member's directory would be deleted with the store's. After a few such
+    /// losses PD would never have a majority again. A store that is already destroyed has nothing left to lose.
     /// </summary>
     private ulong? MetaMemberOn(Store store) => store.PhysicallyDestroyed ? null : members.IdAt(store.Address);
 }

@@ -12,7 +12,7 @@ namespace TiKvActors.Placement.Tables;
 /// <code>
 ///   enabled ⇄ disabled ──► archived ──► tombstone
 /// </code>
-/// Clients refuse to open a keyspace that is not enabled. Clients that have it open already go on using it. Does no
+/// Clients refuse to open a keyspace that is not enabled. Clients that have it open already continue using it. Does no
 /// I/O.
 /// </summary>
 internal sealed class KeyspaceTable
@@ -34,7 +34,7 @@ internal sealed class KeyspaceTable
 
     public KeyspaceTable() => Put(new KeyspaceMeta { Id = KeyspaceId.Default.Value, Name = DefaultName });
 
-    /// <summary>All keyspaces in the order of their ids.</summary>
+    /// <summary>All keyspaces in id order.</summary>
     public IEnumerable<KeyspaceMeta> All => _byId.Values;
 
     public KeyspaceMeta? Find(uint id) => _byId.GetValueOrDefault(id);
@@ -94,7 +94,7 @@ internal sealed class KeyspaceTable
     public KeyspaceMeta? New(string name, long unixSeconds)
     {
         var id = _byId.Keys.Last() + 1;
-        // The highest id stays unused: TiKV's clients would end its ranges beyond the keys of keyspaces.
+        // The highest id stays unused: TiKV's clients would end its ranges beyond the keyspace keys.
         return id >= KeyspaceKeys.MaxId
             ? null
             : new()

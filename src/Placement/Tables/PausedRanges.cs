@@ -8,7 +8,7 @@ namespace TiKvActors.Placement.Tables;
 
 /// <summary>
 /// The ranges whose regions PD neither balances nor merges, because TiDB is writing an index or a table there. Repairs
-/// go on. Not durable: TiDB renews its pauses, and a move only makes it write some rows again.
+/// continue. Not durable: TiDB renews its pauses, and a move only makes it write some rows again.
 /// </summary>
 internal sealed class PausedRanges
 {

@@ -28,9 +28,7 @@ internal sealed class RandomIdSet
         _positions[last] = position;
     }
 
-    /// <summary>
-    /// Returns up to <paramref name="count"/> neighbours that begin at a random place. They are all different.
-    /// </summary>
+    /// <summary>Returns up to <paramref name="count"/> distinct, adjacent ids from a random position.</summary>
     public IEnumerable<ulong> Pick(Random random, int count)
     {
         var start = _ids.Count == 0 ? 0 : random.Next(_ids.Count);

@@ -33,7 +33,7 @@ internal sealed record RegionInfo(Region Region, Peer? Leader, ulong Term)
     /// </summary>
     public ulong MeasuredVersion { get; set; }
 
-    /// <summary>Whether the size is that of the region's present range.</summary>
+    /// <summary>Whether the size is that of the region's current range.</summary>
     public bool IsSizeKnown => MeasuredVersion == Region.RegionEpoch.Version;
 
     /// <summary>Peers that the leader cannot append to yet.</summary>
@@ -57,7 +57,7 @@ internal sealed record RegionInfo(Region Region, Peer? Leader, ulong Term)
     public double ReadLoad { get; set; }
 
     /// <summary>
-    /// The cost of the writes per second that each replica carries out: bytes, and 1 KiB for each request.
+    /// The cost of the writes per second that each replica executes: bytes, and 1 KiB for each request.
     /// </summary>
     public double WriteLoad { get; set; }
 
@@ -99,7 +99,7 @@ internal sealed class StoreLoad
 /// <summary>
 /// The regions by start key, without overlaps. The regions' Raft groups decide about ranges and peers; this table only
 /// follows their heartbeats, which may arrive late and in any order. So a report counts only if no overlapping region
-/// is known with a newer epoch.
+/// is known with a newer epoch. Compare PD's pkg/core/region.go.
 /// </summary>
 internal sealed class RegionTable
 {
@@ -141,7 +141,6 @@ internal sealed class RegionTable
     /// <inheritdoc cref="StoreLoad.Unsettled"/>
     public IEnumerable<ulong> UnsettledOn(ulong storeId) => _stores.GetValueOrDefault(storeId)?.Unsettled.All ?? [];
 
-    /// <summary>How many regions have a peer on a store.</summary>
     public int PeersOn(ulong storeId) => On(storeId).Peers.Count;
 
     /// <summary>Returns whether the peer is a voter, and stays one when a joint change ends.</summary>
@@ -154,7 +153,7 @@ internal sealed class RegionTable
     /// <summary>How many regions have a leader that has reported.</summary>
     public int CountWithLeader => _stores.Values.Sum(s => s.Leaders.Count);
 
-    /// <summary>The regions whose load is worth a move.</summary>
+    /// <summary>The hot regions.</summary>
     internal IEnumerable<RegionInfo> Busy => _busy.Select(id => _byId[id]);
 
     /// <summary>Whether every key belongs to a known region. If not, some regions have not reported yet.</summary>
@@ -167,7 +166,7 @@ internal sealed class RegionTable
     internal RegionInfo? FindByKey(ByteString key) =>
         _byStart.AtOrBefore(key) is { } info && KeyRanges.Contains(info.Region, key) ? info : null;
 
-    /// <summary>The region left of the one that holds <paramref name="key"/>; null if there is none or a gap.</summary>
+    /// <summary>The region left of the one that holds <paramref name="key"/>; null if none or a gap.</summary>
     internal RegionInfo? FindPrevious(ByteString key) =>
         FindByKey(key) is { } info && _byStart.Before(info.Region.StartKey) is { } left && Adjacency(left, info) == 1
             ? left
@@ -313,7 +312,7 @@ internal sealed class RegionTable
 
     /// <summary>
     /// Averages the load with that of the intervals before, so that a short peak moves nothing. The load of an idle
-    /// region ends once it is below one request a second.
+    /// region drops to zero once it is below one request a second.
     /// </summary>
     private static double Smooth(double before, double load, double seconds)
     {

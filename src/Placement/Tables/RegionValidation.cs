@@ -40,7 +40,7 @@ internal static class RegionValidation
         return peers.Any(RegionTable.Votes) ? null : $"region {region.Id} has no voter";
     }
 
-    /// <returns>Null if all regions are valid, and can exist at the same time.</returns>
+    /// <returns>Null if all regions are valid, and can exist concurrently.</returns>
     public static string? WhyInvalid(IReadOnlyCollection<Region> regions)
     {
         if (regions.Select(WhyInvalid).FirstOrDefault(why => why is not null) is { } invalid)

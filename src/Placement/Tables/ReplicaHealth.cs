@@ -7,10 +7,10 @@ using Verdict = TiKvActors.Protocol.RegionVerification.Types.Verdict;
 namespace TiKvActors.Placement.Tables;
 
 /// <summary>
-/// What PD knows about the content of replicas. A region has a <i>finding</i> from the verification that found its
+/// What PD knows about the content of replicas. A region has a <i>finding</i> from the consistency check that found its
 /// replicas different or unreadable, until another one finds them equal. Findings are durable. A replica is
-/// <i>unfit</i> if its store reports it as damaged, or if an administrator has chosen it to be replaced. PD replaces
-/// only unfit replicas: one that differs may be the only right one.
+/// <i>unhealthy</i> if its store reports it as damaged, or if an administrator has chosen it to be replaced. PD
+/// replaces only unhealthy replicas: one that differs may be the only right one.
 /// </summary>
 internal sealed class ReplicaHealth
 {
@@ -19,11 +19,12 @@ internal sealed class ReplicaHealth
 
     private readonly SortedDictionary<ulong, RegionVerification> _findings = [];
 
-    /// <summary>The unfit replicas by peer id.</summary>
+    /// <summary>The unhealthy replicas by peer id.</summary>
     private readonly Dictionary<ulong, Unfit> _unfit = [];
 
     /// <summary>
-    /// The last verification of each of the <see cref="Suspects"/>, unless one of its replicas has become unfit since.
+    /// The last consistency check of each of the <see cref="Suspects"/>, unless one of its replicas has become
+    /// unhealthy since.
     /// </summary>
     private readonly Dictionary<ulong, (RegionVerification Result, TimeSpan EndedAt)> _last = [];
 
@@ -39,10 +40,10 @@ internal sealed class ReplicaHealth
     public IEnumerable<VerdictChanged> Findings =>
         _findings.Select(f => new VerdictChanged { RegionId = f.Key, Verification = f.Value });
 
-    /// <summary>The ids of the regions with an unfit replica.</summary>
+    /// <summary>The ids of the regions with an unhealthy replica.</summary>
     public IEnumerable<ulong> WithUnfit => _unfit.Values.Select(u => u.RegionId).Distinct();
 
-    /// <summary>The ids of the regions with an unfit replica or a finding.</summary>
+    /// <summary>The ids of the regions with an unhealthy replica or a finding.</summary>
     public IEnumerable<ulong> Suspects => WithUnfit.Union(_findings.Keys);
 
     // ---- Findings
@@ -58,7 +59,7 @@ internal sealed class ReplicaHealth
         CountDifferent();
     }
 
-    /// <summary>Passes findings on to the regions that have got their keys by a split or a merge.</summary>
+    /// <summary>Propagates findings to the regions that inherit their keys in a split or merge.</summary>
     public void Apply(RegionTableChanged changed)
     {
         if (_findings.Count == 0)
@@ -97,14 +98,14 @@ internal sealed class ReplicaHealth
             $"{Words.Plural(replicas.Count(), "store")} {string.Join(", ", replicas.Select(r => r.Peer.StoreId))}";
     }
 
-    // ---- Unfit replicas
+    // ---- Unhealthy replicas
 
     public bool IsUnfit(Peer peer) => _unfit.ContainsKey(peer.Id);
 
     public bool IsDamaged(Peer peer) => _unfit.GetValueOrDefault(peer.Id).IsDamaged;
 
     /// <summary>
-    /// Returns the region's unfit replicas. This is cheap if there are none, because it runs for each heartbeat.
+    /// Returns the region's unhealthy replicas. This is cheap if there are none, because it runs for each heartbeat.
     /// </summary>
     public IReadOnlyList<Peer> UnfitOf(Region region) => _unfit.Count == 0 ? [] : [.. region.Peers.Where(IsUnfit)];
 
@@ -154,13 +155,13 @@ internal sealed class ReplicaHealth
     public void NoteVerified(RegionVerification result, TimeSpan now) => _last[result.Region.Id] = (result, now);
 
     /// <summary>
-    /// Returns whether all rows of a replica were read since PD has learned of the region's unfit replicas.
+    /// Returns whether all rows of a replica were read since PD has learned of the region's unhealthy replicas.
     /// </summary>
     public bool WasRead(ulong regionId, Peer peer) =>
         LastOf(regionId)?.Result.Replicas.Any(r => r.Peer.Id == peer.Id && r.Problem.Length == 0) == true;
 
     /// <summary>
-    /// Forgets replicas that were removed, and the verifications of regions that are no longer suspect.
+    /// Discards replicas that were removed, and the consistency checks of regions that are no longer suspect.
     /// </summary>
     public void Prune(RegionTable regions)
     {

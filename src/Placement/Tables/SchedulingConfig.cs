@@ -25,10 +25,10 @@ internal sealed record SchedulingConfig
     /// </summary>
     public int ReplicaScheduleLimit { get; init; } = 64;
 
-    /// <summary>The maximum number of operators that move busy regions.</summary>
+    /// <summary>The maximum number of operators that move hot regions.</summary>
     public int HotRegionScheduleLimit { get; init; } = 4;
 
-    /// <summary>The maximum number of merges that PD has begun by itself. 0: it begins none.</summary>
+    /// <summary>The maximum number of merges that PD has started on its own. 0: it begins none.</summary>
     public int MergeScheduleLimit { get; init; } = 8;
 
     /// <summary>
@@ -40,8 +40,8 @@ internal sealed record SchedulingConfig
     public int MaxMergeRegionKeys { get; init; } = 200_000;
 
     /// <summary>
-    /// How long regions stay apart after a split. PD doesn't remember splits when it restarts, so no region merges for
-    /// this long then.
+    /// How long regions may not merge after a split. PD doesn't remember splits when it restarts, so no region merges
+    /// for this long then.
     /// </summary>
     public TimeSpan SplitMergeInterval { get; init; } = TimeSpan.FromHours(1);
 
@@ -53,9 +53,7 @@ internal sealed record SchedulingConfig
     /// <summary>Regions get new peers in place of those on a store without a heartbeat for this long.</summary>
     public TimeSpan MaxStoreDownTime { get; init; } = TimeSpan.FromMinutes(30);
 
-    /// <summary>
-    /// The labels of stores that tell where they are, the largest unit first, for example zone and host.
-    /// </summary>
+    /// <summary>The store labels that describe topology, from the top level down, for example zone and host.</summary>
     public IReadOnlyList<string> LocationLabels { get; init; } = [];
 
     /// <summary>
@@ -65,7 +63,7 @@ internal sealed record SchedulingConfig
     public string IsolationLevel { get; init; } = "";
 
     /// <summary>
-    /// The used fraction of a store's disk above which PD moves no peers to the store in order to balance the cluster.
+    /// The used fraction of a store's disk above which PD moves no peers to the store to balance the cluster.
     /// </summary>
     public double LowSpaceRatio { get; init; } = 0.8;
 
@@ -73,10 +71,10 @@ internal sealed record SchedulingConfig
     public bool RemoveExtraReplica { get; init; } = true;
 
     /// <summary>
-    /// How often PD compares the replicas of each region by itself. Zero: it compares only suspect regions.
+    /// How often PD compares the replicas of each region on its own. Zero: it compares only suspect regions.
     /// </summary>
     public TimeSpan VerifyInterval { get; init; } = TimeSpan.FromDays(1);
 
-    /// <summary>The most bytes that a store reads for that in a second, on average.</summary>
+    /// <summary>The average bytes per second that a store may read for consistency checks.</summary>
     public long VerifyRate { get; init; } = 8 << 20;
 }

@@ -23,14 +23,14 @@ internal sealed class SortedRegions
 
     public RegionInfo? Last => _chunks[^1].LastOrDefault();
 
-    /// <summary>Returns the last region that starts at the key or before it; null if there is none.</summary>
+    /// <summary>Returns the last region that starts at the key or before it; null if none.</summary>
     public RegionInfo? AtOrBefore(ByteString key)
     {
         var (chunk, index) = EndOf(key, isInclusive: true);
         return index == 0 ? null : _chunks[chunk][index - 1];
     }
 
-    /// <summary>Returns the last region that starts before the key; null if there is none.</summary>
+    /// <summary>Returns the last region that starts before the key; null if none.</summary>
     public RegionInfo? Before(ByteString key)
     {
         var (chunk, index) = EndOf(key, isInclusive: false);
@@ -60,7 +60,7 @@ internal sealed class SortedRegions
         Count++;
         if (regions.Count <= MaxChunk)
             return neighbours;
-        // Regions that arrive in the order of their keys leave full chunks behind.
+        // Regions that arrive in key order leave full chunks behind.
         var kept = index == MaxChunk ? MaxChunk : MaxChunk / 2;
         _chunks.Insert(chunk + 1, regions[kept..]);
         regions.RemoveRange(kept, regions.Count - kept);

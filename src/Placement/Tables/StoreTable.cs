@@ -54,7 +54,7 @@ internal sealed class StoreTable(TimeSpan disconnectTime)
     /// <summary>A store without a heartbeat for this long is down, and its peers are replaced.</summary>
     public TimeSpan MaxStoreDownTime { get; set; }
 
-    /// <summary>All stores in the order of their ids.</summary>
+    /// <summary>All stores in id order.</summary>
     public IEnumerable<Store> All => _stores.Values;
 
     public int Count => _stores.Count;
@@ -66,7 +66,7 @@ internal sealed class StoreTable(TimeSpan disconnectTime)
     public void Put(Store store) => _stores[store.Id] = store;
 
     /// <summary>
-    /// Records when this PD started to serve; later calls change nothing. The silence of a store that has sent no
+    /// Records when this PD started to serve; later calls change nothing. The downtime of a store that has sent no
     /// heartbeat since is measured from here.
     /// </summary>
     public void NoteStart(TimeSpan now) => _startedAt ??= now;
@@ -74,7 +74,7 @@ internal sealed class StoreTable(TimeSpan disconnectTime)
     public TimeSpan Uptime(TimeSpan now) => now - (_startedAt ?? now);
 
     /// <summary>
-    /// Ignores a time in which PD itself was not running, so that no store counts as silent because of it.
+    /// Ignores a time in which PD itself was not running, so that no store counts as unresponsive because of it.
     /// </summary>
     public void SkipSuspension(TimeSpan time)
     {
@@ -97,7 +97,7 @@ internal sealed class StoreTable(TimeSpan disconnectTime)
 
     /// <summary>
     /// Returns the latest time that the clocks of more than half of the stores had reached at their last heartbeats, in
-    /// seconds since 1970 UTC; 0 if too few of them have sent one.
+    /// Unix seconds; 0 if too few of them have sent one.
     /// </summary>
     public ulong MajoritySeconds()
     {
@@ -108,16 +108,14 @@ internal sealed class StoreTable(TimeSpan disconnectTime)
         return times.Count == 0 ? 0 : times[times.Count / 2];
     }
 
-    /// <summary>Records a sign of life from a store without new statistics, such as its registration.</summary>
+    /// <summary>Records a liveness signal from a store without new statistics, such as its registration.</summary>
     public void NoteAlive(ulong id, TimeSpan now) => _lastSeenAt[id] = _returnedAt[id] = now;
 
-    /// <summary>
-    /// Returns whether the store has started, or has been heard again after a silence, only moments ago.
-    /// </summary>
+    /// <summary>Returns whether the store has just started or reconnected.</summary>
     public bool HasJustReturned(ulong id, TimeSpan now) =>
         _returnedAt.TryGetValue(id, out var at) && now - at < _settlingTime;
 
-    /// <summary>Returns the time of the store's last sign of life; null if there was none since PD started.</summary>
+    /// <summary>Returns the time of the store's last liveness signal; null if none since PD started.</summary>
     public TimeSpan? LastSeenAt(ulong id) => _lastSeenAt.TryGetValue(id, out var at) ? at : null;
 
     public TimeSpan SilenceOf(ulong id, TimeSpan now) =>
@@ -137,13 +135,13 @@ internal sealed class StoreTable(TimeSpan disconnectTime)
     public bool IsUp(ulong id, TimeSpan now) =>
         Find(id) is { } store && ConditionOf(store, now) == StoreCondition.Up && !_stopping.Contains(id);
 
-    /// <summary>Returns whether the store has given a recent sign of life, even if it is being removed.</summary>
+    /// <summary>Returns whether the store has given a recent liveness signal, even if it is being removed.</summary>
     public bool IsAlive(ulong id, TimeSpan now) => SilenceOf(id, now) < disconnectTime;
 
     /// <summary>Returns whether the store is being removed, so that regions have to leave it.</summary>
     public bool IsRemoved(ulong id) => Find(id) is { State: StoreState.Offline or StoreState.Tombstone };
 
-    /// <summary>Returns whether the store has been silent for so long that its peers are replaced.</summary>
+    /// <summary>Returns whether the store has been unresponsive for so long that its peers are replaced.</summary>
     public bool IsDown(ulong id, TimeSpan now) => SilenceOf(id, now) >= MaxStoreDownTime && _stores.ContainsKey(id);
 
     /// <summary>Returns whether regions have to leave the store.</summary>
@@ -209,6 +207,8 @@ internal sealed class StoreTable(TimeSpan disconnectTime)
         return labelled;
     }
 
-    /// <summary>Returns whether the store was removed for good. It may no longer register or send heartbeats.</summary>
+    /// <summary>
+    /// Returns whether the store was removed permanently. It may no longer register or send heartbeats.
+    /// </summary>
     public static bool IsGone(Store store) => store.State == StoreState.Tombstone || store.PhysicallyDestroyed;
 }

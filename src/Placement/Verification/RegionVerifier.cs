@@ -10,8 +10,8 @@ using Verdict = TiKvActors.Protocol.RegionVerification.Types.Verdict;
 namespace TiKvActors.Placement.Verification;
 
 /// <summary>
-/// Compares the replicas of regions: asks a leader for an entry at which all of them hash their rows, collects the
-/// hashes, and records the verdict. A running verification is lost when PD restarts. See "Verifying replicas" in
+/// Runs consistency checks: asks a leader for an entry at which all of them hash their rows, collects the hashes, and
+/// records the result. A running check is lost when PD restarts. See "Verifying replicas" in
 /// docs/internals/architecture.md.
 /// </summary>
 internal sealed class RegionVerifier(
@@ -23,7 +23,7 @@ internal sealed class RegionVerifier(
     TimelineTable timeline
 )
 {
-    /// <summary>The number of ended verifications for which administrators can ask.</summary>
+    /// <summary>The number of finished checks that administrators can query.</summary>
     private const int MaxEnded = 256;
 
     /// <summary>How long PD waits for the hashes of replicas whose stores are alive.</summary>
@@ -60,7 +60,7 @@ internal sealed class RegionVerifier(
 
     public bool IsIdle => _running.Count == 0;
 
-    /// <summary>The number of verifications in which every replica has reported a hash. Thread-safe.</summary>
+    /// <summary>The number of consistency checks in which every replica has reported a hash. Thread-safe.</summary>
     public long Completed => Volatile.Read(ref _completed);
 
     public void Verify(VerifyRegionRequest request, PdCall<VerifyRegionResponse> call)
@@ -77,14 +77,14 @@ internal sealed class RegionVerifier(
             call.FailNoRegion(request.RegionId);
     }
 
-    /// <summary>Begins a verification, unless the region has one.</summary>
-    /// <param name="wall">Milliseconds since 1970 UTC.</param>
-    /// <returns>The id of the region's verification.</returns>
+    /// <summary>Starts a consistency check, unless one is running for the region.</summary>
+    /// <param name="wall">Unix milliseconds.</param>
+    /// <returns>The id of the region's consistency check.</returns>
     public ulong Begin(RegionInfo info, TimeSpan now, long wall)
     {
         if (_running.TryGetValue(info.Region.Id, out var running))
             return running.Result.Id;
-        // PD's time never goes back, so a report for an earlier incarnation matches no verification of this one.
+        // PD's time never goes back, so a report for an earlier incarnation matches no consistency check of this one.
         _lastId = Math.Max(_lastId + 1, (ulong)wall);
         var expiredAt = (ulong)((wall - timeline.Lead) / 1000 + (long)_expiryMargin.TotalSeconds);
         running = new Running(new RegionVerification { Id = _lastId, Region = info.Region }, expiredAt, now);
@@ -115,7 +115,7 @@ internal sealed class RegionVerifier(
         EndIfDue(running, call.Events, call.Now);
     }
 
-    /// <summary>Asks leaders again, and ends the verifications that have nothing left to wait for.</summary>
+    /// <summary>Asks leaders again, and ends the consistency checks that have nothing left to wait for.</summary>
     public void Continue(List<IMessage> events, TimeSpan now)
     {
         foreach (var running in _running.Values.ToList())
@@ -223,7 +223,7 @@ internal sealed class RegionVerifier(
         health.NoteVerified(result, now);
         if (Replaces(result, health.FindingOf(info.Region.Id), info))
             events.Add(new VerdictChanged { RegionId = info.Region.Id, Verification = result });
-        // The repair may have waited for this verification.
+        // The repair may have waited for this consistency check.
         if (info.Leader is not null && health.UnfitOf(info.Region).Count > 0)
             controller.PushNextStep(info, events, now);
     }

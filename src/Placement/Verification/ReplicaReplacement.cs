@@ -9,7 +9,7 @@ using Verdict = TiKvActors.Protocol.RegionVerification.Types.Verdict;
 namespace TiKvActors.Placement.Verification;
 
 /// <summary>
-/// Learns from stores and administrators which replicas are unfit, begins their repair, and warns of all that is wrong.
+/// Learns from stores and administrators which replicas are unhealthy, begins their repair, and warns of each problem.
 /// </summary>
 internal sealed class ReplicaReplacement(
     StoreTable stores,
@@ -18,7 +18,7 @@ internal sealed class ReplicaReplacement(
     OperatorController controller
 )
 {
-    /// <summary>The number of regions that get a warning of their own.</summary>
+    /// <summary>The number of regions that get their own warning.</summary>
     private const int MaxWarnings = 10;
 
     /// <summary>Takes the damaged replicas from a store's heartbeat.</summary>
@@ -76,7 +76,7 @@ internal sealed class ReplicaReplacement(
             : $"region {region.Id} would have no good voter left from which to copy the new replicas";
     }
 
-    /// <summary>Describes damaged stores, unfit replicas and findings, each with its remedy.</summary>
+    /// <summary>Describes damaged stores, unhealthy replicas and findings, each with its remedy.</summary>
     public IEnumerable<string> Warnings(TimeSpan now)
     {
         foreach (var store in stores.All.Where(s => !StoreTable.IsGone(s)))

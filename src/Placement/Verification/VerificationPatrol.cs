@@ -7,8 +7,8 @@ using TiKvActors.Protocol.Pdpb;
 namespace TiKvActors.Placement.Verification;
 
 /// <summary>
-/// Begins verifications without being asked, one at a time. Regions with a finding or an unfit replica come first, then
-/// those with a replica on a damaged store. All other regions take turns, each once in a verify-interval, as far as
+/// Starts background consistency checks, one at a time. Regions with a finding or an unhealthy replica come first, then
+/// those with a replica on a damaged store. All other regions are checked once per verify-interval, as far as
 /// verify-rate allows. Not durable.
 /// </summary>
 internal sealed class VerificationPatrol(ClusterViews views, RegionVerifier verifier)
@@ -22,21 +22,21 @@ internal sealed class VerificationPatrol(ClusterViews views, RegionVerifier veri
     private readonly Dictionary<ulong, uint> _queuedStores = [];
     private readonly Queue<ulong> _onDamagedStores = [];
 
-    /// <summary>A key of the region whose turn is next; null before the first turn.</summary>
+    /// <summary>A key of the next region to check; null before the first check.</summary>
     private ByteString? _nextKey;
     private TimeSpan? _lastTurn;
 
-    /// <summary>What the last turn has read, in bytes for each store that was up.</summary>
+    /// <summary>The bytes that the last check read, per live store.</summary>
     private double _bytesPerStore;
 
-    /// <param name="wall">Milliseconds since 1970 UTC.</param>
+    /// <param name="wall">Unix milliseconds.</param>
     public void Run(List<IMessage> events, TimeSpan now, long wall)
     {
         var view = views.Cached(now);
         _lastTurn ??= now;
         view.Health.Prune(view.Regions);
         verifier.Continue(events, now);
-        // The events of a verification that has just ended are not applied yet.
+        // The events of a consistency check that has just ended are not applied yet.
         if (
             verifier.IsIdle
             && events.Count == 0
@@ -96,8 +96,8 @@ internal sealed class VerificationPatrol(ClusterViews views, RegionVerifier veri
         if (waited < pause || waited.TotalSeconds * view.Config.VerifyRate < _bytesPerStore)
             return null;
         _lastTurn = view.Now;
-        // The first turn depends on the time, so that a PD which restarts often doesn't verify the same few regions
-        // each time.
+        // The starting region depends on the time, so that a PD which restarts often doesn't verify the same few
+        // regions each time.
         var info = _nextKey is null
             ? regions.All.ElementAt((int)(wall / Math.Max(1, (long)pause.TotalMilliseconds) % regions.Count))
             : regions.From(_nextKey).FirstOrDefault();

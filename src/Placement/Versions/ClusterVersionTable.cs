@@ -8,10 +8,10 @@ namespace TiKvActors.Placement.Versions;
 /// <summary>
 /// Keeps the cluster version, and raises it once all nodes of the cluster support a newer one
 /// (docs/internals/adr/0015-cluster-version.md). The nodes' reports are not persisted: a report counts only while the
-/// actor system that sent it is a reachable member. So a node that is down always holds the version back, because it
-/// may return with any program.
+/// actor system that sent it is a reachable member. So a node that is down always blocks the upgrade, because it may
+/// return with any release.
 /// </summary>
-/// <param name="metaMembers">Returns the current members of the meta group.</param>
+/// <param name="metaMembers">Returns the current meta group members.</param>
 /// <param name="clusterMembers">Returns the current members of the Akka cluster.</param>
 internal sealed class ClusterVersionTable(
     ClusterInfo cluster,
@@ -23,7 +23,7 @@ internal sealed class ClusterVersionTable(
     /// <summary>The last report of each node that belongs to the cluster, by address.</summary>
     private readonly Dictionary<string, ReportVersionRequest> _reports = [];
 
-    /// <summary>The newest event; null if there is none.</summary>
+    /// <summary>The newest event; null if none.</summary>
     public ClusterVersionChanged? Last { get; private set; }
 
     public uint Version => Last?.Version ?? ClusterVersions.First;
@@ -33,7 +33,7 @@ internal sealed class ClusterVersionTable(
     public void Apply(ClusterVersionChanged? changed) => Last = changed;
 
     /// <summary>
-    /// Goes on with the version that the surviving node has recorded, if what is left of PD's state is older.
+    /// Continues with the version that the surviving node has recorded, if what is left of PD's state is older.
     /// </summary>
     public void Apply(PdStateReset reset)
     {
@@ -57,7 +57,7 @@ internal sealed class ClusterVersionTable(
     private void Decide(bool isHeld, IReadOnlyList<ClusterMember> members, PdCall<ClusterVersionResponse> call)
     {
         var nodes = ListNodes(members);
-        // Until the cluster is bootstrapped, PD doesn't know all of its initial stores.
+        // Until the cluster is bootstrapped, PD doesn't know all its initial stores.
         var mayRaise = !isHeld && cluster.IsBootstrapped && nodes.Count > 0 && !nodes.Exists(node => node.IsSilent);
         var version = mayRaise ? Math.Max(Version, nodes.Min(node => node.Newest)) : Version;
         if (version != Version || isHeld != IsHeld)

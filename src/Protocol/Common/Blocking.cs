@@ -1,8 +1,8 @@
 namespace TiKvActors.Protocol.Common;
 
 /// <summary>
-/// Implements the blocking calls that interfaces demand. The calls need the thread pool in order to complete, so a
-/// thread of the pool is replaced while it waits.
+/// Implements the blocking calls that interfaces demand. The calls need the thread pool to complete, so a thread of the
+/// pool is replaced while it waits.
 /// </summary>
 internal static class Blocking
 {

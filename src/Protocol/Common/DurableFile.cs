@@ -18,7 +18,7 @@ internal static partial class DurableFile
         SyncDirectory(Path.GetDirectoryName(path)!);
     }
 
-    /// <summary>Shortens a file, durably.</summary>
+    /// <summary>Truncates a file, durably.</summary>
     public static void Cut(string path, long length)
     {
         using var file = new FileStream(path, FileMode.Open, FileAccess.Write, FileShare.None);
@@ -55,7 +55,7 @@ internal static partial class DurableFile
             File.SetUnixFileMode(path, Private);
     }
 
-    /// <summary>Makes the file names in a directory durable. Windows does that by itself.</summary>
+    /// <summary>Makes the file names in a directory durable. Windows does that on its own.</summary>
     public static void SyncDirectory(string path)
     {
         const int readOnly = 0;

@@ -3,7 +3,7 @@ using System.Text.RegularExpressions;
 
 namespace TiKvActors.Protocol.Common;
 
-/// <summary>Reads and writes lengths of time as Go does, but also with days: 500ms, 1.5h, 1h30m0s, 7d.</summary>
+/// <summary>Reads and writes durations as Go does, but also with days: 500ms, 1.5h, 1h30m0s, 7d.</summary>
 internal static partial class Durations
 {
     private const double MaxTicks = 1e6 * TimeSpan.TicksPerDay;

@@ -1,8 +1,8 @@
 namespace TiKvActors.Protocol.Common;
 
 /// <summary>
-/// Makes up for blocked threads of .NET's thread pool. Sockets and timers need the pool, and by itself it adds only a
-/// few threads a second. Thread-safe.
+/// Compensates for blocked threads of .NET's thread pool. Sockets and timers need the pool, and on its own it adds only
+/// a few threads per second. Thread-safe.
 /// </summary>
 internal static class PoolThreads
 {
@@ -26,7 +26,7 @@ internal static class PoolThreads
         }
     }
 
-    /// <summary>The number of threads up to which the pool starts new ones at once.</summary>
+    /// <summary>The number of threads up to which the pool starts new ones immediately.</summary>
     public static int Minimum
     {
         get

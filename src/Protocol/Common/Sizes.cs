@@ -15,7 +15,7 @@ internal static partial class Sizes
         return (bytes / Math.Pow(1024, power), _units[power]);
     }
 
-    /// <summary>Writes a rounded size for people, such as 1.5 GiB.</summary>
+    /// <summary>Writes a rounded size for display, such as 1.5 GiB.</summary>
     public static string Text(double bytes)
     {
         var (count, unit) = Scale(bytes);

@@ -1,6 +1,6 @@
 namespace TiKvActors.Protocol.Common;
 
-/// <summary>Writes English for messages.</summary>
+/// <summary>Formats English phrases for messages.</summary>
 internal static class Words
 {
     /// <summary>Returns a regular noun in the form for a count: "store" or "stores".</summary>

@@ -1,6 +1,6 @@
 namespace TiKvActors.Protocol.Errors;
 
-/// <summary>Texts by which errors are recognized, because their messages on the wire have no field for them.</summary>
+/// <summary>Strings that identify errors that have no field in the wire protocol.</summary>
 internal static class ErrorTexts
 {
     public const string ClusterIdMismatch = "mismatch cluster id";

@@ -2,10 +2,10 @@ using TiKvActors.Protocol.Errorpb;
 
 namespace TiKvActors.Protocol.Errors;
 
-/// <summary>Tells which field of an <see cref="Error"/> is set.</summary>
+/// <summary>Reports which field of an <see cref="Error"/> is set.</summary>
 internal enum RegionErrorKind
 {
-    /// <summary>No field that this program knows is set. Only the message describes the error.</summary>
+    /// <summary>No field that this binary knows is set. Only the message describes the error.</summary>
     Unknown,
     NotLeader,
     RegionNotFound,
@@ -30,7 +30,6 @@ internal enum RegionErrorKind
     UndeterminedResult,
 }
 
-/// <summary>Finds the kind of a region error.</summary>
 internal static class RegionErrorKinds
 {
     public static RegionErrorKind Kind(this Error error) =>

@@ -9,7 +9,7 @@ namespace TiKvActors.Protocol.Errors;
 
 /// <summary>
 /// Creates all region errors. Stores must check requests in this order: store, region, peer, leader, term, epoch, key
-/// range. The order matters, because clients take key_not_in_region for a bug, and forget a whole store on
+/// range. The order matters, because clients treat key_not_in_region as a bug, and invalidate a whole store on
 /// store_not_match.
 /// </summary>
 internal static class RegionErrors
@@ -88,9 +88,7 @@ internal static class RegionErrors
         new() { Message = $"stale command: {reason}", StaleCommand = new StaleCommand() };
 
     /// <param name="requested">The epoch in the request; null if it had none.</param>
-    /// <param name="current">
-    /// The regions that now cover the old range, as far as the store knows them; may be empty.
-    /// </param>
+    /// <param name="current">The regions that now cover the old range, as far as the store knows; may be empty.</param>
     public static Error EpochNotMatch(RegionEpoch? requested, IEnumerable<Region> current)
     {
         var details = new EpochNotMatch { CurrentRegions = { current } };
@@ -169,7 +167,7 @@ internal static class RegionErrors
         };
 
     /// <summary>
-    /// Returns the error of a flashback, after which TiKV's clients don't try again, with a message about the import.
+    /// Returns the error of a flashback, after which TiKV's clients don't retry, with a message about the import.
     /// </summary>
     public static Error ImportInProgress(ulong regionId, ulong importId) =>
         new()

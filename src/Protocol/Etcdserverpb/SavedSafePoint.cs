@@ -1,6 +1,6 @@
 namespace TiKvActors.Protocol.Etcdserverpb;
 
-/// <summary>The key of etcd in which client-go and TiDB keep the transactions' safe point.</summary>
+/// <summary>The key of etcd in which client-go and TiDB keep the transaction safe point.</summary>
 internal static class SavedSafePoint
 {
     public static ReadOnlySpan<byte> Key => "/tidb/store/gcworker/saved_safe_point"u8;

@@ -3,7 +3,7 @@ using TiKvActors.Protocol.Metapb;
 
 namespace TiKvActors.Protocol.Keys;
 
-/// <summary>Key ranges as regions have them: start inclusive, end exclusive, an empty end is unbounded.</summary>
+/// <summary>Helpers for key ranges: start inclusive, end exclusive, an empty end is unbounded.</summary>
 internal static class KeyRanges
 {
     public static int Compare(ByteString left, ByteString right) => left.Span.SequenceCompareTo(right.Span);
@@ -40,7 +40,7 @@ internal static class KeyRanges
 
     public static ByteString MaxStart(ByteString left, ByteString right) => Compare(left, right) >= 0 ? left : right;
 
-    /// <summary>Returns the first key after all keys with a prefix; empty if there is none.</summary>
+    /// <summary>Returns the first key after all keys with a prefix; empty if none.</summary>
     public static byte[] EndOfPrefix(ReadOnlySpan<byte> prefix)
     {
         var end = prefix.TrimEnd(byte.MaxValue).ToArray();

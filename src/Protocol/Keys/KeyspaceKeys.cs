@@ -3,15 +3,14 @@ using Google.Protobuf;
 namespace TiKvActors.Protocol.Keys;
 
 /// <summary>
-/// Decides what a key is in API mode v2. Keys that begin with <c>r\0</c> are the raw keys of keyspaces, and those that
-/// begin with <c>x\0</c> their transactional keys. All others belong to transactions without a keyspace.
+/// Classifies keys in API mode v2. Keys that begin with <c>r\0</c> are the raw keys of keyspaces, and those that begin
+/// with <c>x\0</c> their transactional keys. All others belong to transactions without a keyspace.
 /// </summary>
 internal static class KeyspaceKeys
 {
     /// <summary>The length of a keyspace's prefix: a letter for the kind of keys, and the id as three bytes.</summary>
     public const int PrefixBytes = 4;
 
-    /// <summary>The highest id of a keyspace.</summary>
     public const uint MaxId = ushort.MaxValue;
 
     /// <summary>The raw keys of all keyspaces, as request keys.</summary>
@@ -20,7 +19,7 @@ internal static class KeyspaceKeys
     /// <summary>The transactional keys of all keyspaces, as request keys.</summary>
     public static (ByteString Start, ByteString End) Transactional { get; } = RangeOf(TxnKeySpace.TxnPrefix, 0);
 
-    /// <summary>Returns whether a request key is among the keys of keyspaces.</summary>
+    /// <summary>Returns whether a request key is among the keyspace keys.</summary>
     public static bool Contains(ReadOnlySpan<byte> requestKey) =>
         requestKey is [RawKeySpace.RawPrefix or TxnKeySpace.TxnPrefix, 0, ..];
 
@@ -44,7 +43,7 @@ internal static class KeyspaceKeys
     public static byte[] EndOf(ReadOnlySpan<byte> requestKey)
     {
         var end = KeyRanges.EndOfPrefix(requestKey[..PrefixBytes]);
-        // TiKV's clients expect a whole prefix. After the last keyspace, its zeros would take in two outside keys.
+        // TiKV's clients expect a whole prefix. After the last keyspace, its zeros would include two outside keys.
         if (end is not ([_] or [_, 1]))
             Array.Resize(ref end, PrefixBytes);
         return end;

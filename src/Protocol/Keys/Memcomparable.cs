@@ -3,7 +3,8 @@ namespace TiKvActors.Protocol.Keys;
 /// <summary>
 /// TiKV's order-preserving encoding of byte strings. It consists of groups of eight bytes, padded with zeros; after
 /// each group comes 0xFF minus the number of padding bytes. The last group always has padding, so no encoded key is a
-/// prefix of another. A suffix such as a timestamp may therefore follow without changing the order of the keys.
+/// prefix of another. A suffix such as a timestamp may therefore follow without changing the order of the keys. Compare
+/// TiKV's components/tikv_util/src/codec/bytes.rs.
 /// </summary>
 internal static class Memcomparable
 {
@@ -45,7 +46,7 @@ internal static class Memcomparable
         return length;
     }
 
-    /// <summary>Decodes the key at the beginning of <paramref name="encoded"/>, and ignores what follows it.</summary>
+    /// <summary>Decodes the key at the start of <paramref name="encoded"/>, and ignores what follows it.</summary>
     /// <returns>False if the bytes don't begin with a complete encoded key.</returns>
     public static bool TryDecode(ReadOnlySpan<byte> encoded, out byte[] key, out int consumed)
     {

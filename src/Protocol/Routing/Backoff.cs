@@ -1,6 +1,6 @@
 namespace TiKvActors.Protocol.Routing;
 
-/// <summary>The reason for a pause. Each reason has its own backoff.</summary>
+/// <summary>The reason for a retry. Each reason has its own backoff.</summary>
 internal enum BackoffKind
 {
     /// <summary>The region cache was outdated. PD or the store may not be up to date yet, either.</summary>
@@ -15,7 +15,7 @@ internal enum BackoffKind
     /// <summary>A store refused more work.</summary>
     ServerIsBusy,
 
-    /// <summary>A store did not answer or could not be reached.</summary>
+    /// <summary>A store did not respond or could not be reached.</summary>
     Unreachable,
 
     /// <summary>No PD endpoint answered.</summary>
@@ -26,17 +26,18 @@ internal enum BackoffKind
 }
 
 /// <summary>
-/// Computes the pauses between the attempts of one call. Each kind of failure has its own exponential backoff. Half of
-/// each pause is random, so that callers that failed together do not return together.
+/// Computes the delays between the attempts of one call. Each kind of failure has its own exponential backoff. Half of
+/// each delay is random jitter, so that callers that failed together do not retry together. Compare client-go's
+/// config/retry.
 /// </summary>
 internal sealed class Backoff(Func<double> random)
 {
     private readonly int[] _steps = new int[Enum.GetValues<BackoffKind>().Length];
 
     /// <param name="kind">
-    /// The reason for the pause. Each pause is up to twice as long as the previous one of the same kind.
+    /// The reason for the backoff. Each delay is up to twice as long as the previous one of the same kind.
     /// </param>
-    /// <param name="atLeast">The minimum pause, for which the server has asked.</param>
+    /// <param name="atLeast">The minimum delay that the server has requested.</param>
     public TimeSpan Next(BackoffKind kind, TimeSpan atLeast = default)
     {
         var (first, growth, cap) = Curve(kind);
@@ -46,14 +47,14 @@ internal sealed class Backoff(Func<double> random)
     }
 
     /// <summary>
-    /// Returns the first pause, the factor by which pauses grow, and the longest pause. Pauses are in milliseconds.
+    /// Returns the initial delay, the growth factor and the maximum delay. Delays are in milliseconds.
     /// </summary>
     private static (double First, double Growth, double Cap) Curve(BackoffKind kind) =>
         kind switch
         {
             BackoffKind.RegionMiss => (2, 2, 500),
-            // After a split or a transfer, a region serves again within tens of milliseconds. Pauses that double would
-            // wait as long again.
+            // After a split or a transfer, a region serves again within tens of milliseconds. Doubling the delay would
+            // overshoot that.
             BackoffKind.NoLeader or BackoffKind.NotReady => (4, 1.5, 500),
             BackoffKind.ServerIsBusy => (50, 2, 2000),
             BackoffKind.Unreachable => (20, 2, 1000),

@@ -9,9 +9,7 @@ internal sealed class CachedRegion
 {
     private volatile Peer _target;
 
-    /// <summary>
-    /// The peers that were asked in vain in this round. Each voter gets its turn before any is asked again.
-    /// </summary>
+    /// <summary>The peers that have failed in this round. Every voter is tried before any is retried.</summary>
     private volatile ulong[] _tried = [];
 
     private int _failures;
@@ -69,7 +67,7 @@ internal sealed class CachedRegion
     }
 
     /// <summary>
-    /// Sends further requests to the next voter, because the asked peer could not answer. Does nothing if requests
+    /// Sends further requests to the next voter, because the asked peer could not respond. Does nothing if requests
     /// already go to another peer.
     /// </summary>
     /// <param name="siteOf">

@@ -4,8 +4,8 @@ using TiKvActors.Protocol.Common;
 namespace TiKvActors.Protocol.Routing;
 
 /// <summary>
-/// One call of an application with all its attempts and pauses: its deadline, its cancellation, and its failures so
-/// far. The parts of a batch call share this state (<see cref="ForPart"/>), but each part pauses on its own.
+/// One call of an application with all its attempts and backoffs: its deadline, its cancellation, and its failures so
+/// far. The parts of a batch call share this state (<see cref="ForPart"/>), but each part backs off on its own.
 /// </summary>
 internal sealed class Call
 {
@@ -43,7 +43,7 @@ internal sealed class Call
     }
 
     /// <summary>
-    /// True if the client has sent a write of this call and got no answer, or one that does not tell the outcome.
+    /// True if the client has sent a write of this call and got no response, or one that does not tell the outcome.
     /// </summary>
     public bool MayHaveHappened => _shared.MayHaveHappened;
 
@@ -76,7 +76,8 @@ internal sealed class Call
             : StartAttempt(timeout);
 
     /// <summary>
-    /// Waits until a task has succeeded or failed. If the call ends first, the task goes on, and its error is ignored.
+    /// Waits until a task has succeeded or failed. If the call ends first, the task continues, and its error is
+    /// ignored.
     /// </summary>
     /// <inheritdoc cref="ThrowIfEnded"/>
     public async ValueTask WaitAsync(Task task)
@@ -110,7 +111,7 @@ internal sealed class Call
     }
 
     /// <summary>
-    /// Returns true once per call: the first retry after a correction of the region cache needs no pause.
+    /// Returns true once per call: the first retry after a correction of the region cache needs no backoff.
     /// </summary>
     public bool TakeFreeRetry()
     {
@@ -120,7 +121,7 @@ internal sealed class Call
         return true;
     }
 
-    /// <summary>Remembers why the last attempt failed; the final exception quotes it.</summary>
+    /// <summary>Records why the last attempt failed; the final exception quotes it.</summary>
     public void Failed(Problem problem, string text, Protocol.Errorpb.Error? error = null)
     {
         Interlocked.Increment(ref _shared.FailedAttempts);
@@ -135,14 +136,14 @@ internal sealed class Call
     public bool FailedOnTls => _shared.Last.Problem == Problem.Tls;
 
     /// <summary>
-    /// True if the last attempt failed because a store refused more work, or because its answer would have been too
+    /// True if the last attempt failed because a store refused more work, or because its response would have been too
     /// large.
     /// </summary>
     public bool FailedOnBusyStore => _shared.Last.Problem == Problem.ServerIsBusy;
 
     public ReplicaAnswers ReplicaAnswers => LazyInitializer.EnsureInitialized(ref _shared.ReplicaAnswers);
 
-    /// <summary>Records that the answer to a request was lost.</summary>
+    /// <summary>Records that the response to a request was lost.</summary>
     /// <exception cref="Exception">
     /// The request was a write that must not be repeated (<see cref="CallEnvironment.Undetermined"/>).
     /// </exception>
@@ -163,14 +164,14 @@ internal sealed class Call
 
     /// <exception cref="OperationCanceledException">The caller cancelled the call during the pause.</exception>
     /// <exception cref="Exception">
-    /// The pause would last until the deadline, so there is no time for another attempt.
+    /// The backoff would last until the deadline, so there is no time for another attempt.
     /// </exception>
     public async Task PauseAsync(BackoffKind kind, TimeSpan atLeast = default)
     {
         _backoff ??= new Backoff(_shared.Environment.NextRandom);
         var pause = _backoff.Next(kind, atLeast);
         var remaining = Remaining;
-        // A last attempt without the time for an answer would turn a refused write into one with an unknown outcome.
+        // A last attempt without the time for a response would turn a refused write into one with an unknown outcome.
         if (IsWrite && (remaining - pause).TotalMilliseconds < Math.Min(pause.TotalMilliseconds / 2, 250))
             pause = remaining;
         // Not Task.Delay, whose cancellation resumes on another thread: a call in virtual time would no longer be
@@ -199,7 +200,8 @@ internal sealed class Call
         _shared.MayHaveHappened ? Undetermined(text) : _shared.Environment.Invalid(_shared.Operation, text);
 
     /// <summary>
-    /// Returns the error of a cancelled call. Callers take an <see cref="OperationCanceledException"/> for no effect.
+    /// Returns the error of a cancelled call. Callers assume that an <see cref="OperationCanceledException"/> means no
+    /// effect.
     /// </summary>
     public Exception Cancelled() =>
         _shared.MayHaveHappened
@@ -246,7 +248,7 @@ internal sealed class Call
         public readonly CancellationToken Cancellation = cancellation;
         public readonly ByteString TraceId = environment.NextTraceId();
 
-        /// <summary>Created on the first failure, because nearly all calls succeed at once.</summary>
+        /// <summary>Created on the first failure, because nearly all calls succeed immediately.</summary>
         public ReplicaAnswers? ReplicaAnswers;
         public int FailedAttempts;
         public volatile bool MayHaveHappened;

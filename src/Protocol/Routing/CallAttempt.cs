@@ -27,24 +27,24 @@ internal sealed class CallAttempt : CancellationTokenSource
             Cancel();
     }
 
-    /// <summary>The longest time that the node may take to answer.</summary>
+    /// <summary>The longest time that the node may take to respond.</summary>
     public TimeSpan Timeout { get; }
 
     /// <summary>
-    /// True once four fifths of the limit are over. A request that is sent now may get no answer in time.
+    /// True once four fifths of the limit are over. A request that is sent now may get no response in time.
     /// </summary>
     public bool IsNearlyOver => _time.GetElapsedTime(_start) > _limit * 0.8;
 
     /// <summary>
-    /// Leaves the wait in a queue out of the timeout. Otherwise a long queue would send only requests that are about to
-    /// time out, and the store would work for callers that have given up.
+    /// Excludes queueing time from the timeout. Otherwise a long queue would send only requests that are about to time
+    /// out, and the store would work for callers that have given up.
     /// </summary>
     /// <param name="countedTime">Returns the time that counts so far. Called on a timer's thread.</param>
     public void CountOnly(Func<TimeSpan> countedTime) => _countedTime = countedTime;
 
     protected override void Dispose(bool disposing)
     {
-        // Dispose of the registration first: that waits for a cancellation that is in progress.
+        // Dispose of the registration first: that waits for a cancellation in progress.
         _callerGaveUp.Dispose();
         _timer.Dispose();
         base.Dispose(disposing);
@@ -68,7 +68,7 @@ internal sealed class CallAttempt : CancellationTokenSource
         }
         catch (ObjectDisposedException)
         {
-            // The answer has come while the timer fired.
+            // The response has come while the timer fired.
         }
     }
 }

@@ -36,7 +36,7 @@ internal abstract class CallEnvironment(TimeProvider time, RoutingLimits limits)
     /// <summary>Called when an attempt has failed, whether or not another one follows.</summary>
     public virtual void OnAttemptFailed(Operation operation, Problem problem, string text) { }
 
-    /// <summary>Called when the answer to a write was lost, so that the write may have had an effect.</summary>
+    /// <summary>Called when the response to a write was lost, so that the write may have had an effect.</summary>
     public virtual void OnAnswerLost() { }
 
     /// <summary>
@@ -46,13 +46,11 @@ internal abstract class CallEnvironment(TimeProvider time, RoutingLimits limits)
     public virtual string? RefusalIn(IRegionResponse response) => null;
 
     /// <summary>Creates the exception for an error that a retry would not change.</summary>
-    /// <param name="closedBy">The import or flashback that has closed the region, if that is the reason.</param>
+    /// <param name="closedBy">The import or flashback that has fenced the region, if that is the reason.</param>
     public abstract Exception Refused(Operation operation, string text, ulong? closedBy);
 
-    /// <summary>Creates the exception for an invalid request.</summary>
     public abstract Exception Invalid(Operation operation, string text);
 
-    /// <summary>Creates the exception for a write whose outcome is unknown.</summary>
     public abstract Exception Undetermined(Operation operation, string text);
 
     /// <summary>Returns whether an exception says that the outcome of a write is unknown.</summary>
@@ -62,12 +60,12 @@ internal abstract class CallEnvironment(TimeProvider time, RoutingLimits limits)
     public abstract Exception TimedOut(CallTimeout timeout);
 }
 
-/// <param name="AttemptTimeout">The time limit of one attempt.</param>
-/// <param name="SlowAttemptTimeout">The time limit of one attempt if the work grows with the data, as in scans.</param>
-/// <param name="PdAttemptTimeout">The time limit of one request to PD.</param>
+/// <param name="AttemptTimeout">The timeout of one attempt.</param>
+/// <param name="SlowAttemptTimeout">The timeout of one attempt if the work grows with the data, as in scans.</param>
+/// <param name="PdAttemptTimeout">The timeout of one request to PD.</param>
 /// <param name="RegionsPerLoad">The number of regions that one request to PD loads into the cache.</param>
 /// <param name="MaxParallelShares">
-/// The maximum number of requests that one batch call has in progress at the same time.
+/// The maximum number of requests that one batch call has in progress concurrently.
 /// </param>
 /// <param name="MaxBatchRequests">The maximum number of items in one request of a batch call.</param>
 /// <param name="MaxBatchBytes">The size from which a batch call begins another request.</param>
@@ -82,7 +80,7 @@ internal sealed record RoutingLimits(
 );
 
 /// <summary>Describes a call that did not finish in time.</summary>
-/// <param name="Limit">The time limit of the call, with its unit.</param>
+/// <param name="Limit">The timeout of the call, with its unit.</param>
 /// <param name="Tries">The number of failed attempts, in words.</param>
 /// <param name="Last">The reason why the last attempt failed.</param>
 /// <param name="ReplicaAnswers">What the replicas of the last region answered.</param>

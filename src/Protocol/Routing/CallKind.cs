@@ -1,9 +1,9 @@
 namespace TiKvActors.Protocol.Routing;
 
-/// <summary>What happens if a call is repeated after its answer was lost.</summary>
+/// <summary>What happens if a call is retried after its response was lost.</summary>
 internal enum CallKind
 {
-    /// <summary>A repetition changes nothing, so the client tries again.</summary>
+    /// <summary>A retry changes nothing, so the client retries.</summary>
     Read,
 
     /// <summary>
@@ -13,13 +13,13 @@ internal enum CallKind
     Lock,
 
     /// <summary>
-    /// A repetition has the same effect, so the client tries again. If no attempt is answered, the outcome is unknown.
+    /// A retry has the same effect, so the client retries. If no attempt is answered, the outcome is unknown.
     /// </summary>
     IdempotentWrite,
 
     /// <summary>
-    /// A repetition may have a different effect, because the first attempt may have changed the value that the second
-    /// one compares with. The client does not try again; the outcome is unknown.
+    /// A retry may have a different effect, because the first attempt may have changed the value that the second one
+    /// compares with. The client does not retry; the outcome is unknown.
     /// </summary>
     ConditionalWrite,
 }

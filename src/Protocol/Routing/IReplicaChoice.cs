@@ -11,6 +11,5 @@ internal interface IReplicaChoice
     /// </param>
     Peer Choose(CachedRegion region, Context context, StoreTable stores);
 
-    /// <summary>Called when an attempt has failed.</summary>
     void Failed();
 }

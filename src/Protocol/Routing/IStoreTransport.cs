@@ -3,7 +3,7 @@ using TiKvActors.Protocol.Pdpb;
 
 namespace TiKvActors.Protocol.Routing;
 
-/// <summary>Sends requests to stores and returns their answers. Thread-safe.</summary>
+/// <summary>Sends requests to stores and returns their responses. Thread-safe.</summary>
 internal interface IStoreTransport
 {
     /// <param name="address">HOST:PORT of the store, as returned by PD.</param>
@@ -19,25 +19,24 @@ internal interface IStoreTransport
     Task<IRegionResponse> SendAsync(string address, IRegionRequest request, Delivery delivery, CallAttempt attempt);
 }
 
-/// <summary>Sends requests to PD, again if necessary. Thread-safe.</summary>
+/// <summary>Sends requests to PD, with retries. Thread-safe.</summary>
 internal interface IPdCalls
 {
-    /// <summary>The id of the cluster.</summary>
     ulong ClusterId { get; }
 
     /// <param name="build">Creates the request, without its header.</param>
     Task<TResponse> AskAsync<TResponse>(Call call, Func<IPdRequest> build)
         where TResponse : class, IPdResponse;
 
-    /// <returns>The response. Null if PD does not answer at the first attempt, or if it does not serve yet.</returns>
+    /// <returns>The response. Null if PD does not respond at the first attempt, or if it does not serve yet.</returns>
     /// <inheritdoc cref="AskAsync{TResponse}"/>
     Task<TResponse?> AskOnceAsync<TResponse>(Call call, Func<IPdRequest> build)
         where TResponse : class, IPdResponse;
 }
 
 /// <summary>
-/// Records whether a request was sent. A sender and a caller that gives up may both use it at the same time; the first
-/// of them decides. Thread-safe.
+/// Records whether a request was sent. A sender and a caller that gives up may both use it concurrently; the first of
+/// them decides. Thread-safe.
 /// </summary>
 internal sealed class Delivery
 {

@@ -1,19 +1,19 @@
 namespace TiKvActors.Protocol.Routing;
 
 /// <summary>
-/// Lets one call at a time load something from PD. The calls that wait meanwhile usually find that it has loaded what
-/// they need, too. Thread-safe.
+/// Lets one call at a time load something from PD. Waiting calls usually find their result in the cache afterwards.
+/// Thread-safe.
 /// </summary>
 internal sealed class LoadGate
 {
     /// <summary>
-    /// Completes when the present turn ends; null if there is none. A semaphore would resume the next call on another
-    /// thread, so that calls in virtual time could not be repeated.
+    /// Completes when the current load ends; null if none. A semaphore would resume the next call on another thread, so
+    /// that calls in virtual time would not be deterministic.
     /// </summary>
     private Task? _turn;
 
     /// <summary>
-    /// Waits for the call's turn. Then returns what <paramref name="find"/> finds in the cache, or else what
+    /// Waits for earlier loads. Then returns what <paramref name="find"/> finds in the cache, or else what
     /// <paramref name="ask"/> loads.
     /// </summary>
     /// <remarks>Throws the call's own error if it is cancelled or reaches its deadline while it waits.</remarks>

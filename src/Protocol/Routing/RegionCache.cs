@@ -3,9 +3,9 @@ using Google.Protobuf;
 namespace TiKvActors.Protocol.Routing;
 
 /// <summary>
-/// The regions that the client knows, sorted and without overlaps. It also keeps doubted regions, which are known to be
-/// outdated, for ranges about which nothing better is known. They are used while PD is unavailable. Thread-safe; each
-/// read sees a consistent state.
+/// The regions that the client knows, sorted and without overlaps. It also keeps invalidated regions for ranges about
+/// which nothing better is known. They are used while PD is unavailable. Thread-safe; each read sees a consistent
+/// state. Compare client-go's internal/locate/region_cache.go.
 /// </summary>
 internal sealed class RegionCache
 {
@@ -72,7 +72,7 @@ internal sealed class RegionCache
         }
     }
 
-    /// <summary>Marks a region as doubted. Does nothing if a newer version has replaced it.</summary>
+    /// <summary>Invalidates a region. Does nothing if a newer version has replaced it.</summary>
     public void Drop(CachedRegion region)
     {
         lock (_writing)

@@ -7,7 +7,7 @@ namespace TiKvActors.Protocol.Routing;
 /// <summary>What a region error says about the request.</summary>
 internal enum RegionVerdict
 {
-    /// <summary>The request had no effect. The client tries again.</summary>
+    /// <summary>The request had no effect. The client retries.</summary>
     TryAgain,
 
     /// <summary>The request may have had an effect.</summary>
@@ -20,7 +20,7 @@ internal enum RegionVerdict
     Refused,
 }
 
-/// <param name="Pause">The reason for a pause before the next attempt. Null: no pause.</param>
+/// <param name="Pause">The kind of backoff before the next attempt; null for none.</param>
 /// <param name="AtLeast">The pause that the server asks for.</param>
 /// <param name="DropStore">True if the client must also ask PD for the store's address again.</param>
 internal readonly record struct RegionReaction(
@@ -35,7 +35,10 @@ internal readonly record struct RegionReaction(
         new(RegionVerdict.TryAgain, pause, problem);
 }
 
-/// <summary>Decides how the client reacts to a region error, and corrects the region cache.</summary>
+/// <summary>
+/// Decides how the client reacts to a region error, and corrects the region cache. Compare client-go's
+/// internal/locate/region_request.go.
+/// </summary>
 internal static class RegionErrorPolicy
 {
     /// <param name="asked">The region, as the client knew it when it sent the request.</param>

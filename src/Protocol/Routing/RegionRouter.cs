@@ -6,8 +6,8 @@ using TiKvActors.Protocol.Pdpb;
 namespace TiKvActors.Protocol.Routing;
 
 /// <summary>
-/// Sends requests to the leaders of their regions, or to other replicas if the caller wants that. Tries again where it
-/// is safe. Thread-safe.
+/// Sends requests to the leaders of their regions, or to other replicas if the caller wants that. Retries where it is
+/// safe. Thread-safe.
 /// </summary>
 internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport transport, CallEnvironment environment)
 {
@@ -43,7 +43,7 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
     /// <inheritdoc cref="StoreTable.AddressOfAsync"/>
     public ValueTask<string?> AddressOfAsync(Call call, ulong storeId) => _stores.AddressOfAsync(call, storeId);
 
-    /// <summary>Sends a request about one key, and repeats it until it is answered.</summary>
+    /// <summary>Sends a request about one key, and retries it until it is answered.</summary>
     public async Task<TResponse> SendAsync<TResponse>(
         Call call,
         ByteString requestKey,
@@ -60,7 +60,7 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
         }
     }
 
-    /// <summary>Sends a request to each region of a range, one after the other.</summary>
+    /// <summary>Sends a request to each region of a range, sequentially.</summary>
     /// <param name="start">The first request key of the range.</param>
     /// <param name="end">The exclusive end of the range; empty for the end of all keys.</param>
     /// <param name="build">Creates the request for a part of the range.</param>
@@ -92,7 +92,7 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
     public delegate Task<ByteString?> Step(Call call, CachedRegion region, ByteString start, ByteString end);
 
     /// <summary>Goes through a range region by region, even if regions split and merge meanwhile.</summary>
-    /// <param name="nextCall">Returns the call for a step and its repetitions, and so its time limit.</param>
+    /// <param name="nextCall">Returns the call for a step and its retries, and so its timeout.</param>
     public async Task WalkAsync(Func<Call> nextCall, ByteString start, ByteString end, Step step)
     {
         Call? call = null;
@@ -111,8 +111,7 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
     }
 
     /// <summary>
-    /// Sends a request to one region, once. If that fails, corrects the cache and makes the necessary pause before it
-    /// returns.
+    /// Sends a request to one region, once. If that fails, corrects the cache and backs off before it returns.
     /// </summary>
     /// <param name="build">
     /// Creates the request. If it has no context, it gets a <see cref="NewContext"/>. Every attempt gets a new request,
@@ -120,7 +119,7 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
     /// </param>
     /// <param name="replicas">The replicas that may answer. Null: only the leader.</param>
     /// <returns>
-    /// The response. Null: the caller must locate the region again, which may have been split or merged, and try again.
+    /// The response. Null: the caller must locate the region again, which may have been split or merged, and retry.
     /// </returns>
     public async Task<TResponse?> TryAsync<TResponse>(
         Call call,
@@ -185,7 +184,7 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
             throw call.Refused(refusal);
         if (response is TResponse expected)
             return expected;
-        // This answer does not tell whether the request had an effect.
+        // This response does not tell whether the request had an effect.
         call.MarkUndeterminedUnlessRead();
         throw call.Refused($"store {peer.StoreId} answered {request.Descriptor.Name} with {response.Descriptor.Name}");
     }
@@ -236,7 +235,7 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
 
             case OperationCanceledException when !delivery.MayHaveArrived():
                 // The request was still in this client's queue. That says nothing about the store; requests that were
-                // sent show whether it answers.
+                // sent show whether it responds.
                 text =
                     $"the request could not be sent to store {peer.StoreId} at {address} within "
                     + $"{timeout.TotalSeconds:0.###} s";
@@ -337,7 +336,7 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
                     new GetRegionRequest { RegionKey = region.Region.StartKey }
                 )
                 .ConfigureAwait(false);
-            // An older epoch counts, too: the cluster may have been set back.
+            // An older epoch counts, too: the cluster may have been reverted to an older state.
             if (
                 current?.Region is { } found
                 && (found.Id != region.Region.Id || !found.RegionEpoch.Equals(region.Region.RegionEpoch))
@@ -435,7 +434,7 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
     }
 
     /// <returns>
-    /// The region, even if the cache knows a newer one that overlaps it: the store then answers with the current
+    /// The region, even if the cache knows a newer one that overlaps it: the store then responds with the current
     /// regions.
     /// </returns>
     private CachedRegion? AddToCache(Call call, Protocol.Metapb.Region? region, Protocol.Metapb.Peer? leader)

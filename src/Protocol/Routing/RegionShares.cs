@@ -38,8 +38,8 @@ internal readonly record struct ShareItem(int Index, ByteString RequestKey, int 
 internal sealed class RegionShares(RegionRouter router, CallEnvironment environment)
 {
     /// <summary>
-    /// The number of requests into which a request is split after a busy store refused it, because its answer may have
-    /// been too large.
+    /// The number of requests into which a request is split after a busy store refused it, because its response may
+    /// have been too large.
     /// </summary>
     private const int Pieces = 8;
 
@@ -47,14 +47,14 @@ internal sealed class RegionShares(RegionRouter router, CallEnvironment environm
 
     /// <summary>
     /// Groups the keys at which regions shall be split. The caller sends one group after the other, because a store
-    /// that gets thousands of regions at once doesn't answer in time.
+    /// that gets thousands of regions at the same time doesn't respond in time.
     /// </summary>
     public static IEnumerable<IReadOnlyList<ByteString>> GroupSplitKeys(IEnumerable<ByteString> requestKeys) =>
         requestKeys.Distinct().Order(ByteStringOrder.Instance).Chunk(MaxSplits);
 
     /// <param name="send">Sends the items to one region, once. Returns the items that must be sent again.</param>
     /// <param name="hasLargeAnswers">
-    /// True if answers may exceed the maximum size. A store refuses such requests with the error that it is busy.
+    /// True if responses may exceed the maximum size. A store refuses such requests with the error that it is busy.
     /// </param>
     public async Task RunAsync(
         Call call,

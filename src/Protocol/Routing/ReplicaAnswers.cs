@@ -3,8 +3,8 @@ using TiKvActors.Protocol.Metapb;
 namespace TiKvActors.Protocol.Routing;
 
 /// <summary>
-/// Collects the last answers of a region's replicas during a call, for error messages. The parts of a batch call share
-/// one object; it describes the region that was asked last. Thread-safe.
+/// Collects the last responses of a region's replicas during a call, for error messages. The parts of a batch call
+/// share one object; it describes the region that was asked last. Thread-safe.
 /// </summary>
 internal sealed class ReplicaAnswers
 {
@@ -12,8 +12,8 @@ internal sealed class ReplicaAnswers
     private readonly Dictionary<ulong, (bool Answered, string What)> _answers = [];
     private Region? _region;
 
-    /// <param name="answered">False if the store could not be reached or did not answer.</param>
-    /// <param name="what">The error that the store returned, or the reason why there is no answer.</param>
+    /// <param name="answered">False if the store could not be reached or did not respond.</param>
+    /// <param name="what">The error that the store returned, or the reason why there is no response.</param>
     public void Record(Region region, ulong storeId, bool answered, string what)
     {
         lock (_gate)
@@ -26,7 +26,7 @@ internal sealed class ReplicaAnswers
     }
 
     /// <summary>
-    /// Records an attempt that ended early because the call's time was over. An earlier answer of the same store is
+    /// Records an attempt that ended early because the call's time was over. An earlier response of the same store is
     /// kept, because this attempt says nothing about it.
     /// </summary>
     public void RecordUnfinishedAttempt(Region region, ulong storeId, string what)
@@ -55,7 +55,7 @@ internal sealed class ReplicaAnswers
         }
     }
 
-    /// <summary>Describes the region's replicas and the answer of each one.</summary>
+    /// <summary>Describes the region's replicas and the response of each one.</summary>
     public string Describe()
     {
         lock (_gate)

@@ -7,27 +7,27 @@ namespace TiKvActors.Protocol.Routing;
 internal sealed class StoreTable(IPdCalls pd, CallEnvironment environment)
 {
     /// <summary>
-    /// How long replica reads avoid a store that did not answer. The leaders can answer these reads, too.
+    /// How long replica reads avoid a store that did not respond. The leaders can answer these reads, too.
     /// </summary>
     private static readonly TimeSpan AvoidSilentStoreFor = TimeSpan.FromSeconds(10);
 
     private readonly ConcurrentDictionary<ulong, string> _addresses = new();
 
-    /// <summary>The times when stores last did not answer.</summary>
+    /// <summary>The times when stores last did not respond.</summary>
     private readonly ConcurrentDictionary<ulong, long> _silences = new();
     private readonly ConcurrentDictionary<ulong, string> _sites = new();
 
-    /// <summary>The shortest time in which a store of each site has answered.</summary>
+    /// <summary>The shortest time in which a store of each site has responded.</summary>
     private readonly ConcurrentDictionary<string, TimeSpan> _roundTrips = new();
     private readonly LoadGate _loads = new();
     private int _refreshing;
 
-    /// <returns>The address of the store; null if PD does not know the store, or no longer.</returns>
+    /// <returns>The store's address; null if PD does not know the store, or no longer.</returns>
     public ValueTask<string?> AddressOfAsync(Call call, ulong storeId) =>
         _addresses.TryGetValue(storeId, out var known) ? new(known) : new(LoadInTurnAsync(call, storeId));
 
     /// <summary>
-    /// Forgets a store's address, because another store answers there. The client asks PD before it sends anything to
+    /// Discards a store's address, because another store answers there. The client asks PD before it sends anything to
     /// the store again.
     /// </summary>
     public void Drop(ulong storeId) => _addresses.TryRemove(storeId, out _);

@@ -7,14 +7,14 @@ namespace TiKvActors.Protocol.Routing;
 /// <summary>Sends the requests by which locks are resolved. Thread-safe.</summary>
 internal interface ILockRequests
 {
-    /// <summary>Sends a request to the region of a key, and repeats it until it is answered.</summary>
+    /// <summary>Sends a request to the region of a key, and retries it until it is answered.</summary>
     Task<T> SendAsync<T>(ByteString key, Func<IRegionRequest> build)
         where T : class, IRegionResponse;
 
-    /// <summary>Sends requests about keys, grouped by region, and repeats each request until it succeeds.</summary>
+    /// <summary>Sends requests about keys, grouped by region, and retries each request until it succeeds.</summary>
     /// <param name="build">Creates a request for some of the keys.</param>
     /// <param name="take">
-    /// Processes a response and the number of keys that it is about. May be called by several threads at the same time.
+    /// Processes a response and the number of keys that it is about. May be called by several threads concurrently.
     /// </param>
     /// <exception cref="Exception">A response has a <see cref="KeyError"/>.</exception>
     Task SendAllAsync(
@@ -27,9 +27,9 @@ internal interface ILockRequests
 }
 
 /// <summary>
-/// Finds out what became of the transactions that have left locks, and removes these locks. Each lock names the primary
-/// key of its transaction, and the lock or record of that key decides about all its locks. If the primary lock has
-/// expired, the transaction is rolled back. Thread-safe.
+/// Resolves locks by the status of their transactions. Each lock names the primary key of its transaction, and the lock
+/// or record of that key decides about all its locks. If the primary lock has expired, the transaction is rolled back.
+/// Thread-safe. Compare client-go's txnkv/txnlock/lock_resolver.go.
 /// </summary>
 /// <param name="resolveLater">
 /// Called with all locks of an async commit when its secondary locks have decided it. Null: only the pessimistic locks
@@ -39,14 +39,14 @@ internal interface ILockRequests
 internal sealed class TransactionResolver(Action<IReadOnlyList<LockInfo>, TxnStatus>? resolveLater = null)
 {
     /// <summary>
-    /// The number of keys from which a transaction is large. In a region with a lock of such a transaction, all of its
+    /// The number of keys from which a transaction is large. In a region with a lock of such a transaction, all its
     /// locks are resolved, and not only those that were found. That takes a scan of the region's locks, which passes
     /// all that were recently removed.
     /// </summary>
     private const ulong LargeTransaction = 512;
 
     /// <summary>
-    /// The number of transactions that are checked at the same time. Each check costs a write to the log, and stores
+    /// The number of transactions that are checked concurrently. Each check costs a write to the log, and stores
     /// combine the writes of many checks.
     /// </summary>
     private const int TransactionsAtATime = 32;
@@ -63,7 +63,7 @@ internal sealed class TransactionResolver(Action<IReadOnlyList<LockInfo>, TxnSta
     }
 
     /// <summary>
-    /// Remembers a commit of this client, whose next transaction may meet its locks before they are gone.
+    /// Records a commit of this client, whose next transaction may encounter its locks before they are gone.
     /// </summary>
     public void NoteOwnCommit(ulong startTs, ByteString primary, ulong commitTs) =>
         _decided.Add(startTs, primary, TxnStatus.Committed(commitTs) with { IsOwn = true });
@@ -221,7 +221,7 @@ internal sealed class TransactionResolver(Action<IReadOnlyList<LockInfo>, TxnSta
         return status;
     }
 
-    /// <summary>Finds out whether an async commit is committed: it is, once all of its locks exist.</summary>
+    /// <summary>Determines whether an async commit is committed: it is, once all its locks exist.</summary>
     /// <returns>
     /// The outcome. Null if the transaction fell back to two phases, so that only its primary lock decides.
     /// </returns>

@@ -26,7 +26,9 @@ internal enum TxnState
 /// <param name="IsForStaleLock">
 /// True if the state applies only to the lock that was found, because the transaction has another primary key by now.
 /// </param>
-/// <param name="IsOwn">True if this client has committed the transaction, and so has begun to remove its locks.</param>
+/// <param name="IsOwn">
+/// True if this client has committed the transaction, and so has started to remove its locks.
+/// </param>
 internal readonly record struct TxnStatus(
     TxnState State,
     ulong CommitTs = 0,
@@ -42,8 +44,8 @@ internal readonly record struct TxnStatus(
 }
 
 /// <summary>
-/// Caches the outcomes of the transactions that were decided last. An outcome never changes. The start timestamp alone
-/// is no proof of identity: a client can use that of a transaction in another keyspace, to have its own outcome applied
+/// Caches the outcomes of recently resolved transactions. An outcome never changes. The start timestamp alone is no
+/// proof of identity: a client can use that of a transaction in another keyspace, to have its own outcome applied
 /// there. Thread-safe.
 /// </summary>
 internal sealed class DecidedTransactions

@@ -73,7 +73,6 @@ internal readonly ref struct PackedRow
         return (long)value;
     }
 
-    /// <summary>The result of <see cref="All"/>.</summary>
     public ref struct Enumerator(ReadOnlySpan<byte> rows)
     {
         private ReadOnlySpan<byte> _rest = rows;

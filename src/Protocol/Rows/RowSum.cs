@@ -3,7 +3,7 @@ using System.IO.Hashing;
 namespace TiKvActors.Protocol.Rows;
 
 /// <summary>
-/// Summarizes a set of rows. It doesn't depend on their order, or on how they are divided into files and regions.
+/// The checksum of a set of rows. It doesn't depend on their order, or on how they are divided into files and regions.
 /// </summary>
 /// <param name="Bytes">The size of the keys and values.</param>
 /// <param name="Checksum">The sum of the XXH3 hashes of the packed rows, modulo 2^64.</param>
@@ -14,9 +14,7 @@ internal readonly record struct RowSum(long Keys, long Bytes, ulong Checksum)
 
     public static RowSum Of(ExportRowsResponse page) => new((long)page.RowCount, (long)page.RowBytes, page.Checksum);
 
-    /// <param name="aliveAt">
-    /// Leaves out the rows that have expired at this time, in milliseconds since 1970 UTC.
-    /// </param>
+    /// <param name="aliveAt">Omits the rows that have expired at this time, in Unix milliseconds.</param>
     /// <exception cref="InvalidDataException">A row is malformed.</exception>
     public static RowSum Of(ReadOnlySpan<byte> rows, long aliveAt = 0)
     {

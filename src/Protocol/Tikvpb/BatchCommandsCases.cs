@@ -28,11 +28,11 @@ internal static class BatchCommandsCases
     public static BatchCommandsResponse.Types.Response ToResponse(IMessage response) =>
         Wrap(new BatchCommandsResponse.Types.Response(), ResponseFields, response);
 
-    /// <returns>The message; null for a case that this program doesn't know.</returns>
+    /// <returns>The message; null for a case that this binary doesn't know.</returns>
     public static IMessage? Message(this BatchCommandsRequest.Types.Request request) =>
         (IMessage?)RequestsByNumber.GetValueOrDefault((int)request.CmdCase)?.GetValue(request);
 
-    /// <returns>The message; null for a case that this program doesn't know.</returns>
+    /// <returns>The message; null for a case that this binary doesn't know.</returns>
     public static IMessage? Message(this BatchCommandsResponse.Types.Response response) =>
         (IMessage?)ResponsesByNumber.GetValueOrDefault((int)response.CmdCase)?.GetValue(response);
 

@@ -4,8 +4,8 @@ using TiKvActors.Protocol.Kvrpcpb;
 namespace TiKvActors.Protocol.Tikvpb;
 
 /// <summary>
-/// Answers the commands of TiKV's batches that this project doesn't execute. A client takes a response without a case
-/// for a broken connection, and retries after any region error. So each response has the case of its request, and an
+/// Answers the commands of TiKV's batches that this project doesn't execute. A client treats a response without a case
+/// as a broken connection, and retries after any region error. So each response has the case of its request, and an
 /// error that the client passes to its caller. The generated classes lack these cases, and carry them as unknown
 /// fields.
 /// </summary>
@@ -13,7 +13,7 @@ internal static class UnsupportedCommands
 {
     /// <summary>Returns the response to a command for which <see cref="BatchCommandsCases"/> has no message.</summary>
     /// <returns>
-    /// A response without a case if the command is newer than this program: an empty message of its case would mean
+    /// A response without a case if the command is newer than this binary: an empty message of its case would mean
     /// success.
     /// </returns>
     public static BatchCommandsResponse.Types.Response Answer(BatchCommandsRequest.Types.Request request)

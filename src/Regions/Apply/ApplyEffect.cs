@@ -19,7 +19,9 @@ internal abstract record ApplyEffect(ulong Index)
     internal sealed record PeersChanged(ulong Index, ConfChangeV2 Change, Region Region, bool RemovedSelf)
         : ApplyEffect(Index);
 
-    /// <param name="Region">The region with a new safe point or time of erasure, because versions were removed.</param>
+    /// <param name="Region">
+    /// The region with a new safe point or time of range deletion, because versions were removed.
+    /// </param>
     internal sealed record Collected(ulong Index, Region Region) : ApplyEffect(Index);
 
     /// <param name="Regions">All regions that resulted from the split, in key order.</param>
@@ -39,13 +41,13 @@ internal abstract record ApplyEffect(ulong Index)
     /// <summary>A flashback begins or ends.</summary>
     internal sealed record FlashbackChanged(ulong Index, Region Region) : ApplyEffect(Index);
 
-    /// <summary>An import has closed or opened the region.</summary>
+    /// <summary>An import has fenced or unfenced the region.</summary>
     internal sealed record Fenced(ulong Index, Region Region) : ApplyEffect(Index);
 
     /// <summary>The region has prepared to merge into another one. It serves no requests until that ends.</summary>
     internal sealed record MergePrepared(ulong Index, Region Region, MergeState Merge) : ApplyEffect(Index);
 
-    /// <summary>Another region was merged into this one. Its peer on this store has to end.</summary>
+    /// <summary>Another region was merged into this one. Its peer on this store has to stop.</summary>
     /// <param name="Source">The other region, as it was before.</param>
     /// <param name="PreparedAt">The index of PrepareMerge in its log.</param>
     internal sealed record Merged(ulong Index, Region Region, Region Source, ulong PreparedAt) : ApplyEffect(Index);

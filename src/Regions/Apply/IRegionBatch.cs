@@ -8,7 +8,7 @@ namespace TiKvActors.Regions.Apply;
 /// <summary>The batch to which a region's entries are applied. It is written as a whole or not at all.</summary>
 internal interface IRegionBatch
 {
-    /// <param name="cf">Empty stands for <c>default</c>.</param>
+    /// <param name="cf">Empty means <c>default</c>.</param>
     /// <param name="key">Without the engine's <c>z</c> prefix.</param>
     void Put(string cf, ReadOnlySpan<byte> key, ReadOnlySpan<byte> value);
 
@@ -28,9 +28,8 @@ internal interface IRegionBatch
     /// </returns>
     RegionLocalState? ReadRegionState(ulong regionId);
 
-    /// <returns>The state in the engine, without what this batch has put; null if there is none.</returns>
+    /// <returns>The state in the engine, without what this batch has put; null if none.</returns>
     RaftApplyState? ReadApplyState(ulong regionId);
 
-    /// <summary>Rows of the meta group.</summary>
     IMetaRows Meta { get; }
 }

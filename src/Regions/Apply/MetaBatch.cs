@@ -44,7 +44,7 @@ internal sealed class MetaBatch(IDataEngine engine, IDataBatch writes) : IMetaRo
         writes.DeleteRange(ColumnFamily.Meta, start, end);
     }
 
-    /// <summary>Forgets all changes. Called once the batch is written.</summary>
+    /// <summary>Discards all changes. Called once the batch is written.</summary>
     public void Clear()
     {
         _changed.Clear();

@@ -12,7 +12,7 @@ namespace TiKvActors.Regions.Apply;
 /// </summary>
 internal sealed partial class RegionApplier
 {
-    /// <summary>The merge that the region has prepared; null if there is none.</summary>
+    /// <summary>The merge that the region has prepared; null if none.</summary>
     public MergeState? Merge { get; private set; } = merge;
 
     private void PrepareMerge(ulong index, RaftCmdRequest command, IRegionBatch batch, List<ApplyEffect> effects)

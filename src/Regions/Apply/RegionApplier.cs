@@ -18,9 +18,9 @@ namespace TiKvActors.Regions.Apply;
 /// <summary>
 /// The replicated state machine of one region: applies entries in the order of their index. Pure and deterministic: the
 /// result depends only on the entries and the region, never on a clock or a random number, so that all replicas compute
-/// the same.
+/// the same. Compare TiKV's components/raftstore/src/store/fsm/apply.rs.
 /// </summary>
-/// <param name="merge">The merge that the region has prepared; null if there is none.</param>
+/// <param name="merge">The merge that the region has prepared; null if none.</param>
 internal sealed partial class RegionApplier(
     Region region,
     ulong peerId,
@@ -38,7 +38,7 @@ internal sealed partial class RegionApplier(
     private bool _hasPutLocks;
     private (ulong AppliedIndex, RaftTruncatedState Truncated, RegionTally Tally) _before;
 
-    /// <summary>It is read from the engine when the first entries are applied.</summary>
+    /// <summary>Loaded from the engine when the first entries are applied.</summary>
     private RegionTally _tally = null!;
 
     public Region Region { get; private set; } = region;
@@ -64,7 +64,7 @@ internal sealed partial class RegionApplier(
     /// </summary>
     public bool NeedsLocks => _hasPutLocks && Locks is null;
 
-    /// <summary>The number of locks; null if it is not known.</summary>
+    /// <summary>The number of locks; null if unknown.</summary>
     public int? LockCount => Locks is { HasForeignRows: false } locks ? locks.Count : null;
 
     public WrittenTotals Written { get; private set; }
@@ -77,7 +77,7 @@ internal sealed partial class RegionApplier(
     /// <summary>
     /// Applies the entries; the caller then calls <see cref="WriteApplied"/> into the same batch. Stops after an entry
     /// with the effect <see cref="ApplyEffect.HashWanted"/>, so that the caller can write the rows as they are at that
-    /// entry. Stops before an entry that erases versions while there are <see cref="Unpublished"/> commands, whose
+    /// entry. Stops before an entry that deletes versions while there are <see cref="Unpublished"/> commands, whose
     /// watchers need these versions.
     /// </summary>
     /// <param name="effects">Effects are added here, in order.</param>
@@ -157,7 +157,7 @@ internal sealed partial class RegionApplier(
         );
         if (entry.Context.IsEmpty)
         {
-            // Raft writes such an entry when it leaves a joint configuration automatically. This program always leaves
+            // Raft writes such an entry when it leaves a joint configuration automatically. This binary always leaves
             // explicitly, so that it never occurs.
             effects.Add(
                 new ApplyEffect.Refused(
@@ -203,8 +203,8 @@ internal sealed partial class RegionApplier(
             return;
         }
 
-        // A flashback may have begun, too. Writes that were proposed before it must not be applied after it has begun,
-        // because it would miss them.
+        // A flashback may have started, too. Writes that were proposed before it must not be applied after it has
+        // started, because it would miss them.
         if (RegionState.CheckFlashback(Region, command.Header.Flags) is { } barred)
         {
             effects.Add(new ApplyEffect.Refused(index, barred));
@@ -253,7 +253,7 @@ internal sealed partial class RegionApplier(
                 case CmdType.DeleteRange:
                     _tally.CountedSince = index;
                     _newLocks.MoveTo(batch, _lockFamily);
-                    // An empty end key stands for the region's own end, which is the one that the epoch check above has
+                    // An empty end key represents the region's own end, which is the one that the epoch check above has
                     // confirmed.
                     batch.DeleteRange(request.DeleteRange.Cf, request.DeleteRange.StartKey, request.DeleteRange.EndKey);
                     if (request.DeleteRange.CommitTs != 0 || request.DeleteRange.ErasedAt > Region.ErasedAt)
@@ -362,7 +362,7 @@ internal sealed partial class RegionApplier(
                 RollBackMerge(entry.Index, command, batch, effects);
                 return;
             case AdminCmdType.FinishGc when Region.Id != MetaRegion.Id:
-                // The collection has not seen the rows that a merge has added since it began.
+                // GC has not seen the rows that a merge has added since it began.
                 if (Merge is null && Region.MergeIndex <= command.AdminRequest.GcResult.BeganAt)
                     _tally.Collected(command.AdminRequest.GcResult);
                 return;
@@ -430,7 +430,7 @@ internal sealed partial class RegionApplier(
     internal static bool RefusesFiles(Region region, RaftCmdRequest command) =>
         command.Header.RegionEpoch.Version != region.RegionEpoch.Version;
 
-    /// <summary>Counts the rows of an entry's files, which the peer has had ingested already.</summary>
+    /// <summary>Counts the rows of an entry's files, which the peer has already ingested.</summary>
     private void ApplyIngestion(Entry entry, RaftCmdRequest command, IRegionBatch batch, List<ApplyEffect> effects)
     {
         if (RefusesFiles(Region, command))

@@ -5,8 +5,8 @@ using TiKvActors.Storage.Mvcc;
 namespace TiKvActors.Regions.Apply;
 
 /// <summary>
-/// The rules by which entries change a <see cref="RegionTally"/>. A tally only decides when background work is due: no
-/// row depends on it. See "Background work" in docs/internals/architecture.md.
+/// The rules by which entries change a <see cref="RegionTally"/>. These MVCC statistics only decide when background
+/// work is due: no row depends on them. See "Background work" in docs/internals/architecture.md.
 /// </summary>
 internal static class RegionTallies
 {
@@ -22,7 +22,7 @@ internal static class RegionTallies
         tally.DeletedRows += deletedRows;
     }
 
-    /// <summary>Counts a row that the entry at an index puts into the column family write.</summary>
+    /// <summary>Counts a row that the entry at an index puts into the write CF.</summary>
     internal static void AddVersion(this RegionTally tally, ReadOnlySpan<byte> key, ulong index)
     {
         // Raw keys can be in this family, too.
@@ -44,13 +44,13 @@ internal static class RegionTallies
 
     internal static void Collected(this RegionTally tally, GcResult result)
     {
-        // The collection has missed what was written to keys that it had passed. That counts as one version.
+        // GC has missed writes to keys that it had passed. That counts as one version.
         var missed = tally.VersionIndex > result.BeganAt ? 1 : 0;
         tally.Versions = (long)result.Remaining + missed;
         tally.OldestTs = result.SafePoint;
     }
 
-    /// <summary>Returns the tally of a region that is split off. It may have any of the versions.</summary>
+    /// <summary>Returns the MVCC statistics of a region that is split off. It may have any of the versions.</summary>
     internal static RegionTally ForNewRegion(this RegionTally tally) =>
         new()
         {
@@ -59,7 +59,9 @@ internal static class RegionTallies
             NewestTs = tally.NewestTs,
         };
 
-    /// <summary>Estimates the garbage at a safe point, as if the versions had been written at an even pace.</summary>
+    /// <summary>
+    /// Estimates the garbage at a safe point, as if the versions had been written at a constant rate.
+    /// </summary>
     internal static long GarbageAt(this RegionTally tally, ulong safePoint)
     {
         if (safePoint <= tally.OldestTs)

@@ -8,8 +8,8 @@ using Row = TiKvActors.Protocol.Cdcpb.Event.Types.Row;
 namespace TiKvActors.Regions.Feeds;
 
 /// <summary>
-/// Reads, in slices, the changes since a subscription's checkpoint, or the current values of its raw keys. Owns its
-/// snapshot.
+/// The incremental scan: reads, in slices, the changes since a subscription's checkpoint, or the current values of its
+/// raw keys. Owns its snapshot. Compare TiKV's components/cdc/src/initializer.rs.
 /// </summary>
 /// <param name="region">The region in the snapshot.</param>
 internal sealed class CatchUpScan(
@@ -63,7 +63,7 @@ internal sealed class CatchUpScan(
         return false;
     }
 
-    /// <returns>The size of the rows that were passed on.</returns>
+    /// <returns>The size of the rows that were forwarded.</returns>
     private int ReadVersion(IRangeCursor cursor, ulong commitTs, RowReader reader, Func<Row, int> emit)
     {
         var record = WriteRecord.Decode(cursor.Key, cursor.Value);
@@ -74,7 +74,7 @@ internal sealed class CatchUpScan(
         if (!isIngested)
             return subscription.Wants(commitTs) ? emit(reader.Committed(key, commitTs, record, subscription.Shape)) : 0;
 
-        // The row's own timestamp had passed before it came. So it counts as committed when it was ingested, unless a
+        // The row was ingested after its commit timestamp. So it counts as committed when it was ingested, unless a
         // newer version hid it then.
         var bytes = 0;
         foreach (var ingestedAt in Erasures.IngestionsOf(region, key.ToArray(), commitTs).Where(subscription.Wants))

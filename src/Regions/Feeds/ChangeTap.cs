@@ -23,7 +23,8 @@ internal sealed record AppliedBatch(
 
 /// <summary>
 /// Queues the writes of watched regions for the <see cref="FeedHub"/>. A batch that is missing from a snapshot taken
-/// after <see cref="Watch"/> is always queued, because appliers publish after they have written. Thread-safe.
+/// after <see cref="Watch"/> is always queued, because appliers publish after they have written. Thread-safe. Compare
+/// TiKV's components/cdc/src/observer.rs.
 /// </summary>
 internal sealed class ChangeTap(IDataEngine engine, long maxBytes) : IChangeSink, IDisposable
 {

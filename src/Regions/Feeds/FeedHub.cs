@@ -10,7 +10,8 @@ namespace TiKvActors.Regions.Feeds;
 
 /// <summary>
 /// Serves the change feeds of one store (docs/internals/feeds.md). After other calls, the caller runs
-/// <see cref="Work"/> until that has nothing left to do. Deterministic; not thread-safe; may wait for the disk.
+/// <see cref="Work"/> until that has nothing left to do. Deterministic; not thread-safe; may wait for disk I/O. Compare
+/// TiKV's components/cdc/src/endpoint.rs.
 /// </summary>
 internal sealed class FeedHub(IFeedHost host, ChangeTap tap, StreamTotals totals, FeedSettings settings) : IDisposable
 {
@@ -23,7 +24,7 @@ internal sealed class FeedHub(IFeedHost host, ChangeTap tap, StreamTotals totals
     private readonly Dictionary<IFeedClient, FeedStream> _streams = [];
     private readonly Dictionary<ulong, RegionFeed> _feeds = [];
 
-    /// <summary>The windows whose subscriptions are not all live, in the order of their turns.</summary>
+    /// <summary>The windows whose subscriptions are not all live, in scheduling order.</summary>
     private readonly Queue<Window> _starting = [];
     private KeyKind _keyKind;
     private long _ticks;
@@ -39,7 +40,7 @@ internal sealed class FeedHub(IFeedHost host, ChangeTap tap, StreamTotals totals
             stream.Close();
     }
 
-    /// <summary>Notes that the last message to the client has left.</summary>
+    /// <summary>Records that the last message to the client was sent.</summary>
     public void NoteSent(IFeedClient client) => _streams.GetValueOrDefault(client)?.NoteSent();
 
     /// <param name="denial">Why the client may not make the subscription that it asks for; null if it may.</param>
@@ -74,9 +75,9 @@ internal sealed class FeedHub(IFeedHost host, ChangeTap tap, StreamTotals totals
     }
 
     /// <summary>
-    /// Passes on what the appliers have written, reads one slice of a scan, and sends what clients have room for.
+    /// Forwards what the appliers have written, reads one slice of a scan, and sends what clients have space for.
     /// </summary>
-    /// <returns>True if there may be more to do at once.</returns>
+    /// <returns>True if there may be more to do immediately.</returns>
     public bool Work()
     {
         PublishApplied();
@@ -353,9 +354,7 @@ internal sealed class FeedHub(IFeedHost host, ChangeTap tap, StreamTotals totals
             ? (state.Region, applied.AppliedIndex)
             : null;
 
-    /// <summary>
-    /// Runs a step that reads data. If the data can't be read, the client gets an error and tries again.
-    /// </summary>
+    /// <summary>Runs a step that reads data. If the data can't be read, the client gets an error and retries.</summary>
     private static Error? Reading(Func<Error?> step)
     {
         try

@@ -17,7 +17,7 @@ internal sealed record FeedSettings(long MemoryBytes)
     /// <summary>The size at which a message or a slice of a scan ends.</summary>
     public int BatchBytes { get; init; } = 128 << 10;
 
-    /// <summary>The number of records after which a scan lets other work go first.</summary>
+    /// <summary>The number of records after which a scan yields.</summary>
     public int SliceRecords { get; init; } = 2048;
 
     public int MaxSubscriptions { get; init; } = 100_000;

@@ -5,10 +5,10 @@ namespace TiKvActors.Regions.Feeds;
 /// <summary>The other end of a <see cref="FeedStream"/>.</summary>
 internal interface IFeedClient
 {
-    /// <summary>Sends a message. The next one comes only after the hub was told that this one has left.</summary>
+    /// <summary>Sends a message. The next one comes only after the hub was told that this one was sent.</summary>
     void Send(ChangeDataEvent message);
 
-    /// <summary>Breaks the stream off. Its subscriptions have ended.</summary>
+    /// <summary>Aborts the stream. Its subscriptions have ended.</summary>
     void Abort(string reason);
 }
 
@@ -26,7 +26,7 @@ internal sealed class StreamTotals
     internal HashSet<FeedStream> Ready { get; } = [];
 }
 
-/// <summary>A client's stream. Its windows take turns in its messages, of which one at a time is on its way.</summary>
+/// <summary>A client's stream. It serves its windows round-robin, with one message in flight at a time.</summary>
 internal sealed class FeedStream(IFeedClient client, StreamTotals totals, FeedSettings settings)
 {
     private const int MaxWaitingWindows = 16;
@@ -43,7 +43,7 @@ internal sealed class FeedStream(IFeedClient client, StreamTotals totals, FeedSe
     /// <summary>The memory of the stream's events.</summary>
     public long Bytes { get; private set; }
 
-    /// <summary>Whether many windows wait for their turns.</summary>
+    /// <summary>Whether many windows are waiting to send.</summary>
     public bool IsCrowded => _turns.Count >= MaxWaitingWindows;
 
     public Window? FindWindow(ulong id) => _windows.GetValueOrDefault(id);
@@ -78,7 +78,7 @@ internal sealed class FeedStream(IFeedClient client, StreamTotals totals, FeedSe
         totals.Bytes += bytes;
     }
 
-    /// <summary>Gives a window a turn if it has events to send, and forgets it if it is unused.</summary>
+    /// <summary>Schedules a window if it has events to send, and removes it if it is unused.</summary>
     public void Review(Window window)
     {
         if (window.IsUnused)
@@ -92,7 +92,7 @@ internal sealed class FeedStream(IFeedClient client, StreamTotals totals, FeedSe
         }
     }
 
-    /// <summary>Sends the next message, if there is one and the last one has left.</summary>
+    /// <summary>Sends the next message, if there is one and the last one was sent.</summary>
     public void Flush()
     {
         if (_sendingBytes is not null)

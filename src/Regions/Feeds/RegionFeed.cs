@@ -9,8 +9,8 @@ using Row = TiKvActors.Protocol.Cdcpb.Event.Types.Row;
 namespace TiKvActors.Regions.Feeds;
 
 /// <summary>
-/// Passes the changes of a region to its subscriptions, for as long as this store leads it and its version stays the
-/// same.
+/// Passes the changes of a region to its subscriptions, as long as this store leads it and its version stays the same.
+/// Compare TiKV's components/cdc/src/delegate.rs.
 /// </summary>
 /// <param name="appliedIndex">
 /// An applied index from after the <see cref="ChangeTap"/> began to watch the region.
@@ -22,7 +22,7 @@ internal sealed class RegionFeed(Region region, ulong appliedIndex, ReadProgress
     private readonly List<Subscription> _found = [];
     private readonly Dictionary<RowShape, Row> _rows = [];
 
-    /// <summary>A safe timestamp whose entries have not come yet.</summary>
+    /// <summary>A safe timestamp whose entries have not arrived yet.</summary>
     private ReadState? _awaited;
     private ulong? _resolvedAtLastCheck;
     private bool _hasEnded;
@@ -31,7 +31,7 @@ internal sealed class RegionFeed(Region region, ulong appliedIndex, ReadProgress
 
     public ReadProgress Progress => progress;
 
-    /// <summary>The last entry whose writes were passed on.</summary>
+    /// <summary>The last entry whose writes were forwarded.</summary>
     public ulong AppliedIndex { get; private set; } = appliedIndex;
 
     /// <summary>No entry after <see cref="AppliedIndex"/> commits anything at or below this timestamp.</summary>
@@ -56,7 +56,7 @@ internal sealed class RegionFeed(Region region, ulong appliedIndex, ReadProgress
         _hasEnded = false;
     }
 
-    /// <returns>The error that ends the feed; null if it goes on.</returns>
+    /// <returns>The error that ends the feed; null if it continues.</returns>
     public Error? Publish(AppliedBatch batch, RowReader reader)
     {
         if (batch.Writes is null)
@@ -87,7 +87,7 @@ internal sealed class RegionFeed(Region region, ulong appliedIndex, ReadProgress
         return null;
     }
 
-    /// <summary>Takes over the peer's safe timestamp once the entries that it depends on were passed on.</summary>
+    /// <summary>Adopts the peer's safe timestamp once the entries that it depends on were forwarded.</summary>
     public void Resolve(bool onlyPrompt)
     {
         var before = ResolvedTs;
@@ -111,7 +111,7 @@ internal sealed class RegionFeed(Region region, ulong appliedIndex, ReadProgress
         }
     }
 
-    /// <summary>Returns whether the resolved timestamp is needed, and has stood still since the last call.</summary>
+    /// <summary>Returns whether the resolved timestamp is needed, and has not advanced since the last call.</summary>
     public bool CheckStall()
     {
         var isStalled = _transactional.All.Count > 0 && ResolvedTs == _resolvedAtLastCheck;

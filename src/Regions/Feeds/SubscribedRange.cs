@@ -20,8 +20,7 @@ internal static class SubscribedRange
         };
 
     /// <summary>
-    /// Returns the part of the request's range that is in the region and has keys of the right kind; null if there is
-    /// none.
+    /// Returns the part of the request's range that is in the region and has keys of the right kind; null if none.
     /// </summary>
     public static (ByteString Start, ByteString End)? Clip(ChangeDataRequest request, Region region, APIVersion mode)
     {

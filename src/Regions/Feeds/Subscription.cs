@@ -22,7 +22,7 @@ internal sealed class Subscription(
 {
     private CatchUpScan? _scan;
 
-    /// <summary>The rows that have come during the scan. Null if there were too many.</summary>
+    /// <summary>The rows that arrived during the scan. Null if there were too many.</summary>
     private List<Row>? _held = [];
     private long _heldBytes;
 
@@ -79,7 +79,7 @@ internal sealed class Subscription(
             GoLive();
     }
 
-    /// <summary>Sends a live row, or holds it back until the scan has ended.</summary>
+    /// <summary>Sends a live row, or buffers it until the scan has ended.</summary>
     public void Add(Row row)
     {
         if (_scan is null)
@@ -102,7 +102,7 @@ internal sealed class Subscription(
         }
     }
 
-    /// <summary>Sends a resolved timestamp, if it is news. All rows that it covers must have been added.</summary>
+    /// <summary>Sends a resolved timestamp, if it has advanced. All rows that it covers must have been added.</summary>
     public void Resolve(ulong timestamp)
     {
         if (IsLive && !IsRaw && timestamp > _resolved && !window.IsCongested)

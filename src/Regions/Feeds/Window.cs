@@ -7,7 +7,7 @@ namespace TiKvActors.Regions.Feeds;
 /// The subscriptions of one watcher on a stream, and their queued events. A watcher that is slow fills only its own
 /// window, so it doesn't delay other watchers on the stream. A window's subscriptions catch up one at a time.
 /// </summary>
-/// <param name="id">0 for a client that doesn't say what it has processed.</param>
+/// <param name="id">0 for a client that doesn't acknowledge events.</param>
 internal sealed class Window(ulong id, FeedStream stream, FeedSettings settings)
 {
     /// <summary>The memory of the objects of a row or an event, in addition to its keys and values.</summary>
@@ -36,10 +36,10 @@ internal sealed class Window(ulong id, FeedStream stream, FeedSettings settings)
 
     public bool IsUnused => _subscriptions.Count == 0 && _events.Count == 0;
 
-    /// <summary>When the window's scan last had a turn.</summary>
+    /// <summary>When the window's scan last ran.</summary>
     public TimeSpan ScannedAt { get; set; }
 
-    /// <summary>The subscription whose turn it is to catch up; null if all are live.</summary>
+    /// <summary>The subscription that catches up next; null if all are live.</summary>
     public Subscription? Starting
     {
         get

@@ -27,7 +27,7 @@ internal readonly record struct Follower(ulong RegionId, ulong PeerId, ulong Ter
     }
 }
 
-/// <summary>A set of followers that two stores can compare by one number.</summary>
+/// <summary>A set of followers that two stores can compare by a hash.</summary>
 internal sealed class FollowerSet
 {
     private readonly HashSet<Follower> _followers = [];

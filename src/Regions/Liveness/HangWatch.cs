@@ -1,10 +1,10 @@
 namespace TiKvActors.Regions.Liveness;
 
 /// <summary>
-/// Finds peers that hang in one message while their store lives. It looks only at the few peers that are running.
-/// Thread-safe, except that only one thread may call <see cref="Tick"/>.
+/// A watchdog for peers that are stuck in one message while their store is alive. It looks only at the few peers that
+/// are running. Thread-safe, except that only one thread may call <see cref="Tick"/>.
 /// </summary>
-/// <param name="threads">The most peers that are watched at once.</param>
+/// <param name="threads">The maximum number of peers that are monitored concurrently.</param>
 /// <param name="limitTicks">A peer hangs if one message takes this many ticks.</param>
 internal sealed class HangWatch<TPeer>(int threads, int limitTicks)
     where TPeer : class
@@ -12,7 +12,7 @@ internal sealed class HangWatch<TPeer>(int threads, int limitTicks)
     private readonly Turn[] _turns = [.. Enumerable.Range(0, threads).Select(_ => new Turn())];
 
     /// <summary>
-    /// Watches a peer until the result is disposed, once. Returns null if too many peers are running.
+    /// Monitors a peer until the result is disposed, once. Returns null if too many peers are running.
     /// </summary>
     public IDisposable? Enter(TPeer peer)
     {

@@ -4,12 +4,12 @@ using TiKvActors.Raft;
 namespace TiKvActors.Regions.Liveness;
 
 /// <summary>
-/// Finds the promises between this store and one other on which no leader counts any more. Questions and answers travel
-/// with heartbeats, and only after a change. Not thread-safe.
+/// Finds followers' promises not to vote, between this store and one other, on which no leader relies any more.
+/// Requests and responses travel with heartbeats, and only after a change. Not thread-safe.
 /// </summary>
 internal sealed class PromiseAudit(RaftConfig config)
 {
-    /// <summary>After an election the two sides differ for a moment. That is no reason to ask.</summary>
+    /// <summary>After an election the two sides differ briefly. That needs no audit.</summary>
     private const int TicksBeforeAsking = 2;
 
     private ulong _otherDigest;
@@ -23,7 +23,7 @@ internal sealed class PromiseAudit(RaftConfig config)
     /// <summary>The followers here that have made a promise to a leader on the other store.</summary>
     public FollowerSet Promised { get; } = new();
 
-    /// <summary>The followers on the other store on which leaders here count.</summary>
+    /// <summary>The followers on the other store on whose promises this store's leaders rely.</summary>
     public FollowerSet Led { get; } = new();
 
     public bool HasOutput => _mustAsk || _question is not null;

@@ -6,6 +6,7 @@ namespace TiKvActors.Regions.Liveness;
 /// <summary>
 /// A store's heartbeats with other stores, and the promises that depend on them: see docs/internals/leases.md. Peers
 /// use it through <see cref="PeerLiveness"/>. Deterministic and thread-safe. All callers pass the same monotonic clock.
+/// Compare CockroachDB's pkg/kv/kvserver/storeliveness.
 /// </summary>
 /// <param name="incarnation">
 /// A random number from 1 to <see cref="long.MaxValue"/>, new for each start of the store.
@@ -35,7 +36,6 @@ internal sealed class StoreLiveness(
     private readonly SortedSet<ulong> _leadersToTell = [];
     private bool _isStalled;
 
-    /// <summary>The number of other stores that this store supports.</summary>
     public int SupportedStores
     {
         get
@@ -45,7 +45,9 @@ internal sealed class StoreLiveness(
         }
     }
 
-    /// <summary>An echo can take two of these intervals, and must come well within an election timeout.</summary>
+    /// <summary>
+    /// A heartbeat's round trip can take two of these intervals, and must come well within an election timeout.
+    /// </summary>
     private int HeartbeatTicks => Math.Max(1, config.ElectionTimeoutTicks / 5);
 
     /// <summary>Returns the heartbeat for a batch that is about to be sent; null while the disk stalls.</summary>
@@ -105,13 +107,13 @@ internal sealed class StoreLiveness(
         if (store.AwaitsAnswer || store.Audit.HasOutput)
             return true;
 
-        // A silent store is called only while leaders here need it, so one that was removed is left alone.
+        // An unresponsive store gets heartbeats only while leaders here need it, so one that was removed is left alone.
         var isWanted = !store.Pair.IsSilent || store.Audit.Led.All.Count > 0;
         return isWanted && store.TicksSinceSent >= HeartbeatTicks;
     }
 
     /// <summary>
-    /// Counts a tick of the store, and withdraws the support for stores that have been silent for too long.
+    /// Counts a tick of the store, and withdraws the support for stores that have been unresponsive for too long.
     /// </summary>
     /// <param name="maxRegions">
     /// Spreads the elections after the loss of a store, so that requests can overtake them.
@@ -234,7 +236,7 @@ internal sealed class StoreLiveness(
 
         public long TicksSinceSent { get; set; }
 
-        /// <summary>True if the store has called after a silence.</summary>
+        /// <summary>True if the store has sent a heartbeat after being unresponsive.</summary>
         public bool AwaitsAnswer { get; set; }
     }
 }

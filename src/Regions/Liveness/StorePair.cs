@@ -4,7 +4,8 @@ using TiKvActors.Raft;
 namespace TiKvActors.Regions.Liveness;
 
 /// <summary>
-/// The support between this store and one other, in both directions. Only <see cref="Received"/> is thread-safe.
+/// The liveness support between this store and one other, in both directions. Only <see cref="Received"/> is
+/// thread-safe.
 /// </summary>
 /// <param name="incarnation">The random id of this start of the store.</param>
 internal sealed class StorePair(RaftConfig config, ulong incarnation)
@@ -32,7 +33,7 @@ internal sealed class StorePair(RaftConfig config, ulong incarnation)
     /// <summary>The epoch in which this store supports the other one; 0 if it doesn't.</summary>
     public ulong GivenEpoch { get; private set; }
 
-    /// <summary>True if no heartbeat has gone there and back for an election timeout.</summary>
+    /// <summary>True if no heartbeat has completed a round trip for an election timeout.</summary>
     public bool IsSilent { get; private set; } = true;
 
     public StoreHeartbeat MakeHeartbeat(TimeSpan now, long wallTicks)
@@ -96,7 +97,9 @@ internal sealed class StorePair(RaftConfig config, ulong incarnation)
         );
     }
 
-    /// <summary>Counts a tick of silence, and withdraws the support for a silent store once it has expired.</summary>
+    /// <summary>
+    /// Counts a tick without a heartbeat, and withdraws the support for an unresponsive store once it has expired.
+    /// </summary>
     public void Tick(TimeSpan now)
     {
         if (!IsSilent)

@@ -8,7 +8,7 @@ namespace TiKvActors.Regions.Meta;
 internal static class MetaRecords
 {
     /// <summary>Reads a named record from this member's rows.</summary>
-    /// <returns>Null if there is none.</returns>
+    /// <returns>Null if none.</returns>
     /// <exception cref="CorruptionException">The row is not what belongs under its key.</exception>
     public static MetaRecord? Read(IMetaView view, string name)
     {

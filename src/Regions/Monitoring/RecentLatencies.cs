@@ -3,7 +3,8 @@ using System.Numerics;
 namespace TiKvActors.Regions.Monitoring;
 
 /// <summary>
-/// Counts durations until they are taken, in buckets that are at most a sixteenth of their values wide. Thread-safe.
+/// A latency histogram that resets when it is read. Each bucket's width is at most a sixteenth of its value.
+/// Thread-safe.
 /// </summary>
 internal sealed class RecentLatencies
 {
@@ -16,7 +17,7 @@ internal sealed class RecentLatencies
         Interlocked.Increment(ref _counts[BucketOf((uint)Math.Clamp(seconds * 1e6, 1, uint.MaxValue))]);
 
     /// <summary>
-    /// Removes the durations, and returns their number and their 99th percentile, rounded up. Both are 0 without any.
+    /// Resets the histogram, and returns its count and its 99th percentile, rounded up. Both are 0 if it is empty.
     /// </summary>
     public (ulong Count, uint P99Micros) Take()
     {

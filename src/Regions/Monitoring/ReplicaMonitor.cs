@@ -6,31 +6,30 @@ using TiKvActors.Protocol.RaftServerpb;
 namespace TiKvActors.Regions.Monitoring;
 
 /// <summary>
-/// Times what one replica does for all of its requests together: writing to the journal, and applying entries. It also
+/// Times what one replica does for all its requests together: writing to the journal, and applying entries. It also
 /// carries traces from the leader to the followers, in the messages that have a traced request's entry. Not
 /// thread-safe.
 /// </summary>
 internal sealed class ReplicaMonitor(RequestMonitor monitor, ulong regionId)
 {
     /// <summary>
-    /// The most traced writes that a replica follows at a time. Further ones get no spans of followers.
+    /// The maximum number of traced writes that a replica follows at a time. Further ones get no spans of followers.
     /// </summary>
     private const int MaxTraced = 256;
 
     private readonly record struct ReceivedEntry(ulong Index, ActivityContext Parent, long ReceivedAt);
 
-    /// <summary>The traced writes that were submitted to this replica; null if there are none.</summary>
+    /// <summary>The traced writes that were submitted to this replica; null if none.</summary>
     private List<RequestTimeline>? _submitted;
 
-    /// <summary>The traced entries that came from a leader and are not persisted yet; null if there are none.</summary>
+    /// <summary>The traced entries that came from a leader and are not persisted yet; null if none.</summary>
     private List<ReceivedEntry>? _received;
 
     private (ulong LastIndex, long StartedAt) _persisting;
 
-    /// <summary>The entries whose application is being timed. The index is 0 if there are none.</summary>
+    /// <summary>The entries whose application is being timed. The index is 0 if none.</summary>
     private (ulong LastIndex, long StartedAt) _applying;
 
-    /// <summary>Notes a traced write.</summary>
     public void OnSubmitted(RequestTimeline write)
     {
         ForgetAnswered();
@@ -60,7 +59,7 @@ internal sealed class ReplicaMonitor(RequestMonitor monitor, ulong regionId)
     }
 
     /// <param name="lastIndex">
-    /// The end of this replica's log before the message. Entries up to it are repetitions.
+    /// The end of this replica's log before the message. Entries up to it are duplicates.
     /// </param>
     public void OnReceived(TracedEntries traces, ulong lastIndex)
     {
@@ -80,7 +79,7 @@ internal sealed class ReplicaMonitor(RequestMonitor monitor, ulong regionId)
         }
     }
 
-    /// <summary>Notes the start of a write to the journal. A replica has one at a time.</summary>
+    /// <summary>Records the start of a write to the journal. A replica has one at a time.</summary>
     public void OnPersisting(RaftAdvanced advanced) =>
         _persisting = (advanced.Entries is [.., var last] ? last.Index : 0, monitor.Time.GetTimestamp());
 
@@ -107,7 +106,7 @@ internal sealed class ReplicaMonitor(RequestMonitor monitor, ulong regionId)
     }
 
     /// <summary>
-    /// Notes that a leader hands committed entries to its applier. They are timed unless earlier ones still are.
+    /// Records that a leader hands committed entries to its applier. They are timed unless earlier ones still are.
     /// </summary>
     public void OnApplying(ulong lastIndex)
     {

@@ -64,12 +64,11 @@ internal sealed class RequestMonitor : IDisposable
     /// <summary>Returns the latest slow requests, newest first. The caller must not change them.</summary>
     public IReadOnlyList<SlowRequest> SlowRequests() => _slowLog.Latest();
 
-    /// <summary>Stops publishing the node's counters.</summary>
     public void Dispose() => Metrics.Dispose();
 
-    /// <summary>Begins to watch a request. <see cref="End"/> has to follow when it is answered.</summary>
+    /// <summary>Starts monitoring a request. <see cref="End"/> has to follow when it is answered.</summary>
     /// <param name="arrivedAt">A timestamp of <see cref="Time"/>.</param>
-    /// <returns>Null if the request is not watched: it is the cluster's own, or is not about data.</returns>
+    /// <returns>Null if the request is not monitored: it is internal, or is not about data.</returns>
     public WatchedRequest? Begin(IRegionRequest request, long arrivedAt)
     {
         if (request.Context?.Sender == RequestSender.Node || RequestKind.Of(request) is not { } kind)

@@ -38,7 +38,9 @@ internal sealed class RequestResult
 
     public string Name { get; }
 
-    /// <summary>True for region errors and refusals. Locks and conflicts are normal answers to a transaction.</summary>
+    /// <summary>
+    /// True for region errors and refusals. Locks and conflicts are normal responses to a transaction.
+    /// </summary>
     public bool IsFailure { get; }
 
     /// <summary>The position in <see cref="All"/>.</summary>

@@ -6,7 +6,7 @@ internal enum RequestStage
     /// <summary>Waits in the mailboxes of the gateway and of the region's peer.</summary>
     Queue,
 
-    /// <summary>Waits for the answers to its parts, because it names no region.</summary>
+    /// <summary>Waits for the responses to its parts, because it names no region.</summary>
     Route,
 
     /// <summary>Waits for the end of an election or of a leadership transfer.</summary>

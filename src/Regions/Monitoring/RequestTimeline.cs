@@ -62,7 +62,7 @@ internal sealed class RequestTimeline
     }
 
     /// <summary>
-    /// Notes that the request's writes are in an entry of the leader's log, which is not being persisted yet.
+    /// Records that the request's writes are in an entry of the leader's log, which is not being persisted yet.
     /// </summary>
     public void EnterLog(ulong index)
     {

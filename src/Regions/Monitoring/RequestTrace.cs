@@ -8,7 +8,6 @@ namespace TiKvActors.Regions.Monitoring;
 /// </summary>
 internal sealed class RequestTrace
 {
-    /// <summary>The name of the nodes' <see cref="ActivitySource"/>.</summary>
     public const string SourceName = "TiKvActors";
 
     /// <summary>A request with many steps has no spans for the stages after these.</summary>

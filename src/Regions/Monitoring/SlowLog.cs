@@ -2,7 +2,7 @@ using TiKvActors.Protocol;
 
 namespace TiKvActors.Regions.Monitoring;
 
-/// <summary>Keeps a node's latest slow requests, and has some of them logged. Thread-safe.</summary>
+/// <summary>Keeps a node's latest slow requests, and logs some of them. Thread-safe.</summary>
 /// <param name="log">
 /// Receives a request, and the number of slow requests that were not logged since the previous one.
 /// </param>

@@ -5,8 +5,9 @@ using TiKvActors.Regions.Monitoring;
 namespace TiKvActors.Regions.Peers;
 
 /// <summary>
-/// Holds requests during a transfer or an election, which usually ends within milliseconds. Then this peer serves them,
-/// or names the new leader. Clients that were refused at once would pause, and guess which peer to ask next.
+/// Holds requests during a leader transfer or an election, which usually ends within milliseconds. Then this peer
+/// serves them, or names the new leader. Clients that were refused immediately would back off, and guess which peer to
+/// ask next.
 /// </summary>
 internal sealed class HeldRequests(RaftNode raft, PeerConfig config, StoreTopology topology)
 {
@@ -21,14 +22,12 @@ internal sealed class HeldRequests(RaftNode raft, PeerConfig config, StoreTopolo
     /// </summary>
     private long _heldBytes;
 
-    /// <summary>
-    /// How long the current change of the leader has lasted, up to <see cref="MaxHoldTicks"/>; 0 if there is none.
-    /// </summary>
+    /// <summary>How long the current leader change has lasted, up to <see cref="MaxHoldTicks"/>; 0 if none.</summary>
     private int _ticksBetweenLeaders;
 
     public bool IsEmpty => _held is null;
 
-    /// <summary>True if requests wait although the change of the leader has ended, or has taken too long.</summary>
+    /// <summary>True if requests wait although the leader change has ended, or has taken too long.</summary>
     public bool MustRelease => _held is not null && !ExpectsLeader;
 
     /// <summary>The number of ticks without a leader after which this peer refuses requests.</summary>
@@ -66,7 +65,7 @@ internal sealed class HeldRequests(RaftNode raft, PeerConfig config, StoreTopolo
             _ticksBetweenLeaders = Math.Min(_ticksBetweenLeaders + 1, MaxHoldTicks);
     }
 
-    /// <summary>Removes and returns the requests that have to be submitted again; null if there are none.</summary>
+    /// <summary>Removes and returns the requests that have to be submitted again; null if none.</summary>
     public List<RegionRequest>? Release()
     {
         if (!IsBetweenLeaders)

@@ -11,7 +11,7 @@ namespace TiKvActors.Regions.Peers;
 internal sealed class IncomingSnapshot(Replica replica, RaftNode raft, PeerRequests requests)
 {
     // The announced snapshot that is being pulled, or is staged and waits for its Ready, or is being deleted unused. No
-    // other snapshot is pulled meanwhile, because it may use the same folder.
+    // other snapshot is pulled meanwhile, because it may use the same directory.
     private RaftMessage? _pulling;
     private bool _snapshotStepped;
     private bool _isSnapshotUnused;
@@ -40,14 +40,14 @@ internal sealed class IncomingSnapshot(Replica replica, RaftNode raft, PeerReque
         )
         {
             // Raft would ignore the earlier leader's snapshot. If that leader has stopped, the pull would only end by a
-            // timeout. So would one from a delegate that the leader has given up.
+            // timeout. So would one from a delegate that the leader has abandoned.
             _nextPull = message;
             replica.Out.CancelPull = true;
         }
         else if (message.Message.Term == (_nextPull ?? _pulling).Message.Term && !ReferenceEquals(message, _pulling))
         {
-            // The sender has renewed an offer that expired in the store's queue. If the earlier pull fails when its
-            // turn comes, this one follows at once.
+            // The sender has renewed an offer that expired in the store's queue. If the earlier pull fails when it
+            // runs, this one follows immediately.
             _nextPull = message;
         }
     }
@@ -67,7 +67,7 @@ internal sealed class IncomingSnapshot(Replica replica, RaftNode raft, PeerReque
         replica.Out.ExpeditePull = _pulling.SnapshotIsUrgent;
     }
 
-    /// <summary>Notes that all rows of the announced snapshot are staged, and passes it to Raft.</summary>
+    /// <summary>Records that all rows of the announced snapshot are staged, and passes it to Raft.</summary>
     public void Staged(RaftMessage message, TimeSpan now)
     {
         if (!ReferenceEquals(message, _pulling))
@@ -77,8 +77,8 @@ internal sealed class IncomingSnapshot(Replica replica, RaftNode raft, PeerReque
     }
 
     /// <summary>
-    /// Has the staged snapshot deleted if Raft did not accept it, that is, if the next Ready that may ask for a write
-    /// does not contain it.
+    /// Deletes the staged snapshot if Raft did not accept it, that is, if the next Ready that may ask for a write does
+    /// not contain it.
     /// </summary>
     public void ForgetIfUnused(bool couldPersist)
     {
@@ -91,7 +91,7 @@ internal sealed class IncomingSnapshot(Replica replica, RaftNode raft, PeerReque
         replica.Out.UnusedSnapshot = _pulling;
     }
 
-    /// <summary>Notes that the rows of <see cref="PeerOutput.UnusedSnapshot"/> are deleted.</summary>
+    /// <summary>Records that the rows of <see cref="PeerOutput.UnusedSnapshot"/> are deleted.</summary>
     public void UnusedDeleted()
     {
         _isSnapshotUnused = false;

@@ -26,9 +26,7 @@ internal sealed class PdChangePeersRequest(Context context, ChangePeerV2 changes
         events.PdStepFailed(Context.RegionId, $"change the peers ({Changes})", error.Message);
 }
 
-/// <summary>
-/// A transfer of leadership that PD wants. PD sees from the next heartbeat's sender whether it succeeded.
-/// </summary>
+/// <summary>A leader transfer that PD wants. PD sees from the next heartbeat's sender whether it succeeded.</summary>
 internal sealed class PdTransferLeaderRequest(Context context, MetaPeer to, IRegionEvents events)
     : TransferLeaderRequest(context, TimeSpan.MaxValue)
 {
@@ -87,7 +85,7 @@ internal sealed class AutoSplitRequest(
     public override void Fail(Protocol.Errorpb.Error error) => events.SplitFailed(Context.RegionId, error.Message);
 }
 
-/// <summary>Records a garbage collection in the log. If that fails, the region is only collected once more.</summary>
+/// <summary>Records a GC in the log. If that fails, the region is only collected once more.</summary>
 internal sealed class FinishGcRequest(Context context, GcResult result) : RegionRequest(context, TimeSpan.MaxValue)
 {
     public AdminRequest Command => new() { CmdType = AdminCmdType.FinishGc, GcResult = result };

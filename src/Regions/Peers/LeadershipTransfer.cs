@@ -4,18 +4,18 @@ using TiKvActors.Raft;
 
 namespace TiKvActors.Regions.Peers;
 
-/// <summary>
-/// Gives the leadership to another voter: on request, before a shutdown, or after an error of the disk.
-/// </summary>
+/// <summary>Transfers leadership to another voter: on request, before a shutdown, or after a disk error.</summary>
 internal sealed class LeadershipTransfer(Replica replica, RaftNode raft, PeerRequests requests, StoreTopology topology)
 {
-    /// <summary>A voter that lacks more committed entries is the last choice in a hand-over, wherever it is.</summary>
+    /// <summary>
+    /// A voter that lacks more committed entries is the last choice for a leader transfer, wherever it is.
+    /// </summary>
     private const ulong MaxHandOverLag = 256;
 
-    /// <summary>The term in which the hand-over began.</summary>
+    /// <summary>The term in which this peer was told to transfer its leadership.</summary>
     private ulong _handOverTerm;
 
-    /// <summary>Whether the store is about to shut down, so that this peer gives up its leadership.</summary>
+    /// <summary>Whether the store is about to shut down, so that this peer transfers its leadership.</summary>
     public bool IsHandingOver { get; private set; }
 
     /// <summary>
@@ -38,9 +38,9 @@ internal sealed class LeadershipTransfer(Replica replica, RaftNode raft, PeerReq
     }
 
     /// <summary>
-    /// Gives up the leadership, now and whenever this peer is elected again. The new leader is the nearest, most
-    /// up-to-date voter of those that have responded lately and need no snapshot. A transfer that fails is tried again
-    /// with each tick, until <see cref="HasHandedOver"/> or until the store stops waiting.
+    /// Transfers leadership, now and whenever this peer is elected again. The new leader is the nearest, most
+    /// up-to-date voter of those that have responded lately and need no snapshot. A transfer that fails is retried with
+    /// each tick, until <see cref="HasHandedOver"/> or until the store stops waiting.
     /// </summary>
     public void HandOver()
     {
@@ -68,8 +68,8 @@ internal sealed class LeadershipTransfer(Replica replica, RaftNode raft, PeerReq
     }
 
     /// <summary>
-    /// Keeps the leadership in its site, or else near it. If it has come here during the hand-over, the whole site may
-    /// be stopping.
+    /// Keeps the leadership in its site, or else near it. If this peer was elected while its store was evicting
+    /// leaders, the whole site may be stopping.
     /// </summary>
     private TimeSpan HandOverRank(ulong peerId)
     {
@@ -82,8 +82,8 @@ internal sealed class LeadershipTransfer(Replica replica, RaftNode raft, PeerReq
 
     /// <summary>
     /// Tries once to transfer the leadership, because this replica cannot read some rows. Without another voter that
-    /// responds it goes on leading, and serves what it can. The voters take turns in the order of their ids, so two
-    /// damaged replicas can't keep a good one out.
+    /// responds it continues leading, and serves what it can. The voters are tried in id order, so two damaged replicas
+    /// can't keep a good one out.
     /// </summary>
     public void StepAside()
     {

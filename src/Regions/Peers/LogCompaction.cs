@@ -38,7 +38,7 @@ internal sealed class LogCompaction(
         && segments.TotalBytes >= replica.Config.LogCompactionThresholdBytes
         && _atLastTick != (replica.AppliedIndex, raft.LastIndexOfAllFollowers());
 
-    /// <summary>True if <see cref="CheckSmallLog"/> is worth a call now and then.</summary>
+    /// <summary>True if <see cref="CheckSmallLog"/> should be called occasionally.</summary>
     public bool NeedsCheck =>
         raft.IsLeader
         && raft.LastIndexOfAllFollowers()

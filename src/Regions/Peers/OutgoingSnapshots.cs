@@ -7,11 +7,11 @@ using TiKvActors.Raft;
 namespace TiKvActors.Regions.Peers;
 
 /// <summary>
-/// Has snapshots made for followers that need compacted entries, and announces them.
+/// Requests snapshots for followers that need compacted entries, and announces them.
 /// <para>
 /// A follower in another site gets its snapshot from a replica in its own site, the delegate. The leader polls the
-/// delegate, which makes a snapshot and says what has become of it. The leader announces that snapshot as its own, and
-/// names the store that has the rows.
+/// delegate, which creates a snapshot and reports its status. The leader announces that snapshot as its own, and names
+/// the store that has the rows.
 /// </para>
 /// <para>
 /// The snapshot's index is at least what the leader had applied when it asked, and at most what it has applied when it
@@ -21,14 +21,14 @@ namespace TiKvActors.Regions.Peers;
 internal sealed class OutgoingSnapshots(Replica replica, RaftNode raft, PeerConfig config, StoreTopology topology)
 {
     /// <summary>
-    /// The number of election timeouts for which the leader waits for an offer, and then for each sign of life.
+    /// The number of election timeouts for which the leader waits for an offer, and then for each liveness signal.
     /// </summary>
     private const int MaxElectionTimeouts = 3;
 
-    /// <summary>What a leader has asked for, by the follower's id.</summary>
+    /// <summary>The leader's pending snapshot requests, by follower id.</summary>
     private readonly SortedList<ulong, Request> _requests = [];
 
-    /// <summary>A delegate's answer to the last request, by the follower's id.</summary>
+    /// <summary>A delegate's response to the last request, by the follower's id.</summary>
     private readonly Dictionary<ulong, DelegatedSnapshot> _answers = [];
 
     private ulong _lastNumber;
@@ -42,7 +42,7 @@ internal sealed class OutgoingSnapshots(Replica replica, RaftNode raft, PeerConf
     }
 
     /// <summary>
-    /// Passes the metadata of a finished snapshot to Raft. Called in answer to
+    /// Passes the metadata of a finished snapshot to Raft. Called in response to
     /// <see cref="PeerOutput.SnapshotRequests"/>.
     /// </summary>
     /// <param name="region">The region as of <paramref name="index"/>; null if the snapshot could not be made.</param>
@@ -76,7 +76,7 @@ internal sealed class OutgoingSnapshots(Replica replica, RaftNode raft, PeerConf
     }
 
     /// <summary>
-    /// Notes that a follower has pulled the whole snapshot, has given up, or has not responded for too long.
+    /// Records that a follower has pulled the whole snapshot, has given up, or has not responded for too long.
     /// </summary>
     public void Report(ulong to, bool delivered)
     {
@@ -84,7 +84,7 @@ internal sealed class OutgoingSnapshots(Replica replica, RaftNode raft, PeerConf
         raft.ReportSnapshot(to, delivered);
     }
 
-    /// <returns>False if this peer has to make the snapshot itself.</returns>
+    /// <returns>False if this peer has to create the snapshot itself.</returns>
     private bool TryDelegate(ulong to)
     {
         if (
@@ -176,7 +176,9 @@ internal sealed class OutgoingSnapshots(Replica replica, RaftNode raft, PeerConf
             _answers[to] = new DelegatedSnapshot(answer) { State = state, Region = null };
     }
 
-    /// <summary>Forgets the offers, because a peer hears nothing of them while it installs a snapshot itself.</summary>
+    /// <summary>
+    /// Discards the offers, because a peer hears nothing of them while it installs a snapshot itself.
+    /// </summary>
     public void OnSnapshotInstalled() => _answers.Clear();
 
     private static bool Matches(DelegatedSnapshot a, DelegatedSnapshot b) => (a.Term, a.Number) == (b.Term, b.Number);

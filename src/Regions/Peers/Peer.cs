@@ -15,6 +15,7 @@ namespace TiKvActors.Regions.Peers;
 /// One replica of one region: a <see cref="RaftNode"/> plus what a region adds to it (range, epoch, requests,
 /// snapshots, compaction). Pure and deterministic: no actor, no clock, no disk. Inputs are method calls with a
 /// monotonic <c>now</c>; <see cref="TakeOutput"/> returns everything that the caller has to do. Not thread-safe.
+/// Compare TiKV's components/raftstore/src/store/peer.rs.
 /// <code>
 ///              append to an uninitialised or far-behind peer
 ///   Normal  ────────────── snapshot staged ──────────────►  Applying
@@ -290,7 +291,7 @@ internal sealed class Peer
 
         if (message.DelegatedSnapshot is { } delegated)
             OutgoingSnapshots.Step(message.FromPeer, delegated);
-        // A message without content asks whether its sender is still a member. This one is, so it needs no answer: it
+        // A message without content asks whether its sender is still a member. This one is, so it needs no response: it
         // will hear from the next leader.
         if (message.Message is null)
             return;
@@ -309,7 +310,7 @@ internal sealed class Peer
     }
 
     /// <summary>
-    /// Returns the peer's part of a <see cref="Stores.ReplicaSurvey"/>. Followers of a busy region always lack the
+    /// Returns the peer's part of a <see cref="Stores.ReplicaSurvey"/>. Followers of a hot region always lack the
     /// newest entries, so one lags only if it lacks more than the leader keeps in memory.
     /// </summary>
     public Protocol.ReplicaReport Report()
@@ -335,8 +336,8 @@ internal sealed class Peer
 
     /// <summary>
     /// Counts one tick and does what is due. After a pause of the process, the caller calls this once, however long the
-    /// pause was. The caller may also hold back ticks in which nothing is due (<see cref="IdleTicks"/>), and make up
-    /// for them later.
+    /// pause was. The caller may also skip ticks in which nothing is due (<see cref="IdleTicks"/>), and account for
+    /// them later.
     /// </summary>
     public void Tick(TimeSpan now)
     {
@@ -462,7 +463,7 @@ internal sealed class Peer
     // ---- results of the output
 
     /// <summary>
-    /// Notes that the write which <see cref="PeerOutput.Persist"/> asked for is durable, as event
+    /// Records that the write which <see cref="PeerOutput.Persist"/> asked for is durable, as event
     /// <paramref name="sequenceNr"/>.
     /// </summary>
     public void Persisted(long sequenceNr)
@@ -473,7 +474,7 @@ internal sealed class Peer
     }
 
     /// <summary>
-    /// Notes that the snapshot is installed in the journal and in the data engine. The journal's last event has the
+    /// Records that the snapshot is installed in the journal and in the data engine. The journal's last event has the
     /// number <paramref name="sequenceNr"/>.
     /// </summary>
     public void Installed(Region region, long sequenceNr)
@@ -497,10 +498,10 @@ internal sealed class Peer
     }
 
     /// <summary>
-    /// Notes that all entries up to <paramref name="appliedIndex"/> are applied and written. The effects are those of
+    /// Records that all entries up to <paramref name="appliedIndex"/> are applied and written. The effects are those of
     /// the entries since the last call, in order.
     /// </summary>
-    /// <param name="locks">The number of locks in the region's rows; null if it is not known.</param>
+    /// <param name="locks">The number of locks in the region's rows; null if unknown.</param>
     public void Applied(ulong appliedIndex, IReadOnlyList<ApplyEffect> effects, int? locks, TimeSpan now)
     {
         Invariant.Check(

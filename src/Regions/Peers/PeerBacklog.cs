@@ -4,7 +4,7 @@ using TiKvActors.Raft;
 namespace TiKvActors.Regions.Peers;
 
 /// <summary>
-/// Counts a peer's entries that wait for the disk in the <see cref="StorePressure"/>, and its whole log in the
+/// Counts a peer's entries that wait for disk I/O in the <see cref="StorePressure"/>, and its whole log in the
 /// <see cref="LogSpace"/>.
 /// </summary>
 internal sealed class PeerBacklog(RaftNode raft, StorePressure store, LogSegments log, LogSpace logSpace)

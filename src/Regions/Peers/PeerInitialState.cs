@@ -11,7 +11,7 @@ internal sealed record PeerInitialState
 
     public required MetaPeer Self { get; init; }
 
-    /// <summary>The merge that the region has prepared; null if there is none.</summary>
+    /// <summary>The merge that the region has prepared; null if none.</summary>
     public Protocol.RaftServerpb.MergeState? Merge { get; init; }
 
     public ulong AppliedIndex { get; init; }

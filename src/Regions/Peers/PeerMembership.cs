@@ -10,9 +10,10 @@ namespace TiKvActors.Regions.Peers;
 /// <summary>
 /// Proposes changes of the region's members, and recovers from the loss of a majority.
 /// <para>
-/// If a region has lost the majority of its voters for good, PD tells the remaining peers to ignore the lost ones.
+/// If a region has lost the majority of its voters permanently, PD tells the remaining peers to ignore the lost ones.
 /// They elect a leader, which removes the learners and the lost peers one by one; PD then adds new ones as usual.
-/// Nothing of this is stored: after a restart PD has to tell the peer again.
+/// Nothing of this is stored: after a restart PD has to tell the peer again. Compare TiKV's
+/// components/raftstore/src/store/unsafe_recovery.rs.
 /// </para>
 /// </summary>
 internal sealed class PeerMembership(Replica replica, RaftNode raft, Proposer proposer, PeerMerge merge)
@@ -53,11 +54,11 @@ internal sealed class PeerMembership(Replica replica, RaftNode raft, Proposer pr
     }
 
     /// <summary>
-    /// Lets the region go on without the peers on lost stores. Does nothing if the other peers are a majority,
-    /// or if the epoch is not the region's.
+    /// Lets the region continue without the peers on lost stores. Does nothing if the other peers are a majority, or if
+    /// the epoch is not the region's.
     /// </summary>
     /// <param name="minVersion">
-    /// The version that the region needs, so that PD and clients don't take it for older than the lost peers' reports.
+    /// The version that the region needs, so that PD and clients don't consider it older than the lost peers' reports.
     /// </param>
     /// <param name="isHeir">True for the one learner that takes over a region without any voter.</param>
     public void IgnoreStores(

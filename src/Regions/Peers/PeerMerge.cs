@@ -10,14 +10,15 @@ namespace TiKvActors.Regions.Peers;
 /// <summary>
 /// Merges a peer's region into an adjacent one, or an adjacent one into it. The source's leader drives a merge with
 /// each tick, until the target has taken over the range or the merge is rolled back. See "Merging regions" in
-/// docs/internals/architecture.md.
+/// docs/internals/architecture.md. Compare PrepareMerge and CommitMerge in TiKV's
+/// components/raftstore/src/store/fsm/apply.rs.
 /// <code>
 ///   source   PrepareMerge ── all replicas have stored it ──┐                 ┌── RollbackMerge
 ///                                                          ▼                 │
 ///   target                                            CommitMerge,  or any change of its epoch
 /// </code>
 /// </summary>
-/// <param name="initial">The merge that the region had prepared when the peer started; null if there is none.</param>
+/// <param name="initial">The merge that the region had prepared when the peer started; null if none.</param>
 internal sealed class PeerMerge(
     Replica replica,
     RaftNode raft,
@@ -32,12 +33,12 @@ internal sealed class PeerMerge(
     /// </summary>
     private readonly HashSet<ulong> _storedBy = [];
 
-    /// <summary>The merge into another region that this region has prepared; null if there is none.</summary>
+    /// <summary>The merge into another region that this region has prepared; null if none.</summary>
     private MergeState? _prepared = initial;
 
     /// <summary>
-    /// The index of the last merge entry in the region's log that this peer has applied and synced; 0 if there is none.
-    /// A store that opens, and one that restarts a failed peer, have synced everything that they read.
+    /// The index of the last merge entry in the region's log that this peer has applied and synced; 0 if none. A store
+    /// that opens, and one that restarts a failed peer, have synced everything that they read.
     /// </summary>
     private ulong _storedIndex = UnsettledIndexOf(replica.Region, initial);
 
@@ -69,13 +70,11 @@ internal sealed class PeerMerge(
     /// <summary>
     /// True while no follower may need a snapshot because of a compaction: a snapshot could lead it past a merge that
     /// it has not applied, and its store would keep the other region's peer. A new leader doesn't know whether there is
-    /// such a merge until it has applied an entry of its own.
+    /// such a merge until it has applied its own entry.
     /// </summary>
     public bool MustKeepLog => UnsettledIndex != 0 || IsStepPending || !raft.HasAppliedInTerm;
 
-    /// <summary>
-    /// The index of the merge entry in the region's log that all replicas have to store; 0 if there is none.
-    /// </summary>
+    /// <summary>The index of the merge entry in the region's log that all replicas have to store; 0 if none.</summary>
     private ulong UnsettledIndex => UnsettledIndexOf(Region, _prepared);
 
     private Region Region => replica.Region;
@@ -86,7 +85,8 @@ internal sealed class PeerMerge(
     // ---- requests
 
     /// <summary>
-    /// Accepts a request that the peer has checked, and has the target's state read. Then <see cref="Propose"/>.
+    /// Accepts a request that the peer has checked, and requests the target's state. Completes with
+    /// <see cref="Propose"/>.
     /// </summary>
     public void Submit(MergeRequest request)
     {
@@ -95,11 +95,11 @@ internal sealed class PeerMerge(
     }
 
     /// <summary>
-    /// Proposes to merge the region into another one. Called in answer to <see cref="PeerOutput.MergesWanted"/>. If the
-    /// caller's record of the other region is out of date, the merge would only interrupt the service and be rolled
+    /// Proposes to merge the region into another one. Called in response to <see cref="PeerOutput.MergesWanted"/>. If
+    /// the caller's record of the other region is out of date, the merge would only interrupt the service and be rolled
     /// back.
     /// </summary>
-    /// <param name="target">The other region's state on this store; null if there is none.</param>
+    /// <param name="target">The other region's state on this store; null if none.</param>
     public void Propose(MergeRequest request, RegionLocalState? target)
     {
         _pendingRequests--;
@@ -132,14 +132,14 @@ internal sealed class PeerMerge(
 
     // ---- changes of the peer
 
-    /// <summary>Notes that the source has applied PrepareMerge.</summary>
+    /// <summary>Records that the source has applied PrepareMerge.</summary>
     public void OnPrepared(ApplyEffect.MergePrepared prepared)
     {
         Reset(prepared.Merge);
         replica.Out.SyncMerge = prepared.Index;
     }
 
-    /// <summary>Notes that the target has applied CommitMerge, and so has taken over the source's range.</summary>
+    /// <summary>Records that the target has applied CommitMerge, and so has taken over the source's range.</summary>
     public void OnMerged(ApplyEffect.Merged merged)
     {
         Reset(null);
@@ -151,10 +151,10 @@ internal sealed class PeerMerge(
         replica.Out.SyncMerge = merged.Index;
     }
 
-    /// <summary>Notes that the merge is rolled back, or that all replicas of the target have stored it.</summary>
+    /// <summary>Records that the merge is rolled back, or that all replicas of the target have stored it.</summary>
     public void OnEnded() => Reset(null);
 
-    /// <summary>Notes that a snapshot has replaced the region's state, and is synced.</summary>
+    /// <summary>Records that a snapshot has replaced the region's state, and is synced.</summary>
     public void OnSnapshotInstalled()
     {
         Reset(null);
@@ -162,7 +162,7 @@ internal sealed class PeerMerge(
     }
 
     /// <summary>
-    /// Notes that the role, the term or the leader has changed. The followers report to the new leader again.
+    /// Records that the role, the term or the leader has changed. The followers report to the new leader again.
     /// </summary>
     public void OnLeaderChanged() => _storedBy.Clear();
 
@@ -186,7 +186,7 @@ internal sealed class PeerMerge(
             raft.TransferLeader(target);
     }
 
-    /// <summary>Forgets what is known of an earlier merge.</summary>
+    /// <summary>Discards what is known of an earlier merge.</summary>
     private void Reset(MergeState? prepared)
     {
         _prepared = prepared;
@@ -209,7 +209,7 @@ internal sealed class PeerMerge(
         Advance();
     }
 
-    /// <summary>Notes that the merge entry of <see cref="PeerOutput.SyncMerge"/> is synced.</summary>
+    /// <summary>Records that the merge entry of <see cref="PeerOutput.SyncMerge"/> is synced.</summary>
     public void Stored(ulong index)
     {
         _storedIndex = Math.Max(_storedIndex, index);
@@ -218,13 +218,13 @@ internal sealed class PeerMerge(
     }
 
     /// <summary>
-    /// Finds out how the merge has ended, if it has, by comparing the regions' states on this store. A peer of the
+    /// Determines how the merge has ended, if it has, by comparing the regions' states on this store. A peer of the
     /// target applies CommitMerge only by its log, and the same write replaces the source's state by a tombstone. So if
     /// the target's epoch has changed and the source's state has not, then the merge was not committed, and never will
     /// be.
     /// </summary>
     /// <param name="source">The state of this region in a snapshot of the data engine.</param>
-    /// <param name="target">The state of the other region in the same snapshot; null if there is none.</param>
+    /// <param name="target">The state of the other region in the same snapshot; null if none.</param>
     public void Compare(RegionLocalState? source, RegionLocalState? target)
     {
         if (

@@ -28,7 +28,7 @@ internal static class PeerMessage
         public ulong TxnSafePoint { get; init; }
     }
 
-    /// <summary>A request that this node makes by itself, without knowing the region's epoch.</summary>
+    /// <summary>A request that this node makes on its own, without knowing the region's epoch.</summary>
     /// <param name="Build">
     /// Builds the request from a context with the current epoch; called on the peer's thread.
     /// </param>
@@ -57,12 +57,12 @@ internal static class PeerMessage
 
     /// <summary>
     /// Asks a leader, for its store, for a step towards the next safe timestamp: see <see cref="PeerReads.Resolve"/>.
-    /// The applier sends the answer to the store.
+    /// The applier sends the response to the store.
     /// </summary>
     public sealed record Resolve(ulong Timestamp);
 
     /// <summary>
-    /// Tells the peer that its region can go on only if it ignores stores that are lost: see
+    /// Tells the peer that its region can continue only if it ignores stores that are lost: see
     /// <see cref="PeerMembership.IgnoreStores"/>.
     /// </summary>
     public sealed record IgnoreStores(
@@ -84,15 +84,17 @@ internal static class PeerMessage
     }
 
     /// <summary>
-    /// Asks the peer to give up its leadership, because the store is about to shut down. The peer answers with
-    /// a message to its supervisor when it no longer leads.
+    /// Asks the peer to transfer its leadership, because the store is about to shut down. The peer responds with a
+    /// message to its supervisor when it no longer leads.
     /// </summary>
     public sealed class HandOver
     {
         public static readonly HandOver Instance = new();
     }
 
-    /// <summary>Ends the peer, because its region was merged into another one, which has taken over the rows.</summary>
+    /// <summary>
+    /// Stops the peer, because its region was merged into another one, which has taken over the rows.
+    /// </summary>
     public sealed class MergedAway
     {
         public static readonly MergedAway Instance = new();
@@ -109,7 +111,6 @@ internal static class PeerMessage
     /// <param name="Size">An upper bound: rows that were overwritten since the count are included.</param>
     public sealed record Counted(ulong Version, RangeSize Size);
 
-    /// <summary>Asks for the <see cref="PeerStatus"/>.</summary>
     public sealed class GetStatus
     {
         public static readonly GetStatus Instance = new();
@@ -145,11 +146,13 @@ internal static class PeerMessage
     /// </summary>
     public sealed record ReadFailed(Exception Cause);
 
-    /// <summary>A job that no client waits for has met a damaged file, and has no result.</summary>
+    /// <summary>A job that no client waits for has encountered a damaged file, and has no result.</summary>
     public sealed record DamageFound(Exception Cause);
 
-    /// <summary>The rows were hashed for a verification, or <paramref name="Hash"/> says why they were not.</summary>
-    /// <param name="Failure">The error of the disk; null if there was none.</param>
+    /// <summary>
+    /// The rows were hashed for a consistency check, or <paramref name="Hash"/> says why they were not.
+    /// </summary>
+    /// <param name="Failure">The disk error; null if none.</param>
     public sealed record Hashed(ApplyEffect.HashWanted Wanted, ReplicaHash Hash, Exception? Failure);
 
     /// <param name="Region">The region as of <paramref name="Index"/>; null if there is no snapshot.</param>
@@ -165,7 +168,7 @@ internal static class PeerMessage
     public sealed record SnapshotPullFailed(RaftMessage Announcement, string Why);
 }
 
-/// <summary>The answer to <see cref="PeerMessage.GetStatus"/>.</summary>
+/// <summary>The response to <see cref="PeerMessage.GetStatus"/>.</summary>
 internal sealed record PeerStatus(
     Region Region,
     MetaPeer Self,
@@ -201,13 +204,13 @@ internal sealed record PeerStatus(
 /// Asks an applier for the safe timestamp of a region. Its leader guarantees that nothing more is committed at or below
 /// <paramref name="Bound"/>, except by transactions that already hold locks.
 /// </summary>
-/// <param name="Timestamp">The timestamp of the <see cref="SafeTimestamps"/> round that needs the answer.</param>
+/// <param name="Timestamp">The timestamp of the <see cref="SafeTimestamps"/> round that needs the response.</param>
 /// <param name="Term">The term in which the leader was elected.</param>
 internal sealed record SafeTsQuestion(ulong RegionId, ulong Timestamp, ulong Term, ulong Bound);
 
 /// <summary>See <see cref="EntryApplier{TPeer}.Resolve"/>.</summary>
 internal sealed record SafeTsAnswer(SafeTsQuestion Question, Protocol.Kvrpcpb.ReadState Limit);
 
-/// <summary>A job that waits for the disk has failed.</summary>
+/// <summary>A job that waits for disk I/O has failed.</summary>
 /// <param name="What">The name of the job in error messages.</param>
 internal sealed record JobFailed(string What, Exception Cause);

@@ -14,21 +14,21 @@ namespace TiKvActors.Regions.Peers;
 /// </summary>
 internal sealed class PeerOutput
 {
-    /// <summary>Messages that may be sent at once: everything that they depend on is durable.</summary>
+    /// <summary>Messages that may be sent immediately: everything that they depend on is durable.</summary>
     public List<RaftMessage> Messages { get; } = [];
 
     /// <summary>
-    /// An event to write to the journal; then <see cref="Peer.Persisted"/>. At most one write is in flight, counting
-    /// <see cref="Install"/>.
+    /// An event to write to the journal; then call <see cref="Peer.Persisted"/>. At most one write is in flight,
+    /// counting <see cref="Install"/>.
     /// </summary>
     public RaftAdvanced? Persist { get; set; }
 
-    /// <summary>A snapshot to install; then <see cref="Peer.Installed"/>.</summary>
+    /// <summary>A snapshot to install; then call <see cref="Peer.Installed"/>.</summary>
     public InstallTask? Install { get; set; }
 
     /// <summary>
-    /// Committed entries to apply in order, after all earlier ones; then <see cref="Peer.Applied"/>. They are durable
-    /// on this store.
+    /// Committed entries to apply in order, after all earlier ones; then call <see cref="Peer.Applied"/>. They are
+    /// durable on this store.
     /// </summary>
     public IReadOnlyList<Entry> Apply { get; set; } = [];
 
@@ -42,7 +42,7 @@ internal sealed class PeerOutput
     public List<ReadTask> Reads { get; } = [];
 
     /// <summary>
-    /// Latched requests to decide on a snapshot that is taken now; then <see cref="TxnScheduler.Decided"/>.
+    /// Latched requests to decide on a snapshot that is taken now; then call <see cref="TxnScheduler.Decided"/>.
     /// </summary>
     public List<DecisionTask> Decisions { get; } = [];
 
@@ -51,14 +51,16 @@ internal sealed class PeerOutput
 
     public List<PeerReply> Replies { get; } = [];
 
-    /// <summary>Old entries to read from the journal; then <see cref="PeerStorage.ProvideEntries"/>.</summary>
+    /// <summary>Old entries to read from the journal; then call <see cref="PeerStorage.ProvideEntries"/>.</summary>
     public LogReadTask[] LogReads { get; set; } = [];
 
-    /// <summary>Followers that need a snapshot of the region; then <see cref="OutgoingSnapshots.Provide"/>.</summary>
+    /// <summary>
+    /// Followers that need a snapshot of the region; then call <see cref="OutgoingSnapshots.Provide"/>.
+    /// </summary>
     public SnapshotRequest[] SnapshotRequests { get; set; } = [];
 
     /// <summary>
-    /// An announced snapshot whose data has to be pulled from the sender's store; then
+    /// An announced snapshot whose data has to be pulled from the sender's store; then call
     /// <see cref="IncomingSnapshot.Staged"/>, or <see cref="IncomingSnapshot.PullFailed"/>.
     /// </summary>
     public RaftMessage? PullSnapshot { get; set; }
@@ -70,19 +72,19 @@ internal sealed class PeerOutput
     public bool CancelPull { get; set; }
 
     /// <summary>
-    /// A staged snapshot that will not be installed. Its rows have to be deleted; then
+    /// A staged snapshot that will not be installed. Its rows have to be deleted; then call
     /// <see cref="IncomingSnapshot.UnusedDeleted"/>, and its range is free again.
     /// </summary>
     public RaftMessage? UnusedSnapshot { get; set; }
 
     /// <summary>
-    /// If not null, the data engine has to be synced before a truncation; then <see cref="PeerStorage.DataSynced"/>
-    /// with this number.
+    /// If not null, the data engine has to be synced before a truncation; then call
+    /// <see cref="PeerStorage.DataSynced"/> with this number.
     /// </summary>
     public long? SyncData { get; set; }
 
     /// <summary>
-    /// A truncation of the journal: save its snapshot, delete the events up to the snapshot's number; then
+    /// A truncation of the journal: save its snapshot, delete the events up to the snapshot's number; then call
     /// <see cref="PeerStorage.Truncated"/>.
     /// </summary>
     public TruncateTask? Truncate { get; set; }
@@ -90,11 +92,11 @@ internal sealed class PeerOutput
     /// <summary>Valid parts of uploads; after the last one, <see cref="Proposer.ProposeIngestion"/>.</summary>
     public UploadRequest[] Uploads { get; set; } = [];
 
-    /// <summary>Splits for which PD has to be asked for ids; then <see cref="PeerSplit.Propose"/>.</summary>
+    /// <summary>Splits for which PD has to be asked for ids; then call <see cref="PeerSplit.Propose"/>.</summary>
     public SplitRequest[] SplitIdsWanted { get; set; } = [];
 
     /// <summary>
-    /// Requested merges for which the other region's state on this store has to be read; then
+    /// Requested merges for which the other region's state on this store has to be read; then call
     /// <see cref="PeerMerge.Propose"/>.
     /// </summary>
     public MergeRequest[] MergesWanted { get; set; } = [];
@@ -105,14 +107,14 @@ internal sealed class PeerOutput
     public RangeChange[] RangeChanges { get; set; } = [];
 
     /// <summary>
-    /// If not null, the data engine has to be synced because a merge has been applied; then
+    /// If not null, the data engine has to be synced because a merge has been applied; then call
     /// <see cref="PeerMerge.Stored"/> with this index.
     /// </summary>
     public ulong? SyncMerge { get; set; }
 
     /// <summary>
     /// A merge of this region. The states of the region and of the target have to be read from one snapshot of the data
-    /// engine; then <see cref="PeerMerge.Compare"/>.
+    /// engine; then call <see cref="PeerMerge.Compare"/>.
     /// </summary>
     public MergeState? MergeToCompare { get; set; }
 
@@ -200,7 +202,8 @@ internal sealed record MergeTask(Region Region, Region Source, ulong PreparedAt)
 
 /// <param name="Created">The new regions whose peers start on this store now.</param>
 /// <param name="Campaign">
-/// True if this peer led the parent region: the new peers then campaign at once instead of after an election timeout.
+/// True if this peer led the parent region: the new peers then campaign immediately instead of after an election
+/// timeout.
 /// </param>
 internal sealed record SplitTask(
     Region Derived,

@@ -12,7 +12,7 @@ using ReadState = TiKvActors.Raft.ReadState;
 namespace TiKvActors.Regions.Peers;
 
 /// <summary>
-/// Decides when a peer may serve a read. There are three kinds.
+/// Decides when a peer may serve a read (Raft thesis, section 6.4). There are three kinds.
 /// <para>
 /// <b>Reads on the leader.</b> All reads that wait share one read index, which comes from the lease or from a round of
 /// heartbeats. A read is released once that index is applied, and only then is its epoch checked again. A split or
@@ -23,17 +23,17 @@ namespace TiKvActors.Regions.Peers;
 /// <b>Replica reads.</b> A follower or learner asks its leader for a read index, once for all reads that wait, and
 /// releases them when it has applied that index. Its request carries the highest timestamp of these reads. The leader
 /// treats it as a read of the whole region at that timestamp: async and one-phase commits get higher timestamps from
-/// then on, and those under way are applied before the replica reads.
+/// then on, and those in progress are applied before the replica reads.
 /// </para>
 /// <para>
 /// <b>Stale reads</b> are at or below the peer's safe timestamp. No transaction commits there any more, except by
-/// entries that this peer has already applied. So the peer answers by itself, whether it leads or not.
-/// It ignores locks, because their transactions commit at later timestamps. For how the safe timestamp
-/// advances see <see cref="Stores.SafeTimestamps"/>.
+/// entries that this peer has already applied. So the peer answers on its own, whether it leads or not. It ignores
+/// locks, because their transactions commit at later timestamps. For how the safe timestamp advances see
+/// <see cref="Stores.SafeTimestamps"/>.
 /// </para>
 /// </summary>
 /// <param name="random">
-/// Draws the first read id. An answer to an earlier incarnation of the peer must match no request of this one.
+/// Draws the first read id. A response to an earlier incarnation of the peer must match no request of this one.
 /// </param>
 internal sealed class PeerReads(
     Replica replica,
@@ -51,7 +51,7 @@ internal sealed class PeerReads(
     private readonly Dictionary<ulong, List<RegionRequest>> _waitingForRaft = [];
 
     /// <summary>
-    /// Replica reads that wait for a read index from the leader, by read id. The request is repeated with each tick.
+    /// Replica reads that wait for a read index from the leader, by read id. The request is retried with each tick.
     /// </summary>
     private readonly Dictionary<ulong, List<RegionRequest>> _waitingForLeader = [];
 
@@ -73,7 +73,6 @@ internal sealed class PeerReads(
     /// </summary>
     public int Pending { get; private set; }
 
-    /// <summary>True if <see cref="RequestReadIndex"/> has something to do.</summary>
     public bool HasNew => _new.Count > 0;
 
     /// <summary>True if reads wait for a read index. Each tick checks their deadlines.</summary>
@@ -199,7 +198,7 @@ internal sealed class PeerReads(
             Fail(read, replica.NotLeader());
     }
 
-    /// <summary>Notes that committed entries were handed out to be applied.</summary>
+    /// <summary>Records that committed entries were handed out to be applied.</summary>
     public void OnHandedOut() => _hasLeaderRead = false;
 
     /// <summary>Releases the reads whose index is applied now.</summary>
@@ -402,8 +401,8 @@ internal sealed class PeerReads(
     }
 
     /// <summary>
-    /// Fails the reads that wait for the leader. This peer has seen a change of leader, so answers may never come, and
-    /// new entries come only from the next leader.
+    /// Fails the reads that wait for the leader. This peer has seen a change of leader, so responses may never come,
+    /// and new entries come only from the next leader.
     /// </summary>
     public void FailReplicaReads()
     {
@@ -416,7 +415,7 @@ internal sealed class PeerReads(
 
     // ---- stale reads
 
-    /// <summary>Serves a stale read at once, or refuses it.</summary>
+    /// <summary>Serves a stale read immediately, or refuses it.</summary>
     public void ReadStale(ReadRequest read, TimeSpan now)
     {
         Progress.NoteDemand();
@@ -450,7 +449,7 @@ internal sealed class PeerReads(
     /// <param name="timestamp">A timestamp that PD has already issued.</param>
     /// <returns>
     /// The timestamp at or below which nothing is committed any more while this peer leads, except by transactions
-    /// whose locks stand when the applier receives this timestamp; null if there is no such guarantee.
+    /// whose locks exist when the applier receives this timestamp; null if there is no such guarantee.
     /// </returns>
     public ulong? Resolve(ulong timestamp) => CanResolve ? scheduler.Resolve(timestamp) : null;
 
@@ -469,7 +468,7 @@ internal sealed class PeerReads(
         public override void Succeed(ulong readIndex) =>
             throw new InvalidOperationException("a replica is answered with a message");
 
-        /// <summary>Does nothing: the replica repeats its request, or hears from a new leader.</summary>
+        /// <summary>Does nothing: the replica retries its request, or hears from a new leader.</summary>
         public override void Fail(Error error) { }
 
         public override void FailRead(string why) { }

@@ -6,19 +6,19 @@ using TiKvActors.Raft;
 namespace TiKvActors.Regions.Peers;
 
 /// <summary>
-/// Finds out that this peer is no longer a member of its region, even if it has missed its removal, and tells other
-/// stale peers of theirs.
+/// Detects that this peer is no longer a member of its region, even if it has missed its removal, and tells other stale
+/// peers of theirs.
 /// </summary>
 internal sealed class PeerRemoval(Replica replica, RaftNode raft, PeerRequests requests)
 {
     private int _ticksWithoutLeader;
 
     /// <summary>
-    /// True while <see cref="CheckLeaderSilence"/> counts. A learner with a promise is released if it is removed.
+    /// True while <see cref="CheckLeaderSilence"/> counts ticks. A learner with a promise is released if it is removed.
     /// </summary>
     public bool NeedsTicks => !replica.IsInitialized || (replica.Self.Role == PeerRole.Learner && !raft.IsPromised);
 
-    /// <summary>Fails all requests and has the peer destroyed.</summary>
+    /// <summary>Fails all requests and requests the peer's destruction.</summary>
     public void BecomeTombstone()
     {
         if (replica.State == PeerState.Tombstone)
@@ -57,10 +57,10 @@ internal sealed class PeerRemoval(Replica replica, RaftNode raft, PeerRequests r
     public void ResetLeaderSilence() => _ticksWithoutLeader = 0;
 
     /// <summary>
-    /// Reacts when no leader was heard for a long time. A removed voter learns of its removal when it campaigns. A
-    /// learner never campaigns: if it missed its removal, it would keep its range blocked for regions that come to this
-    /// store later. So a learner asks the other members. An uninitialised peer knows no members, and stops. That is
-    /// safe: it has never voted, its store keeps its promise, and its journal keeps its term in case a
+    /// Reacts when the peer has not heard from a leader for a long time. A removed voter learns of its removal when it
+    /// campaigns. A learner never campaigns: if it missed its removal, it would keep its range blocked for regions that
+    /// come to this store later. So a learner asks the other members. An uninitialised peer knows no members, and
+    /// stops. That is safe: it has never voted, its store keeps its promise, and its journal keeps its term in case a
     /// message creates it again.
     /// </summary>
     public void CheckLeaderSilence(bool isPullingSnapshot)
@@ -111,7 +111,7 @@ internal sealed class PeerRemoval(Replica replica, RaftNode raft, PeerRequests r
     }
 
     /// <summary>
-    /// Returns whether a peer still leads although the region has another leader. Peers that were given up for lost can
+    /// Returns whether a peer still leads although the region has another leader. Peers that were declared lost can
     /// form a majority of their old configuration if they return, and then never campaign.
     /// </summary>
     private bool IsFromFormerLeader(Message message) =>

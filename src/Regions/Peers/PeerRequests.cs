@@ -117,7 +117,7 @@ internal sealed class PeerRequests : IReplicatedRegion
     }
 
     /// <summary>
-    /// Returns whether committed entries have to be applied at once. If not, the applier batches them.
+    /// Returns whether committed entries have to be applied immediately. If not, the applier batches them.
     /// </summary>
     private bool IsAwaited(IReadOnlyList<Entry> entries)
     {

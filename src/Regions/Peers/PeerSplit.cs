@@ -4,7 +4,10 @@ using TiKvActors.Protocol.RaftCmdpb;
 
 namespace TiKvActors.Regions.Peers;
 
-/// <summary>Turns a request to split the region into a proposal, once PD has assigned ids to the new regions.</summary>
+/// <summary>
+/// Turns a request to split the region into a proposal, once PD has assigned ids to the new regions. Compare BatchSplit
+/// in TiKV's components/raftstore/src/store/fsm/apply.rs.
+/// </summary>
 internal sealed class PeerSplit(Replica replica, RequestValidator validator, Proposer proposer)
 {
     /// <summary>The number of splits that wait for ids from PD.</summary>
@@ -19,7 +22,8 @@ internal sealed class PeerSplit(Replica replica, RequestValidator validator, Pro
     }
 
     /// <summary>
-    /// Proposes a split with the ids that PD has assigned. Called in answer to <see cref="PeerOutput.SplitIdsWanted"/>.
+    /// Proposes a split with the ids that PD has assigned. Called in response to
+    /// <see cref="PeerOutput.SplitIdsWanted"/>.
     /// </summary>
     /// <param name="ids">Null if PD did not give any, for the reason <paramref name="refusal"/>.</param>
     public void Propose(SplitRequest request, IReadOnlyList<SplitID>? ids, string refusal = "")

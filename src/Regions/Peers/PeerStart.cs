@@ -9,7 +9,7 @@ namespace TiKvActors.Regions.Peers;
 /// <param name="Apply">Null for an uninitialised peer.</param>
 /// <param name="Applying">The installation that a crash interrupted, if the state is Applying.</param>
 /// <param name="Campaign">
-/// True for a new peer of a split on the store that led the parent region: it campaigns at once.
+/// True for a new peer of a split on the store that led the parent region: it campaigns immediately.
 /// </param>
 internal sealed record PeerStart(
     ulong RegionId,
@@ -20,12 +20,12 @@ internal sealed record PeerStart(
     bool Campaign = false
 )
 {
-    /// <summary>The region's folders of imports in staging/.</summary>
+    /// <summary>The region's directories of imports in staging/.</summary>
     public IEnumerable<StagingId> ImportedFiles { get; init; } = [];
 
     /// <inheritdoc cref="Raft.RaftInitialState.HeadStartTicks"/>
     public int HeadStartTicks { get; init; }
 }
 
-/// <summary>Stops a peer that cannot go on. After a pause, its store starts a new incarnation.</summary>
+/// <summary>Stops a peer that cannot continue. After a pause, its store starts a new incarnation.</summary>
 internal sealed class PeerFailedException(string message, Exception? cause = null) : Exception(message, cause);

@@ -13,7 +13,7 @@ internal sealed class PeerStorage(Replica replica, RaftNode raft, RaftSender sen
     private HardState _durableHardState = initial.HardState;
     private long _durableSequenceNr = initial.LastSequenceNr;
 
-    // The truncation that is being carried out, and the newest one that was asked for meanwhile.
+    // The truncation that is being executed, and the newest one that was asked for meanwhile.
     private (ulong Index, ulong Term)? _truncating;
     private (ulong Index, ulong Term)? _wantedTruncation;
 
@@ -29,7 +29,7 @@ internal sealed class PeerStorage(Replica replica, RaftNode raft, RaftSender sen
     public bool IsPersisting => InFlight is { Snapshot: null };
 
     /// <summary>
-    /// Begins the write of a Ready. Its snapshot, if it has one, is left to <see cref="IncomingSnapshot"/>.
+    /// Starts the write of a Ready. Its snapshot, if it has one, is left to <see cref="IncomingSnapshot"/>.
     /// </summary>
     public void Persist(Ready ready)
     {
@@ -54,7 +54,7 @@ internal sealed class PeerStorage(Replica replica, RaftNode raft, RaftSender sen
         FinishPersist(ready, sequenceNr);
     }
 
-    /// <summary>Notes that the snapshot has replaced the log.</summary>
+    /// <summary>Records that the snapshot has replaced the log.</summary>
     public void Installed(long sequenceNr)
     {
         Segments.Clear();
@@ -116,7 +116,7 @@ internal sealed class PeerStorage(Replica replica, RaftNode raft, RaftSender sen
     }
 
     /// <summary>
-    /// Notes that everything that was applied when <see cref="PeerOutput.SyncData"/> was taken out is synced.
+    /// Records that everything that was applied when <see cref="PeerOutput.SyncData"/> was returned is synced.
     /// </summary>
     /// <param name="number">The number from the output. An earlier sync does not cover what was applied since.</param>
     public void DataSynced(long number)
@@ -142,7 +142,7 @@ internal sealed class PeerStorage(Replica replica, RaftNode raft, RaftSender sen
         replica.Out.Truncate = new TruncateTask(snapshot, sequenceNr);
     }
 
-    /// <summary>Notes that the journal has carried out <see cref="PeerOutput.Truncate"/>.</summary>
+    /// <summary>Records that the journal has executed <see cref="PeerOutput.Truncate"/>.</summary>
     public void Truncated()
     {
         _truncating = null;
@@ -150,8 +150,8 @@ internal sealed class PeerStorage(Replica replica, RaftNode raft, RaftSender sen
     }
 
     /// <summary>
-    /// Drops all truncations, because a snapshot has replaced the log and nothing is left to truncate. Answers that are
-    /// still on their way are ignored.
+    /// Drops all truncations, because a snapshot has replaced the log and nothing is left to truncate. Responses that
+    /// are still in flight are ignored.
     /// </summary>
     private void ForgetTruncations()
     {

@@ -8,11 +8,11 @@ namespace TiKvActors.Regions.Peers;
 /// </summary>
 internal sealed class PeerTicks(StoreTicks store)
 {
-    /// <summary>The tick that the store sends next; <see cref="long.MaxValue"/> for none.</summary>
+    /// <summary>The next tick that the store must deliver; <see cref="long.MaxValue"/> for none.</summary>
     private long _wanted = long.MaxValue;
 
     /// <summary>
-    /// The last tick that the peer has asked for. If the store has reached it, its message is on its way.
+    /// The last tick that the peer has asked for. If the store has reached it, its message is in flight.
     /// </summary>
     private long _asked = long.MaxValue;
 

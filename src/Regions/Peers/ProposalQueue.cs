@@ -60,7 +60,7 @@ internal sealed class ProposalQueue(Replica replica, RaftNode raft, TxnScheduler
         || write is LatchedRequest { AddsData: false }
         || !Exceeds(PendingWriteBytes + RequestValidator.BytesOf(write), replica.Config.MaxPendingBytes, write);
 
-    /// <summary>Keeps the last eighth of a limit for the requests that release locks or delete data.</summary>
+    /// <summary>Reserves the last eighth of a limit for the requests that release locks or delete data.</summary>
     private static bool Exceeds(long amount, long limit, RegionRequest write) =>
         amount > limit || (amount > limit - (limit / 8) && RequestValidator.AddsData(write));
 
@@ -94,7 +94,7 @@ internal sealed class ProposalQueue(Replica replica, RaftNode raft, TxnScheduler
 
     // ---- known outcomes
 
-    /// <summary>Notes that committed entries are handed out to be applied.</summary>
+    /// <summary>Records that committed entries are handed out to be applied.</summary>
     public void OnCommitted(IReadOnlyList<Entry> entries)
     {
         RememberTerms(entries);
@@ -152,7 +152,7 @@ internal sealed class ProposalQueue(Replica replica, RaftNode raft, TxnScheduler
 
     /// <summary>
     /// Returns whether writes wait until these committed entries are applied. Those that were answered at the commit
-    /// don't, unless they take much of the room for new writes.
+    /// don't, unless they take much of the capacity for new writes.
     /// </summary>
     public bool WritesAwaitApplication(IReadOnlyList<Entry> entries)
     {
@@ -258,8 +258,8 @@ internal sealed class ProposalQueue(Replica replica, RaftNode raft, TxnScheduler
 
     /// <summary>
     /// Reports proposals whose outcome this peer cannot learn. After a loss of leadership, the entry that is applied at
-    /// a proposal's index decides its outcome. If none is applied for a long time (the peer may be cut off), the
-    /// callers hear that the outcome is undetermined, never that the request failed.
+    /// a proposal's index decides its outcome. If none is applied for a long time (the peer may be partitioned), the
+    /// callers are told that the outcome is undetermined, never that the request failed.
     /// </summary>
     public void Tick()
     {
@@ -307,8 +307,8 @@ internal sealed class ProposalQueue(Replica replica, RaftNode raft, TxnScheduler
 
     /// <summary>An entry that this peer appended while it led, and the requests that wait for it.</summary>
     /// <param name="EndsEarly">
-    /// True if the writes of this entry may end as soon as it is committed, before it is applied: no earlier entry can
-    /// make the appliers refuse it.
+    /// True if the writes of this entry may complete as soon as it is committed, before it is applied: no earlier entry
+    /// can make the appliers refuse it.
     /// </param>
     private sealed record Proposal(ulong Index, ulong Term, RegionRequest[] Requests, bool EndsEarly)
     {

@@ -99,7 +99,7 @@ internal sealed class Proposer(Replica replica, RaftNode raft, TxnScheduler sche
     }
 
     /// <summary>Proposes to ingest the files of an upload, which this peer must have.</summary>
-    /// <param name="ingestion">What watchers are told; null if an import has closed the region.</param>
+    /// <param name="ingestion">What watchers are told; null if an import has fenced the region.</param>
     public ProposeResult ProposeIngestion(UploadRequest request, ImportedFiles files, Erasure? ingestion)
     {
         scheduler.NoteUnknownWrites(request.CommitTs);

@@ -5,8 +5,8 @@ using TiKvActors.Storage.Data;
 namespace TiKvActors.Regions.Peers;
 
 /// <summary>
-/// Answers gets and decides writes on their peer's thread if their keys are in memory, which costs less than waking a
-/// reader. The peers of a store share one instance. Thread-safe.
+/// Serves gets and evaluates write commands inline on their peer's thread if their keys are in memory, which costs less
+/// than waking a reader. The peers of a store share one instance. Thread-safe.
 /// </summary>
 /// <param name="memorySnapshot">
 /// Takes a snapshot of the data engine that throws an exception instead of reading from the disk.
@@ -14,7 +14,7 @@ namespace TiKvActors.Regions.Peers;
 internal sealed class QuickReads(Func<IDataSnapshot> memorySnapshot, MonotonicClock clock)
 {
     /// <summary>
-    /// The most reads, and the most bytes, that a peer answers at a time. Readers answer the rest, on other cores.
+    /// The maximum number of reads, and of bytes, that a peer serves inline at a time. Readers serve the rest.
     /// </summary>
     public const int MaxReads = 64,
         MaxBytes = 256 << 10;
@@ -57,7 +57,7 @@ internal sealed class QuickReads(Func<IDataSnapshot> memorySnapshot, MonotonicCl
     }
 
     /// <summary>
-    /// Decides writes that depend on what they read. They are proposed sooner than through a reader, so more of them
+    /// Evaluates read-modify-write requests inline. They are proposed sooner than through a reader, so more of them
     /// share an entry.
     /// </summary>
     /// <param name="decided">The message for the peer; null if nothing was decided.</param>
@@ -92,7 +92,7 @@ internal sealed class QuickReads(Func<IDataSnapshot> memorySnapshot, MonotonicCl
         }
         catch (Exception)
         {
-            // Usually a key was not in memory. A reader tries again and reports real errors.
+            // Usually a key was not in memory. A reader retries and reports real errors.
             return false;
         }
     }
@@ -108,7 +108,7 @@ internal sealed class QuickReads(Func<IDataSnapshot> memorySnapshot, MonotonicCl
         }
         catch (Exception)
         {
-            // Usually the key was not in memory. A reader tries again and reports real errors.
+            // Usually the key was not in memory. A reader retries and reports real errors.
             Volatile.Write(ref _callsToSkip, CallsAfterMiss);
             task.Request.Timeline?.Enter(RequestStage.ReaderWait);
             return false;

@@ -57,7 +57,7 @@ internal sealed class Replica(PeerConfig config, RaftNode raft, PeerInitialState
     public void Reply(RegionRequest request, Error? error, object? result = null) =>
         Out.Replies.Add(new PeerReply(request, error, result));
 
-    /// <summary>Returns the context for a request that the store makes by itself.</summary>
+    /// <summary>Returns the context for a request that the store makes on its own.</summary>
     public Protocol.Kvrpcpb.Context CurrentContext() =>
         new()
         {

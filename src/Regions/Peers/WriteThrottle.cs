@@ -3,8 +3,8 @@ using TiKvActors.Regions.Monitoring;
 namespace TiKvActors.Regions.Peers;
 
 /// <summary>
-/// Lets writes that add data wait, in the order of their arrival, while the region or its store is behind. A waiting
-/// write holds its sender back, whereas a refused one is sent again. So a write is refused only if it has waited too
+/// Queues writes that add data, in FIFO order, while the region or its store is overloaded. A waiting write applies
+/// backpressure to its sender, whereas a refused one is sent again. So a write is refused only if it has waited too
 /// long. All other requests pass.
 /// </summary>
 internal sealed class WriteThrottle(Replica replica, ProposalQueue proposals, StorePressure store)
@@ -14,12 +14,12 @@ internal sealed class WriteThrottle(Replica replica, ProposalQueue proposals, St
 
     private WritePace? _splitPace;
 
-    /// <summary>How far the region has outgrown a split that is due, from 0 to 1.</summary>
+    /// <summary>The write pressure from an overdue split, from 0 to 1.</summary>
     public double SplitPressure { get; set; }
 
     public bool IsEmpty => _waiting.Count == 0;
 
-    /// <returns>True if the request may go on. Otherwise it waits here, or was refused.</returns>
+    /// <returns>True if the request may continue. Otherwise it waits here, or was refused.</returns>
     public bool Admit(RegionRequest request, TimeSpan now)
     {
         var bytes = request.AddedBytes;
@@ -43,7 +43,7 @@ internal sealed class WriteThrottle(Replica replica, ProposalQueue proposals, St
     }
 
     /// <summary>
-    /// Removes and returns the next write that may go on, if any. Refuses those that have waited too long.
+    /// Removes and returns the next write that may continue, if any. Refuses those that have waited too long.
     /// </summary>
     public RegionRequest? TakeNext(TimeSpan now)
     {

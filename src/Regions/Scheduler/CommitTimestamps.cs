@@ -4,12 +4,13 @@ using TiKvActors.Storage.Mvcc;
 namespace TiKvActors.Regions.Scheduler;
 
 /// <summary>
-/// Chooses the timestamps of async commits and one-phase commits, above every timestamp at which the region was read. A
-/// later read at a higher timestamp waits until these commits are applied. All of this happens on the peer's thread, so
-/// that no read can slip in between. Reads that earlier leaders served are covered by a timestamp that PD issues after
-/// this peer has begun to lead. Until the peer has it, such transactions wait (<see cref="TimestampWaits"/>). They fall
-/// back to two-phase commit after a read far ahead of PD's clock, which comes from a client with a wrong clock: the
-/// next leader's timestamp from PD might be below the commits that follow such a read.
+/// Chooses the timestamps of async commits and one-phase commits, above every timestamp at which the region was read
+/// (max_ts). A later read at a higher timestamp waits until these commits are applied. All of this happens on the
+/// peer's thread, so that no read can slip in between. Reads that earlier leaders served are covered by a timestamp
+/// that PD issues after this peer has started to lead. Until the peer has it, such transactions wait
+/// (<see cref="TimestampWaits"/>). They fall back to two-phase commit after a read far ahead of PD's clock, which comes
+/// from a client with a wrong clock: the next leader's timestamp from PD might be below the commits that follow such a
+/// read. Compare TiKV's components/concurrency_manager.
 /// </summary>
 internal sealed class CommitTimestamps(PeerConfig config, ProposedWrites proposed)
 {
@@ -47,7 +48,7 @@ internal sealed class CommitTimestamps(PeerConfig config, ProposedWrites propose
         _highestReadTs = Math.Max(_highestReadTs, timestamp);
     }
 
-    /// <summary>Notes that any key may have a write record up to this timestamp, as after an ingestion.</summary>
+    /// <summary>Records that any key may have a write record up to this timestamp, as after an ingestion.</summary>
     public void NoteUnknownWrites(ulong timestamp)
     {
         _highestUnknownTs = Math.Max(_highestUnknownTs, timestamp);
@@ -61,7 +62,7 @@ internal sealed class CommitTimestamps(PeerConfig config, ProposedWrites propose
     private ulong ReadTsLimit(ulong timestamp, TimeSpan passed) =>
         timestamp + (ulong)TimestampLayout.Compose((long)(passed + config.MaxReadAhead).TotalMilliseconds, 0);
 
-    /// <param name="timestamp">The timestamp of a read. 2^64-1 stands for the latest version and is ignored.</param>
+    /// <param name="timestamp">The timestamp of a read. 2^64-1 represents the latest version and is ignored.</param>
     public void NoteRead(ulong timestamp)
     {
         if (timestamp != ulong.MaxValue)
@@ -69,7 +70,7 @@ internal sealed class CommitTimestamps(PeerConfig config, ProposedWrites propose
     }
 
     /// <summary>
-    /// Forgets what is known of earlier reads and writes, because the region now has keys that other leaders have
+    /// Discards what is known of earlier reads and writes, because the region now has keys that other leaders have
     /// served.
     /// </summary>
     public void Forget()
@@ -78,13 +79,13 @@ internal sealed class CommitTimestamps(PeerConfig config, ProposedWrites propose
         _knownWrites = null;
     }
 
-    /// <summary>Notes a commit that is proposed and not certain yet.</summary>
+    /// <summary>Records a commit that is proposed and not certain yet.</summary>
     /// <param name="commitTs">Its timestamp, or a lower bound of it.</param>
     public void Add(LatchedRequest commit, ulong commitTs) => _asyncCommits.Add(commit, commitTs);
 
     public void Remove(LatchedRequest commit) => _asyncCommits.Remove(commit);
 
-    /// <summary>Returns the commits under way that a read has to see.</summary>
+    /// <summary>Returns the commits in progress that a read has to see.</summary>
     public IEnumerable<LatchedRequest> VisibleTo(ReadRequest read)
     {
         if (_asyncCommits.Count == 0 || read.ReadTs is 0 or ulong.MaxValue)
@@ -96,7 +97,7 @@ internal sealed class CommitTimestamps(PeerConfig config, ProposedWrites propose
     /// Makes this leader choose only commit timestamps above <paramref name="timestamp"/> from now on. Commit
     /// timestamps from PD are above it anyway, for transactions whose locks are not applied yet.
     /// </summary>
-    /// <returns>The timestamp at or below which none of the commits under way commits.</returns>
+    /// <returns>The timestamp at or below which none of the commits in progress commits.</returns>
     public ulong Resolve(ulong timestamp)
     {
         NoteRead(timestamp);

@@ -28,7 +28,7 @@ internal interface IReplicatedRegion
     bool IsSplitting { get; }
 
     /// <summary>
-    /// Waits for a read index. Then <see cref="TxnScheduler.Prepare(LatchedRequest)"/>, or
+    /// Waits for a read index. Completes with <see cref="TxnScheduler.Prepare(LatchedRequest)"/>, or
     /// <see cref="TxnScheduler.EndStep"/> with an error.
     /// </summary>
     void Read(LatchedRequest request);
@@ -36,7 +36,7 @@ internal interface IReplicatedRegion
     /// <summary>
     /// Adds the writes of a step to the open batch, which becomes the next entry. The request's
     /// <see cref="RegionRequest.MinAppliedIndex"/> is 0 until that entry is in the log, and its index from then on.
-    /// Then <see cref="TxnScheduler.EndStep"/>.
+    /// Completes with <see cref="TxnScheduler.EndStep"/>.
     /// </summary>
     void Write(LatchedRequest request, LatchedStep.Write step);
 
@@ -50,15 +50,14 @@ internal interface IReplicatedRegion
     void ProposeOpenBatch();
 
     /// <summary>
-    /// Proposes a command as an entry of its own. Then <see cref="TxnScheduler.EndStep"/> or
+    /// Proposes a command as its own entry. Completes with <see cref="TxnScheduler.EndStep"/> or
     /// <see cref="TxnScheduler.EndTransfer"/>.
     /// </summary>
     /// <param name="term">The term in which the command was decided. In any other term it is refused.</param>
     void Propose(RegionRequest request, RaftCmdRequest command, ulong term);
 
-    /// <summary>Returns the region error for a refusal.</summary>
     Error ErrorOf(Refusal refusal);
 
-    /// <param name="result">What <see cref="PeerReply"/> passes on to the request.</param>
+    /// <param name="result">What <see cref="PeerReply"/> forwards to the request.</param>
     void Reply(RegionRequest request, Error? error, object? result = null);
 }

@@ -5,8 +5,8 @@ namespace TiKvActors.Regions.Scheduler;
 
 /// <summary>
 /// In-memory latches on keys and key ranges. Unlike locks, they are never persisted. A holder queues for everything
-/// that it needs at once, in the order of arrival, so that latches cannot deadlock. A range has to be compared with all
-/// holders, so ranges are only for rare requests.
+/// that it needs in one step, in arrival order, so that latches cannot deadlock. A range has to be compared with all
+/// holders, so ranges are only for rare requests. Compare TiKV's src/storage/txn/latch.rs.
 /// </summary>
 internal sealed class Latches<T>
     where T : class
@@ -27,7 +27,7 @@ internal sealed class Latches<T>
     /// are held: overtaking in several queues could cause a deadlock.
     /// </param>
     /// <returns>
-    /// True if the owner may go on at once; false if it waits and a later <see cref="Release"/> will return it.
+    /// True if the owner may continue immediately; false if it waits and a later <see cref="Release"/> will return it.
     /// </returns>
     public bool Acquire(
         T owner,
@@ -70,7 +70,7 @@ internal sealed class Latches<T>
         return holder.Waiting == 0;
     }
 
-    /// <returns>The owners that may go on now.</returns>
+    /// <returns>The owners that may continue now.</returns>
     public List<T> Release(T owner)
     {
         var ready = new List<T>();

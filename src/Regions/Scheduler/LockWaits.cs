@@ -4,7 +4,8 @@ namespace TiKvActors.Regions.Scheduler;
 
 /// <summary>
 /// The requests of one region that wait for locks of other transactions, by key. The oldest transaction is woken first,
-/// so that none starves: a transaction that begins again instead of waiting gets a later start timestamp.
+/// so that none starves: a transaction that starts over instead of waiting gets a later start timestamp. Compare TiKV's
+/// src/storage/lock_manager/lock_waiting_queue.rs.
 /// </summary>
 internal sealed class LockWaits
 {
@@ -14,7 +15,7 @@ internal sealed class LockWaits
 
     public int Count => _waits.Count;
 
-    /// <summary>The number of waits that have begun.</summary>
+    /// <summary>The number of waits that have started.</summary>
     public long Begun => _lastNumber;
 
     public IReadOnlyCollection<LockWait> All => _waits.Values;
@@ -36,7 +37,7 @@ internal sealed class LockWaits
     public LockWait? TakeOldest(ByteString key) => _byKey.TryGetValue(key, out var queue) ? Remove(queue.Min!) : null;
 
     /// <summary>
-    /// Notes that the transaction with the start timestamp <paramref name="lockTs"/> now holds the lock on the key.
+    /// Records that the transaction with the start timestamp <paramref name="lockTs"/> now holds the lock on the key.
     /// </summary>
     /// <returns>
     /// All waits for the key, the oldest transaction first; empty if they were known to wait for this transaction.

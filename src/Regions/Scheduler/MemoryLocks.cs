@@ -13,7 +13,7 @@ namespace TiKvActors.Regions.Scheduler;
 /// <summary>
 /// The pessimistic locks that a leader keeps in memory, so that taking a lock costs no log entry. They are valid in one
 /// term only: another leader may have given the keys to other transactions. So each method gets the current term, and
-/// drops the locks of an earlier one.
+/// drops the locks of an earlier one. Compare TiKV's components/raftstore/src/store/txn_ext.rs.
 /// </summary>
 internal sealed class MemoryLocks(PeerConfig config, MemoryQuota quota)
 {
@@ -27,7 +27,7 @@ internal sealed class MemoryLocks(PeerConfig config, MemoryQuota quota)
     >.Empty;
 
     /// <summary>
-    /// The dictionary is replaced, never modified: readers on other threads go on with the one that they were given.
+    /// The dictionary is replaced, never modified: readers on other threads continue with the one that they were given.
     /// </summary>
     private ImmutableDictionary<ByteString, LockRecord> _locks = _noLocks;
     private ulong _term;

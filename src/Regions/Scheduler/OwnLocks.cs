@@ -18,7 +18,7 @@ internal sealed class OwnLocks
     /// <summary>False if there is nothing to <see cref="Clear"/>.</summary>
     public bool IsInUse => _isComplete || _locks.Count > 0;
 
-    /// <summary>Forgets all locks. From now on the region may have locks that are not known here.</summary>
+    /// <summary>Discards all locks. From now on the region may have locks that are not known here.</summary>
     public void Clear()
     {
         _locks.Clear();
@@ -26,7 +26,7 @@ internal sealed class OwnLocks
     }
 
     /// <summary>
-    /// Takes over the locks that a step writes or deletes. The step is certain to be applied, and its keys are still
+    /// Records the locks that a step writes or deletes. The step is certain to be applied, and its keys are still
     /// latched.
     /// </summary>
     public void Record(LatchedStep.Write written)
@@ -41,7 +41,7 @@ internal sealed class OwnLocks
 
     /// <param name="inRows">
     /// The number of locks in the region's rows, including everything that was passed to <see cref="Record"/>; null if
-    /// it is unknown.
+    /// unknown.
     /// </param>
     public void Compare(int? inRows)
     {

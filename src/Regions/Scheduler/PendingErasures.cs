@@ -2,8 +2,8 @@ namespace TiKvActors.Regions.Scheduler;
 
 /// <summary>
 /// The range deletions that have latched their range and are not applied yet. Each gets a timestamp that PD issues
-/// after that, and the region's safe timestamp stands still meanwhile. So a deletion is ordered among the commits as a
-/// transaction would be.
+/// after that, and the region's safe timestamp stops advancing meanwhile. So a deletion is ordered among the commits as
+/// a transaction would be.
 /// </summary>
 internal sealed class PendingErasures
 {
@@ -26,12 +26,10 @@ internal sealed class PendingErasures
         _unstamped.Enqueue(request);
     }
 
-    /// <summary>Notes that a deletion was applied or has failed.</summary>
+    /// <summary>Records that a deletion was applied or has failed.</summary>
     public void Remove(EraseRequest request) => _all.Remove(request);
 
-    /// <summary>
-    /// Returns the first deletion that waits for a timestamp; null if there is none. It stays pending.
-    /// </summary>
+    /// <summary>Returns the first deletion that waits for a timestamp; null if none. It stays pending.</summary>
     public EraseRequest? TakeNextUnstamped()
     {
         _waitingSince = null;
@@ -39,7 +37,7 @@ internal sealed class PendingErasures
     }
 
     /// <summary>
-    /// Returns the deletions that wait for a timestamp, if PD has been silent for too long. They stay pending.
+    /// Returns the deletions that wait for a timestamp, if PD has been unresponsive for too long. They stay pending.
     /// </summary>
     public IReadOnlyList<EraseRequest> TakeExpired(TimeSpan now)
     {

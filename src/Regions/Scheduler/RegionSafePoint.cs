@@ -3,10 +3,9 @@ using TiKvActors.Protocol.Metapb;
 namespace TiKvActors.Regions.Scheduler;
 
 /// <summary>
-/// The safe point: garbage collection may have removed older versions. Requests may not read below it, or write because
-/// they found nothing there. Each region stores the highest safe point up to which its own versions were removed, so
-/// reads stay correct without PD. The safe point that PD announces to stores is higher, and applies as soon as the
-/// store knows it.
+/// The safe point: GC may have removed older versions. Requests may not read below it, or write because they found
+/// nothing there. Each region stores the highest safe point up to which its own versions were removed, so reads stay
+/// correct without PD. The safe point that PD announces to stores is higher, and applies as soon as the store knows it.
 /// </summary>
 internal sealed class RegionSafePoint
 {

@@ -2,7 +2,7 @@ namespace TiKvActors.Regions.Scheduler;
 
 /// <summary>
 /// The async and one-phase commits that wait for a timestamp from PD, such as the first ones of a new leader. They have
-/// read their keys and keep their latches. If PD doesn't answer in time, they fall back to two phases, and no commit
+/// read their keys and keep their latches. If PD doesn't respond in time, they fall back to two phases, and no commit
 /// waits until PD has answered again.
 /// </summary>
 internal sealed class TimestampWaits(TimeSpan limit)

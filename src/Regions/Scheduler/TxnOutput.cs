@@ -5,18 +5,18 @@ namespace TiKvActors.Regions.Scheduler;
 /// <summary>The work that a <see cref="TxnScheduler"/> asks its shell to do now. All of it concerns PD.</summary>
 internal sealed class TxnOutput
 {
-    /// <summary>Waits for locks that have begun or go on, to report to the deadlock detector.</summary>
+    /// <summary>Lock waits that have started or continue, to report to the deadlock detector.</summary>
     public List<LockWait> LockWaits { get; } = [];
 
     public List<LockWait> EndedLockWaits { get; } = [];
 
     /// <summary>
-    /// True if PD should be asked for a timestamp; then <see cref="TxnScheduler.TimestampIssued"/>. It is set again as
-    /// long as a timestamp is needed.
+    /// True if PD should be asked for a timestamp; then call <see cref="TxnScheduler.TimestampIssued"/>. It is set
+    /// again as long as a timestamp is needed.
     /// </summary>
     public bool WantsTimestamp { get; set; }
 
-    /// <summary>The same, but the answers to earlier requests must be ignored.</summary>
+    /// <summary>The same, but the responses to earlier requests must be ignored.</summary>
     public bool WantsNewTimestamp { get; set; }
 }
 

@@ -90,7 +90,7 @@ internal sealed partial class TxnScheduler
             WakeNext(wait.Key);
     }
 
-    /// <summary>Counts one tick. Requests whose time limit for a lock or a timestamp has passed stop waiting.</summary>
+    /// <summary>Counts one tick. Requests whose timeout for a lock or a timestamp has passed stop waiting.</summary>
     public void Tick(TimeSpan now)
     {
         EndTimestampWaits(_timestampWaits.TakeExpired(now), now);
@@ -158,8 +158,8 @@ internal sealed partial class TxnScheduler
     }
 
     /// <summary>
-    /// Reports the end of a wait. The detector handles ends before waits, so a report that the same wait goes on must
-    /// not leave with it: the detector would take the wait for a new one.
+    /// Reports the end of a wait. The detector handles ends before waits, so a report that the same wait continues must
+    /// not be sent with it: the detector would mistake the wait for a new one.
     /// </summary>
     private void ReportEnd(LockWait wait)
     {

@@ -17,10 +17,10 @@ namespace TiKvActors.Regions.Scheduler;
 /// Runs the requests of one region that read, decide and write. Each step latches its keys, reads them at a read index,
 /// decides on a reader's thread, proposes its writes in the term in which the keys were read, and releases the latches
 /// when the entry is committed. Meanwhile all other writes to these keys wait. A write between the read and the
-/// proposal would be overwritten by a decision that never saw it.
+/// proposal would be overwritten by a decision that never saw it. Compare TiKV's src/storage/txn/scheduler.rs.
 /// <para>
-/// The scheduler also keeps what only a leader knows: locks in memory, waits for locks, and the timestamps of reads.
-/// Like <see cref="Peer"/>, it is pure and deterministic. Not thread-safe.
+/// The scheduler also keeps what only a leader knows: locks in memory, lock waits, and the timestamps of reads. Like
+/// <see cref="Peer"/>, it is pure and deterministic. Not thread-safe.
 /// </para>
 /// </summary>
 internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig config, StoreResources store)
@@ -30,7 +30,7 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
 
     private readonly Latches<RegionRequest> _latches = new();
 
-    /// <summary>All latched requests, from admission to answer.</summary>
+    /// <summary>All latched requests, from admission to response.</summary>
     private readonly Dictionary<LatchedRequest, LatchedState> _latched = new(ReferenceEqualityComparer.Instance);
 
     private readonly OwnLocks _ownLocks = new();
@@ -41,7 +41,7 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
     private readonly PendingErasures _erasures = new();
     private TxnOutput? _output;
 
-    /// <summary>The last entry that ingests rows into the open region; 0 once it is applied.</summary>
+    /// <summary>The last entry that ingests rows into the unfenced region; 0 once it is applied.</summary>
     private ulong _ingestionIndex;
 
     private sealed class LatchedState
@@ -75,12 +75,10 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
     /// <summary>True if no request waits here and no lock is only in memory.</summary>
     public bool IsIdle => _latched.Count == 0 && _memoryLocks.IsEmpty && !_erasures.HasUnstamped;
 
-    /// <summary>True if <see cref="TakeOutput"/> would return something.</summary>
     public bool HasOutput => _output is not null;
 
     private TxnOutput Out => _output ??= new TxnOutput();
 
-    /// <summary>Returns what has accumulated since the last call; null if there is nothing.</summary>
     internal TxnOutput? TakeOutput()
     {
         var output = _output;
@@ -88,7 +86,7 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
         return output;
     }
 
-    /// <summary>Begins a request, which the peer has checked.</summary>
+    /// <summary>Starts a request, which the peer has checked.</summary>
     public void Submit(LatchedRequest request)
     {
         _latched.Add(request, new LatchedState());
@@ -126,7 +124,7 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
     }
 
     /// <summary>
-    /// Carries out what a request has decided. Called in answer to <see cref="PeerOutput.Decisions"/>.
+    /// Executes what a request has decided. Called in response to <see cref="PeerOutput.Decisions"/>.
     /// </summary>
     public void Decided(LatchedRequest request, TimeSpan now) => Conclude(request, now, mayWait: true);
 
@@ -272,7 +270,8 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
 
     /// <summary>
     /// Chooses the timestamp at which watchers see an ingestion. It is above all earlier reads, and below all commit
-    /// timestamps that this leader chooses later. The caller proposes at once, and calls <see cref="NoteIngestion"/>.
+    /// timestamps that this leader chooses later. The caller proposes immediately, and calls
+    /// <see cref="NoteIngestion"/>.
     /// </summary>
     /// <returns>Null if PD has to issue a timestamp first. It is asked for one.</returns>
     public ulong? TakeTimestampAbove(ulong minimum, TimeSpan now)
@@ -316,8 +315,8 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
         write.Mutations.Any(m => (m.Put?.Cf ?? m.PutRows?.Cf ?? m.Delete?.Cf ?? m.DeleteRange.Cf) == _lockFamily);
 
     /// <summary>
-    /// Ends a step that is certain to be applied, was refused, or wrote nothing. The request goes on with its next step
-    /// or is answered.
+    /// Ends a step that is certain to be applied, was refused, or wrote nothing. The request continues with its next
+    /// step or is answered.
     /// </summary>
     public void EndStep(LatchedRequest request, Error? error)
     {
@@ -373,8 +372,8 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
     }
 
     /// <summary>
-    /// Continues requests that have got their latches. A latched request keeps them. A blind write releases them at
-    /// once, because whatever comes later is proposed after it.
+    /// Continues requests that have got their latches. A latched request keeps them. A blind write releases them
+    /// immediately, because whatever comes later is proposed after it.
     /// </summary>
     private void OnLatchesAcquired(List<RegionRequest> ready)
     {
@@ -404,7 +403,9 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
     /// for free ones. Otherwise a later request could latch a free key, decide on a value from before the write, and be
     /// proposed after it.
     /// </summary>
-    /// <returns>True if the write now waits. Then <see cref="IReplicatedRegion.Write(WriteRequest)"/>.</returns>
+    /// <returns>
+    /// True if the write now waits. Completes with <see cref="IReplicatedRegion.Write(WriteRequest)"/>.
+    /// </returns>
     public bool WaitsForLatch(WriteRequest write)
     {
         if (!_latches.HasHolders && write is not EraseRequest)
@@ -484,9 +485,9 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
     }
 
     /// <summary>
-    /// Forgets what only a leader knows. Removes and returns all requests that hold latches, or wait for latches or
-    /// locks, and are in no log. Requests that are in the log go on waiting for their entry. They lose their latches,
-    /// because a follower accepts no writes anyway.
+    /// Discards what only a leader knows. Removes and returns all requests that hold latches, or wait for latches or
+    /// locks, and are in no log. Requests that are in the log continue waiting for their entry. They lose their
+    /// latches, because a follower accepts no writes anyway.
     /// </summary>
     /// <param name="inLog">The requests whose proposals are in the log.</param>
     public List<RegionRequest> StepDown(IReadOnlySet<RegionRequest> inLog)
@@ -523,7 +524,8 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
     }
 
     /// <summary>
-    /// Notes the timestamp of a read, and has the read wait until the commits under way that it has to see are applied.
+    /// Records the timestamp of a read, and makes the read wait until the commits in progress that it has to see are
+    /// applied.
     /// </summary>
     public void BeginRead(ReadRequest read)
     {
@@ -628,7 +630,7 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
     }
 
     /// <summary>
-    /// Forgets locks that a blind write has changed. Deleting a range deletes its locks too, without regard to
+    /// Discards locks that a blind write has changed. Deleting a range deletes its locks too, without regard to
     /// transactions. In API mode v1 a raw write may change the lock column family.
     /// </summary>
     public void Written(WriteRequest write)
@@ -645,7 +647,7 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
     }
 
     /// <summary>
-    /// Notes that another region was merged into this one. Its locks, and the timestamps at which its keys were read,
+    /// Records that another region was merged into this one. Its locks, and the timestamps at which its keys were read,
     /// are not known here. Timestamps that were requested before must not be passed to <see cref="TimestampIssued"/>:
     /// later reads of the other region may be above them.
     /// </summary>
@@ -655,7 +657,7 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
         _timestamps.Forget();
     }
 
-    /// <summary>Notes that entries were applied, after the steps in them have ended.</summary>
+    /// <summary>Records that entries were applied, after the steps in them have ended.</summary>
     /// <param name="index">The last of these entries.</param>
     /// <param name="isSplit">
     /// True if one of them has split the region. The locks of the other parts are no longer known here.

@@ -7,13 +7,13 @@ using TiKvActors.Storage.Tables;
 namespace TiKvActors.Regions.Snapshots;
 
 /// <summary>
-/// Receives the table files of an announced snapshot or import into staging/, chunk by chunk. The receiver sets the
-/// pace: it requests another chunk when one is on disk. Over a long link, several are under way at once. Not
-/// thread-safe; writes to the disk.
+/// Receives the SST files of an announced snapshot or import into staging/, chunk by chunk. The receiver controls the
+/// rate: it requests another chunk when one is on disk. Over a long link, several are in flight. Not thread-safe;
+/// writes to disk.
 /// </summary>
 internal sealed class SnapshotPull : IDisposable
 {
-    /// <summary>The most chunks that are requested, but not stored yet.</summary>
+    /// <summary>The maximum number of chunks that are requested, but not stored yet.</summary>
     public const int MaxWindow = 32;
 
     private const int MaxTimeouts = 3;
@@ -65,7 +65,7 @@ internal sealed class SnapshotPull : IDisposable
 
     public bool IsFor(SnapshotChunkResponse response) => response.Key.Equals(_key);
 
-    /// <summary>Returns the requests after which this many chunks are under way.</summary>
+    /// <summary>Returns the requests after which this many chunks are in progress.</summary>
     public IEnumerable<SnapshotChunkRequest> TakeRequests(int window)
     {
         for (_requested = Math.Max(_requested, _staged.NextChunk); (long)(_requested - _staged.NextChunk) < window; )
@@ -91,7 +91,7 @@ internal sealed class SnapshotPull : IDisposable
     }
 
     /// <param name="isNew">
-    /// False for a duplicate answer to a repeated request. The caller then sends no new request.
+    /// False for a duplicate response to a retried request. The caller then sends no new request.
     /// </param>
     /// <returns>
     /// Why the pull has failed; null if the next chunk can be requested or the snapshot is complete. After a failure

@@ -5,7 +5,7 @@ namespace TiKvActors.Regions.Snapshots;
 
 /// <summary>
 /// Tracks the snapshots that a store is pulling. A region has at most one receiver, because receivers share the
-/// region's staging folders and a new receiver first deletes them. A receiver whose peer has stopped is stopped as
+/// region's staging directories and a new receiver first deletes them. A receiver whose peer has stopped is stopped as
 /// well. Until then, pulls by the peer's next incarnation fail, and the leader offers the snapshot again. Pulls beyond
 /// the limit wait in a queue, because a leader offers a refused snapshot again only after the chunk timeout. An urgent
 /// pull waits only if the running urgent pulls alone reach the limit. Single-threaded, deterministic.
@@ -73,7 +73,7 @@ internal sealed class SnapshotPulls<TPeer, TReceiver>(
         return ReceiverOf(peer);
     }
 
-    /// <summary>Ends a peer's pull. The peer is told that it has failed as soon as it can begin another one.</summary>
+    /// <summary>Stops a peer's pull. The peer is told that it has failed as soon as it can begin another one.</summary>
     public void Cancel(TPeer peer)
     {
         foreach (var pull in _waiting.Where(pull => pull.Peer.Equals(peer)))

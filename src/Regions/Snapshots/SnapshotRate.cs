@@ -4,12 +4,12 @@ namespace TiKvActors.Regions.Snapshots;
 
 /// <summary>
 /// Limits the bytes per second of all snapshots that a store sends, or of all that it receives, by pauses between their
-/// chunks. Snapshots get what clients leave: the limit falls while requests queue up, and rises otherwise. Thread-safe.
+/// chunks. Snapshots get the spare capacity: the limit falls while requests queue up, and rises otherwise. Thread-safe.
 /// </summary>
-/// <param name="load">Returns the number of clients' requests in progress, for each core.</param>
+/// <param name="load">Returns the number of client requests in progress per core.</param>
 internal sealed class SnapshotRate(SnapshotSettings settings, Func<double> load)
 {
-    /// <summary>The most unused time that later chunks may make up for. Timers are often late.</summary>
+    /// <summary>The maximum burst credit. Timers are often late.</summary>
     private static readonly TimeSpan _maxCredit = TimeSpan.FromMilliseconds(60);
 
     private static readonly TimeSpan _round = TimeSpan.FromMilliseconds(200);

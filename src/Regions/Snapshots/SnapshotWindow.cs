@@ -1,7 +1,7 @@
 namespace TiKvActors.Regions.Snapshots;
 
 /// <summary>
-/// Decides how many chunks of a snapshot are under way: enough to keep a long link busy, but not so many that they
+/// Decides how many chunks of a snapshot are in progress: enough to keep a long link busy, but not so many that they
 /// queue up on a narrow one. Raft's messages would wait behind them.
 /// </summary>
 internal sealed class SnapshotWindow(TimeSpan roundTrip, long bytesPerSecond)
@@ -10,13 +10,14 @@ internal sealed class SnapshotWindow(TimeSpan roundTrip, long bytesPerSecond)
     private const int UsualChunkBytes = 256 << 10;
 
     /// <summary>
-    /// An answer that takes longer has waited in a queue. The round trip counts only so far, because it may have, too.
+    /// A response that takes longer has waited in a queue. The round-trip time is capped here, because it may include
+    /// queueing, too.
     /// </summary>
     private readonly TimeSpan _slowAnswer = TimeSpan.FromMilliseconds(Math.Min(roundTrip.TotalMilliseconds, 300) + 150);
 
     /// <summary>
-    /// The most chunks under way. Two let the sender read one while the receiver writes another. A long link gets
-    /// three round trips' worth more, because the stores also pause and work between chunks.
+    /// The maximum number of chunks in progress. Two let the sender read one while the receiver writes another. A long
+    /// link gets three round trips' worth more, because the stores also pause and work between chunks.
     /// </summary>
     private readonly int _maxSize = (int)
         Math.Min(2 + 3 * roundTrip.TotalSeconds * bytesPerSecond / UsualChunkBytes, SnapshotPull.MaxWindow);
@@ -31,7 +32,7 @@ internal sealed class SnapshotWindow(TimeSpan roundTrip, long bytesPerSecond)
     {
         if (!_requests.Remove(chunk, out var request))
             return;
-        // On a busy link, the time of an answer is proportional to the window.
+        // On a busy link, the time of a response is proportional to the window.
         var fitting = Math.Ceiling(request.Size * _slowAnswer / (now - request.At));
         Size = (int)Math.Min(fitting, Math.Min(Size + 1, _maxSize));
     }

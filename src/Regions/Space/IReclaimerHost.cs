@@ -31,7 +31,7 @@ internal interface IReclaimerHost
     void Counted(ulong regionId, ulong version, RangeSize size);
 
     /// <summary>
-    /// Reports a compaction that has ended, with the size of the engine's table files and logs before and after it.
+    /// Reports a compaction that has ended, with the size of the engine's SST files and logs before and after it.
     /// </summary>
     void Compacted(string what, long bytesBefore, long bytesAfter);
 }

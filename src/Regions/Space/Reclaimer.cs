@@ -11,17 +11,17 @@ namespace TiKvActors.Regions.Space;
 /// <summary>One step of a <see cref="Reclaimer"/>.</summary>
 /// <param name="PauseRatio">How long to pause afterwards, as a multiple of the time that the step took.</param>
 /// <param name="Run">
-/// Blocks on the disk. Throws the exceptions of the engines, and <see cref="StorageException"/> if there is too little
+/// Blocks on disk I/O. Throws the exceptions of the engines, and <see cref="StorageException"/> if there is too little
 /// free space. Later steps can run nevertheless.
 /// </param>
 /// <param name="CanWait">True if the next round may begin before this step and those after it have run.</param>
 internal sealed record ReclaimStep(int PauseRatio, Action Run, bool CanWait = false);
 
 /// <summary>
-/// Returns the disk space of data that is gone. RocksDB does that only as a side effect of further writes, which a full
-/// disk refuses. The reclaimer works in rounds, on the store's own files: it writes nothing to Raft.
-/// See "Returning disk space" in docs/internals/architecture.md. Has no clock. Enumerating the steps blocks on
-/// the disk, too. Not thread-safe.
+/// Reclaims the disk space of deleted data. RocksDB does that only as a side effect of further writes, which a full
+/// disk refuses. The reclaimer works in rounds, on the store's own files: it writes nothing to Raft. See "Returning
+/// disk space" in docs/internals/architecture.md. Has no clock. Enumerating the steps blocks on disk I/O, too. Not
+/// thread-safe.
 /// </summary>
 /// <param name="cancellationToken">
 /// Ends the running step soon, with an <see cref="OperationCanceledException"/>.
@@ -31,7 +31,7 @@ internal sealed class Reclaimer(StoreEngines engines, IReclaimerHost host, Cance
     private const int UrgentPause = 2;
     private const int BackgroundPause = 9;
 
-    /// <summary>Smaller write-ahead logs are not worth a flush.</summary>
+    /// <summary>Smaller WALs are not worth a flush.</summary>
     private const long MinLogBytes = 4 << 20;
 
     private const int RoundsBeforeRetry = 8;
@@ -49,7 +49,7 @@ internal sealed class Reclaimer(StoreEngines engines, IReclaimerHost host, Cance
     private long _journalWritten;
     private (long TableBytes, long Requests, long GarbageBytes) _journal;
 
-    /// <summary>The size of the table files and write-ahead logs of both engines, in bytes.</summary>
+    /// <summary>The size of the SST files and WALs of both engines, in bytes.</summary>
     public long UsedBytes => SizeOf(engines.Data.Files) + SizeOf(engines.Journal.Files);
 
     private DataSpace Space => engines.Data.Space;
@@ -60,7 +60,8 @@ internal sealed class Reclaimer(StoreEngines engines, IReclaimerHost host, Cance
         _round++;
         _isDiskFull = host.FreeBytes() < host.ReserveBytes;
         Update();
-        // The journal comes first: nearly all of it is garbage, so it needs little room, and makes room for the rest.
+        // The journal comes first: nearly all of it is garbage, so it needs little free space, and makes space for the
+        // rest.
         yield return new(UrgentPause, () => FlushIfDue(engines.Journal.Files));
         yield return new(UrgentPause, () => CompactJournalIfDue());
         yield return new(UrgentPause, () => FlushIfDue(engines.Data.Files));
@@ -135,7 +136,7 @@ internal sealed class Reclaimer(StoreEngines engines, IReclaimerHost host, Cance
         var before = _logBytes.GetValueOrDefault(files);
         var bytes = files.LogBytes;
         _logBytes[files] = bytes;
-        // The logs are smaller than before if there was a flush in the meantime.
+        // The logs are smaller than before if there was a flush meanwhile.
         if (bytes < MinLogBytes || !(_isDiskFull || Section.HasCalmed(bytes >= before ? bytes - before : bytes, bytes)))
             return;
         CheckRoom(files);
@@ -172,13 +173,13 @@ internal sealed class Reclaimer(StoreEngines engines, IReclaimerHost host, Cance
     {
         try
         {
-            // The tally comes first, so that a concurrent write counts twice rather than not at all.
+            // Read the MVCC statistics first, so that a concurrent write counts twice rather than not at all.
             var tally = engines.Data.ReadApplyState(section.RegionId) is { } state ? RegionTallies.Of(state) : null;
             section.Surveyed(Space.Survey(section.Start, section.End, section.HasDeletions, cancellationToken), tally);
         }
         catch (Exception e) when (DiskErrors.Is(e))
         {
-            // Leave the section alone until it changes. A compaction that meets the same error would stop the engine.
+            // Skip the range until it changes. A compaction that hits the same error would stop the engine.
             section.Surveyed(new RangeSurvey { IsFailed = true }, tally: null);
             throw;
         }
@@ -199,7 +200,7 @@ internal sealed class Reclaimer(StoreEngines engines, IReclaimerHost host, Cance
         foreach (var section in piece)
         {
             section.Compacted();
-            // A peer that has become the leader since the survey has counted the garbage in its estimate.
+            // A peer that has become the leader since the size scan has counted the garbage in its estimate.
             ReportSize(section);
             Save(section);
         }
@@ -238,7 +239,7 @@ internal sealed class Reclaimer(StoreEngines engines, IReclaimerHost host, Cance
         throw NoRoom();
     }
 
-    /// <summary>Checks that there is room for a flush.</summary>
+    /// <summary>Checks that there is space for a flush.</summary>
     /// <returns>The free space that must remain for the engines' other writes, in bytes.</returns>
     private long CheckRoom(EngineFiles files)
     {

@@ -6,12 +6,12 @@ using TiKvActors.Storage.Data;
 namespace TiKvActors.Regions.Space;
 
 /// <summary>
-/// Keeps the last survey of each region in the data engine. The region's tally shows what has changed since, so that
-/// neither a restart nor a new leader has to read rows. The methods block on the disk.
+/// Keeps the last size scan of each region in the data engine. The region's MVCC statistics show what has changed
+/// since, so that neither a restart nor a new leader has to read rows. The methods block on disk I/O.
 /// </summary>
 internal static class SavedSurveys
 {
-    /// <summary>Returns the most that a region can have; null if it has no survey that is close to its size.</summary>
+    /// <summary>Returns an upper bound of a region's size; null if it has no recent size scan.</summary>
     public static RangeSize? FindSize(DataEngine engine, Region region)
     {
         var section = new Section(region.Id, region.RegionEpoch.Version, region.StartKey, region.EndKey, isNew: false);
@@ -19,7 +19,9 @@ internal static class SavedSurveys
         return section.HasChangedMuch ? null : section.MaxSize;
     }
 
-    /// <summary>Gives a section its saved survey and the changes since, if the tally has counted all of them.</summary>
+    /// <summary>
+    /// Restores a range's saved size scan and the changes since, if the MVCC statistics cover all of them.
+    /// </summary>
     internal static void Restore(DataEngine engine, Section section)
     {
         if (engine.ReadSurvey(section.RegionId) is not { } saved || saved.Version != section.Version)
@@ -43,7 +45,7 @@ internal static class SavedSurveys
         section.Written(new RowChanges(stored, now.DeletedRows - then.DeletedRows));
     }
 
-    /// <summary>Saves the survey of a region, without a sync: one that is lost is only repeated.</summary>
+    /// <summary>Saves the size scan of a region, without a sync: one that is lost is only repeated.</summary>
     internal static void Save(DataEngine engine, Section section)
     {
         if (section is not { Survey: { } survey, Tally: { } tally })

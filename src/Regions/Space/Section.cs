@@ -4,12 +4,12 @@ using TiKvActors.Storage.Data;
 
 namespace TiKvActors.Regions.Space;
 
-/// <summary>How soon a <see cref="Section"/> should be surveyed. A higher value is more urgent.</summary>
+/// <summary>How soon a <see cref="Section"/> needs a size scan. A higher value is more urgent.</summary>
 internal enum Urgency
 {
     None,
 
-    /// <summary>The store has started without a survey of the section.</summary>
+    /// <summary>The store has started without a size scan of the range.</summary>
     Unknown,
 
     /// <summary>Rows were written. They may have replaced others, or may expire.</summary>
@@ -28,10 +28,10 @@ internal enum Urgency
 /// <param name="isNew">False if the store had the range when it started.</param>
 internal sealed class Section(ulong regionId, ulong version, ByteString start, ByteString end, bool isNew)
 {
-    /// <summary>So few bytes are read in a moment, so that every deletion is worth a survey.</summary>
+    /// <summary>A range this small is cheap to read, so every deletion triggers a size scan.</summary>
     private const long SmallBytes = 1 << 20;
 
-    // What has happened since the last survey.
+    // What has happened since the last size scan.
     private RowChanges _changes;
     private long _recentBytes;
     private long _deletedBytes;
@@ -53,14 +53,16 @@ internal sealed class Section(ulong regionId, ulong version, ByteString start, B
     public ByteString End => end;
 
     /// <summary>
-    /// The result of the last survey, without the garbage that was compacted since; null before the first one.
+    /// The result of the last size scan, without the garbage that was compacted since; null before the first one.
     /// </summary>
     public RangeSurvey? Survey { get; private set; }
 
-    /// <summary>The region's tally just before the last survey; null if that survey is not to be saved.</summary>
+    /// <summary>
+    /// The region's MVCC statistics just before the last size scan; null if that size scan is not to be saved.
+    /// </summary>
     public RegionTally? Tally { get; private set; }
 
-    /// <summary>Whether one of the survey's <see cref="RangeSurvey.Parts"/> may be replaced or deleted.</summary>
+    /// <summary>Whether one of the size scan's <see cref="RangeSurvey.Parts"/> may be replaced or deleted.</summary>
     public bool HasChangedMuch =>
         Survey is { } last
         && _changes != default
@@ -72,25 +74,23 @@ internal sealed class Section(ulong regionId, ulong version, ByteString start, B
     /// <summary>A compaction is of no use while there are snapshots from before this sequence number.</summary>
     public ulong Sequence { get; private set; }
 
-    /// <summary>The first round in which a compaction that has failed is tried again.</summary>
+    /// <summary>The first round in which a compaction that has failed is retried.</summary>
     public long RetryRound { get; set; }
 
     public bool HasDeletions => _hasDeletedRange || _changes.DeletedRows > 0;
 
-    /// <summary>
-    /// The most that the section can have had at the beginning of this round; null if it is not known.
-    /// </summary>
+    /// <summary>An upper bound of the range's size at the start of this round; null if unknown.</summary>
     public RangeSize? MaxSize => Survey is { IsFailed: false } last ? last.Live + _changes.Stored : null;
 
     /// <summary>
-    /// Returns whether writing has come to an end, or has gone on for so long that waiting for its end is pointless.
-    /// Until then RocksDB flushes and compacts by itself.
+    /// Returns whether writes have stopped, or have continued for too long to wait. Until then RocksDB flushes and
+    /// compacts on its own.
     /// </summary>
     /// <param name="recentBytes">What was written in the last round.</param>
     /// <param name="waitingBytes">What has accumulated in all rounds.</param>
     public static bool HasCalmed(long recentBytes, long waitingBytes) => recentBytes * 10 <= waitingBytes;
 
-    /// <summary>Notes the writes of the last round. Called in every round.</summary>
+    /// <summary>Records the writes of the last round. Called in every round.</summary>
     public void Written(RowChanges changes)
     {
         _changes += changes;
@@ -104,9 +104,7 @@ internal sealed class Section(ulong regionId, ulong version, ByteString start, B
         _deletedBytes += bytes;
     }
 
-    /// <param name="expiredBefore">
-    /// Values that had expired at this time may be dropped. In milliseconds since 1970 UTC.
-    /// </param>
+    /// <param name="expiredBefore">Values that had expired at this time may be dropped. In Unix milliseconds.</param>
     /// <param name="isDiskFull">On a full disk, every removed row counts.</param>
     public Urgency UrgencyAt(long expiredBefore, bool isDiskFull)
     {
@@ -133,7 +131,7 @@ internal sealed class Section(ulong regionId, ulong version, ByteString start, B
 
     public void Surveyed(RangeSurvey survey, RegionTally? tally)
     {
-        // Keep the older number. Otherwise a section that keeps changing would wait for one snapshot after the other.
+        // Keep the older number. Otherwise a range that keeps changing would wait for one snapshot after the other.
         _hasNewerGarbage = Survey is { GarbageBytes: >= SmallBytes };
         if (!_hasNewerGarbage)
             Sequence = survey.Sequence;
@@ -161,7 +159,7 @@ internal sealed class Section(ulong regionId, ulong version, ByteString start, B
     }
 
     /// <summary>
-    /// Has the section surveyed again, because a compaction may have removed rows of which the store didn't know.
+    /// Schedules another size scan, because a compaction may have removed rows of which the store didn't know.
     /// </summary>
     public void SurveyAgain() => _mustSurvey = true;
 }

@@ -6,12 +6,12 @@ using TiKvActors.Storage.Data;
 namespace TiKvActors.Regions.Space;
 
 /// <summary>
-/// Divides all keys into the sections of a store, and decides which of them to compact. Does no I/O; not thread-safe.
+/// Divides a store's key space into ranges, and decides which of them to compact. Does no I/O; not thread-safe.
 /// </summary>
 internal sealed class SpacePlan
 {
     /// <summary>
-    /// The size of table files at which a piece ends. A compaction needs free space for what is left of its piece.
+    /// The size of SST files at which a chunk ends. A compaction needs free space for what is left of its chunk.
     /// </summary>
     public const long PieceBytes = 128L << 20;
 
@@ -20,11 +20,11 @@ internal sealed class SpacePlan
     private List<Section> _sections = [];
     private IEnumerable<Region>? _regions;
 
-    /// <summary>All sections, in the order of their keys. They cover all keys.</summary>
+    /// <summary>All ranges, in key order. They cover the whole key space.</summary>
     public IReadOnlyList<Section> Sections => _sections;
 
-    /// <summary>Returns whether freeing so many bytes is worth rewriting table files of this size.</summary>
-    /// <param name="engineBytes">The size of all table files of the engine.</param>
+    /// <summary>Returns whether freeing so many bytes is worth rewriting SST files of this size.</summary>
+    /// <param name="engineBytes">The size of all SST files of the engine.</param>
     public static bool IsWorthCompacting(long garbageBytes, long fileBytes, long engineBytes, bool isDiskFull) =>
         HasMuchGarbage(garbageBytes, fileBytes, isDiskFull)
         // However small a range is, its compaction rewrites whole files on every level. A larger engine has more
@@ -35,7 +35,7 @@ internal sealed class SpacePlan
     private static bool HasMuchGarbage(long garbageBytes, long fileBytes, bool isDiskFull) =>
         garbageBytes * (isDiskFull ? 20 : 5) >= fileBytes;
 
-    /// <summary>Begins a round with what has happened since the last one.</summary>
+    /// <summary>Starts a round with what has happened since the last one.</summary>
     /// <param name="regions">
     /// The regions whose rows are on the store, in any order. A new list if they have changed.
     /// </param>
@@ -57,8 +57,8 @@ internal sealed class SpacePlan
     }
 
     /// <summary>
-    /// Returns the runs of adjacent sections that are worth a compaction. Small sections share their table files, so
-    /// they count together.
+    /// Returns the runs of adjacent ranges that are worth a compaction. Small ranges share their SST files, so they
+    /// count together.
     /// </summary>
     /// <inheritdoc cref="IsWorthCompacting"/>
     public List<List<Section>> FindPieces(long engineBytes, bool isDiskFull)
@@ -118,7 +118,7 @@ internal sealed class SpacePlan
         foreach (var region in regions.OrderBy(r => r.StartKey, Comparer<ByteString>.Create(KeyRanges.Compare)))
         {
             var order = KeyRanges.Compare(from, region.StartKey);
-            // Sections must not overlap, whatever state a split or a snapshot is in. The next round sees the result.
+            // Ranges must not overlap, whatever state a split or a snapshot is in. The next round sees the result.
             if (order > 0)
                 continue;
             if (order < 0)
@@ -134,7 +134,7 @@ internal sealed class SpacePlan
 
     private static bool IsBefore(ByteString key, ByteString end) => end.IsEmpty || KeyRanges.Compare(key, end) < 0;
 
-    /// <summary>Returns the index of the section that contains a key.</summary>
+    /// <summary>Returns the index of the range that contains a key.</summary>
     private int IndexOf(ByteString key)
     {
         int low = 0,

@@ -3,9 +3,10 @@ using Google.Protobuf;
 namespace TiKvActors.Regions.Splits;
 
 /// <summary>
-/// Finds a key that halves the load of a region, if the region has had too many reads for ten seconds in a row. The key
-/// comes from samples of the reads' keys. There is none if one key gets most of the load, or if the load moves through
-/// the keys: then one of the parts would get all of it. Time and randomness come from the caller.
+/// Load-based splitting: finds a key that halves the load of a region, if the region has had too many reads for ten
+/// seconds in a row. The key comes from samples of the reads' keys. There is none if one key gets most of the load, or
+/// if the load moves through the keys: then one of the parts would get all of it. Time and randomness come from the
+/// caller. Compare TiKV's components/raftstore/src/store/worker/split_controller.rs.
 /// </summary>
 internal sealed class LoadSplitter(SplitSettings settings)
 {
@@ -34,7 +35,7 @@ internal sealed class LoadSplitter(SplitSettings settings)
     /// <summary>Whether <see cref="Sample"/> has to be called for reads.</summary>
     public bool IsSampling => _highSeconds > 0;
 
-    /// <summary>Takes the key of a read. Keeps a random selection of the keys of each second.</summary>
+    /// <summary>Samples the key of a read. Keeps a random sample for each second.</summary>
     public void Sample(ByteString key, Random random)
     {
         _seen++;
@@ -48,7 +49,7 @@ internal sealed class LoadSplitter(SplitSettings settings)
         }
     }
 
-    /// <summary>Called whenever requests have come.</summary>
+    /// <summary>Called whenever requests arrive.</summary>
     /// <param name="totals">The requests and data since the peer started.</param>
     /// <returns>The region key at which to split the region; null if it should stay whole.</returns>
     public ByteString? Tick(LoadTotals totals, TimeSpan now)
@@ -60,7 +61,7 @@ internal sealed class LoadSplitter(SplitSettings settings)
         _before = totals;
         _began = now;
         LastSecond = load;
-        // After a pause nothing is known about the single seconds.
+        // After a pause, the load per second is unknown.
         if (time >= 2 * _second || !IsHigh(load, time.TotalSeconds))
         {
             Clear();
@@ -101,7 +102,7 @@ internal sealed class LoadSplitter(SplitSettings settings)
             return null;
         Array.Sort(all, _order);
         var median = all[all.Length / 2];
-        // The median is the first key of the right part. If it gets much of the load by itself, the key behind it may
+        // The median is the first key of the right part. If it gets much of the load on its own, the key behind it may
         // be better.
         var key =
             Array.Find(all, k => _order.Compare(k, median) > 0) is { } behind

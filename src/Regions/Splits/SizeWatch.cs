@@ -7,7 +7,7 @@ internal enum Measurement
 {
     None,
 
-    /// <summary>An estimate from the store's last survey, or else from a few rows.</summary>
+    /// <summary>An estimate from the store's last size scan, or else from a few rows.</summary>
     Estimate,
 
     /// <summary>The keys at which to split the region. All rows have to be read for that.</summary>
@@ -15,7 +15,7 @@ internal enum Measurement
 }
 
 /// <summary>
-/// Follows the size of a region that this store leads, and decides when to measure the region. Between two measurements
+/// Tracks the size of a region that this store leads, and decides when to measure the region. Between two measurements
 /// it adds the size of all written rows. Overwritten rows then count twice, so the region can be smaller than this
 /// size, but not larger, apart from the error of the last estimate. The region is searched for split keys only if this
 /// size is above a limit. Has no clock and reads nothing.
@@ -23,14 +23,12 @@ internal enum Measurement
 internal sealed class SizeWatch(SplitSettings settings)
 {
     /// <summary>
-    /// After a search that has found the region small enough, it has to grow by this part of the split size before the
-    /// next one.
+    /// After a search that has found the region small enough, it has to grow by this fraction of the split size before
+    /// the next one.
     /// </summary>
     private const int SearchesPerSize = 4;
 
-    /// <summary>
-    /// A new estimate shows what has gone while the store hasn't counted the region's rows.
-    /// </summary>
+    /// <summary>A new estimate shows what was deleted while the store hasn't counted the region's rows.</summary>
     public static readonly TimeSpan EstimateInterval = TimeSpan.FromMinutes(10);
 
     private static readonly TimeSpan _minRetryPause = TimeSpan.FromSeconds(1);
@@ -73,13 +71,11 @@ internal sealed class SizeWatch(SplitSettings settings)
             )
         );
 
-    /// <summary>
-    /// How far the region has outgrown a split that is due: from 0 at twice the split size to 1 at 1 GiB more.
-    /// </summary>
+    /// <summary>The write pressure from an overdue split: from 0 at twice the split size to 1 at 1 GiB more.</summary>
     public double SplitPressure =>
         IsSplitDue ? Math.Clamp((_size.Bytes - (2.0 * settings.Bytes)) / (1 << 30), 0, 1) : 0;
 
-    /// <summary>Forgets the size: the peer has become the leader, or the region's range may have changed.</summary>
+    /// <summary>Discards the size: the peer has become the leader, or the region's range may have changed.</summary>
     public void Reset()
     {
         _size = default;
@@ -99,7 +95,7 @@ internal sealed class SizeWatch(SplitSettings settings)
     }
 
     /// <summary>
-    /// Notes that the region has at most this size. An estimate that is under way can't raise it again.
+    /// Records that the region has at most this size. An estimate that is in progress can't raise it again.
     /// </summary>
     public void LowerTo(RangeSize size)
     {

@@ -7,14 +7,14 @@ using TiKvActors.Storage.Mvcc;
 namespace TiKvActors.Regions.Splits;
 
 /// <summary>
-/// Finds the keys that divide a region into parts of about half the split size, by reading all of its rows once. All
-/// versions of a transactional key stay in one part.
+/// Finds the keys that divide a region into parts of about half the split size, by reading all its rows once. All
+/// versions of a transactional key stay in one part. Compare TiKV's
+/// components/raftstore/src/coprocessor/split_check/size.rs.
 /// </summary>
 internal static class SplitKeySearch
 {
     private const int MaxParts = 16;
 
-    /// <summary>The number of keys that are considered in each part.</summary>
     private const int CandidatesPerPart = 16;
 
     /// <param name="isTransactional">Returns whether the key of a row is transactional. Otherwise it is raw.</param>
@@ -85,7 +85,7 @@ internal static class SplitKeySearch
         return keys;
     }
 
-    /// <summary>The rows of all column families, in the order of their keys.</summary>
+    /// <summary>The rows of all column families, in key order.</summary>
     private sealed class RowsInOrder : IDisposable
     {
         private readonly List<(ColumnFamily Family, IRangeCursor Rows)> _cursors = [];

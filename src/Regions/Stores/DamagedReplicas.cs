@@ -2,7 +2,7 @@ namespace TiKvActors.Regions.Stores;
 
 /// <summary>
 /// The replicas of a store that are known to be damaged, until they are destroyed. The store reports them to PD with
-/// each heartbeat. Not durable: PD has all replicas of a damaged store verified when it has started. Not thread-safe.
+/// each heartbeat. Not durable: PD checks all replicas of a damaged store after that store starts. Not thread-safe.
 /// </summary>
 internal sealed class DamagedReplicas
 {
@@ -15,7 +15,7 @@ internal sealed class DamagedReplicas
     public IEnumerable<ulong> PeerIds => _peerIds.Values;
 
     /// <summary>
-    /// The description of the first damage; null if there was none. The file stays damaged when the replica is gone.
+    /// The description of the first damage; null if none. The file stays damaged when the replica is gone.
     /// </summary>
     public string? FirstDamage { get; private set; }
 
@@ -29,6 +29,6 @@ internal sealed class DamagedReplicas
         return true;
     }
 
-    /// <summary>Forgets a region whose peer on this store was destroyed.</summary>
+    /// <summary>Discards a region whose peer on this store was destroyed.</summary>
     public void Remove(ulong regionId) => _peerIds.Remove(regionId);
 }

@@ -11,8 +11,8 @@ namespace TiKvActors.Regions.Stores;
 /// <summary>
 /// Applies the committed entries of many regions to the data engine, in batches. Rows and the applied index that covers
 /// them are always in the same batch. Two batches are open. Entries that a client or peer waits for go into the first,
-/// which is written at once. Entries that nothing waits for go into the second, which is written after the gather time.
-/// Not thread-safe; a write may wait for the disk.
+/// which is written immediately. Entries that nothing waits for go into the second, which is written after the batching
+/// delay. Not thread-safe; a write may wait for disk I/O.
 /// </summary>
 /// <param name="tell">
 /// Sends <see cref="PeerMessage.Applied"/> or <see cref="PeerMessage.ApplyFailed"/> to the peer.
@@ -21,9 +21,9 @@ namespace TiKvActors.Regions.Stores;
 /// Schedules a call of <see cref="Write"/> after all messages that are already waiting. That way one batch gets entries
 /// of many regions.
 /// </param>
-/// <param name="flushGathered">Schedules a call of <see cref="WriteGathered"/> after the gather time.</param>
+/// <param name="flushGathered">Schedules a call of <see cref="WriteGathered"/> after the batching delay.</param>
 /// <param name="hash">
-/// Calls <see cref="ReplicaHashes.Begin"/> at once, and has its job run for the peer. Null: nothing is hashed.
+/// Calls <see cref="ReplicaHashes.Begin"/> immediately, and runs its job for the peer. Null: nothing is hashed.
 /// </param>
 internal sealed class EntryApplier<TPeer>(
     IDataEngine engine,
@@ -56,7 +56,7 @@ internal sealed class EntryApplier<TPeer>(
         /// <summary>The applied index in the engine.</summary>
         public ulong WrittenIndex { get; set; } = applier.AppliedIndex;
 
-        /// <summary>The open batch that has unwritten rows of the region; null if there are none.</summary>
+        /// <summary>The open batch that has unwritten rows of the region; null if none.</summary>
         public OpenBatch? Batch { get; set; }
 
         /// <summary>Whether the region has failed. It applies nothing more until it is registered again.</summary>
@@ -94,7 +94,7 @@ internal sealed class EntryApplier<TPeer>(
     /// </param>
     public void Apply(ulong regionId, IReadOnlyList<Entry> entries, bool isAwaited)
     {
-        // The peer has stopped or failed in the meantime. Its next incarnation applies these entries again.
+        // The peer has stopped or failed meanwhile. Its next incarnation applies these entries again.
         if (!_regions.TryGetValue(regionId, out var region) || region.HasFailed)
             return;
         // These entries were sent before the peer learned of its removal. Ignore them, so that the peer isn't told
@@ -225,7 +225,7 @@ internal sealed class EntryApplier<TPeer>(
         }
     }
 
-    /// <summary>Writes the gathered entries, even if nothing waits for them.</summary>
+    /// <summary>Writes the batched entries, even if nothing waits for them.</summary>
     public void WriteGathered()
     {
         _gathers = false;

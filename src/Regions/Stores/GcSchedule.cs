@@ -6,17 +6,17 @@ using TiKvActors.Regions.Transactions.Commands;
 namespace TiKvActors.Regions.Stores;
 
 /// <summary>
-/// Decides in which of the regions that a store leads it collects garbage, and in how many at a time. See "Background
-/// work" in docs/internals/architecture.md. Has no clock; not thread-safe.
+/// Decides which of the regions that a store leads need GC, and how many run concurrently. See "Background work" in
+/// docs/internals/architecture.md. Has no clock; not thread-safe.
 /// </summary>
 /// <param name="readState">Returns the stored state of a region; null if it can't be read.</param>
 /// <param name="minWalks">The number of regions that are collected at a time while that is enough.</param>
 internal sealed class GcSchedule(Leaderships leaderships, Func<ulong, RaftApplyState?> readState, int minWalks)
 {
-    /// <summary>A region is worth reading if one in so many of its rows may be garbage.</summary>
+    /// <summary>A region is worth reading if one in this many of its rows may be garbage.</summary>
     private const int RowsPerGarbage = 16;
 
-    /// <summary>So few rows are read in a moment, so that any garbage is worth it.</summary>
+    /// <summary>A region with this few rows is cheap to scan, so any garbage triggers GC.</summary>
     private const int FewRows = 10_000;
 
     private const int MaxWalks = 256;
@@ -40,12 +40,12 @@ internal sealed class GcSchedule(Leaderships leaderships, Func<ulong, RaftApplyS
     private int _extraWalks;
     private int _pressureTenths;
 
-    /// <summary>Whether garbage has accumulated at the normal pace. The walks should not pause then.</summary>
+    /// <summary>Whether garbage accumulates at the normal GC rate. GC should not pause then.</summary>
     public bool IsBehind => _extraWalks > 0;
 
     /// <summary>
-    /// The number of records that a page removes. A region has only one walk, and each page waits for a round of Raft.
-    /// So only large pages keep up with a single busy region.
+    /// The number of records that a page removes. A region has only one GC scan, and each page waits for a round of
+    /// Raft. So only large pages keep up with a single hot region.
     /// </summary>
     public int PageRecords => IsBehind ? LargePage : CollectGarbage.SmallPage;
 
@@ -77,7 +77,7 @@ internal sealed class GcSchedule(Leaderships leaderships, Func<ulong, RaftApplyS
         _backlog = backlog;
     }
 
-    /// <returns>The next walk; null if no region is due, or enough walks are under way.</returns>
+    /// <returns>The next GC scan; null if no region is due, or enough scans are running.</returns>
     public GcWalk? BeginWalk()
     {
         while (_walks.Count < WalkLimit && _due.Count > 0)
@@ -94,7 +94,7 @@ internal sealed class GcSchedule(Leaderships leaderships, Func<ulong, RaftApplyS
 
     public bool IsUnderWay(GcWalk walk) => _walks.GetValueOrDefault(walk.RegionId) == walk;
 
-    /// <summary>Ends a walk. If it has left something to do, the next <see cref="Update"/> finds that.</summary>
+    /// <summary>Ends a GC scan. The next <see cref="Update"/> finds any remaining garbage.</summary>
     public void End(GcWalk walk)
     {
         _walks.Remove(walk.RegionId);
@@ -103,7 +103,7 @@ internal sealed class GcSchedule(Leaderships leaderships, Func<ulong, RaftApplyS
 
     private void CatchUp(bool hasGrown)
     {
-        // Pages wait in the same queues as the clients' writes. So more walks get a larger share of the store.
+        // Pages wait in the same queues as the clients' writes. So more GC scans get a larger share of the store.
         if (WalkLimit < MaxWalks)
             _extraWalks = Math.Min(4 * WalkLimit, MaxWalks) - minWalks;
         else if (hasGrown)

@@ -5,7 +5,7 @@ using TiKvActors.Regions.Peers;
 
 namespace TiKvActors.Regions.Stores;
 
-/// <summary>The progress of garbage collection through one region, page by page. Not thread-safe.</summary>
+/// <summary>The progress of GC through one region, page by page. Not thread-safe.</summary>
 /// <param name="appliedIndex">An index that the region has applied before the first page.</param>
 internal sealed class GcWalk(ulong regionId, ulong safePoint, ulong appliedIndex)
 {
@@ -37,7 +37,7 @@ internal sealed class GcWalk(ulong regionId, ulong safePoint, ulong appliedIndex
         IsComplete = _from.IsEmpty;
     }
 
-    /// <summary>Returns the message that has the region's leader record a complete walk in the log.</summary>
+    /// <summary>Returns the message that asks the region's leader to record a completed GC scan in the log.</summary>
     public PeerMessage.SubmitInternal ToResult()
     {
         var result = new GcResult

@@ -16,7 +16,7 @@ internal sealed class KnownSafePoints
     /// </summary>
     public ulong Gc => Volatile.Read(ref _gc);
 
-    /// <summary>Updates the safe points. Must not be called by two threads at the same time.</summary>
+    /// <summary>Updates the safe points. Must not be called by two threads concurrently.</summary>
     public void Learn(ulong txn, ulong gc)
     {
         Volatile.Write(ref _txn, Math.Max(_txn, txn));

@@ -4,8 +4,8 @@ namespace TiKvActors.Regions.Stores;
 
 /// <summary>
 /// Measures how slow a store's network is, on the scale of <see cref="SlowScore"/>. The store sends probes to all other
-/// stores at once, and only the first answer counts. So another store's slow network doesn't raise the score. Neither
-/// do stores that don't answer: they may be down. Thread-safe.
+/// stores in parallel, and only the first response counts. So another store's slow network doesn't raise the score.
+/// Neither do stores that don't respond: they may be down. Thread-safe.
 /// </summary>
 internal sealed class NetworkScore
 {

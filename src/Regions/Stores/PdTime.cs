@@ -13,19 +13,19 @@ internal sealed class PdTime(MonotonicClock clock)
     /// <summary>The difference between PD's time and the monotonic clock, in milliseconds.</summary>
     private long _offset = Unknown;
 
-    /// <summary>The time that most stores had reached at PD's last report, in seconds since 1970 UTC.</summary>
+    /// <summary>The time that most stores had reached at PD's last report, in Unix seconds.</summary>
     private long _majoritySeconds;
 
     /// <summary>
-    /// The time before which raw values must have expired to be dropped from the disk, in milliseconds since 1970 UTC;
-    /// negative until PD has reported. This store's clock and those of most stores have passed it, so one clock that is
-    /// far ahead destroys nothing, not even that of PD's node.
+    /// The time before which raw values must have expired to be dropped from the disk, in Unix milliseconds; negative
+    /// until PD has reported. This store's clock and those of most stores have passed it, so one clock that is far
+    /// ahead destroys nothing, not even that of PD's node.
     /// </summary>
     public long DropExpiredBefore =>
         Math.Min(clock.UnixMilliseconds, Volatile.Read(ref _majoritySeconds) * 1000)
         - (long)RawValue.ExpiryGrace.TotalMilliseconds;
 
-    /// <summary>The milliseconds since 1970 UTC; null until PD has reported its time.</summary>
+    /// <summary>The Unix milliseconds; null until PD has reported its time.</summary>
     public long? Milliseconds => Volatile.Read(ref _offset) is not Unknown and var offset ? Now + offset : null;
 
     private long Now => (long)clock.Now.TotalMilliseconds;

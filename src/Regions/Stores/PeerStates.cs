@@ -35,7 +35,7 @@ internal sealed record FailedPeerState(
 );
 
 /// <summary>
-/// Reads the states of a store's peers from the data engine. Only for threads that may wait for the disk.
+/// Reads the states of a store's peers from the data engine. Only for threads that may wait for disk I/O.
 /// </summary>
 internal static class PeerStates
 {

@@ -5,13 +5,17 @@ namespace TiKvActors.Regions.Stores;
 
 /// <summary>
 /// Decides which heartbeats a store sends to PD. In each interval the store polls PD, and then reports the regions that
-/// have changed, those that PD has named in its answer, and those whose last heartbeat PD has not confirmed. A new
+/// have changed, those that PD has named in its response, and those whose last heartbeat PD has not confirmed. A new
 /// incarnation of PD gets all regions. No peer takes part. Single-threaded, deterministic.
 /// </summary>
-/// <param name="send">Adds the header, and sends the request to PD. The answer goes to <see cref="Answered"/>.</param>
+/// <param name="send">
+/// Adds the header, and sends the request to PD. The response goes to <see cref="Answered"/>.
+/// </param>
 internal sealed class RegionReports(Leaderships leaderships, Action<RegionHeartbeatsRequest> send)
 {
-    /// <summary>The most regions in one message. Keeps the message well below the maximum frame size.</summary>
+    /// <summary>
+    /// The maximum number of regions in one message. Keeps the message well below the maximum frame size.
+    /// </summary>
     public const int MaxRegions = 4096;
 
     /// <summary>The regions whose last heartbeat PD has not confirmed, with the number of its request.</summary>
@@ -24,14 +28,14 @@ internal sealed class RegionReports(Leaderships leaderships, Action<RegionHeartb
 
     public bool HasUrgent => _urgent.Count > 0;
 
-    /// <summary>Begins the report of an interval.</summary>
+    /// <summary>Starts the report of an interval.</summary>
     public void Poll()
     {
         _isPolling = true;
         send(new RegionHeartbeatsRequest());
     }
 
-    /// <summary>Notes a region for <see cref="SendUrgent"/>, because PD may be waiting for its heartbeat.</summary>
+    /// <summary>Records a region for <see cref="SendUrgent"/>, because PD may be waiting for its heartbeat.</summary>
     public void AddUrgent(ulong regionId) => _urgent.Add(regionId);
 
     public void SendUrgent(TimeSpan now)
@@ -40,7 +44,7 @@ internal sealed class RegionReports(Leaderships leaderships, Action<RegionHeartb
         _urgent.Clear();
     }
 
-    /// <summary>Takes a response without an error. The caller passes on what it has for the peers.</summary>
+    /// <summary>Handles a successful response. The caller forwards what it has for the peers.</summary>
     public void Answered(RegionHeartbeatsResponse response, TimeSpan now)
     {
         if (response.Number != 0)

@@ -13,13 +13,14 @@ using TiKvActors.Storage.Stores;
 namespace TiKvActors.Regions.Stores;
 
 /// <summary>
-/// Hashes the replicas of a store for verifications. The applier only pins the rows, and another thread reads them.
-/// Thread-safe. See "Verifying replicas" in docs/internals/architecture.md.
+/// Hashes the replicas of a store for consistency checks. The applier only pins the rows, and another thread reads
+/// them. Thread-safe. See "Verifying replicas" in docs/internals/architecture.md. Compare TiKV's
+/// components/raftstore/src/store/worker/consistency_check.rs.
 /// </summary>
 internal sealed class ReplicaHashes(IDataEngine engine, APIVersion mode, MonotonicClock clock) : IDisposable
 {
     /// <summary>
-    /// The maximum number of replicas that wait to be hashed. Each keeps write buffers and table files alive.
+    /// The maximum number of replicas that wait to be hashed. Each keeps write buffers and SST files alive.
     /// </summary>
     public const int MaxPinned = 8;
 
@@ -53,7 +54,7 @@ internal sealed class ReplicaHashes(IDataEngine engine, APIVersion mode, Monoton
     /// <summary>
     /// Pins the region's rows as they are now. The entry must be the last one of its region that is written.
     /// </summary>
-    /// <returns>The job that reads the rows, and releases them. It may wait for the disk.</returns>
+    /// <returns>The job that reads the rows, and releases them. It may wait for disk I/O.</returns>
     public Func<PeerMessage.Hashed> Begin(ApplyEffect.HashWanted wanted)
     {
         if (TryPin(wanted) is not { } rows)
@@ -141,7 +142,7 @@ internal sealed class ReplicaHashes(IDataEngine engine, APIVersion mode, Monoton
         return result;
     }
 
-    /// <summary>Appends the length, too, so that it matters where a key ends and its value begins.</summary>
+    /// <summary>Appends the length, too, so that the hash depends on the boundary between key and value.</summary>
     private static void Append(XxHash3 hash, ReadOnlySpan<byte> bytes)
     {
         Span<byte> length = stackalloc byte[sizeof(int)];

@@ -6,9 +6,9 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 namespace TiKvActors.Regions.Stores;
 
 /// <summary>
-/// Judges the regions in which one store has a voter: whether these voters have caught up, and whether the regions can
-/// do without them. It uses what the replicas on all stores have just reported, because PD's picture can be a heartbeat
-/// interval old. The members of the meta group count as stores with one region.
+/// Checks the regions in which one store has a voter: whether these voters have caught up, and whether the regions stay
+/// available without them. It uses what the replicas on all stores have just reported, because PD's view can be a
+/// heartbeat interval old. The meta group members count as stores with one region.
 /// </summary>
 internal sealed class ReplicaSurvey
 {
@@ -27,7 +27,7 @@ internal sealed class ReplicaSurvey
     private readonly bool _isComplete;
 
     /// <param name="storeId">The store to judge.</param>
-    /// <param name="answers">The answers of those stores that have answered, including that store.</param>
+    /// <param name="answers">The responses received, including that store's own.</param>
     public ReplicaSurvey(ulong storeId, IReadOnlyCollection<ReplicaSurveyResponse> answers)
     {
         var own = answers.FirstOrDefault(a => a.StoreId == storeId);
@@ -53,8 +53,8 @@ internal sealed class ReplicaSurvey
     public bool HasCaughtUp => _isComplete && _regions.TrueForAll(r => r.IsUpToDate(r.Own));
 
     /// <summary>
-    /// Describes what the store has to wait for until it has caught up. Leaves out what waiting doesn't cure: replicas
-    /// that are out of service, and regions that can't elect a leader.
+    /// Describes what the store has to wait for until it has caught up. Omits what waiting doesn't fix: replicas that
+    /// are out of service, and regions that can't elect a leader.
     /// </summary>
     public IEnumerable<string> CatchingUp()
     {
@@ -78,7 +78,7 @@ internal sealed class ReplicaSurvey
             ? WhyStopShouldWait().Append($"{small} would have no majority, because there are too few replicas")
             : WhyStopShouldWait();
 
-    /// <summary>Returns those reasons of <see cref="WhyUnsafeToStop"/> that waiting can cure.</summary>
+    /// <summary>Returns those reasons of <see cref="WhyUnsafeToStop"/> that waiting can fix.</summary>
     public IEnumerable<string> WhyStopShouldWait()
     {
         if (!_isComplete)

@@ -6,22 +6,23 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 namespace TiKvActors.Regions.Stores;
 
 /// <summary>
-/// Advances the safe timestamps of the regions led by a store. It works in rounds, with one message per store for all
-/// regions. In each round PD issues a timestamp T. From then on the leaders here commit only above T, except for
-/// transactions that already hold locks. So nothing at or below min(T, oldest lock - 1) is committed after the last
-/// applied entry A. Meanwhile the other stores confirm that their peers still follow these leaders. A leader that is
-/// elected later gets a later timestamp from PD, and commits above T as well. Once a majority has confirmed, A and its
-/// safe timestamp stay valid forever, and the other stores get them with the next round. Rounds run only while reads
-/// need safe timestamps, here or on a store whose regions are led here. Single-threaded, deterministic.
+/// Advances the safe timestamps (resolved-ts) of the regions led by a store. It works in rounds, with one message per
+/// store for all regions. In each round PD issues a timestamp T. From then on the leaders here commit only above T,
+/// except for transactions that already hold locks. So nothing at or below min(T, oldest lock - 1) is committed after
+/// the last applied entry A. Meanwhile the other stores confirm that their peers still follow these leaders. A leader
+/// that is elected later gets a later timestamp from PD, and commits above T as well. Once a majority has confirmed, A
+/// and its safe timestamp stay valid forever, and the other stores get them with the next round. Rounds run only while
+/// reads need safe timestamps, here or on a store whose regions are led here. Single-threaded, deterministic. Compare
+/// TiKV's components/resolved_ts/src/advance.rs.
 /// </summary>
 /// <param name="keepFor">How long rounds continue after the last request for a safe timestamp.</param>
 /// <param name="want">
 /// Tells another store that safe timestamps are needed here. The other store then calls <see cref="NoteDemand"/>.
 /// </param>
 /// <param name="resolve">
-/// Asks the region's leader on this store, whose answer goes to <see cref="Resolved"/>. Idle leaders are not asked.
+/// Asks the region's leader on this store, whose response goes to <see cref="Resolved"/>. Idle leaders are not asked.
 /// </param>
-/// <param name="check">Asks another store, whose answer goes to <see cref="Checked"/>.</param>
+/// <param name="check">Asks another store, whose response goes to <see cref="Checked"/>.</param>
 internal sealed class SafeTimestamps(
     ulong storeId,
     ReadProgressTable peers,
@@ -135,7 +136,7 @@ internal sealed class SafeTimestamps(
         check(store, request);
     }
 
-    /// <param name="limit">The applier's answer.</param>
+    /// <param name="limit">The applier's response.</param>
     public void Resolved(SafeTsQuestion question, ReadState limit)
     {
         if (
@@ -177,7 +178,7 @@ internal sealed class SafeTimestamps(
     }
 
     /// <summary>
-    /// Answers another store's question about its leaders. The request also contains the safe timestamps that the other
+    /// Answers another store's request about its leaders. The request also contains the safe timestamps that the other
     /// store has found for their regions.
     /// </summary>
     public CheckLeaderResponse Answer(CheckLeaderRequest request)

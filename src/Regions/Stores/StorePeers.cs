@@ -21,7 +21,6 @@ internal interface IStoreHost<TPeer>
     /// </summary>
     TPeer Start(PeerStart start);
 
-    /// <summary>Tells the peer to stop.</summary>
     void Stop(TPeer peer);
 
     void Deliver(TPeer peer, RaftMessage message);
@@ -55,7 +54,7 @@ internal interface IStoreHost<TPeer>
 /// <summary>
 /// Tracks the peers of a store, and decides when they start and restart. Peers are found on disk, or created by the
 /// bootstrap, by splits and by messages. They are restarted after failures, and end with a tombstone. Single-threaded,
-/// deterministic: the host carries out the decisions.
+/// deterministic: the host executes the decisions.
 /// </summary>
 internal sealed class StorePeers<TPeer>(
     IStoreHost<TPeer> host,
@@ -75,7 +74,7 @@ internal sealed class StorePeers<TPeer>(
         /// <summary>Whether the peer has destroyed itself. No new incarnation follows.</summary>
         public bool IsDestroyed { get; set; }
 
-        /// <summary>The incarnation to start when this one has stopped; null if there is none.</summary>
+        /// <summary>The incarnation to start when this one has stopped; null if none.</summary>
         public PeerStart? Successor { get; set; }
     }
 
@@ -156,7 +155,7 @@ internal sealed class StorePeers<TPeer>(
     /// <summary>Starts the next incarnation of a failed peer, once the back-off has passed.</summary>
     public void Restart(PeerStart start)
     {
-        // A split may have started its peer in the meantime.
+        // A split may have started its peer meanwhile.
         if (!_expected.Contains(start.RegionId))
             return;
         if (_merged.ContainsKey(start.RegionId) && start.State?.State != PeerState.Tombstone)
@@ -172,7 +171,7 @@ internal sealed class StorePeers<TPeer>(
     }
 
     /// <summary>
-    /// Ends the peer of a region that was merged into another one here. May be called again for the same region.
+    /// Stops the peer of a region that was merged into another one here. May be called again for the same region.
     /// </summary>
     /// <param name="preparedAt">The index of PrepareMerge in the region's log.</param>
     public void Merged(Region region, ulong preparedAt)
@@ -363,7 +362,7 @@ internal sealed class StorePeers<TPeer>(
             return;
         }
 
-        // A split may have started its peer in the meantime.
+        // A split may have started its peer meanwhile.
         if (!_expected.Remove(read.RegionId))
             return;
         if (read.Tombstone is { } removed)

@@ -33,7 +33,7 @@ internal sealed class RequestFactory(
     /// </summary>
     private const long MaxMillisecondsAhead = 24 * 60 * 60 * 1000;
 
-    /// <param name="Now">The current time in milliseconds since 1970 UTC.</param>
+    /// <param name="Now">The current time in Unix milliseconds.</param>
     private readonly record struct Arrival(
         TimeSpan Deadline,
         RequestScope Scope,
@@ -384,7 +384,7 @@ internal sealed class RequestFactory(
         return puts;
     }
 
-    /// <returns>The time to live in seconds; 0 if the key does not expire.</returns>
+    /// <returns>The TTL in seconds; 0 if the key does not expire.</returns>
     public static ulong TtlOf(RawBatchPutRequest request, int pair)
     {
 #pragma warning disable CS0612 // Old clients set one TTL for all.

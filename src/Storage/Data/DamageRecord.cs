@@ -7,7 +7,7 @@ using TiKvActors.Storage.Engines;
 namespace TiKvActors.Storage.Data;
 
 /// <summary>
-/// Remembers that a table file of the data engine is damaged, in the file <c>DAMAGED</c> beside it. RocksDB cannot drop
+/// Records that an SST file of the data engine is damaged, in the file <c>DAMAGED</c> beside it. RocksDB cannot drop
 /// such a file, and refuses all writes once a compaction has read the damage. So an engine with this record doesn't
 /// compact. Thread-safe.
 /// </summary>
@@ -20,7 +20,7 @@ internal sealed partial class DamageRecord
     private readonly TaskCompletionSource<string> _found = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
     /// <summary>
-    /// Reads the record of a closed engine. It no longer counts if the table file that it names is gone.
+    /// Reads the record of a closed engine. It no longer counts if the SST file that it names is gone.
     /// </summary>
     public DamageRecord(string directory)
     {
@@ -45,14 +45,14 @@ internal sealed partial class DamageRecord
 
     private string RecordPath => Path.Combine(_directory, FileName);
 
-    /// <summary>Returns whether RocksDB's error reports corruption in a table file of this engine.</summary>
+    /// <summary>Returns whether RocksDB's error reports corruption in an SST file of this engine.</summary>
     public bool IsAboutTable(RocksDbException error) =>
         error.Message.StartsWith("Corruption", StringComparison.Ordinal)
         && TableName().Match(error.Message) is { Success: true } table
         // RocksDB joins paths with a slash, on Windows, too.
         && error.Message.Contains($"{NativePaths.AsInErrors(_directory)}/{table.Value}", StringComparison.Ordinal);
 
-    /// <summary>Records the damage, unless some is known already. Blocks on the disk.</summary>
+    /// <summary>Records the damage, unless some is known already. Blocks on disk I/O.</summary>
     /// <param name="stopCompactions">Called for the first damage.</param>
     public void Add(RocksDbException damage, Action stopCompactions)
     {

@@ -88,7 +88,9 @@ internal sealed class DataBatch : IDataBatch
     public void DeleteApplyingSnapshot(ulong regionId) =>
         Writes.Delete(Keys.ApplyingSnapshot(regionId), _engine.Handle(ColumnFamily.Raft));
 
-    /// <summary>Also deletes the region's survey, which has no meaning without the state's tally.</summary>
+    /// <summary>
+    /// Also deletes the region's size scan, which has no meaning without the state's MVCC statistics.
+    /// </summary>
     public void DeleteApplyState(ulong regionId)
     {
         Writes.Delete(Keys.ApplyState(regionId), _engine.Handle(ColumnFamily.Raft));
@@ -98,7 +100,6 @@ internal sealed class DataBatch : IDataBatch
     public void PutSurvey(ulong regionId, SavedSurvey survey) =>
         PutLocal(ColumnFamily.Raft, Keys.Survey(regionId), survey);
 
-    /// <summary>Sets a save point, to which <see cref="RollbackToSavePoint"/> returns.</summary>
     public void SetSavePoint() => Writes.SetSavePoint();
 
     /// <summary>Undoes all changes since the last save point, and removes that save point.</summary>

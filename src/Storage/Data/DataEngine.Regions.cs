@@ -27,7 +27,7 @@ internal sealed partial class DataEngine
     public ApplyingSnapshot? ReadApplyingSnapshot(ulong regionId) =>
         ReadLocal(ColumnFamily.Raft, Keys.ApplyingSnapshot(regionId), ApplyingSnapshot.Parser);
 
-    /// <summary>Returns null if no survey of the region was saved.</summary>
+    /// <summary>Returns null if no size scan of the region was saved.</summary>
     /// <exception cref="CorruptionException"/>
     public SavedSurvey? ReadSurvey(ulong regionId) =>
         ReadLocal(ColumnFamily.Raft, Keys.Survey(regionId), SavedSurvey.Parser);

@@ -63,7 +63,7 @@ internal sealed partial class DataEngine
     }
 
     /// <summary>
-    /// Returns by how much rows grow when they are read from the table files, on average. RocksDB has to look at all
+    /// Returns by how much rows grow when they are read from the SST files, on average. RocksDB has to look at all
     /// files for that, so the result is kept until their size has doubled or halved.
     /// </summary>
     internal double ExpansionOf(ColumnFamily family)

@@ -9,7 +9,7 @@ namespace TiKvActors.Storage.Data;
 
 /// <summary>
 /// The rows and states of all regions on a store, in the RocksDB instance under data/, with TiKV's column families.
-/// Writes don't wait for the disk, because the Raft log can repeat them. <see cref="Sync"/> makes everything written so
+/// Writes don't wait for disk I/O, because the Raft log can replay them. <see cref="Sync"/> makes everything written so
 /// far durable. Thread-safe.
 /// </summary>
 internal sealed partial class DataEngine : IDataEngine
@@ -84,7 +84,7 @@ internal sealed partial class DataEngine : IDataEngine
                 )
             )
         );
-        // The rows of the meta group are in the column family default, too.
+        // The rows of the meta group are in the default CF, too.
         _families =
         [
             .. families.Append(ColumnFamily.Default).Select(f => _db.GetColumnFamily(ColumnFamilies.NameOf(f))),
@@ -105,7 +105,7 @@ internal sealed partial class DataEngine : IDataEngine
 
     public EngineFiles Files { get; }
 
-    /// <summary>The number of table files that the engine may keep open. Reads must reopen any others.</summary>
+    /// <summary>The number of SST files that the engine may keep open. Reads must reopen any others.</summary>
     public int MaxOpenTableFiles { get; }
 
     public EngineCounters Counters { get; }
@@ -121,9 +121,9 @@ internal sealed partial class DataEngine : IDataEngine
     public Task<EngineFailedException> Failed => _failed.Task;
 
     /// <summary>
-    /// Completes with a description when a table file is found to be damaged, or at once if that was before the engine
-    /// was opened. The engine then compacts no more, so that it can still be written. Only reads of the damaged blocks
-    /// fail.
+    /// Completes with a description when an SST file is found to be damaged, or immediately if that was before the
+    /// engine was opened. The engine then compacts no more, so that it can still be written. Only reads of the damaged
+    /// blocks fail.
     /// </summary>
     public Task<string> Damaged => _damage.Found;
 
@@ -149,7 +149,7 @@ internal sealed partial class DataEngine : IDataEngine
     public DataBatch NewBatch() => new(this);
 
     /// <summary>
-    /// Writes the whole batch or nothing. The changes are visible at once, but durable only after the next
+    /// Writes the whole batch or nothing. The changes are visible immediately, but durable only after the next
     /// <see cref="Sync"/>.
     /// </summary>
     /// <exception cref="RocksDbException">The disk failed. The peer must stop.</exception>
@@ -255,9 +255,9 @@ internal sealed partial class DataEngine : IDataEngine
     internal string NameOf(ColumnFamily family) => $"{_path} ({ColumnFamilies.NameOf(family)})";
 
     /// <summary>
-    /// Ingests the rows of table files in one step, over older rows. The files stay, so that this can be repeated
-    /// after a crash. The time limit for writes doesn't apply, because a large file takes long. Concurrent writes still
-    /// detect a disk that hangs.
+    /// Ingests the rows of SST files in one step, over older rows. The files stay, so that this can be retried after a
+    /// crash. The timeout for writes doesn't apply, because a large file takes long. Concurrent writes still detect a
+    /// disk that hangs.
     /// </summary>
     internal void Ingest(ColumnFamily family, params string[] files)
     {
@@ -275,7 +275,7 @@ internal sealed partial class DataEngine : IDataEngine
         );
     }
 
-    /// <summary>Notes the error of a read, which may have met a damaged table file.</summary>
+    /// <summary>Records the error of a read, which may have encountered a damaged SST file.</summary>
     internal void NoteReadError(RocksDbException error)
     {
         if (_damage.IsAboutTable(error))
@@ -343,9 +343,9 @@ internal sealed partial class DataEngine : IDataEngine
         }
         catch (RocksDbException e) when (_damage.IsAboutTable(e) && !_damage.ExistedAtOpen)
         {
-            // A compaction has met the damage. Without compactions the engine works again once it is reopened, so the
-            // failure has no cause that would count as damage: that would end the store, and blame the replica that
-            // happens to write.
+            // A compaction has encountered the damage. Without compactions the engine works again once it is reopened,
+            // so the failure has no cause that would count as damage: that would stop the store, and blame the replica
+            // that happens to write.
             _damage.Add(e, stopCompactions: () => { });
             var failure = new EngineFailedException(
                 $"a compaction of the data engine {_path} failed: {e.Message}",

@@ -7,23 +7,23 @@ namespace TiKvActors.Storage.Data;
 
 /// <summary>A range of region keys that was deleted as a whole.</summary>
 /// <param name="End">Exclusive; empty: no upper bound.</param>
-/// <param name="Bytes">The estimated size that the range had in table files and write buffers.</param>
+/// <param name="Bytes">The estimated size that the range had in SST files and write buffers.</param>
 internal readonly record struct DeletedRange(ByteString Start, ByteString End, long Bytes);
 
 /// <summary>
-/// Finds and removes the garbage in the data engine's table files: rows that are deleted, overwritten or expired.
-/// Ranges are [start, end) in region keys, and an empty end means no upper bound. The methods block on the disk.
-/// Thread-safe.
+/// Finds and removes the garbage in the data engine's SST files: rows that are deleted, overwritten or expired. Ranges
+/// are [start, end) in region keys, and an empty end means no upper bound. The methods block on disk I/O. Thread-safe.
 /// </summary>
 internal sealed class DataSpace
 {
     /// <summary>
-    /// The most that a row takes in an uncompressed table file besides its key and value, including filter and index.
+    /// The maximum overhead of a row in an uncompressed SST file besides its key and value, including filter and index.
     /// </summary>
     private const int RowOverheadBytes = 16;
 
     /// <summary>
-    /// The most ranges kept for <see cref="TakeDeletedRanges"/>. A full list becomes one range that covers all keys.
+    /// The maximum number of ranges kept for <see cref="TakeDeletedRanges"/>. A full list becomes one range that covers
+    /// all keys.
     /// </summary>
     private const int MaxDeletedRanges = 1 << 15;
 
@@ -39,7 +39,7 @@ internal sealed class DataSpace
     }
 
     /// <summary>
-    /// The expired values that compactions drop, and that surveys count as garbage. At first there are none.
+    /// The expired values that compactions drop, and that size scans count as garbage. At first there are none.
     /// </summary>
     public ExpiryRule Expiry
     {
@@ -58,7 +58,7 @@ internal sealed class DataSpace
         }
     }
 
-    /// <summary>Estimates the bytes that a range takes in table files, without reading its rows.</summary>
+    /// <summary>Estimates the bytes that a range takes in SST files, without reading its rows.</summary>
     public long FileBytes(ByteString start, ByteString end) =>
         ColumnFamilies.OfData.Sum(family => SizeOf(family, start, end, SizeApproximationFlags.IncludeFiles));
 
@@ -131,7 +131,7 @@ internal sealed class DataSpace
             Compact(family, Keys.Data(family, start.Span), Keys.DataRangeEnd(family, end.Span), mustStop)
         );
 
-    /// <summary>Compacts everything else: the states of the regions, and the rows of the meta group.</summary>
+    /// <summary>Compacts everything else: the states of the regions, and the meta group's rows.</summary>
     /// <inheritdoc cref="EngineFiles.Compact"/>
     public bool CompactLocal(Func<bool> mustStop) =>
         ((ColumnFamily[])[ColumnFamily.Raft, ColumnFamily.Default]).All(family =>

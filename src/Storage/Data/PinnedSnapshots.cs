@@ -20,7 +20,7 @@ internal sealed class PinnedSnapshots(IDataEngine engine, TimeProvider time) : I
     /// </summary>
     public PinnedSnapshot Open(ulong regionId) => new(engine.NewSnapshot(), regionId);
 
-    /// <returns>The snapshot, which now belongs to the caller; null if there is none.</returns>
+    /// <returns>The snapshot, which now belongs to the caller; null if none.</returns>
     public PinnedSnapshot? Take(ulong id)
     {
         lock (_gate)
@@ -32,7 +32,7 @@ internal sealed class PinnedSnapshots(IDataEngine engine, TimeProvider time) : I
         }
     }
 
-    /// <summary>Keeps a snapshot under an id. If that is impossible, closes it: the client then begins again.</summary>
+    /// <summary>Keeps a snapshot under an id. If that is impossible, closes it: the client then starts over.</summary>
     public void Put(ulong id, PinnedSnapshot snapshot)
     {
         lock (_gate)

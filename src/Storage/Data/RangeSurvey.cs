@@ -3,11 +3,11 @@ using System.Numerics;
 namespace TiKvActors.Storage.Data;
 
 /// <summary>
-/// What was found by reading all rows of a key range, and comparing them with the size of the table files there.
+/// The result of a size scan, which reads all rows of a key range and compares them with the size of its SST files.
 /// </summary>
 internal sealed record RangeSurvey
 {
-    /// <summary>A survey is out of date when one in so many of its live bytes may be gone.</summary>
+    /// <summary>A size scan is out of date when one in so many of its live bytes may be gone.</summary>
     public const int Parts = 8;
 
     /// <summary>True if the rows could not be read, so that nothing is known.</summary>
@@ -16,7 +16,7 @@ internal sealed record RangeSurvey
     /// <summary>The size of the rows, without those that a compaction drops.</summary>
     public RangeSize Live { get; init; }
 
-    /// <summary>The bytes that the range takes in table files.</summary>
+    /// <summary>The bytes that the range takes in SST files.</summary>
     public long FileBytes { get; init; }
 
     /// <summary>
@@ -29,7 +29,7 @@ internal sealed record RangeSurvey
     public long RowsOfPart { get; init; }
 
     /// <summary>
-    /// When the first live row expires, in milliseconds since 1970 UTC; <see cref="long.MaxValue"/> if none does.
+    /// When the first live row expires, in Unix milliseconds; <see cref="long.MaxValue"/> if none does.
     /// </summary>
     public long FirstExpiry { get; init; } = long.MaxValue;
 
@@ -39,7 +39,7 @@ internal sealed record RangeSurvey
     public long PartExpiry { get; init; } = long.MaxValue;
 
     /// <summary>
-    /// RocksDB's sequence number after the survey. Snapshots from before it may keep the garbage on the disk.
+    /// RocksDB's sequence number after the size scan. Snapshots from before it may keep the garbage on the disk.
     /// </summary>
     public ulong Sequence { get; init; }
 }

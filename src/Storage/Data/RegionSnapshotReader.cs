@@ -6,10 +6,10 @@ using TiKvActors.Storage.Tables;
 namespace TiKvActors.Storage.Data;
 
 /// <summary>
-/// Reads a region's snapshot on the sending side: state, applied index and rows as of one moment. It writes the rows
-/// to table files only as fast as their bytes are requested. So each call is short, and one file is on the disk at a
-/// time. Holds a snapshot of the engine, so dispose it even if the receiver stops responding. Not thread-safe; blocks
-/// on the disk.
+/// Reads a region's snapshot on the sending side: state, applied index and rows as of one moment. It writes the rows to
+/// SST files only as fast as their bytes are requested. So each call is short, and one file is on the disk at a time.
+/// Holds a snapshot of the engine, so dispose it even if the receiver stops responding. Not thread-safe; blocks on disk
+/// I/O.
 /// </summary>
 internal sealed class RegionSnapshotReader : IDisposable
 {
@@ -64,7 +64,6 @@ internal sealed class RegionSnapshotReader : IDisposable
     /// <summary>The applied index of the rows.</summary>
     public RaftApplyState ApplyState { get; }
 
-    /// <summary>Returns the next chunk.</summary>
     public FileChunk ReadChunk()
     {
         var index = _nextIndex++;
@@ -108,7 +107,7 @@ internal sealed class RegionSnapshotReader : IDisposable
         DropFile();
     }
 
-    /// <summary>Passes the column families that have no more rows.</summary>
+    /// <summary>Skips the column families that have no more rows.</summary>
     private void FindRow()
     {
         while (_families.TryPeek(out var family))

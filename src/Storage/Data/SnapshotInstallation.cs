@@ -16,13 +16,13 @@ namespace TiKvActors.Storage.Data;
 ///          delete the staged files
 /// </code>
 /// If the store crashes in between, the region is in state Applying when it restarts: reset the journal and call
-/// <see cref="Finish"/> again. Both calls block on the disk, so run them on a suitable thread.
+/// <see cref="Finish"/> again. Both calls block on disk I/O, so run them on a suitable thread.
 /// </summary>
 internal static class SnapshotInstallation
 {
     /// <summary>
-    /// Records the installation and deletes the peer's old rows. The old rows have to go now, because later nothing
-    /// tells that the peer's range was once larger.
+    /// Records the installation and deletes the peer's old rows. The old rows have to be deleted now, because later
+    /// nothing records that the peer's range was once larger.
     /// </summary>
     /// <param name="region">The region as described in the snapshot.</param>
     public static void Record(IDataEngine engine, Protocol.Metapb.Region region, ApplyingSnapshot record)

@@ -7,7 +7,7 @@ using TiKvActors.Storage.Tables;
 
 namespace TiKvActors.Storage.Data;
 
-/// <summary>The folder staging/ on a real disk, with RocksDB's table files.</summary>
+/// <summary>The directory staging/ on a real disk, with RocksDB's SST files.</summary>
 internal sealed class StagingDisk(string root, DataEngine engine, EngineSettings settings) : IStagingDisk
 {
     public IReadOnlyList<StagingId> ListFolders() =>
@@ -36,7 +36,7 @@ internal sealed class StagingDisk(string root, DataEngine engine, EngineSettings
         }
         catch (DirectoryNotFoundException)
         {
-            // The folder of a removed peer may also be deleted by the job that was filling it.
+            // The directory of a removed peer may also be deleted by the job that was filling it.
         }
     }
 

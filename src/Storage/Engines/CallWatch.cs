@@ -34,7 +34,7 @@ internal sealed class CallWatch : IDisposable
 
     public void End(long call) => _started.TryRemove(call, out _);
 
-    /// <summary>Lets the time of all running calls begin anew.</summary>
+    /// <summary>Restarts the timeout of all running calls.</summary>
     public void Restart()
     {
         foreach (var (call, started) in _started)

@@ -1,8 +1,6 @@
 namespace TiKvActors.Storage.Engines;
 
-/// <summary>
-/// Tells how far the flushes and compactions of one engine are behind its writes. May block on the disk.
-/// </summary>
+/// <summary>Reports the flush and compaction backlog of one engine. May block on disk I/O.</summary>
 internal sealed class EngineBacklog(string path, EngineCounters counters)
 {
     /// <summary>From 0 with one full write buffer to 1 when all are full.</summary>

@@ -4,7 +4,7 @@ using RocksDbSharp;
 namespace TiKvActors.Storage.Engines;
 
 /// <summary>
-/// Reads RocksDB's figures about one engine. Thread-safe, also while the engine closes and afterwards.
+/// Reads RocksDB's statistics about one engine. Thread-safe, also while the engine closes and afterwards.
 /// </summary>
 internal sealed class EngineCounters
 {
@@ -50,7 +50,7 @@ internal sealed class EngineCounters
             );
     }
 
-    /// <summary>Returns the number of table files; 0 if the engine is closing or closed.</summary>
+    /// <summary>Returns the number of SST files; 0 if the engine is closing or closed.</summary>
     public int CountTableFiles()
     {
         const int levels = 7;
@@ -61,7 +61,7 @@ internal sealed class EngineCounters
                 .Sum(family => family.Value);
     }
 
-    /// <summary>Returns the bytes in the table files and write buffers of each column family.</summary>
+    /// <summary>Returns the bytes in the SST files and write buffers of each column family.</summary>
     /// <returns>Empty if the engine is closing or closed.</returns>
     public IEnumerable<(string Name, double Value)> ReadSizes() =>
         ReadProperty("rocksdb.total-sst-files-size")

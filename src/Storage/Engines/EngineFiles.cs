@@ -5,7 +5,7 @@ namespace TiKvActors.Storage.Engines;
 
 /// <summary>
 /// The files of one engine: how large they are, and the flushes and compactions that make them smaller. All members
-/// block on the disk. Thread-safe, but only one compaction may run at a time.
+/// block on disk I/O. Thread-safe, but only one compaction may run at a time.
 /// </summary>
 internal sealed class EngineFiles
 {
@@ -29,10 +29,10 @@ internal sealed class EngineFiles
         _families = families;
     }
 
-    /// <summary>The size of the table files, in bytes.</summary>
+    /// <summary>The size of the SST files, in bytes.</summary>
     public long TableBytes => _families.Sum(TableBytesOf);
 
-    /// <summary>The size of the write-ahead logs, in bytes.</summary>
+    /// <summary>The size of the WALs, in bytes.</summary>
     /// <exception cref="IOException">The directory can't be read.</exception>
     public long LogBytes => new DirectoryInfo(_path).EnumerateFiles("*.log").Sum(log => log.Exists ? log.Length : 0);
 
@@ -41,7 +41,7 @@ internal sealed class EngineFiles
 
     private long BackgroundErrors => Number("rocksdb.background-errors", _families[0]);
 
-    /// <summary>Writes all write buffers to table files, so that RocksDB deletes the write-ahead logs.</summary>
+    /// <summary>Writes all write buffers to SST files, so that RocksDB deletes the WALs.</summary>
     /// <exception cref="RocksDbException">The disk failed. So will the engine's next write.</exception>
     public void Flush()
     {
@@ -90,10 +90,10 @@ internal sealed class EngineFiles
     }
 
     /// <summary>
-    /// Rewrites the table files that have keys between two bounds, without the rows that are deleted or overwritten.
-    /// The new files are written before the old ones are deleted. Rows that a snapshot can see stay.
+    /// Rewrites the SST files that have keys between two bounds, without the rows that are deleted or overwritten. The
+    /// new files are written before the old ones are deleted. Rows that a snapshot can see stay.
     /// </summary>
-    /// <param name="mustStop">Called on the caller's thread, many times a second. True ends the compaction.</param>
+    /// <param name="mustStop">Called on the caller's thread, many times per second. True ends the compaction.</param>
     /// <returns>False if the compaction was stopped.</returns>
     /// <exception cref="StorageException">The compaction failed.</exception>
     internal bool Compact(ColumnFamilyHandle family, byte[] start, byte[] end, Func<bool> mustStop)

@@ -13,7 +13,7 @@ internal static class EngineOptions
     /// <summary>Gives about 1 % false positives.</summary>
     private const int BloomBitsPerKey = 10;
 
-    // Where RocksDB begins to stall writes. That also holds up commits and Raft, so these are above RocksDB's defaults,
+    // Where RocksDB begins to stall writes. That also delays commits and Raft, so these are above RocksDB's defaults,
     // and the store slows new data down well before (EngineBacklog).
     public const int StallLevel0Files = 36;
     public const long StallPendingBytes = 256L << 30;
@@ -62,12 +62,12 @@ internal static class EngineOptions
             .SetKeepLogFileNum(4)
             .SetMaxLogFileSize(8 << 20)
             // Errors go to our own log. If a RocksDB built with assertions has failed to write a log line because the
-            // disk was full, it ends the process at the next one.
+            // disk was full, it terminates the process at the next one.
             .SetInfoLogLevel(InfoLogLevel.Fatal)
             .SkipStatsUpdateOnOpen(true);
 
     /// <summary>
-    /// Returns how many table files stay open. RocksDB raises a limit to 20, and keeps 10 for other files.
+    /// Returns how many SST files stay open. RocksDB raises a limit to 20, and keeps 10 for other files.
     /// </summary>
     public static int MaxOpenTableFiles(EngineSettings settings) =>
         settings.MaxOpenFiles < 0 ? int.MaxValue : Math.Max(settings.MaxOpenFiles, 20) - 10;
@@ -87,7 +87,7 @@ internal static class EngineOptions
 
     /// <summary>
     /// Makes each log record the length of the previous one. Without that, recovery doesn't notice if an older log has
-    /// lost whole records at its end, and goes on with the newer log.
+    /// lost whole records at its end, and continues with the newer log.
     /// </summary>
     public static DbOptions TrackAndVerifyWals(this DbOptions options)
     {
@@ -135,7 +135,7 @@ internal static class EngineOptions
         options.Set($"memtable_insert_with_hint_prefix_extractor=rocksdb.FixedPrefix.{bytes}");
 
     /// <summary>
-    /// Gives each write buffer a Bloom filter, so that a get doesn't search the buffers for a key in a table file.
+    /// Gives each write buffer a Bloom filter, so that a get doesn't search the buffers for a key in an SST file.
     /// </summary>
     public static ColumnFamilyOptions FilterWriteBuffers(this ColumnFamilyOptions options) =>
         options.Set("memtable_whole_key_filtering=true;memtable_prefix_bloom_size_ratio=0.01");
@@ -174,11 +174,11 @@ internal static class EngineOptions
         return db;
     }
 
-    /// <summary>Returns a writer of a table file that is written outside of an engine and then ingested.</summary>
+    /// <summary>Returns a writer of an SST file that is written outside an engine and then ingested.</summary>
     public static SstFileWriter NewTableWriter()
     {
         var environment = new EnvOptions();
-        // Hand the file to the disk piece by piece. One large sync at the end would hold up the journal's syncs.
+        // Hand the file to disk chunk by chunk. One large sync at the end would delay the journal's syncs.
         Native.Instance.rocksdb_envoptions_set_bytes_per_sync(environment.Handle, BytesPerSync);
         return new SstFileWriter(
             environment,

@@ -5,15 +5,15 @@ using TiKvActors.Protocol.Common;
 namespace TiKvActors.Storage.Engines;
 
 /// <summary>
-/// Notices that an engine's MANIFEST was truncated. RocksDB takes that for a write that a power failure has
-/// interrupted, and opens without the table files of the lost records. If these belong to other column families, the
+/// Detects that an engine's MANIFEST was truncated. RocksDB mistakes that for a write that a power failure has
+/// interrupted, and opens without the SST files of the lost records. If these belong to other column families, the
 /// <see cref="Watermark"/> is still right. So a file beside the engine's directory records how much of the MANIFEST is
-/// durable. Blocks on the disk.
+/// durable. Blocks on disk I/O.
 /// </summary>
 internal static class ManifestMark
 {
     /// <summary>
-    /// Records the present length of an open engine's MANIFEST; durable on return. Not for concurrent calls.
+    /// Records the current length of an open engine's MANIFEST; durable on return. Not for concurrent calls.
     /// </summary>
     /// <param name="path">The engine's directory.</param>
     /// <exception cref="IOException"/>

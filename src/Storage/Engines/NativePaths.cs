@@ -3,8 +3,8 @@ using System.Runtime.InteropServices;
 namespace TiKvActors.Storage.Engines;
 
 /// <summary>
-/// Paths in UTF-8, which RocksDB expects on all systems. Where RocksDbSharp takes the path of a table file as a string,
-/// it passes it on in the code page of Windows.
+/// Paths in UTF-8, which RocksDB expects on all systems. Where RocksDbSharp takes the path of an SST file as a string,
+/// it passes it in the code page of Windows.
 /// </summary>
 internal sealed class NativePaths(params string[] paths) : IDisposable
 {

@@ -20,8 +20,8 @@ internal static class RocksDbExtensions
     ) => db.NewIterator(family, new ReadOptions().SetIterateLowerBound(start).SetIterateUpperBound(end));
 
     /// <summary>
-    /// Returns true if the iterator is at a key. Use it instead of <see cref="Iterator.Valid"/>, which takes a failed
-    /// read for the end of the range.
+    /// Returns true if the iterator is at a key. Use it instead of <see cref="Iterator.Valid"/>, which mistakes a
+    /// failed read for the end of the range.
     /// </summary>
     /// <exception cref="RocksDbException">The last move failed.</exception>
     public static bool ValidOrThrow(this Iterator iterator)
@@ -40,15 +40,15 @@ internal static class RocksDbExtensions
         ColumnFamilyHandle? family = null
     ) => batch.DeleteRange(start, (ulong)start.Length, end, (ulong)end.Length, family);
 
-    /// <summary>Makes everything written so far durable, by syncing the write-ahead log.</summary>
+    /// <summary>Makes everything written so far durable, by syncing the WAL.</summary>
     /// <exception cref="RocksDbException"/>
     public static void SyncWal(this RocksDb db) => Native.Instance.rocksdb_flush_wal(db.Handle, sync: 1);
 
     /// <summary>
-    /// Estimates the size of the rows in [start, end) from the indexes of the table files, or from samples of the
+    /// Estimates the size of the rows in [start, end) from the indexes of the SST files, or from samples of the
     /// memtables. Doesn't read the rows.
     /// </summary>
-    /// <returns>The size in bytes. Table files count as they are on disk, which means compressed.</returns>
+    /// <returns>The size in bytes. SST files count as they are on disk, which means compressed.</returns>
     /// <exception cref="RocksDbException"/>
     public static unsafe ulong ApproximateSize(
         this RocksDb db,
@@ -66,7 +66,7 @@ internal static class RocksDbExtensions
                 pinnedEnd = end
         )
         {
-            // RocksDB takes arrays of ranges and of sizes. Each variable stands for an array with one element.
+            // RocksDB takes arrays of ranges and of sizes. Each variable represents an array with one element.
             byte* startKey = pinnedStart,
                 endKey = pinnedEnd;
             Native.Instance.rocksdb_approximate_sizes_cf_with_flags(

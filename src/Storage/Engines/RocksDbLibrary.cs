@@ -11,8 +11,7 @@ namespace TiKvActors.Storage.Engines;
 internal static class RocksDbLibrary
 {
     /// <summary>
-    /// Loads the program's own library. This changes the working directory for a moment, so no other thread may run
-    /// yet.
+    /// Loads the program's own library. This changes the working directory briefly, so no other thread may run yet.
     /// </summary>
     public static void LoadAtProgramStart()
     {

@@ -3,7 +3,7 @@ using RocksDbSharp;
 
 namespace TiKvActors.Storage.Engines;
 
-/// <summary>The cache for blocks read from table files, shared by both engines of a store.</summary>
+/// <summary>The cache for blocks read from SST files, shared by both engines of a store.</summary>
 internal sealed partial class SharedBlockCache(long capacityBytes)
 {
     public long CapacityBytes { get; } = capacityBytes;

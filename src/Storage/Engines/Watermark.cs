@@ -5,10 +5,10 @@ using RocksDbSharp;
 namespace TiKvActors.Storage.Engines;
 
 /// <summary>
-/// Notices that an engine has lost durable writes. RocksDB can't: a write-ahead log that was deleted or truncated looks
-/// like one with fewer writes, and an older copy of its directory is intact. So every sync gets a number, which is
-/// written to a row before the sync, and to a file beside the engine's directory after it. An engine whose row is
-/// behind that file has lost writes.
+/// Detects that an engine has lost durable writes. RocksDB can't: a WAL that was deleted or truncated looks like one
+/// with fewer writes, and an older copy of its directory is intact. So every sync gets a number, which is written to a
+/// row before the sync, and to a file beside the engine's directory after it. An engine whose row is behind that file
+/// has lost writes.
 /// <para>
 /// The file isn't synced. After a power failure it may be behind or unreadable, which only hides a loss. Not
 /// thread-safe.
@@ -29,7 +29,7 @@ internal sealed class Watermark : IDisposable
         _file = File.OpenHandle(FileOf(path), FileMode.OpenOrCreate, FileAccess.Write, FileShare.ReadWrite);
     }
 
-    /// <summary>The number of the last sync; 0 if there was none.</summary>
+    /// <summary>The number of the last sync; 0 if none.</summary>
     public ulong Number { get; private set; }
 
     /// <summary>

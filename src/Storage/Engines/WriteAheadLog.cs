@@ -6,7 +6,7 @@ namespace TiKvActors.Storage.Engines;
 
 /// <summary>The first damage in a log file.</summary>
 /// <param name="Offset">The position of the first record that can't be read.</param>
-/// <param name="NextRecord">The position of the next intact record after the damage; null if there is none.</param>
+/// <param name="NextRecord">The position of the next intact record after the damage; null if none.</param>
 /// <param name="HasFlippedBit">
 /// True if the damaged record was written completely and has changed since. An interrupted write can't cause that.
 /// </param>
@@ -22,11 +22,11 @@ internal sealed record LogDamage(
 );
 
 /// <summary>
-/// Reads RocksDB's write-ahead logs, and its MANIFEST, which has the same format, to distinguish a torn end from
-/// damage. RocksDB's recovery modes can't do that: one takes garbage at the end for damage, another takes damage for
-/// the end. A file consists of blocks of 32 KiB, and a block of fragments: masked CRC-32C (4 bytes), length (2), type
-/// (1), payload. A record is either one Full fragment, or a First one, any number of Middle ones and a Last one. If
-/// less than a header fits at the end of a block, it is filled with zeros.
+/// Reads RocksDB's WALs, and its MANIFEST, which has the same format, to distinguish a torn tail from damage. RocksDB's
+/// recovery modes can't do that: one mistakes garbage at the end for damage, another mistakes damage for the end. A
+/// file consists of blocks of 32 KiB, and a block of fragments: masked CRC-32C (4 bytes), length (2), type (1),
+/// payload. A record is either one Full fragment, or a First one, any number of Middle ones and a Last one. If less
+/// than a header fits at the end of a block, it is filled with zeros.
 /// </summary>
 internal static class WriteAheadLog
 {
@@ -53,11 +53,11 @@ internal static class WriteAheadLog
     }
 
     /// <summary>
-    /// Cuts the torn end off a log in which every write was synced before the next one began; the cut is durable. In
-    /// such a log, only the last record of the newest file can come from a write that a power failure has interrupted,
-    /// and that write was never acknowledged. Anything else that can't be read may have been acknowledged, and so may a
-    /// last record that was written completely. A last record with more than one wrong bit can't be distinguished from
-    /// an interrupted write.
+    /// Truncates the torn tail of a log in which every write was synced before the next one began; the truncation is
+    /// durable. In such a log, only the last record of the newest file can come from a write that a power failure has
+    /// interrupted, and that write was never acknowledged. Anything else that can't be read may have been acknowledged,
+    /// and so may a last record that was written completely. A last record with more than one wrong bit can't be
+    /// distinguished from an interrupted write.
     /// </summary>
     /// <returns>The part that was cut off; null if the log was complete.</returns>
     /// <exception cref="CorruptionException"/>
@@ -84,16 +84,16 @@ internal static class WriteAheadLog
     }
 
     /// <summary>
-    /// Cuts everything from the first damage off each log of a directory, for RocksDB's point-in-time recovery; the
-    /// cuts are durable. RocksDB must not see the damage itself: it skips zeros, and it never returns from some garbage
+    /// Truncates each log of a directory at its first damage, for RocksDB's point-in-time recovery; the truncations are
+    /// durable. RocksDB must not see the damage itself: it skips zeros, and it never returns from some garbage
     /// (<see cref="HangsRocksDb"/>).
     /// </summary>
     /// <returns>The damage in the oldest log that had any; null if all logs were complete.</returns>
     public static LogDamage? CutAtDamage(string directory)
     {
         var damages = FilesOf(directory).Select(Check).OfType<LogDamage>().ToList();
-        // One byte of the record stays. RocksDB then sees that the log is incomplete, and does not go on with a newer
-        // one.
+        // One byte of the record stays. RocksDB then sees that the log is incomplete, and does not continue with a
+        // newer one.
         foreach (var damage in damages)
             DurableFile.Cut(damage.File, damage.Offset + 1);
         return damages.FirstOrDefault();
@@ -110,8 +110,8 @@ internal static class WriteAheadLog
     }
 
     /// <summary>
-    /// Checks the MANIFEST for damage that RocksDB doesn't detect. RocksDB takes a record with a wrong length for the
-    /// last one, and opens the database in its state before that record. Only the last record may be torn: RocksDB
+    /// Checks the MANIFEST for damage that RocksDB doesn't detect. RocksDB mistakes a record with a wrong length for
+    /// the last one, and opens the database in its state before that record. Only the last record may be torn: RocksDB
     /// handles that, because nothing depends on that record yet. Zeros at the end of the file are cut off first.
     /// </summary>
     /// <exception cref="CorruptionException"/>
@@ -246,8 +246,8 @@ internal static class WriteAheadLog
         };
 
     /// <summary>
-    /// Returns the position of the next intact record; null if there is none. Lengths can't be trusted after damage, so
-    /// the search tries every byte as the start of a record and checks the checksum.
+    /// Returns the position of the next intact record; null if none. Lengths can't be trusted after damage, so the
+    /// search tries every byte as the start of a record and checks the checksum.
     /// </summary>
     private static long? NextRecord(byte[] bytes, long from)
     {
@@ -305,7 +305,7 @@ internal static class WriteAheadLog
 
     /// <summary>
     /// Returns true if the fragment has one of the types of recycled logs. In any other log, RocksDB 11.12 reads such a
-    /// header again and again (<c>ReadPhysicalRecord</c> in db/log_reader.cc).
+    /// header repeatedly (<c>ReadPhysicalRecord</c> in db/log_reader.cc).
     /// </summary>
     private static bool HangsRocksDb(byte[] bytes, long at) =>
         bytes.Length - at >= HeaderBytes && bytes[at + 6] is (>= 5 and <= 8) or 11 or 131;

@@ -16,7 +16,7 @@ internal sealed class GroupCommit : IDisposable
     // A batch keeps its memory for reuse unless it has grown beyond this size.
     private const long KeptBatchBytes = 8L << 20;
 
-    /// <summary>A write must end before the circuit breaker of Akka.Persistence gives it up.</summary>
+    /// <summary>A write must end before the circuit breaker of Akka.Persistence times it out.</summary>
     private static readonly TimeSpan _maxExcusedTime = TimeSpan.FromSeconds(30);
 
     private readonly Action<WriteBatch> _commit;
@@ -76,7 +76,7 @@ internal sealed class GroupCommit : IDisposable
     }
 
     /// <summary>
-    /// How long the current write has taken so far, or since <see cref="RestartTimeout"/>; zero if there is none.
+    /// How long the current write has taken so far, or since <see cref="RestartTimeout"/>; zero if none.
     /// </summary>
     public TimeSpan Stall
     {
@@ -87,7 +87,7 @@ internal sealed class GroupCommit : IDisposable
         }
     }
 
-    /// <summary>Lets the time of the current write begin anew, because it doesn't wait for a disk that hangs.</summary>
+    /// <summary>Restarts the timeout of the current write, because its delay isn't caused by a hung disk.</summary>
     public void RestartTimeout()
     {
         lock (_gate)

@@ -21,7 +21,7 @@ internal sealed partial class JournalEngine
 
     /// <summary>
     /// Returns the newest snapshot for which <paramref name="fits"/> is true, with a sequence number within the
-    /// inclusive bounds; null if there is none. Await <see cref="WhenDurable"/> first.
+    /// inclusive bounds; null if none. Await <see cref="WhenDurable"/> first.
     /// </summary>
     /// <exception cref="CorruptionException"/>
     public StoredSnapshot? ReadSnapshot(
@@ -68,7 +68,7 @@ internal sealed partial class JournalEngine
         );
     }
 
-    // Returns the newest snapshot first. A persistence id has few snapshots, so they are all read at once.
+    // Returns the newest snapshot first. A persistence id has few snapshots, so they are all read in one pass.
     private List<StoredSnapshot> ReadSnapshots(string persistenceId, long minSequenceNr, long maxSequenceNr) =>
         Use(() =>
         {

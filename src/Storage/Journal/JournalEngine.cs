@@ -10,7 +10,7 @@ namespace TiKvActors.Storage.Journal;
 /// <summary>
 /// The journal of a store: the events and snapshots of all its persistent actors, in the RocksDB instance under raft/.
 /// Every write is synced, and concurrent writes share one sync (<see cref="GroupCommit"/>). Thread-safe. Reads may
-/// block on the disk.
+/// block on disk I/O.
 /// </summary>
 [SuppressMessage("Design", "CA1001", Justification = "The store that opened it closes it, with a time limit: Close.")]
 internal sealed partial class JournalEngine
@@ -37,7 +37,7 @@ internal sealed partial class JournalEngine
     private readonly ConcurrentDictionary<ulong, JournalHead> _heads = new();
     private ulong _lastNumber;
 
-    /// <summary>The numbers of the ids that were purged, and whose events may still be in table files.</summary>
+    /// <summary>The numbers of the ids that were purged, and whose events may still be in SST files.</summary>
     private readonly ConcurrentQueue<ulong> _purged = new();
 
     internal JournalEngine(string path, SharedBlockCache cache, StoreEnginesOptions options)
@@ -116,7 +116,6 @@ internal sealed partial class JournalEngine
         }
     }
 
-    /// <summary>See <see cref="Journal.SlowScore"/>.</summary>
     public int SlowScore => _commits.SlowScore;
 
     /// <inheritdoc cref="GroupCommit.Stall"/>
@@ -127,7 +126,7 @@ internal sealed partial class JournalEngine
     public EngineCounters Counters { get; }
 
     /// <summary>
-    /// Describes the torn end that was cut off the log when it was opened; null if the log was complete.
+    /// Describes the torn tail that was cut off the log when it was opened; null if the log was complete.
     /// </summary>
     internal LogDamage? LogDamage { get; }
 
@@ -137,8 +136,8 @@ internal sealed partial class JournalEngine
     public Task WhenDurable() => _commits.WhenDurable();
 
     /// <summary>
-    /// Estimates the bytes that deleted events take in table files. Counts only the persistence ids that were used
-    /// since the engine was opened. Blocks on the disk. Not for concurrent calls.
+    /// Estimates the bytes that deleted events take in SST files. Counts only the persistence ids that were used since
+    /// the engine was opened. Blocks on disk I/O. Not for concurrent calls.
     /// </summary>
     public long EstimateGarbage()
     {

@@ -3,8 +3,8 @@ namespace TiKvActors.Storage.Journal;
 /// <summary>Counters of the journal since it was opened.</summary>
 /// <param name="Batches">The number of synced writes.</param>
 /// <param name="Syncs">
-/// The number of syncs of the write-ahead log, as RocksDB counts them. It is at least <paramref name="Batches"/> if
-/// synced writes really are synced.
+/// The number of syncs of the WAL, as RocksDB counts them. It is at least <paramref name="Batches"/> if synced writes
+/// really are synced.
 /// </param>
 /// <param name="Requests">
 /// The number of requests in these batches: groups of events, snapshots and deletions. Requests per batch show how well

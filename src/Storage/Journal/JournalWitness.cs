@@ -3,10 +3,10 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Storage.Journal;
 
 /// <summary>
-/// Lets nodes notice a loss that a directory doesn't show by itself, such as its replacement by an older copy. Each
-/// node remembers how far the journals of the other nodes have come, and tells them with every batch of Raft messages.
-/// A node whose journal lacks that write has forgotten votes or entries. It learns this before it handles the batch, so
-/// it never forms a majority with a node that knows better. Does no I/O. Thread-safe.
+/// Detects lost writes that a directory doesn't reveal on its own, as after its replacement by an older copy. Each node
+/// remembers the other nodes' journal positions, and sends them back with every batch of Raft messages. A node whose
+/// journal lacks that write has forgotten votes or entries. It learns this before it handles the batch, so it never
+/// forms a majority with a node that has seen the lost write. Does no I/O. Thread-safe.
 /// </summary>
 internal sealed class JournalWitness
 {
@@ -45,10 +45,10 @@ internal sealed class JournalWitness
     }
 
     /// <summary>
-    /// Takes the report in a batch from another node. Call it before the batch's messages are handled.
+    /// Checks the report in a batch from another node. Call it before the batch's messages are handled.
     /// </summary>
     /// <returns>
-    /// False if this journal has lost a write that the other node has seen. This node must then stop for good.
+    /// False if this journal has lost a write that the other node has seen. This node must then stop permanently.
     /// </returns>
     public bool Accept(string node, JournalReport report)
     {

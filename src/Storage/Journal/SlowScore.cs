@@ -4,7 +4,7 @@ namespace TiKvActors.Storage.Journal;
 /// Measures how slow a disk's writes or a network's round trips are, on TiKV's scale from 1 (good) to 100; clients
 /// avoid a store from 80 on. Each round of 10 seconds with slow writes multiplies the score by up to two. Each round
 /// without slow writes lowers it by a thirtieth of the scale, so even the worst score is back at 1 after five minutes.
-/// Has no clock and does no I/O. Not thread-safe.
+/// Has no clock and does no I/O. Not thread-safe. Compare TiKV's components/health_controller/src/slow_score.rs.
 /// </summary>
 internal sealed class SlowScore
 {

@@ -6,10 +6,10 @@ using TiKvActors.Storage.Data;
 namespace TiKvActors.Storage.Mvcc;
 
 /// <summary>
-/// Looks for what would make a transaction's reads outdated at its commit: a put or delete in (startTs, commitTs], or a
-/// lock that may become one. All keys are region keys. Not thread-safe. Dispose it before its snapshot.
+/// Searches for changes that invalidate a transaction's reads: a put or delete in (startTs, commitTs], or a lock that
+/// may become one. All keys are region keys. Not thread-safe. Dispose it before its snapshot.
 /// </summary>
-/// <param name="cleared">The cleared ranges of the region; null if there are none to use.</param>
+/// <param name="cleared">The cleared ranges of the region; null if none to use.</param>
 /// <param name="maxKeys">The number of keys in ranges after which the search stops.</param>
 internal sealed class ChangeSearch(
     IDataSnapshot snapshot,
@@ -25,7 +25,7 @@ internal sealed class ChangeSearch(
     private IRangeCursor? _writes;
     private int _keysPassed;
 
-    /// <summary>The first key that was not searched, because of <c>maxKeys</c>; null if there is none.</summary>
+    /// <summary>The first key that was not searched, because of <c>maxKeys</c>; null if none.</summary>
     public ByteString? StoppedAt { get; private set; }
 
     /// <returns>A conflict or a lock; null if the key is unchanged.</returns>

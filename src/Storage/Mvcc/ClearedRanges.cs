@@ -1,9 +1,9 @@
 namespace TiKvActors.Storage.Mvcc;
 
 /// <summary>
-/// Remembers ranges of a region whose keys have no value, although their records remain until garbage collection: the
-/// front of a queue, for example. Scans skip these ranges. A scan that has passed many such keys adds their range; a
-/// write to a key removes the key from its range. Thread-safe.
+/// Records ranges of a region whose keys have no value, although their records remain until GC: the front of a queue,
+/// for example. Scans skip these ranges. A scan that has passed many such keys adds their range; a write to a key
+/// removes the key from its range. Thread-safe.
 /// </summary>
 /// <remarks>
 /// Call <see cref="Written"/> for every write before readers can see it. A scan may use an older snapshot than the scan
@@ -11,7 +11,7 @@ namespace TiKvActors.Storage.Mvcc;
 /// has the locks of these deletions, and scans also look for locks in the ranges that they skip.
 /// </remarks>
 /// <param name="minKeys">
-/// The minimum number of keys in a range. Passing fewer keys costs no more than looking up a range and seeking to its
+/// The minimum number of keys in a range. Scanning fewer keys costs no more than looking up a range and seeking to its
 /// end.
 /// </param>
 internal sealed class ClearedRanges(int minKeys = 64)
@@ -35,7 +35,7 @@ internal sealed class ClearedRanges(int minKeys = 64)
 
     /// <summary>
     /// The region has had no locks since the log entry with this index. <see cref="ulong.MaxValue"/> if it has locks,
-    /// or if that is unknown.
+    /// or if unknown.
     /// </summary>
     private ulong _locklessSince = ulong.MaxValue;
 
@@ -72,8 +72,8 @@ internal sealed class ClearedRanges(int minKeys = 64)
     }
 
     /// <summary>Takes the written key out of its range. Call it before the record is written.</summary>
-    /// <param name="versioned">A key of column family write.</param>
-    /// <param name="index">The index of the log entry that is being applied. Must not decrease.</param>
+    /// <param name="versioned">A key of the write CF.</param>
+    /// <param name="index">The index of the log entry being applied. Must not decrease.</param>
     public void Written(ReadOnlySpan<byte> versioned, ulong index)
     {
         // In API mode V1 this column family may also contain raw keys.
@@ -97,7 +97,7 @@ internal sealed class ClearedRanges(int minKeys = 64)
     }
 
     /// <summary>
-    /// Forgets all ranges, because the log entry at <paramref name="index"/> has added rows without calling
+    /// Discards all ranges, because the log entry at <paramref name="index"/> has added rows without calling
     /// <see cref="Written"/>.
     /// </summary>
     public void Clear(ulong index)
@@ -111,8 +111,8 @@ internal sealed class ClearedRanges(int minKeys = 64)
         }
     }
 
-    /// <summary>Notes how many locks the region has. Call it before the log entry is written.</summary>
-    /// <param name="locks">The number of locks in the region at that time; null if it is unknown.</param>
+    /// <summary>Records how many locks the region has. Call it before the log entry is written.</summary>
+    /// <param name="locks">The number of locks in the region at that time; null if unknown.</param>
     public void NoteLocks(int? locks, ulong index)
     {
         if (locks != 0)
@@ -179,7 +179,7 @@ internal sealed class ClearedRanges(int minKeys = 64)
     {
         lock (_gate)
         {
-            // Clear was called in the meantime.
+            // Clear was called meanwhile.
             if (!_searches.Remove(search))
                 return;
             if (search.Written is { } written && end.SequenceCompareTo(written) > 0)

@@ -3,7 +3,7 @@ using TiKvActors.Protocol.Keys;
 namespace TiKvActors.Storage.Mvcc;
 
 /// <summary>
-/// Remembers the timestamps of the newest write records, of any kind, that the peers of a store have proposed. Keys are
+/// Records the timestamps of the newest write records, of any kind, that the peers of a store have proposed. Keys are
 /// hashed to a fixed number of slots, so the timestamp returned for a key may be too high, but never too low.
 /// Thread-safe.
 /// </summary>
@@ -11,7 +11,7 @@ internal sealed class ProposedWrites(int slots)
 {
     private readonly ulong[] _newest = new ulong[slots];
 
-    /// <param name="versioned">A key of column family write.</param>
+    /// <param name="versioned">A key of the write CF.</param>
     public void Add(ReadOnlySpan<byte> versioned)
     {
         // In API mode V1 this column family may also contain raw keys.

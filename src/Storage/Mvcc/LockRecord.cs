@@ -16,8 +16,9 @@ internal enum LockKind : byte
 }
 
 /// <summary>
-/// The record in column family lock while a transaction has locked a key. It has TiKV's format: kind, primary key,
-/// start timestamp and TTL, then tagged fields in a fixed order. Decoding stops at an unknown tag.
+/// The record in the lock CF while a transaction has locked a key. It has TiKV's format: kind, primary key, start
+/// timestamp and TTL, then tagged fields in a fixed order. Decoding stops at an unknown tag. Compare TiKV's
+/// components/txn_types/src/lock.rs.
 /// </summary>
 internal sealed record LockRecord
 {
@@ -88,12 +89,12 @@ internal sealed record LockRecord
 
     public required ulong StartTs { get; init; }
 
-    /// <summary>The time to live in milliseconds, counted from the physical part of <see cref="StartTs"/>.</summary>
+    /// <summary>The TTL in milliseconds, counted from the physical part of <see cref="StartTs"/>.</summary>
     public ulong TtlMs { get; init; }
 
     /// <summary>
-    /// The value, if it has at most <see cref="WriteRecord.MaxShortValueBytes"/>. Longer values are already in column
-    /// family default.
+    /// The value, if it has at most <see cref="WriteRecord.MaxShortValueBytes"/>. Longer values are already in the
+    /// default CF.
     /// </summary>
     public ByteString? ShortValue { get; init; }
 

@@ -4,8 +4,8 @@ using TiKvActors.Storage.Data;
 namespace TiKvActors.Storage.Mvcc;
 
 /// <summary>
-/// Reads the values of a scan that are too long for their write records. They are in column family default, in the
-/// order of the scan, so a cursor usually finds each with one step. Not thread-safe. Dispose it before its snapshot.
+/// Reads the values of a scan that are too long for their write records. They are in the default CF, in the order of
+/// the scan, so a cursor usually finds each with one step. Not thread-safe. Dispose it before its snapshot.
 /// </summary>
 internal sealed class LongValues(IDataSnapshot snapshot, byte[] start, byte[] end, bool isReverse, bool fillCache)
     : IDisposable
@@ -13,7 +13,7 @@ internal sealed class LongValues(IDataSnapshot snapshot, byte[] start, byte[] en
     private IRangeCursor? _cursor;
     private bool _mustSeek = true;
 
-    /// <summary>Notes that the scan has skipped keys. A step would have to pass all that was deleted there.</summary>
+    /// <summary>Records that the scan has skipped keys. A step would have to pass all that was deleted there.</summary>
     public void NoteGap() => _mustSeek = true;
 
     /// <exception cref="CorruptionException">The value is missing.</exception>

@@ -21,7 +21,7 @@ internal enum TxnFate
 /// written.
 /// </param>
 /// <param name="NewerChangeTs">
-/// The commit timestamp of the next put or delete after <paramref name="Overlapped"/>; 0 if there is none.
+/// The commit timestamp of the next put or delete after <paramref name="Overlapped"/>; 0 if none.
 /// </param>
 internal readonly record struct TxnRecord(
     TxnFate Fate,

@@ -10,7 +10,7 @@ internal readonly record struct CommittedWrite(ulong CommitTs, WriteRecord Write
 
 /// <summary>
 /// Reads the records of single keys from a snapshot. All keys are region keys. Not thread-safe. Dispose it before its
-/// snapshot.
+/// snapshot. Compare TiKV's src/storage/mvcc/reader/reader.rs.
 /// </summary>
 /// <param name="memoryLocks">
 /// The pessimistic locks that the region's leader has in memory, by region key. The dictionary must not change while
@@ -29,10 +29,10 @@ internal sealed partial class MvccReader(
     /// </summary>
     public (ByteString First, ByteString Last)? Bounds { get; init; }
 
-    /// <summary>Write records that are known without reading the snapshot; null if there are none.</summary>
+    /// <summary>Write records that are known without reading the snapshot; null if none.</summary>
     public KnownWrites? KnownWrites { get; init; }
 
-    /// <summary>Locks that are known without reading the snapshot; null if there are none.</summary>
+    /// <summary>Locks that are known without reading the snapshot; null if none.</summary>
     public KnownLocks? KnownLocks { get; init; }
 
     public LockRecord? ReadLock(ReadOnlySpan<byte> key)
@@ -67,7 +67,7 @@ internal sealed partial class MvccReader(
             if (held.TryPeek(out var same) && same.Key.Span.SequenceEqual(cursor.Key))
             {
                 held.Dequeue();
-                // The lock in memory is newer, unless its transaction has prewritten the key in the meantime.
+                // The lock in memory is newer, unless its transaction has prewritten the key meanwhile.
                 if (stored.Kind == LockKind.Pessimistic)
                     stored = same.Value;
             }
@@ -109,9 +109,7 @@ internal sealed partial class MvccReader(
     }
 
     /// <summary>Returns the value that a put has written.</summary>
-    /// <exception cref="CorruptionException">
-    /// The value is neither in the record nor in column family default.
-    /// </exception>
+    /// <exception cref="CorruptionException">The value is neither in the record nor in the default CF.</exception>
     public ByteString ReadValue(ReadOnlySpan<byte> key, WriteRecord put) =>
         put.ShortValue ?? ReadLongValue(snapshot, key, put.StartTs);
 

@@ -81,7 +81,6 @@ internal sealed class ReadView
         return _committed?.Contains(found.StartTs) == true ? LockEffect.ReadThrough : LockEffect.Blocks;
     }
 
-    /// <summary>Returns the error for a reader that is blocked by the lock.</summary>
     public KeyError ErrorOf(ReadOnlySpan<byte> regionKey, LockRecord found) =>
         Isolation == IsolationLevel.RccheckTs
             ? NewerVersion(regionKey, new WriteConflict { ConflictTs = found.StartTs, Primary = found.Primary })

@@ -7,11 +7,11 @@ namespace TiKvActors.Storage.Mvcc;
 /// <summary>
 /// Scans the keys in [start, end) in either direction, as a reader with the given view sees them. Returns the keys that
 /// have a value and those whose read fails. Bounds are region keys; an empty end means no upper bound. Not thread-safe.
-/// Dispose it before its snapshot.
+/// Dispose it before its snapshot. Compare TiKV's src/storage/mvcc/reader/scanner.
 /// </summary>
 /// <remarks>
 /// Column family lock has few rows, but many tombstones, which a cursor has to pass on its way to the next lock. So the
-/// scanner first reads a window of keys from column family write, and then looks for locks only within that window.
+/// scanner first reads a window of keys from the write CF, and then looks for locks only within that window.
 /// </remarks>
 internal sealed class SnapshotScanner : IDisposable
 {
@@ -65,7 +65,7 @@ internal sealed class SnapshotScanner : IDisposable
     /// <param name="expectedKeys">
     /// The number of keys to read at first. Keys that the caller doesn't take are read unnecessarily.
     /// </param>
-    /// <param name="cleared">The cleared ranges of the region; null if there are none to use.</param>
+    /// <param name="cleared">The cleared ranges of the region; null if none to use.</param>
     /// <param name="appliedIndex">
     /// The region's applied index in the snapshot. Only used with <paramref name="cleared"/>.
     /// </param>
@@ -89,7 +89,7 @@ internal sealed class SnapshotScanner : IDisposable
         _fillCache = fillCache;
         _appliedIndex = appliedIndex;
         _looksForLocks = view.SeesLocks && cleared?.HasNoLocks(appliedIndex) != true;
-        // Other reads must not skip cleared ranges, because they don't stop at the locks that stand for deletions
+        // Other reads must not skip cleared ranges, because they don't stop at the locks that represent deletions
         // missing in their snapshot.
         if (view is { Isolation: IsolationLevel.Si, SeesLocks: true, Timestamp: not ReadView.Latest } && !isReverse)
             _cleared = cleared;
@@ -243,7 +243,7 @@ internal sealed class SnapshotScanner : IDisposable
     private void SeekLocks()
     {
         _locks?.Dispose();
-        // The border between two windows: the first key of the next window in a forward scan, the last key of this
+        // The boundary between two windows: the first key of the next window in a forward scan, the last key of this
         // window in a reverse scan.
         byte[]? border = null;
         if (!_isLastWindow)

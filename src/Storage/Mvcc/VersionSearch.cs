@@ -2,7 +2,7 @@ using TiKvActors.Storage.Data;
 
 namespace TiKvActors.Storage.Mvcc;
 
-/// <summary>Moves a cursor in column family write between versions. Tries a few steps first, then seeks.</summary>
+/// <summary>Moves a cursor in the write CF between versions. Tries a few steps first, then seeks.</summary>
 internal static class VersionSearch
 {
     /// <summary>A seek costs about as much as this many steps.</summary>

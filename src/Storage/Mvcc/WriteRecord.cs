@@ -14,9 +14,9 @@ internal enum WriteKind : byte
 }
 
 /// <summary>
-/// The record of a committed or rolled back transaction in column family write. It has TiKV's format: kind and start
+/// The record of a committed or rolled back transaction in the write CF. It has TiKV's format: kind and start
 /// timestamp, then tagged fields in a fixed order. Decoding stops at an unknown tag. The commit timestamp is in the
-/// key.
+/// key. Compare TiKV's components/txn_types/src/write.rs.
 /// </summary>
 internal sealed record WriteRecord
 {
@@ -32,21 +32,20 @@ internal sealed record WriteRecord
     public required ulong StartTs { get; init; }
 
     /// <summary>
-    /// The value of a put, or null if the value is in column family default. In a rollback: see
-    /// <see cref="IsProtected"/>.
+    /// The value of a put, or null if the value is in the default CF. In a rollback: see <see cref="IsProtected"/>.
     /// </summary>
     public ByteString? ShortValue { get; init; }
 
     /// <summary>
-    /// True if this record also stands for a rollback: that of the transaction whose start timestamp equals this
+    /// True if this record also represents a rollback: that of the transaction whose start timestamp equals this
     /// record's commit timestamp.
     /// </summary>
     public bool HasOverlappedRollback { get; init; }
 
     /// <summary>
     /// Set when the record was rewritten to add an overlapped rollback; null otherwise. Contains the commit timestamp
-    /// of the next newer record at that time, or 0 if there was none. If GC has removed that newer record since, this
-    /// one may be a version that GC had removed too and that the rewrite brought back.
+    /// of the next newer record at that time, or 0 if none. If GC has removed that newer record since, this one may be
+    /// a version that GC had removed too and that the rewrite brought back.
     /// </summary>
     public ulong? GcFence { get; init; }
 

@@ -5,9 +5,9 @@ using TiKvActors.Protocol.Kvrpcpb;
 
 namespace TiKvActors.Storage.Raw;
 
-/// <summary>Says which stored rows are raw values that may be dropped. The default drops none.</summary>
+/// <summary>Indicates which stored rows are raw values that may be dropped. The default drops none.</summary>
 /// <param name="Mode">The API mode of the cluster.</param>
-/// <param name="Before">Values that had expired at this time may be dropped. In milliseconds since 1970 UTC.</param>
+/// <param name="Before">Values that had expired at this time may be dropped. In Unix milliseconds.</param>
 internal readonly record struct ExpiryRule(APIVersion Mode, long Before)
 {
     /// <summary>
@@ -26,10 +26,11 @@ internal readonly record struct ExpiryRule(APIVersion Mode, long Before)
 
 /// <summary>
 /// A compaction filter that drops expired raw values. RocksDB calls it on its own threads, for every row that it
-/// compacts. Each replica drops a value at another time, which no read can tell. Thread-safe.
+/// compacts. Each replica drops a value at a different time, which reads can't observe. Thread-safe. Compare TiKV's
+/// src/server/ttl/ttl_compaction_filter.rs.
 /// </summary>
 /// <remarks>
-/// RocksDbSharp's own filter class needs a delegate for each callback, and can't be created anew for each compaction.
+/// RocksDbSharp's own filter class needs a delegate for each callback, and can't be created again for each compaction.
 /// </remarks>
 internal sealed unsafe class ExpiryFilter
 {

@@ -43,12 +43,12 @@ internal readonly ref struct RawValue
     public long LivesUntil => ExpiresAt == 0 ? long.MaxValue : (long)(ExpiresAt & ~InMilliseconds);
 
     /// <summary>Returns the expiry to store for a value that is written now.</summary>
-    /// <param name="ttlSeconds">The time to live; 0 if the value never expires.</param>
+    /// <param name="ttlSeconds">The TTL; 0 if the value never expires.</param>
     public static ulong ExpiryAfter(ulong ttlSeconds, long unixMilliseconds) =>
         ttlSeconds == 0 ? 0 : InMilliseconds | ((ulong)unixMilliseconds + (ttlSeconds * 1000));
 
     /// <summary>Returns the expiry to store for a value that lives until a time.</summary>
-    /// <param name="livesUntil">Milliseconds since 1970 UTC; 0 if the value never expires.</param>
+    /// <param name="livesUntil">Unix milliseconds; 0 if the value never expires.</param>
     public static ulong ExpiryAt(long livesUntil) => livesUntil == 0 ? 0 : InMilliseconds | (ulong)livesUntil;
 
     public bool IsExpiredAt(long unixMilliseconds) => LivesUntil < unixMilliseconds;

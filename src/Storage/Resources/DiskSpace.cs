@@ -11,15 +11,15 @@ internal static class DiskSpace
     public static long FreeBytes(string directory) => DriveOf(directory).AvailableFreeSpace;
 
     /// <summary>
-    /// Returns the used and the free bytes of the disk. Like df, it leaves out what the file system has reserved for
-    /// others, so that a disk with much of that doesn't look full.
+    /// Returns the used and the free bytes of the disk. Like df, it omits what the file system has reserved for others,
+    /// so that a disk with much of that doesn't look full.
     /// </summary>
     /// <inheritdoc cref="FreeBytes"/>
     public static long TotalBytes(string directory)
     {
         var drive = DriveOf(directory);
         var reserved = Math.Max(0, drive.TotalFreeSpace - drive.AvailableFreeSpace);
-        // The system is asked for each figure anew. Rounding hides what was written in between.
+        // Each value comes from a separate system call. Rounding hides writes in between.
         return drive.TotalSize - (reserved >> 26 << 26);
     }
 
@@ -42,7 +42,7 @@ internal static class DiskSpace
         return cause is null ? new StorageException(message) : new StorageException(message, cause);
     }
 
-    /// <returns>The mount point in parentheses; empty if it is unknown.</returns>
+    /// <returns>The mount point in parentheses; empty if unknown.</returns>
     private static string MountOf(string directory)
     {
         try

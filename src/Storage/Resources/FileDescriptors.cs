@@ -15,9 +15,9 @@ internal enum ConnectionKind
 
 /// <summary>
 /// Keeps incoming connections from taking the file descriptors that the engines and .NET need. The system always hands
-/// out the lowest free number. So a connection with a high number is closed at once, and the high numbers remain for
-/// files. This needs no counting, and takes account of other nodes in the process, of the application, and of a limit
-/// that changes. Thread-safe.
+/// out the lowest free number. So a connection with a high number is closed immediately, and the high numbers remain
+/// for files. This needs no counting, and takes account of other nodes in the process, of the application, and of a
+/// limit that changes. Thread-safe.
 /// </summary>
 internal static partial class FileDescriptors
 {
@@ -39,7 +39,6 @@ internal static partial class FileDescriptors
             ? (long)Math.Min(limit.Current, int.MaxValue)
             : int.MaxValue;
 
-    /// <summary>The number of connections that the process has refused.</summary>
     public static long RefusedConnections => Volatile.Read(ref _refusedConnections);
 
     /// <summary>
@@ -87,10 +86,10 @@ internal static partial class FileDescriptors
             || IsCauseOf(failure.InnerException)
         );
 
-    /// <summary>Returns how many descriptors are kept free for the table files of all stores in the process.</summary>
+    /// <summary>Returns how many descriptors are kept free for the SST files of all stores in the process.</summary>
     internal static long ForTableFiles(long limit) => Math.Min(limit / 4, 1 << 18);
 
-    /// <summary>Returns the lowest number that a connection of this kind may not have.</summary>
+    /// <summary>Returns the lowest descriptor number at which a connection of this kind is refused.</summary>
     internal static long FirstRefused(ConnectionKind kind, long limit)
     {
         // These are for logs, snapshots, outgoing connections, and the libraries that .NET has yet to load.

@@ -3,8 +3,8 @@ using System.Runtime.ExceptionServices;
 namespace TiKvActors.Storage.Resources;
 
 /// <summary>
-/// Notices when .NET fails to load code because no file descriptor is free. .NET reports that as a missing file, and
-/// never tries again: whatever needs the code fails until the process ends. Thread-safe.
+/// Detects when .NET fails to load code because no file descriptor is free. .NET reports that as a missing file, and
+/// never retries: whatever needs the code fails until the process exits. Thread-safe.
 /// </summary>
 internal static class LoadFailures
 {

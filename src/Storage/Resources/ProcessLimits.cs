@@ -6,7 +6,6 @@ namespace TiKvActors.Storage.Resources;
 /// <param name="Descriptors">The limit of open files and connections.</param>
 internal sealed record ProcessLimits(long MemoryBytes, long HeapBytes, long Descriptors)
 {
-    /// <summary>Returns the limits of this process.</summary>
     public static ProcessLimits Read()
     {
         // .NET has read the limit of the cgroup. It regards memory as short from 90 % of that limit, or of the

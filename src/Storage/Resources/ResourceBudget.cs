@@ -6,7 +6,7 @@ namespace TiKvActors.Storage.Resources;
 /// </summary>
 /// <param name="MemoryBytes">All memory of the node. RocksDB gets about 30 % of it.</param>
 /// <param name="HeapBytes">The part of it for .NET's heap.</param>
-/// <param name="TableFiles">The number of table files that both engines together may keep open.</param>
+/// <param name="TableFiles">The number of SST files that both engines together may keep open.</param>
 internal sealed record ResourceBudget(long MemoryBytes, long HeapBytes, long TableFiles)
 {
     private const long MiB = 1 << 20;
@@ -16,7 +16,7 @@ internal sealed record ResourceBudget(long MemoryBytes, long HeapBytes, long Tab
 
     private const long MaxWriteBufferBytes = 32 * MiB;
 
-    /// <summary>The estimated memory of an open table file, with the top levels of its index and its filter.</summary>
+    /// <summary>The estimated memory of an open SST file, with the top levels of its index and its filter.</summary>
     private const long OpenFileBytes = 8 << 10;
 
     /// <summary>RocksDB accepts no lower limit.</summary>
@@ -25,7 +25,6 @@ internal sealed record ResourceBudget(long MemoryBytes, long HeapBytes, long Tab
     public long BlockCacheBytes =>
         Math.Max((MemoryBytes / 4) - Math.Min(MemoryBytes / 8, WriteBuffers * MaxWriteBufferBytes), 8 * MiB);
 
-    /// <summary>The size of one write buffer.</summary>
     public long WriteBufferBytes => Math.Clamp(MemoryBytes / 8 / WriteBuffers, MiB, MaxWriteBufferBytes);
 
     public int OpenDataFiles =>
@@ -33,35 +32,36 @@ internal sealed record ResourceBudget(long MemoryBytes, long HeapBytes, long Tab
 
     public int OpenJournalFiles => (int)Math.Clamp(TableFiles / 5, MinOpenFiles, 256);
 
-    /// <summary>The requests that have partly arrived.</summary>
+    /// <summary>The memory for partly received requests.</summary>
     public long ReceivingBytes => Math.Max(HeapBytes / 8, 32 * MiB);
 
     /// <summary>
-    /// The requests in progress. A write is copied several times on its way to the journal and the followers.
+    /// The memory for requests in progress. A write is copied several times on its way to the journal and the
+    /// followers.
     /// </summary>
     public long RequestBytes => Math.Min(HeapBytes / 16, 256 * MiB);
 
-    /// <summary>The responses that clients have not received yet. Each is copied once more when it is sent.</summary>
+    /// <summary>The memory for unsent responses. Each is copied once more when it is sent.</summary>
     public long ResponseBytes => Math.Max(HeapBytes / 6, 32 * MiB);
 
-    /// <summary>The events that wait for watchers.</summary>
+    /// <summary>The memory for events that wait for watchers.</summary>
     public long FeedBytes => Math.Clamp(HeapBytes / 16, 32 * MiB, 256 * MiB);
 
-    /// <summary>The log entries that leaders keep for followers that are behind.</summary>
+    /// <summary>The memory for log entries that leaders keep for followers that are behind.</summary>
     public long CachedLogBytes => HeapBytes / 16;
 
     /// <summary>
-    /// The leaders' log entries that wait for the journal or an applier. Followers get twice as much.
+    /// The memory for leaders' log entries that wait for the journal or an applier. Followers get twice as much.
     /// </summary>
     public long BacklogBytes => Math.Clamp(HeapBytes / 16, 64 * MiB, 256 * MiB);
 
-    /// <summary>The pessimistic locks that leaders keep only in memory.</summary>
+    /// <summary>The memory for in-memory pessimistic locks.</summary>
     public long LockBytes => Math.Min(HeapBytes / 32, 100 * MiB);
 
-    /// <summary>The writes of open transaction sessions.</summary>
+    /// <summary>The memory for writes of open transaction sessions.</summary>
     public long SessionBytes => Math.Min(HeapBytes / 8, 512 * MiB);
 
-    /// <summary>The rows that the node moves for all backups and restores together.</summary>
+    /// <summary>The memory that all backups and restores share.</summary>
     public long BackupBytes => HeapBytes / 8;
 
     /// <summary>Returns the budget of a node in a process.</summary>

@@ -16,8 +16,8 @@ internal static class DiskErrors
     public static bool Is(Exception e) => e is RocksDbException or CorruptionException;
 
     /// <summary>
-    /// Returns true if another store may be able to answer the read. That isn't so if the content of a row makes no
-    /// sense, because all replicas have written the same.
+    /// Returns true if another store may be able to answer the read. That isn't so if a row is malformed, because all
+    /// replicas have written the same.
     /// </summary>
     public static bool IsLocal(Exception e) => e is RocksDbException;
 

@@ -3,8 +3,8 @@ using TiKvActors.Storage.Engines;
 namespace TiKvActors.Storage.Stores;
 
 /// <summary>
-/// Follows the flushes and compactions of both engines, and tells a write stall from a disk that hangs. May block on
-/// the disk. Not thread-safe.
+/// Monitors the flushes and compactions of both engines, and distinguishes a write stall from a disk that hangs. May
+/// block on disk I/O. Not thread-safe.
 /// </summary>
 internal sealed class StoreBacklog(StoreEngines engines)
 {

@@ -21,7 +21,7 @@ namespace TiKvActors.Storage.Stores;
 /// *.manifest for each engine, the durable length of its MANIFEST (ManifestMark)
 /// witness    how far the journals of other nodes have come (WitnessFile)
 /// stale      only in a directory that must not be used again: the reason, as text
-/// staging/   table files of snapshots and imports (Staging)
+/// staging/   SST files of snapshots and imports (Staging)
 /// </code>
 /// </summary>
 internal sealed class StoreDirectory : IDisposable
@@ -93,8 +93,8 @@ internal sealed class StoreDirectory : IDisposable
     public StoreIdentity? ReadIdentity() => ReadIdentity(Root);
 
     /// <summary>
-    /// Returns the identity in a directory; null if there is none. Needs no lock, because the file is only ever
-    /// replaced as a whole.
+    /// Returns the identity in a directory; null if none. Needs no lock, because the file is only ever replaced as a
+    /// whole.
     /// </summary>
     /// <exception cref="CorruptionException"/>
     public static StoreIdentity? ReadIdentity(string root)
@@ -117,7 +117,7 @@ internal sealed class StoreDirectory : IDisposable
         }
     }
 
-    /// <exception cref="StorageException">This program does not support the directory's format.</exception>
+    /// <exception cref="StorageException">This binary does not support the directory's format.</exception>
     public static void CheckFormat(string root, StoreIdentity identity)
     {
         if (identity.FormatVersion > StoreEngines.FormatVersion)

@@ -9,12 +9,12 @@ namespace TiKvActors.Storage.Stores;
 
 /// <summary>
 /// The two engines in a store's directory, <see cref="Data"/> and <see cref="Journal"/>, which are opened and closed
-/// together. Thread-safe. Most members block on the disk, so don't call them from actors on a shared dispatcher.
+/// together. Thread-safe. Most members block on disk I/O, so don't call them from actors on a shared dispatcher.
 /// </summary>
 internal sealed class StoreEngines : IDisposable
 {
     /// <summary>
-    /// The format version of the directories that this program reads and writes. Changes of formats after the first
+    /// The format version of the directories that this binary reads and writes. Changes of formats after the first
     /// release raise the <see cref="ClusterVersion"/> instead.
     /// </summary>
     public const uint FormatVersion = 5;
@@ -98,9 +98,7 @@ internal sealed class StoreEngines : IDisposable
     /// </summary>
     public JournalWitness Witness => _witness.Witness;
 
-    /// <summary>
-    /// The bytes in both engines' table files and write buffers. The buffers stand for the write-ahead logs.
-    /// </summary>
+    /// <summary>The bytes in both engines' SST files and write buffers. The buffers represent the WALs.</summary>
     public long UsedBytes =>
         Data.Files.TableBytes + Data.Files.BufferedBytes + Journal.Files.TableBytes + Journal.Files.BufferedBytes;
 
@@ -251,7 +249,7 @@ internal sealed class StoreEngines : IDisposable
     }
 
     /// <summary>
-    /// The directory's membership in the meta group; null if it doesn't belong to a member. Blocks on the disk.
+    /// The directory's membership in the meta group; null if it doesn't belong to a member. Blocks on disk I/O.
     /// </summary>
     /// <exception cref="CorruptionException"/>
     public MetaMembership? MetaMembership => _directory.ReadMeta();
@@ -274,7 +272,10 @@ internal sealed class StoreEngines : IDisposable
         }
     }
 
-    /// <summary>Records this process's support for the next one, unless a longer one may still be in use.</summary>
+    /// <summary>
+    /// Persists the duration of this process's liveness support for the next process, unless a longer one may still be
+    /// in use.
+    /// </summary>
     private void RecordSupport()
     {
         var millis = (long)Math.Ceiling(_support.TotalMilliseconds);
@@ -382,7 +383,8 @@ internal sealed class StoreEngines : IDisposable
 
     private static string NameOf(Enum value) => value.ToString().ToLowerInvariant();
 
-    // Detects an engine that was copied from another directory. Otherwise the store would go on with forgotten votes.
+    // Detects an engine that was copied from another directory. Otherwise the store would continue with forgotten
+    // votes.
     private void CheckCopies()
     {
         if (_identity.Ident is not { } ident)

@@ -7,8 +7,8 @@ using TiKvActors.Storage.Journal;
 namespace TiKvActors.Storage.Stores;
 
 /// <summary>
-/// Keeps what a <see cref="JournalWitness"/> has seen across restarts. The file has a checksum, because one wrong bit
-/// would make this node accuse a healthy one. Not thread-safe.
+/// Persists the journal positions that a <see cref="JournalWitness"/> has observed. The file has a checksum, because
+/// one wrong bit would make this node accuse a healthy one. Not thread-safe.
 /// </summary>
 internal sealed class WitnessFile
 {
@@ -17,7 +17,7 @@ internal sealed class WitnessFile
     private readonly string _file;
     private WitnessedPositions _saved = new();
 
-    /// <summary>Reads the file. If it is missing or damaged, the witness has seen nothing.</summary>
+    /// <summary>Reads the file. If it is missing or damaged, no positions are known.</summary>
     /// <exception cref="IOException"/>
     public WitnessFile(string file, JournalHistory history)
     {
@@ -30,7 +30,7 @@ internal sealed class WitnessFile
 
     public JournalWitness Witness { get; }
 
-    /// <summary>Replaces the file durably, unless the witness has seen nothing new.</summary>
+    /// <summary>Replaces the file durably, unless the observed positions are unchanged.</summary>
     /// <exception cref="IOException"/>
     public void Save()
     {

@@ -3,8 +3,8 @@ using TiKvActors.Protocol.RaftServerpb;
 namespace TiKvActors.Storage.Tables;
 
 /// <summary>
-/// Stages rows as table files. The keys of each column family must ascend. Not thread-safe; all methods block on the
-/// disk, but the constructor doesn't.
+/// Stages rows as SST files. The keys of each column family must ascend. Not thread-safe; all methods block on disk
+/// I/O, but the constructor doesn't.
 /// </summary>
 internal sealed class FileBuilder(Staging staging, StagingId folder) : IDisposable
 {
@@ -47,7 +47,7 @@ internal sealed class FileBuilder(Staging staging, StagingId folder) : IDisposab
         };
     }
 
-    /// <summary>Deletes the folder unless it is complete.</summary>
+    /// <summary>Deletes the directory unless it is complete.</summary>
     public void Dispose()
     {
         foreach (var writer in _writers.Values)

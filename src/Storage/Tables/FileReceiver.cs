@@ -3,10 +3,10 @@ using TiKvActors.Protocol.RaftServerpb;
 
 namespace TiKvActors.Storage.Tables;
 
-/// <summary>Stages the table files that another store sends. Not thread-safe; blocks on the disk.</summary>
+/// <summary>Stages the SST files that another store sends. Not thread-safe; blocks on disk I/O.</summary>
 internal sealed class FileReceiver : IDisposable
 {
-    /// <summary>One large sync at the end of a file would hold up the journal's syncs.</summary>
+    /// <summary>One large sync at the end of a file would delay the journal's syncs.</summary>
     private const int BytesPerSync = 4 << 20;
 
     private readonly Staging _staging;
@@ -16,7 +16,7 @@ internal sealed class FileReceiver : IDisposable
     private long _fileBytes;
     private long _unsyncedBytes;
 
-    /// <summary>Begins with an empty folder. A snapshot replaces all earlier ones of its region.</summary>
+    /// <summary>Begins with an empty directory. A snapshot replaces all earlier ones of its region.</summary>
     public FileReceiver(Staging staging, StagingId folder)
     {
         _staging = staging;
@@ -52,7 +52,7 @@ internal sealed class FileReceiver : IDisposable
         _staging.FailPoints.Hit(FailPoints.SnapshotStaged);
     }
 
-    /// <summary>Deletes the folder unless it is complete.</summary>
+    /// <summary>Deletes the directory unless it is complete.</summary>
     public void Dispose()
     {
         if (!IsComplete)

@@ -1,8 +1,8 @@
 namespace TiKvActors.Storage.Tables;
 
 /// <summary>
-/// The folders in a store's staging/. The simulation has a model that loses what is not synced. All methods block on
-/// the disk. Thread-safe for different folders.
+/// The directories in a store's staging/. The simulation has a model that loses what is not synced. All methods block
+/// on disk I/O. Thread-safe for different directories.
 /// </summary>
 internal interface IStagingDisk
 {
@@ -10,7 +10,7 @@ internal interface IStagingDisk
 
     void CreateFolder(StagingId folder);
 
-    /// <summary>Deletes a folder with its files, if it exists.</summary>
+    /// <summary>Deletes a directory with its files, if it exists.</summary>
     void DeleteFolder(StagingId folder);
 
     /// <returns>The length of a file in bytes; null if it doesn't exist.</returns>
@@ -22,18 +22,18 @@ internal interface IStagingDisk
     /// <summary>Adds to the end of a file, which is created if necessary.</summary>
     void Append(StagingId folder, string name, ReadOnlySpan<byte> bytes, bool sync);
 
-    /// <summary>Makes the names of a folder and its files durable.</summary>
+    /// <summary>Makes the names of a directory and its files durable.</summary>
     void SyncFolder(StagingId folder);
 
     ITableWriter CreateTable(StagingId folder, string name, ColumnFamily family);
 
     /// <summary>
-    /// Adds the rows of table files to the data engine in one durable step, over older rows. The files stay.
+    /// Adds the rows of SST files to the data engine in one durable step, over older rows. The files stay.
     /// </summary>
     void Ingest(StagingId folder, IEnumerable<string> names, ColumnFamily family);
 }
 
-/// <summary>Writes a table file, from its beginning to its end. Not thread-safe.</summary>
+/// <summary>Writes an SST file, from its beginning to its end. Not thread-safe.</summary>
 internal interface ITableWriter : IDisposable
 {
     /// <summary>True if the file is so large that the next rows should go into another one.</summary>

@@ -5,8 +5,8 @@ using TiKvActors.Protocol.RaftServerpb;
 namespace TiKvActors.Storage.Tables;
 
 /// <summary>
-/// Keeps table files until they are ingested (docs/internals/table-files.md). A folder is complete when it has the
-/// list of its files and their hashes. All methods block on the disk. Thread-safe for different folders.
+/// Keeps SST files until they are ingested (docs/internals/table-files.md). A directory is complete when it has the
+/// list of its files and their hashes. All methods block on disk I/O. Thread-safe for different directories.
 /// </summary>
 internal sealed class Staging
 {
@@ -42,9 +42,9 @@ internal sealed class Staging
             Delete(folder);
     }
 
-    /// <summary>Reads a chunk of a complete folder. The receiver checks the hashes.</summary>
+    /// <summary>Reads a chunk of a complete directory. The receiver checks the hashes.</summary>
     /// <returns>Null if there are fewer chunks.</returns>
-    /// <exception cref="DamagedFileException">The folder is not complete.</exception>
+    /// <exception cref="DamagedFileException">The directory is not complete.</exception>
     public FileChunk? ReadChunk(StagingId folder, ulong index)
     {
         var files = ReadList(folder);
@@ -73,8 +73,8 @@ internal sealed class Staging
     }
 
     /// <summary>
-    /// Checks all files of a folder, and then ingests them over older rows, values before the records that refer to
-    /// them. The files stay, so that this can be repeated after a crash.
+    /// Checks all files of a directory, and then ingests them over older rows, values before the records that refer to
+    /// them. The files stay, so that this can be retried after a crash.
     /// </summary>
     /// <exception cref="DamagedFileException">A file is damaged or missing. Nothing was ingested.</exception>
     public void Ingest(StagingId folder)
@@ -89,7 +89,7 @@ internal sealed class Staging
         }
     }
 
-    /// <summary>Reads all files of a folder, and returns their list.</summary>
+    /// <summary>Reads all files of a directory, and returns their list.</summary>
     /// <exception cref="DamagedFileException">A file is damaged or missing.</exception>
     public IReadOnlyList<TableFile> Check(StagingId folder)
     {
@@ -112,7 +112,7 @@ internal sealed class Staging
         Disk.CreateFolder(folder);
     }
 
-    /// <summary>Writes the list of a folder whose files are synced. The folder is durable on return.</summary>
+    /// <summary>Writes the list of a directory whose files are synced. The directory is durable on return.</summary>
     internal void Complete(StagingId folder, IEnumerable<TableFile> files)
     {
         var list = new TableFileList { Files = { files } }.ToByteArray();

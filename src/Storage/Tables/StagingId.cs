@@ -3,7 +3,7 @@ using TiKvActors.Protocol.RaftServerpb;
 
 namespace TiKvActors.Storage.Tables;
 
-/// <summary>What the table files in a folder of staging/ are for.</summary>
+/// <summary>What the SST files in a directory of staging/ are for.</summary>
 internal enum StagingKind
 {
     /// <summary>A snapshot that this store receives.</summary>
@@ -16,7 +16,7 @@ internal enum StagingKind
     Outgoing,
 }
 
-/// <summary>Identifies a folder in staging/.</summary>
+/// <summary>Identifies a directory in staging/.</summary>
 /// <param name="Number">The index of a received snapshot; otherwise a serial number.</param>
 internal readonly record struct StagingId(StagingKind Kind, ulong RegionId, ulong Term, ulong Number)
 {
@@ -44,7 +44,7 @@ internal readonly record struct StagingId(StagingKind Kind, ulong RegionId, ulon
             : null;
     }
 
-    /// <summary>Returns the folder's name.</summary>
+    /// <summary>Returns the directory's name.</summary>
     public override string ToString() =>
         Kind == StagingKind.Snapshot
             ? $"{RegionId}-{Term}-{Number}"

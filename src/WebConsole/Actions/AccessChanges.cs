@@ -59,7 +59,7 @@ internal static class AccessChanges
         );
 
     /// <summary>
-    /// Takes <c>keyspace</c>, <c>requests</c> and <c>mebibytes</c>. A limit that is left out stays, and 0 lifts it.
+    /// Takes <c>keyspace</c>, <c>requests</c> and <c>mebibytes</c>. A limit that is omitted stays, and 0 lifts it.
     /// </summary>
     public static Task<Change> LimitAsync(Visit visit)
     {

@@ -2,7 +2,7 @@ namespace TiKvActors.WebConsole.Actions;
 
 /// <summary>A change of the cluster that a user has asked for, and that has been checked but not made.</summary>
 /// <param name="Title">
-/// Says what the change is, as a command: "Drain store 2". It is logged, so it has no keys or values.
+/// Indicates what the change is, as a command: "Drain store 2". It is logged, so it has no keys or values.
 /// </param>
 /// <param name="Effects">What will happen, in sentences.</param>
 /// <param name="ApplyAsync">Makes the change, and returns a sentence about the outcome.</param>

@@ -58,7 +58,7 @@ internal static class KeyChanges
         );
     }
 
-    /// <exception cref="RefusalException">PD is away, or the parameters name no possible key.</exception>
+    /// <exception cref="RefusalException">PD is unavailable, or the parameters name no possible key.</exception>
     public static UserKey Find(Visit visit)
     {
         var query = visit.Query;

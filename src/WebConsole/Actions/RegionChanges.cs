@@ -94,7 +94,6 @@ internal static class RegionChanges
     public static string NameOf(Scheduler scheduler) =>
         scheduler.StoreId == 0 ? scheduler.Name : $"{scheduler.Name} of store {scheduler.StoreId}";
 
-    /// <summary>Returns the URL of an action on a scheduler.</summary>
     public static string UrlOf(string action, Scheduler scheduler) =>
         ChangeCatalog.Url(
             action,

@@ -108,7 +108,7 @@ internal static class StoreChanges
         );
     }
 
-    /// <exception cref="RefusalException">PD is away, or the parameter names no store.</exception>
+    /// <exception cref="RefusalException">PD is unavailable, or the parameter names no store.</exception>
     public static (ulong Id, StoreStatus Status) Find(Visit visit)
     {
         var id = visit.Query.Number("store") ?? throw Query.Missing("store");

@@ -21,9 +21,9 @@ public sealed record ApplicationMember(
 /// <summary>A cluster singleton of the application.</summary>
 /// <param name="Path">The path of its manager.</param>
 /// <param name="Role">Empty if it may run on every member.</param>
-/// <param name="Member">Where it runs; null if it doesn't answer.</param>
+/// <param name="Member">Where it runs; null if it doesn't respond.</param>
 public sealed record ApplicationSingleton(string Path, string Role, string? Member);
 
 /// <summary>The shards that one member has of a type of entities.</summary>
-/// <param name="Member">Null if the type's coordinator doesn't answer.</param>
+/// <param name="Member">Null if the type's coordinator doesn't respond.</param>
 public sealed record ApplicationShards(string TypeName, string? Member, int Shards, int Entities);

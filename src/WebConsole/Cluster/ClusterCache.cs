@@ -3,7 +3,8 @@ using TiKvActors.Protocol;
 namespace TiKvActors.WebConsole.Cluster;
 
 /// <summary>
-/// What PD has said last. It spares PD work, and is shown while PD is away. Thread-safe: each value is replaced whole.
+/// Caches PD's last responses. It reduces PD's load, and is shown while PD is unavailable. Thread-safe: each value is
+/// replaced whole.
 /// </summary>
 internal sealed class ClusterCache
 {
@@ -13,6 +14,6 @@ internal sealed class ClusterCache
 
     public ClusterReport? Report { get; set; }
 
-    /// <summary>The watches, which outlast the visits of their pages.</summary>
+    /// <summary>The watches, which outlast the requests for their pages.</summary>
     public LiveViews Views { get; } = new();
 }

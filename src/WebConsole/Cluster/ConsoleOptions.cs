@@ -6,9 +6,7 @@ namespace TiKvActors.WebConsole.Cluster;
 /// <summary>What the console needs from the node that serves it. The delegates may be called on any thread.</summary>
 public sealed record ConsoleOptions
 {
-    /// <summary>
-    /// Returns the options of a client that reaches this node; null if the node has no ports for clients.
-    /// </summary>
+    /// <summary>Returns the options of a client that reaches this node; null if the node has no client ports.</summary>
     public required Func<TikvClientOptions?> Client { get; init; }
 
     /// <summary>Adds an action to the audit log. Gets the request, the action's title, and its outcome.</summary>
@@ -40,10 +38,10 @@ public sealed record ConsoleOptions
     /// <summary>The option that allows reading and writing values, for error messages.</summary>
     public required string DataOption { get; init; }
 
-    /// <summary>Reads the actor system of the node's application; null if there is none.</summary>
+    /// <summary>Reads the actor system of the node's application; null if none.</summary>
     public Func<Task<ApplicationState>>? Application { get; init; }
 
-    /// <summary>Whether these are the options of a user who is no administrator.</summary>
+    /// <summary>Whether these are the options of a user who is not an administrator.</summary>
     internal bool IsRestricted { get; init; }
 
     /// <summary>Returns why something is refused: because of the user, or else because of an option.</summary>

@@ -2,7 +2,7 @@ using TiKvActors.Protocol;
 
 namespace TiKvActors.WebConsole.Cluster;
 
-/// <summary>Derives figures from what nodes and PD report.</summary>
+/// <summary>Derives statistics from what nodes and PD report.</summary>
 internal static class Figures
 {
     extension(NodeSample sample)

@@ -27,7 +27,7 @@ internal sealed record UserKey(string? Keyspace, KeyKind Kind, byte[] Key)
 /// <param name="kind">The only kind of keys in a cluster without keyspaces.</param>
 internal sealed class KeyNames(APIVersion mode, KeyKind kind, IReadOnlyList<KeyspaceInfo> keyspaces)
 {
-    /// <summary>Shows keys as they are stored, for as long as PD has not said what the cluster is like.</summary>
+    /// <summary>Shows keys as they are stored, as long as PD has not said what the cluster is like.</summary>
     public static KeyNames Unknown { get; } = new(APIVersion.V1, KeyKind.Unknown, []);
 
     public IReadOnlyList<KeyspaceInfo> Keyspaces => keyspaces;

@@ -5,7 +5,7 @@ using TiKvActors.WebConsole.Web;
 
 namespace TiKvActors.WebConsole.Cluster;
 
-/// <summary>A change as the console shows it, with only the beginnings of its values.</summary>
+/// <summary>A change as the console shows it, with only prefixes of its values.</summary>
 /// <param name="Millis">The time of its commit or, for raw keys, of its arrival.</param>
 internal sealed record ShownChange(long Millis, ChangeKind Kind, byte[] Key, string Value);
 

@@ -4,7 +4,7 @@ using TiKvActors.Protocol;
 namespace TiKvActors.WebConsole.Cluster;
 
 /// <summary>
-/// A column of the map of regions: one region, or several adjacent ones if the map has no room for each.
+/// A column of the map of regions: one region, or several adjacent ones if the map has no space for each.
 /// </summary>
 public sealed class RegionColumn
 {

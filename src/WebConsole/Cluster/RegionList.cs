@@ -19,7 +19,7 @@ internal sealed record RegionList(IReadOnlyList<RegionStatus> Regions, bool IsCo
     /// </summary>
     public bool IsFresh => DateTimeOffset.UtcNow - ReadAt < TimeSpan.FromMilliseconds(Math.Max(500, Regions.Count));
 
-    /// <exception cref="TikvException">PD does not answer.</exception>
+    /// <exception cref="TikvException">PD does not respond.</exception>
     public static async Task<RegionList> ReadAsync(AdminApi admin, CancellationToken cancellation)
     {
         var regions = new List<RegionStatus>();

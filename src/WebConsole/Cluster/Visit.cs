@@ -7,8 +7,8 @@ using TiKvActors.WebConsole.Web;
 namespace TiKvActors.WebConsole.Cluster;
 
 /// <summary>
-/// One HTTP request's way to the cluster. It has clients of its own, so an idle console holds no connection, and always
-/// uses the node's current certificate. Not thread-safe.
+/// The context of one HTTP request. It has clients of its own, so an idle console holds no connection, and always uses
+/// the node's current certificate. Not thread-safe.
 /// </summary>
 public sealed class Visit : IAsyncDisposable
 {
@@ -18,7 +18,7 @@ public sealed class Visit : IAsyncDisposable
     private readonly ClusterCache _cache;
     private readonly TimeSpan _timeout;
 
-    /// <param name="timeout">The time limit of each call.</param>
+    /// <param name="timeout">The timeout of each call.</param>
     internal Visit(HttpContext http, Query query, ConsoleOptions options, ClusterCache cache, TimeSpan timeout)
     {
         Http = http;
@@ -44,7 +44,7 @@ public sealed class Visit : IAsyncDisposable
     /// <summary>The report that <see cref="ReadReportAsync"/> has read; empty before that.</summary>
     internal ClusterReport Report { get; private set; } = new();
 
-    /// <summary>The report of an earlier visit; null if there was none.</summary>
+    /// <summary>The report of an earlier request; null if none.</summary>
     internal ClusterReport? EarlierReport => _cache.Report;
 
     internal KeyNames Keys => _cache.Keys;
@@ -68,7 +68,7 @@ public sealed class Visit : IAsyncDisposable
     /// <summary>Returns the path of a request as links have it: relative to the console's own.</summary>
     internal static string PathOf(HttpRequest request) => request.Path.Value is ['/', .. var rest] ? rest : "";
 
-    /// <exception cref="RefusalException">The node has no ports for clients.</exception>
+    /// <exception cref="RefusalException">The node has no client ports.</exception>
     internal TikvClient Client(string? keyspace = null)
     {
         if (_clients.TryGetValue(keyspace ?? "", out var client))
@@ -87,8 +87,8 @@ public sealed class Visit : IAsyncDisposable
     /// <inheritdoc cref="LiveViews.Read"/>
     internal LiveState Watch(UserKey prefix) => _cache.Views.Read(prefix, ClientOptions);
 
-    /// <summary>Reads <see cref="Report"/>, and brings <see cref="Keys"/> up to date if PD answers.</summary>
-    /// <exception cref="TikvException">This node does not answer.</exception>
+    /// <summary>Reads <see cref="Report"/>, and brings <see cref="Keys"/> up to date if PD responds.</summary>
+    /// <exception cref="TikvException">This node does not respond.</exception>
     internal async Task ReadReportAsync(NodeReportRequest? parts = null)
     {
         _cache.Report = Report = await Admin.Monitoring.GetReportAsync(parts, Cancellation);
@@ -102,7 +102,7 @@ public sealed class Visit : IAsyncDisposable
             _cache.Keys = new KeyNames(identity.ApiVersion, identity.KeyKind, keyspaces);
     }
 
-    /// <summary>Makes a call that needs PD, unless the report has already found PD away.</summary>
+    /// <summary>Makes a call that needs PD, unless the report has already found PD unavailable.</summary>
     internal async Task<Answer<T>> AskPdAsync<T>(Func<AdminApi, Task<T>> call)
         where T : class
     {
@@ -118,7 +118,7 @@ public sealed class Visit : IAsyncDisposable
         }
     }
 
-    /// <summary>Refuses the request if PD is away.</summary>
+    /// <summary>Refuses the request if PD is unavailable.</summary>
     /// <param name="what">What the request is for, such as "Reading keys".</param>
     internal void RequirePd(string what)
     {
@@ -130,7 +130,7 @@ public sealed class Visit : IAsyncDisposable
     }
 
     /// <summary>Reads the report for a page that shows values.</summary>
-    /// <exception cref="RefusalException">The console may not read data, or PD is away.</exception>
+    /// <exception cref="RefusalException">The console may not read data, or PD is unavailable.</exception>
     internal async Task BeginReadingDataAsync()
     {
         if (!Options.ReadsData)

@@ -2,7 +2,7 @@ using TiKvActors.Protocol;
 
 namespace TiKvActors.WebConsole.Components;
 
-/// <summary>The color of a state. Its text always says the same.</summary>
+/// <summary>The color of a state. The state's label always conveys the same information.</summary>
 public enum Tone
 {
     Neutral,
@@ -40,7 +40,7 @@ internal static class Health
     }
 
     /// <summary>
-    /// Names the state of a store. Its node's silence counts at once, although PD waits for some heartbeats.
+    /// Names a store's state. An unresponsive node counts immediately, although PD waits for some heartbeats.
     /// </summary>
     public static (Tone Tone, string Text) Of(StoreStatus store, NodeReport? node) =>
         store.Condition switch

@@ -13,7 +13,7 @@ internal static class EmbeddedFiles
     private static readonly ConcurrentDictionary<string, byte[]> _compressed = new();
 
     /// <summary>
-    /// Returns an asset's URL. It changes with each build, so that browsers can keep the asset for good.
+    /// Returns an asset's URL. It changes with each build, so that browsers can keep the asset permanently.
     /// </summary>
     public static string Url(string name) => $"{Prefix}{name}?{_build}";
 

@@ -4,7 +4,7 @@ using TiKvActors.Protocol.Keys;
 
 namespace TiKvActors.WebConsole.Web;
 
-/// <summary>Writes figures, times and keys for people. Times are in UTC.</summary>
+/// <summary>Writes statistics, times and keys for display. Times are in UTC.</summary>
 internal static class Format
 {
     public static string Number(double value) =>
@@ -31,14 +31,14 @@ internal static class Format
             _ => Invariant($"{millis / 86_400_000:0} days"),
         };
 
-    /// <param name="millis">Milliseconds since 1970.</param>
+    /// <param name="millis">Unix milliseconds.</param>
     public static string Time(long millis) => Invariant($"{DateTimeOffset.FromUnixTimeMilliseconds(millis):HH:mm:ss}");
 
     /// <inheritdoc cref="Time"/>
     public static string DateAndTime(long millis) =>
         Invariant($"{DateTimeOffset.FromUnixTimeMilliseconds(millis):yyyy-MM-dd HH:mm:ss}");
 
-    /// <summary>Returns the time of a timestamp, in milliseconds since 1970.</summary>
+    /// <summary>Returns the time of a timestamp, in Unix milliseconds.</summary>
     public static long MillisOf(ulong timestamp, Timeline? timeline) => (timeline ?? new Timeline()).TimeOf(timestamp);
 
     /// <summary>Writes a value of an enumeration as words in lower case.</summary>

@@ -85,7 +85,7 @@ internal sealed class Query
                     $"one of {string.Join(", ", Enum.GetValues<T>().Select(value => TextOf(value)))}"
                 );
 
-    /// <summary>Reads a key or a value: a tuple, or text in which <c>\xNN</c> stands for a byte.</summary>
+    /// <summary>Reads a key or a value: a tuple, or text in which <c>\xNN</c> represents a byte.</summary>
     public byte[]? Bytes(string name)
     {
         try

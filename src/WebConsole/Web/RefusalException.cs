@@ -11,6 +11,6 @@ internal sealed class RefusalException(string message, int status = StatusCodes.
 
     public static RefusalException NotFound(string message) => new(message, StatusCodes.Status404NotFound);
 
-    /// <summary>The request is well-formed, but does not fit the state of the cluster.</summary>
+    /// <summary>The request is well-formed, but does not fit the cluster's state.</summary>
     public static RefusalException Conflict(string message) => new(message, StatusCodes.Status409Conflict);
 }

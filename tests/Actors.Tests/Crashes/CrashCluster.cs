@@ -24,10 +24,12 @@ internal enum Trouble
     /// <summary>A node shuts down normally and starts again.</summary>
     Restart,
 
-    /// <summary>A node is away for so long that it needs entries that are no longer in the leader's memory.</summary>
+    /// <summary>
+    /// A node is unavailable for so long that it needs entries that are no longer in the leader's memory.
+    /// </summary>
     ShortAbsence,
 
-    /// <summary>A node is away for so long that it needs a snapshot.</summary>
+    /// <summary>A node is unavailable for so long that it needs a snapshot.</summary>
     LongAbsence,
 
     /// <summary>Like <see cref="Trouble.LongAbsence"/>, but reading a chunk of the snapshot fails once.</summary>
@@ -53,7 +55,7 @@ internal enum Trouble
 /// </summary>
 public sealed class CrashCluster : IAsyncLifetime
 {
-    // Tests in which a follower is away or a peer moves write to the region of these keys. Tests of splits use
+    // Tests in which a follower is unavailable or a peer moves write to the region of these keys. Tests of splits use
     // SplitLetters, in another region.
     private const string Letters = "abc";
     private const string SplitLetters = "mn";
@@ -298,7 +300,7 @@ public sealed class CrashCluster : IAsyncLifetime
         if (away is null)
             return;
         await away.StopAsync();
-        // Another node may crash while this one is away. Then no majority is left.
+        // Another node may crash while this one is unavailable. Then no majority is left.
         if (writes > 0)
             await load.ProgressAsync(writes, () => crash.HasHappened);
         beforeReturn?.Invoke();
@@ -362,7 +364,7 @@ public sealed class CrashCluster : IAsyncLifetime
             return;
         var change = new MembershipChange(leader.Status, new ChangePeerRequest { ChangeType = type, Peer = peer });
         actor.Tell(new PeerMessage.Submit([change]), ActorRefs.NoSender);
-        // There is no answer if the node crashes.
+        // There is no response if the node crashes.
         await Task.WhenAny(change.Done, Task.Delay(TimeSpan.FromSeconds(1)));
     }
 

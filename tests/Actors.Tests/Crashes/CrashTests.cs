@@ -8,7 +8,7 @@ namespace TiKvActors.Actors.Tests.Crashes;
 /// <summary>
 /// Crashes a node at every fail point, under load, and in some tests again while it restarts
 /// (<see cref="CrashPoints"/>). Afterwards, all acknowledged writes must exist, the replicas must be equal, and no data
-/// of removed replicas may be left. The tests of a class use the same cluster, one after the other.
+/// of removed replicas may be left. The tests of a class use the same cluster, sequentially.
 /// </summary>
 public sealed class CrashTests(CrashCluster cluster) : IClassFixture<CrashCluster>
 {
@@ -68,7 +68,7 @@ public sealed class CrashDuringMoveTests(CrashCluster cluster) : IClassFixture<C
 }
 
 /// <summary>
-/// This test needs a cluster of its own, because the first region is created only once in the life of a cluster.
+/// This test needs its own cluster, because the first region is created only once in the lifetime of a cluster.
 /// </summary>
 public sealed class BootstrapCrashTests
 {

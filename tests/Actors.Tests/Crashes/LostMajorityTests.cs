@@ -4,7 +4,7 @@ using TiKvActors.Protocol;
 
 namespace TiKvActors.Actors.Tests.Crashes;
 
-/// <summary>Stores are destroyed for good, and with them the majority of some regions.</summary>
+/// <summary>Stores are destroyed permanently, and with them the majority of some regions.</summary>
 [Trait("Tier", "Full")]
 public sealed class LostMajorityTests
 {

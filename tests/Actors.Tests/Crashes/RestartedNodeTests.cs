@@ -76,7 +76,7 @@ public sealed class RestartedNodeTests
         return system;
     }
 
-    /// <summary>Sends its port to the other systems, twenty times a second.</summary>
+    /// <summary>Sends its port to the other systems, twenty times per second.</summary>
     private sealed class Caller : ReceiveActor, IWithTimers
     {
         public Caller(int port, IReadOnlyList<int> ports, ConcurrentDictionary<(int From, int To), int> heard)

@@ -72,7 +72,7 @@ public sealed class SharedThreadsTests
         using var release = new ManualResetEventSlim();
         for (var i = 0; i < (2 * Environment.ProcessorCount) + 2; i++)
             dispatcher.Schedule(release.Wait);
-        // Each attempt stands for a message that arrives later.
+        // Each attempt represents a message that arrives later.
         var isDone = false;
         await Eventually.TrueAsync(
             () =>

@@ -16,7 +16,7 @@ public sealed class BlockCacheTests
         var node = cluster.Node(1);
         await using (var tikv = await ActorClient.ConnectAsync($"127.0.0.1:{node.Port}"))
             await tikv.Raw.PutAsync("key", new byte[ValueBytes]);
-        // A restart moves the value to a table file.
+        // A restart moves the value to an SST file.
         await node.StopAsync();
         node.Start();
         await cluster.LeaderOfAsync("key");

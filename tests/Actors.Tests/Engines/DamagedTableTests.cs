@@ -10,7 +10,7 @@ using KeyRange = TiKvActors.Protocol.Kvrpcpb.KeyRange;
 
 namespace TiKvActors.Actors.Tests.Engines;
 
-/// <summary>Tests a region whose only replica has damaged blocks in its table files.</summary>
+/// <summary>Tests a region whose only replica has damaged blocks in its SST files.</summary>
 [Trait("Tier", "Full")]
 public sealed class DamagedTableTests
 {
@@ -164,7 +164,7 @@ public sealed class DamagedTableTests
         // would reopen the engines in the middle of the requests.
         Assert.True(node.Tikv.Engines.Data.Space.Compact(ByteString.Empty, ByteString.Empty, mustStop: () => false));
 
-        // RocksDB writes its log to table files when it is opened.
+        // RocksDB writes its log to SST files when it is opened.
         await node.StopAsync();
         node.Start();
         await node.Tikv.Started;

@@ -113,7 +113,7 @@ public sealed class GatewayTests(OneNode shared)
         if (split)
             await Client.SplitAsync(Own("k06"));
         var keys = await FillAsync(30);
-        // The last value is smaller than the error that replaces it if it does not fit. To make room for that error,
+        // The last value is smaller than the error that replaces it if it does not fit. To make space for that error,
         // earlier values are replaced by errors.
         await Client.PutAsync(Own("z"), "1");
         var found = new HashSet<ByteString>();

@@ -5,7 +5,7 @@ using TiKvActors.Actors.Diagnostics;
 
 namespace TiKvActors.Actors.Tests.Harness;
 
-/// <summary>Warnings and errors that a node logged, over all of its starts.</summary>
+/// <summary>Warnings and errors that a node logged, over all its starts.</summary>
 internal sealed class NodeLog
 {
     private readonly ConcurrentQueue<string> _lines = new();

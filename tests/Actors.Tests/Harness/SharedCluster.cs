@@ -1,8 +1,8 @@
 namespace TiKvActors.Actors.Tests.Harness;
 
 /// <summary>
-/// A cluster that several tests use, one after the other. Each test keeps to the keys under its own prefix. It may
-/// split regions and move leaders there, but a test that stops a node or needs other settings starts a
+/// A cluster that several tests use, sequentially. Each test keeps to the keys under its own prefix. It may split
+/// regions and move leaders there, but a test that stops a node or needs other settings starts a
 /// <see cref="TestCluster"/> of its own.
 /// </summary>
 public abstract class SharedCluster(int nodes, string config = "") : IAsyncLifetime

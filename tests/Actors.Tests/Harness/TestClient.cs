@@ -12,8 +12,8 @@ namespace TiKvActors.Actors.Tests.Harness;
 
 /// <summary>
 /// A minimal client: an actor system that sends protocol messages to any running node, which routes them to the
-/// region's leader. After a failure, it repeats a request on the next running node if the request had no effect, or if
-/// a repetition does no harm.
+/// region's leader. After a failure, it retries a request on the next running node if the request had no effect, or if
+/// a repetition is harmless.
 /// </summary>
 internal sealed class TestClient(ActorSystem system, TestCluster cluster)
 {
@@ -70,7 +70,7 @@ internal sealed class TestClient(ActorSystem system, TestCluster cluster)
     }
 
     /// <summary>
-    /// Splits a region, and repeats the request until a region begins at the key: the response to a successful split
+    /// Splits a region, and retries the request until a region begins at the key: the response to a successful split
     /// may be lost.
     /// </summary>
     /// <param name="pointless">Returns true when the split is no longer needed.</param>
@@ -92,7 +92,7 @@ internal sealed class TestClient(ActorSystem system, TestCluster cluster)
         );
 
     /// <summary>
-    /// Repeats a request until the response has no region error, or one that a repetition would not resolve.
+    /// Retries a request until the response has no region error, or one that a repetition would not resolve.
     /// </summary>
     public async Task<T> SendAsync<T>(Func<IRegionRequest> build)
         where T : class, IRegionResponse
@@ -251,7 +251,7 @@ internal sealed class WriteLoad : IAsyncDisposable
         );
     }
 
-    /// <summary>Stops new writes until <see cref="Resume"/>. Writes that are under way continue.</summary>
+    /// <summary>Stops new writes until <see cref="Resume"/>. Writes that are in progress continue.</summary>
     public void Pause() => _mayWrite = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
 
     public void Resume() => _mayWrite.TrySetResult();

@@ -13,7 +13,7 @@ namespace TiKvActors.Actors.Tests.Harness;
 
 /// <summary>
 /// An Akka cluster of nodes in this process, numbered from 1, with real remoting and directories that survive a
-/// restart. The members of the meta group have the role <c>pd</c>, and PD runs on the oldest of them.
+/// restart. The meta group members have the role <c>pd</c>, and PD runs on the oldest of them.
 /// </summary>
 internal sealed class TestCluster : IAsyncDisposable
 {
@@ -62,7 +62,7 @@ internal sealed class TestCluster : IAsyncDisposable
     /// <summary>Starts a cluster.</summary>
     /// <param name="prepare">Called before any node starts.</param>
     /// <param name="allAreMembers">
-    /// Whether all nodes are members of the meta group. Otherwise node 1 is its only member, and runs PD.
+    /// Whether all nodes are meta group members. Otherwise node 1 is its only member, and runs PD.
     /// </param>
     /// <param name="later">
     /// How many of the nodes, counted from the last one, are not started here. The test starts them later.

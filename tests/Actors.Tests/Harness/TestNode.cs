@@ -66,9 +66,7 @@ internal sealed class TestNode(int number, int port, string directory, string ex
             _restarts = Task.Run(() => RestartWhenNeededAsync(system));
     }
 
-    /// <summary>
-    /// Waits until the node's directory has a member of the meta group, whatever its roles are later.
-    /// </summary>
+    /// <summary>Waits until the node's directory has a meta group member, whatever its roles are later.</summary>
     public Task IsAdmittedAsync() =>
         Eventually.TrueAsync(
             () => Tikv.Engines?.Data.ReadRegionState(MetaRegion.Id) is not null,
@@ -185,12 +183,12 @@ internal sealed class TestNode(int number, int port, string directory, string ex
     }
 
     /// <summary>
-    /// Copies the directory as kill -9 would leave it now. Only writes that have already begun may go on meanwhile.
+    /// Copies the directory as kill -9 would leave it now. Only writes that have already begun may continue meanwhile.
     /// They may be missing or torn in the copy, because they are not acknowledged yet.
     /// </summary>
     public void TakeImage()
     {
-        // Background threads of the engines may still add or remove table files during the copy. Then the copy is
+        // Background threads of the engines may still add or remove SST files during the copy. Then the copy is
         // inconsistent, and has to be repeated.
         while (!TryTakeImage())
             Directory.Delete(Image, true);
@@ -261,7 +259,7 @@ internal sealed class TestNode(int number, int port, string directory, string ex
             }
             catch (AskTimeoutException)
             {
-                // The peer has stopped in the meantime, or is damaged.
+                // The peer has stopped meanwhile, or is damaged.
             }
         }
 

@@ -110,7 +110,7 @@ public sealed class ClusterFormationRulesTests
     }
 
     /// <summary>
-    /// The outcome of the commit does not matter, because the founder reads the record again afterwards.
+    /// The outcome of the commit does not matter, because the initial member reads the record again afterwards.
     /// </summary>
     [Fact]
     public void Founder_joins_itself_after_it_has_read_its_own_record()
@@ -316,7 +316,7 @@ public sealed class ClusterFormationRulesTests
         Assert.Equal([new FormationAction.Join("c")], Receive("c", ClusterStanding.Up, 3));
     }
 
-    /// <summary>The third voter is gone, and each of the other two is a cluster of its own.</summary>
+    /// <summary>The third voter is gone, and each of the other two is its own cluster.</summary>
     [Theory]
     [InlineData("0", true)]
     [InlineData("b", false)]
@@ -344,7 +344,8 @@ public sealed class ClusterFormationRulesTests
         Ask(newest: 3, founder: Id("b", 9));
         _view = _view with { Phase = MemberPhase.Downed };
         Assert.Empty(Receive("b", ClusterStanding.Up, 3));
-        // While the meta group does not answer, the node could not join a cluster after a restart, so it keeps running.
+        // While the meta group does not respond, the node could not join a cluster after a restart, so it keeps
+        // running.
         _round = Assert.IsType<FormationAction.ReadRecord>(Assert.Single(TickAfter(0.5))).Round;
         _formation.RecordReadFailed(_round, _now);
         Assert.Equal(ClusterStanding.Outside, Answer(Id("b", 2)).Standing);

@@ -19,7 +19,7 @@ using Role = TiKvActors.Protocol.MetaMembersResponse.Types.Role;
 namespace TiKvActors.Actors.Tests.Membership;
 
 /// <summary>
-/// Tests that the members of the meta group form an Akka cluster without seed nodes. The nodes have real remoting and
+/// Tests that the meta group members form an Akka cluster without seed nodes. The nodes have real remoting and
 /// directories.
 /// </summary>
 public sealed class ClusterFormationTests : IAsyncLifetime
@@ -203,7 +203,9 @@ public sealed class ClusterFormationTests : IAsyncLifetime
         Assert.All(group.Nodes, n => Assert.False(ClusterMembership.Get(n.System).RestartNeeded.IsCompleted));
     }
 
-    /// <summary>The test records a newer incarnation, whose founder stopped before it could form a cluster.</summary>
+    /// <summary>
+    /// The test records a newer incarnation, whose initial member stopped before it could form a cluster.
+    /// </summary>
     [Fact]
     [Trait("Tier", "Full")]
     public async Task Members_of_an_outdated_cluster_restart_and_form_a_new_one()
@@ -238,7 +240,7 @@ public sealed class ClusterFormationTests : IAsyncLifetime
         foreach (var node in _group.Nodes)
         {
             node.Start();
-            // A founder needs an answer from another node, so no node founds a cluster yet.
+            // An initial member needs a response from another node, so no node bootstraps a cluster yet.
             actors[node] = await MembershipAsync(node);
             actors[node].Suspend();
         }
@@ -328,8 +330,8 @@ public sealed class ClusterFormationTests : IAsyncLifetime
         AreOneClusterAsync([.. nodes.Select(n => n.System)]);
 
     /// <summary>
-    /// Waits until each node sees exactly these nodes Up, and knows the founder of the cluster incarnation. Before
-    /// that, they would restart if the founder died.
+    /// Waits until each node sees exactly these nodes Up, and knows the initial member of the cluster incarnation.
+    /// Before that, they would restart if the initial member died.
     /// </summary>
     private static async Task AreOneClusterAsync(IReadOnlyList<ActorSystem> systems)
     {
@@ -395,7 +397,7 @@ public sealed class ClusterFormationTests : IAsyncLifetime
                     }
                     catch (Exception e) when (e is ActorNotFoundException or AskTimeoutException)
                     {
-                        // The node's member of the meta group does not run yet.
+                        // The node's meta group member does not run yet.
                     }
                 }
 

@@ -22,7 +22,7 @@ public sealed class CrashedMembersTests
         Assert.Empty(Advance(leads: true));
         _crashed.RecordEnded(B, isRecorded: true);
         Assert.Equal([new CrashAction.Remove(B)], Take());
-        // Until the cluster has removed the member, connections to it go on failing.
+        // Until the cluster has removed the member, connections to it continue failing.
         _crashed.Disconnected(B);
         Assert.Empty(Advance(leads: true));
         Assert.Empty(Advance(leads: true, C));

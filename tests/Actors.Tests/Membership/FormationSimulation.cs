@@ -15,7 +15,7 @@ internal sealed class FormationSimulation
 
     private static readonly FormationSettings Settings = new() { RetryInterval = TimeSpan.FromSeconds(0.5) };
 
-    /// <summary>How long a member is silent before the failure detector suspects it.</summary>
+    /// <summary>How long a member is unresponsive before the failure detector suspects it.</summary>
     private static readonly TimeSpan Suspicion = TimeSpan.FromSeconds(4.5);
 
     /// <summary>How long the suspects must stay the same before the split-brain resolver acts.</summary>
@@ -240,7 +240,7 @@ internal sealed class FormationSimulation
     private void CheckSelfJoin(Node node)
     {
         // Another record may have replaced the node's own after the node read it. What the node has read is valid for
-        // the answer timeout.
+        // the response timeout.
         var newest = _records.FindLastIndex(r => r.At <= _now);
         var replaced = newest < _records.Count - 1 ? _records[newest + 1].At : TimeSpan.MaxValue;
         for (var i = newest; i >= 0; replaced = _records[i].At, i--)
@@ -361,8 +361,8 @@ internal sealed class FormationSimulation
     }
 
     /// <summary>
-    /// Cuts the first voter that is Up off from the other voters, one after the other. It has the lowest address, so it
-    /// downs them all, while they down it.
+    /// Cuts the first voter that is Up off from the other voters, sequentially. It has the lowest address, so it downs
+    /// them all, while they down it.
     /// </summary>
     private void LoseOneByOne(TimeSpan end)
     {
@@ -434,9 +434,7 @@ internal sealed class FormationSimulation
         able[_random.Next(able.Count)].Leads = true;
     }
 
-    /// <summary>
-    /// Reads the record. While no leader answers, asks the voters again and again until the deadline.
-    /// </summary>
+    /// <summary>Reads the record. While no leader answers, asks the voters repeatedly until the deadline.</summary>
     private void Read(Node node, ulong round, TimeSpan deadline)
     {
         var id = node.Id;
@@ -475,12 +473,12 @@ internal sealed class FormationSimulation
         {
             if (HasQuorum(node) && (ulong)_records.Count == commit.ExpectedRevision)
                 _records.Add((_now, commit.Incarnation.Founder));
-            // The answer may be lost.
+            // The response may be lost.
             After(_random.NextDouble() < _loss ? Longest.TotalSeconds : Delay(), () =>
                 In(node, id, () => node.Core.CommitEnded(_now))
             );
         });
-        // The write may be carried out long after the node has stopped waiting for it.
+        // The write may be executed long after the node has stopped waiting for it.
         if (_random.NextDouble() < _loss)
         {
             After(Longest.TotalSeconds * _random.NextDouble() * 2, () =>
@@ -507,9 +505,9 @@ internal sealed class FormationSimulation
     }
 
     /// <summary>
-    /// Passes an input to a node, and carries out the actions that the node's <see cref="ClusterFormation"/> requests.
-    /// If the node is paused, the input waits until it resumes. If the actor system with this id has stopped, the input
-    /// is dropped.
+    /// Passes an input to a node, and executes the actions that the node's <see cref="ClusterFormation"/> requests. If
+    /// the node is paused, the input waits until it resumes. If the actor system with this id has stopped, the input is
+    /// dropped.
     /// </summary>
     private void In(Node node, SystemAddress id, Action action)
     {
@@ -655,7 +653,7 @@ internal sealed class FormationSimulation
 
     /// <summary>
     /// Runs each member's failure detector and split-brain resolver (keep-majority), on what that member alone has
-    /// observed. So two members can down each other, and a member can down the others one after the other.
+    /// observed. So two members can down each other, and a member can down the others sequentially.
     /// </summary>
     private void Resolve()
     {
@@ -707,7 +705,7 @@ internal sealed class FormationSimulation
     private static bool Connects(Node from, Node to) =>
         !from.Cuts.Contains(to.Address) && !to.Cuts.Contains(from.Address);
 
-    /// <summary>Returns whether a node gets answers from another one, or from itself.</summary>
+    /// <summary>Returns whether a node gets responses from another one, or from itself.</summary>
     private static bool Converses(Node from, Node to) =>
         to.IsRunning
         && !to.IsPaused

@@ -8,8 +8,8 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Actors.Tests.Meta;
 
 /// <summary>
-/// Tests a persistent actor on the replicated journal of three nodes. Its incarnations run on different nodes,
-/// some of them at the same time.
+/// Tests a persistent actor on the replicated journal of three nodes. Its incarnations run on different nodes, some of
+/// them concurrently.
 /// </summary>
 public sealed class IncarnationTests : IAsyncLifetime
 {
@@ -20,8 +20,8 @@ public sealed class IncarnationTests : IAsyncLifetime
     public IncarnationTests() => _group.Start();
 
     /// <summary>
-    /// Waits until the group is founded, which needs all members. An actor that starts earlier may stop, because its
-    /// calls time out.
+    /// Waits until the group is bootstrapped, which needs all members. An actor that starts earlier may stop, because
+    /// its calls time out.
     /// </summary>
     public Task InitializeAsync() =>
         Eventually.TrueAsync(() => Counter.Start(_group.Nodes[0].System).StartsAsync(), "the group is founded");
@@ -159,7 +159,7 @@ public sealed class IncarnationTests : IAsyncLifetime
             return new Counter(actor, failures.Reader, actor.WatchAsync());
         }
 
-        /// <summary>Returns false if the actor stopped because its journal did not answer in time.</summary>
+        /// <summary>Returns false if the actor stopped because its journal did not respond in time.</summary>
         public async Task<bool> StartsAsync() => await Task.WhenAny(StateAsync(), Stopped) != Stopped;
 
         public async Task AddAsync(int number)

@@ -16,8 +16,8 @@ using Verdict = TiKvActors.Protocol.MetaMembersResponse.Types.Verdict;
 namespace TiKvActors.Actors.Tests.Meta;
 
 /// <summary>
-/// Tests adding, replacing and removing members of the meta group while it serves requests, on nodes with real remoting
-/// and directories.
+/// Tests adding, replacing and removing meta group members while it serves requests, on nodes with real remoting and
+/// directories.
 /// </summary>
 public sealed class MemberChangeTests : IAsyncLifetime
 {
@@ -59,7 +59,7 @@ public sealed class MemberChangeTests : IAsyncLifetime
             await WriteAsync(_group.Nodes[2], 1);
             await pd.AllocateIdAsync(cluster);
         });
-        // A repeated request is accepted, too, whichever node receives it.
+        // A retried request is accepted, too, whichever node receives it.
         var again = await AskAsync(four, add);
         Assert.Equal((Verdict.Accepted, 4), (again.Verdict, again.Members.Count));
         await WriteAsync(four, 1);
@@ -229,8 +229,8 @@ public sealed class MemberChangeTests : IAsyncLifetime
     }
 
     /// <summary>
-    /// Two operators send their requests at the same time, while writes continue. The group of five serves while two of
-    /// its members are stopped.
+    /// Two operators send their requests concurrently, while writes continue. The group of five serves while two of its
+    /// members are stopped.
     /// </summary>
     [Fact]
     [Trait("Tier", "Full")]
@@ -338,8 +338,8 @@ public sealed class MemberChangeTests : IAsyncLifetime
     }
 
     /// <summary>
-    /// No member was ever added or removed, so the group has no table of members yet. The other members' configured
-    /// lists name the old address.
+    /// No member was ever added or removed, so the group has no member table yet. The other members' configured lists
+    /// name the old address.
     /// </summary>
     [Fact]
     [Trait("Tier", "Full")]
@@ -364,7 +364,7 @@ public sealed class MemberChangeTests : IAsyncLifetime
     }
 
     /// <summary>
-    /// Two of the three members move. The group's table of members names their old addresses, and only a majority can
+    /// Two of the three members move. The group's member table names their old addresses, and only a majority can
     /// change it, so they have to find each other first.
     /// </summary>
     [Fact]
@@ -373,7 +373,7 @@ public sealed class MemberChangeTests : IAsyncLifetime
     {
         _group.Start();
         await WriteAsync(_group.Nodes[0], 1);
-        // The first change creates the table of members. Member 4 never starts.
+        // The first change creates the member table. Member 4 never starts.
         Assert.Equal(Verdict.Accepted, (await AskAsync(_group.Nodes[0], MemberChanges.Add(4, "127.0.0.1:1"))).Verdict);
         await AllAreEqualAsync(_group.Nodes);
         await _group.StopAsync();
@@ -453,7 +453,7 @@ public sealed class MemberChangeTests : IAsyncLifetime
             "the node answers"
         );
 
-    /// <summary>Returns the members of the group; null while it does not answer.</summary>
+    /// <summary>Returns the members of the group; null while it does not respond.</summary>
     private static async Task<IReadOnlyList<MetaMembersResponse.Types.Member>?> ListAsync(TestNode node) =>
         await AskAsync(node, new MetaMembersRequest { List = new MetaMembersRequest.Types.List() })
             is { Verdict: Verdict.Accepted } list

@@ -18,7 +18,7 @@ public sealed class KeyspaceRegionTests
 
         var shop = await admin.Keyspaces.CreateAsync("shop");
         var far = await admin.Keyspaces.CreateAsync("far");
-        // Clients can use the keyspace at once, even if it does not have its own regions yet.
+        // Clients can use the keyspace immediately, even if it does not have its own regions yet.
         await using var tikvOfClient = await ActorClient.ConnectAsync(
             $"127.0.0.1:{cluster.Node(1).Port}",
             new TikvClientOptions { Keyspace = "far" }

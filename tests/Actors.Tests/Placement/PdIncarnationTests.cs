@@ -7,9 +7,7 @@ using TiKvActors.Protocol.Pdpb;
 
 namespace TiKvActors.Actors.Tests.Placement;
 
-/// <summary>
-/// Tests PD on the replicated journal, with incarnations that follow each other or run at the same time.
-/// </summary>
+/// <summary>Tests PD on the replicated journal, with incarnations that follow each other or run concurrently.</summary>
 public sealed class PdIncarnationTests : IAsyncLifetime
 {
     // PD persists an event for every second id that it allocates, because it reserves only one id ahead.
@@ -116,7 +114,7 @@ public sealed class PdIncarnationTests : IAsyncLifetime
             async () => (await _group.Nodes[0].PdEventsAsync()).Count < 20,
             "reports alone make PD save snapshots"
         );
-        // One of these two ids needs an event, so its answer comes after all earlier events are durable.
+        // One of these two ids needs an event, so its response comes after all earlier events are durable.
         await first.AllocateIdAsync(header.ClusterId);
         await first.AllocateIdAsync(header.ClusterId);
         await _group.Nodes[0].StopAsync();
@@ -218,8 +216,8 @@ public sealed class PdIncarnationTests : IAsyncLifetime
     }
 
     /// <summary>
-    /// Clients that ask again after a time-out can fall into step: each request then reaches a PD that the other one
-    /// has just superseded.
+    /// Clients that ask again after a timeout can fall into step: each request then reaches a PD that the other one has
+    /// just superseded.
     /// </summary>
     [Fact]
     [Trait("Tier", "Full")]

@@ -17,8 +17,8 @@ internal static class PdNodes
     private static readonly TimeSpan _attempt = TimeSpan.FromSeconds(2);
 
     /// <summary>
-    /// Starts the nodes with idle singletons, so that the test decides where and when PD runs. It can then run
-    /// two PDs at once, as the singleton does only during a partition.
+    /// Starts the nodes with idle singletons, so that the test decides where and when PD runs. It can then run two PDs
+    /// concurrently, as the singleton does only during a partition.
     /// </summary>
     public static void StartWithoutPd(this TestCluster cluster)
     {

@@ -101,7 +101,7 @@ public sealed class PdTimestampTests : IAsyncLifetime
     }
 
     /// <summary>
-    /// Whichever PD answers, a timestamp is greater than all timestamps that were returned before it was requested.
+    /// Whichever PD responds, a timestamp is greater than all timestamps that were returned before it was requested.
     /// </summary>
     [Fact]
     [Trait("Tier", "Full")]
@@ -238,7 +238,7 @@ public sealed class PdTimestampTests : IAsyncLifetime
     }
 }
 
-/// <summary>Tests timestamps with a client, on a single node that is the only member of the meta group.</summary>
+/// <summary>Tests timestamps with a client, on a single node that is the only meta group member.</summary>
 public sealed class LocalPdTimestampTests
 {
     [Fact]

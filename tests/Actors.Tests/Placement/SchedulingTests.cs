@@ -9,7 +9,7 @@ using TiKvActors.Storage;
 
 namespace TiKvActors.Actors.Tests.Placement;
 
-/// <summary>PD moves leaders and peers of real nodes by itself.</summary>
+/// <summary>PD moves leaders and peers of real nodes on its own.</summary>
 public sealed class SchedulingTests
 {
     [Fact]

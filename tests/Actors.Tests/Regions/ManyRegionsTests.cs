@@ -108,7 +108,7 @@ public sealed class ManyRegionsTests(ITestOutputHelper output)
         await load.EveryAcknowledgedWriteIsThereAsync();
     }
 
-    /// <summary>An actor that occupies the peers' only thread stands for thousands of busy peers.</summary>
+    /// <summary>An actor that occupies the peers' only thread represents thousands of busy peers.</summary>
     [Fact]
     public async Task Store_leaves_ticks_out_while_its_peers_are_behind_and_PD_keeps_serving()
     {
@@ -241,7 +241,7 @@ public sealed class ManyRegionsTests(ITestOutputHelper output)
     }
 
     /// <summary>
-    /// Stands for other actors on the node that have to respond in time, for example to heartbeats. Measures the
+    /// Represents other actors on the node that have to respond in time, for example to heartbeats. Measures the
     /// longest time between two of its messages.
     /// </summary>
     private sealed class Probe : ReceiveActor, IWithTimers

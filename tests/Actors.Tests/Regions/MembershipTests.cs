@@ -11,8 +11,8 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 namespace TiKvActors.Actors.Tests.Regions;
 
 /// <summary>
-/// Moves a region's peer to another store. The old store must delete all of its data, even if the destruction fails
-/// after any of its steps.
+/// Moves a region's peer to another store. The old store must delete all its data, even if the destruction fails after
+/// any of its steps.
 /// </summary>
 public sealed class MembershipTests
 {

@@ -8,15 +8,15 @@ using TiKvActors.Storage;
 
 namespace TiKvActors.Actors.Tests.Regions;
 
-/// <summary>Regions that split by themselves, on real nodes.</summary>
+/// <summary>Regions that split on their own, on real nodes.</summary>
 public sealed class RegionSplitTests
 {
     private const int SplitSize = 4 << 20;
     private const string Config = "tikv.region.split-size = 4 MiB";
 
     /// <summary>
-    /// Writes go on during a split, so one split that is slow for any reason lets its region grow further. The median
-    /// shows whether splits begin in time.
+    /// Writes continue during a split, so one split that is slow for any reason lets its region grow further. The
+    /// median shows whether splits begin in time.
     /// </summary>
     [Theory]
     [Trait("Tier", "Full")]
@@ -190,7 +190,7 @@ public sealed class RegionSplitTests
         Assert.Equal(0ul, stats.Available);
     }
 
-    /// <returns>The newest heartbeat of the first node's store that PD has; null if there was none.</returns>
+    /// <returns>The newest heartbeat of the first node's store that PD has; null if none.</returns>
     private static async Task<StoreStats?> StatsAsync(TestCluster cluster)
     {
         var node = cluster.Node(1);

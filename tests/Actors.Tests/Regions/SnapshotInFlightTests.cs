@@ -6,9 +6,9 @@ using TiKvActors.Storage;
 namespace TiKvActors.Actors.Tests.Regions;
 
 /// <summary>
-/// Regions that change while one of their replicas receives a snapshot. A fail point holds up the snapshot for as long
-/// as a test needs. <see cref="CrashDuringSnapshotTests"/> has the crashes during a snapshot: of the sender at
-/// chunk-read, and of the receiver from chunk-staged on.
+/// Regions that change while one of their replicas receives a snapshot. A fail point delays the snapshot as long as a
+/// test needs. <see cref="CrashDuringSnapshotTests"/> has the crashes during a snapshot: of the sender at chunk-read,
+/// and of the receiver from chunk-staged on.
 /// </summary>
 [Trait("Tier", "Full")]
 public sealed class SnapshotInFlightTests
@@ -68,7 +68,7 @@ public sealed class SnapshotInFlightTests
     }
 
     /// <param name="answers">
-    /// Whether the peer still answers the new leader while the fail point holds it up. Without an answer, the leader
+    /// Whether the peer still answers the new leader while the fail point holds it up. Without a response, the leader
     /// doesn't learn that the peer needs a snapshot.
     /// </param>
     [Theory]

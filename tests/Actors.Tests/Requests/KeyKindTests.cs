@@ -7,8 +7,8 @@ using TiKvActors.Protocol.Kvrpcpb;
 namespace TiKvActors.Actors.Tests.Requests;
 
 /// <summary>
-/// A cluster of API mode v1 has either raw or transactional keys. The first write decides which, permanently and for
-/// all stores.
+/// An API v1 cluster has either raw or transactional keys. The first write decides which, permanently and for all
+/// stores.
 /// </summary>
 public sealed class KeyKindTests
 {
@@ -120,7 +120,7 @@ public sealed class KeyKindTests
             RegionEpoch = peer.Region.RegionEpoch,
             Peer = peer.Self,
         };
-        // Repeat the request: if the node has just restarted, there may be no connection to it yet.
+        // Retry the request: if the node has just restarted, there may be no connection to it yet.
         return await Eventually.NotNullAsync(
             () => cluster.Client.AskAsync<T>(node, request),
             $"node {node.Number} answers {request}"

@@ -71,7 +71,7 @@ public sealed class OverloadTests
         var busy = answers.Where(a => a.RegionError?.Kind() == RegionErrorKind.ServerIsBusy).ToList();
         Assert.NotEmpty(stored);
         Assert.NotEmpty(busy);
-        // A leader that is deposed under the load answers with an error. Every request gets a response.
+        // A leader that is deposed under the load responds with an error. Every request gets a response.
         var moved = answers.Count(a =>
             a.RegionError?.Kind()
                 is RegionErrorKind.NotLeader
@@ -116,7 +116,7 @@ public sealed class OverloadTests
         static byte[] Key(int i) => System.Text.Encoding.UTF8.GetBytes($"client-{i}");
     }
 
-    /// <summary>A fail point blocks the applier of the leader's store, like a disk that hangs for a moment.</summary>
+    /// <summary>A fail point blocks the applier of the leader's store, like a disk that hangs briefly.</summary>
     [Fact]
     [Trait("Tier", "Full")]
     public async Task Leader_bounds_its_pending_writes_while_nothing_is_applied()
@@ -252,7 +252,7 @@ public sealed class OverloadTests
             Assert.InRange(state.RoutedRequests.Peak, 0, MaxRouted);
             if (state.Store is not { } services)
                 continue;
-            // A read is still counted here for a moment after its response has made room for the next request at the
+            // A read is still counted here briefly after its response has made room for the next request at the
             // gateway.
             Assert.InRange(services.Queues.Reading.Most, 0, 2 * MaxRequests);
             // Raft limits the messages in flight to each of the two followers. Each message may have a response.

@@ -283,7 +283,7 @@ public sealed class RequestTests(ThreeNodes shared)
                 (id % 10) switch
                 {
                     0 => BatchCommandsCases.ToRequest(new BatchCommandsEmptyRequest { TestId = id }),
-                    // A request type that this program does not know.
+                    // A request type that this binary does not know.
                     5 => new BatchCommandsRequest.Types.Request(),
                     // Field 34, a request for a raw coprocessor.
                     7 => BatchCommandsRequest.Types.Request.Parser.ParseFrom([0x92, 0x02, 0x00]),

@@ -7,7 +7,7 @@ using TiKvActors.Storage;
 
 namespace TiKvActors.Actors.Tests.Requests;
 
-/// <summary>Imports by table files, with invalid rows, absent replicas and damaged files.</summary>
+/// <summary>Imports by SST files, with invalid rows, absent replicas and damaged files.</summary>
 [Trait("Tier", "Full")]
 public sealed class UploadTests
 {
@@ -92,7 +92,7 @@ public sealed class UploadTests
         );
     }
 
-    /// <summary>Uploads one key in each part, with itself as its value. Returns the last answer.</summary>
+    /// <summary>Uploads one key in each part, with itself as its value. Returns the last response.</summary>
     private static async Task<ImportRowsResponse> UploadAsync(TestCluster cluster, params string[] keys)
     {
         var leader = await cluster.LeaderOfAsync("a");

@@ -45,7 +45,7 @@ public sealed class HyperionEntityTests
         );
         var cart = shards.EntityId(KeyMode.Raw, "ada", name: "ada");
 
-        // The cart lives on one of the nodes, so one of these requests and its answer cross the network.
+        // The cart lives on one of the nodes, so one of these requests and its response cross the network.
         Assert.Equal([new("pear", 2)], (await AddAsync(regions[0], "pear", 2)).Lines);
         Assert.Equal([new("pear", 2), new("plum", 3)], (await AddAsync(regions[1], "plum", 3)).Lines);
 

@@ -107,7 +107,7 @@ public sealed partial class ShardingTests : IAsyncLifetime
                 await StaysAsync(customer, from.System);
         }
 
-        // A report leaves out the shards that are slow to answer.
+        // A report omits the shards that are slow to respond.
         var reported = await Eventually.NotNullAsync(
             async () => (await _cluster.ReportAsync(second, new() { WithShards = true })).Shards.SingleOrDefault(),
             "shards are reported"
@@ -227,8 +227,8 @@ public sealed partial class ShardingTests : IAsyncLifetime
     }
 
     /// <summary>
-    /// Adds an item to a cart. Repeats the message if there is no answer, because a message to a stopped node is lost.
-    /// A cart counts a repeated item once.
+    /// Adds an item to a cart. Repeats the message if there is no response, because a message to a stopped node is
+    /// lost. A cart counts a repeated item once.
     /// </summary>
     private async Task<(string Node, int Items)> AddAsync(string customer, ActorSystem from)
     {

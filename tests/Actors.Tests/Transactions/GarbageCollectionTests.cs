@@ -9,9 +9,8 @@ using TiKvActors.Storage;
 namespace TiKvActors.Actors.Tests.Transactions;
 
 /// <summary>
-/// Garbage collection on real nodes. With the settings in <see cref="ByHand"/>, the tests decide when the safe point
-/// advances: the life time is too long for PD to advance it by itself, so PD only finishes the collections that a test
-/// has started.
+/// GC on real nodes. With the settings in <see cref="ByHand"/>, the tests decide when the safe point advances: the life
+/// time is too long for PD to advance it on its own, so PD only finishes the collections that a test has started.
 /// </summary>
 public sealed class GarbageCollectionTests
 {
@@ -114,7 +113,7 @@ public sealed class GarbageCollectionTests
         // This transaction never ends, as if its client had died. It has locked the primary key and another one.
         var abandoned = await client.BeginAsync(new TransactionOptions { Pessimistic = true });
         await abandoned.LockAsync([Key(1), Key(2)]);
-        // Garbage collection reads locks in pages. Fill one page with locks on keys of the maximum length.
+        // GC reads locks in pages. Fill one page with locks on keys of the maximum length.
         var large = await client.BeginAsync(new TransactionOptions { Pessimistic = true });
         await large.LockAsync([.. Enumerable.Range(0, 256).Select(i => Encoding.ASCII.GetBytes($"{i:D8192}"))]);
         await VersionsAreLeftAsync(cluster, Keys);

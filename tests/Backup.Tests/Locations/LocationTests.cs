@@ -5,7 +5,7 @@ using static TiKvActors.Backup.Tests.Samples;
 
 namespace TiKvActors.Backup.Tests.Locations;
 
-/// <summary>Locations with lost files, with unreadable folders, and with the backups of several clusters.</summary>
+/// <summary>Locations with lost files, with unreadable directories, and with the backups of several clusters.</summary>
 public sealed class LocationTests : IDisposable
 {
     private const string Log = "a@log";

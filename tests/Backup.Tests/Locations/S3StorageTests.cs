@@ -15,7 +15,7 @@ public sealed class S3StorageTests : IAsyncLifetime
     public async Task DisposeAsync() => await _server.DisposeAsync();
 
     /// <summary>
-    /// After a lost answer, the second attempt to create the manifest finds the manifest of the first one.
+    /// After a lost response, the second attempt to create the manifest finds the manifest of the first one.
     /// </summary>
     [Theory]
     [InlineData(S3Fault.SlowDown)]

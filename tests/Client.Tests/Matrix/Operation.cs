@@ -8,7 +8,7 @@ namespace TiKvActors.Client.Tests.Matrix;
 
 /// <summary>An operation of the client with its arguments, and a check of the cluster's data after a success.</summary>
 /// <param name="Regions">The number of regions that must answer; 0 if the operation only sends requests to PD.</param>
-/// <param name="IsConditional">True if the operation is not tried again after a lost response.</param>
+/// <param name="IsConditional">True if the operation is not retried after a lost response.</param>
 internal sealed record Operation(
     string Name,
     int Regions,

@@ -16,7 +16,7 @@ public sealed class EventIndexTests
 
     public static TheoryData<int> Seeds => [.. Enumerable.Range(1, Tier.Count(12, 200))];
 
-    /// <summary>Three processes each write an entity of their own, and a rival incarnation of a fourth one.</summary>
+    /// <summary>Three processes each write their own entity, and a rival incarnation of a fourth one.</summary>
     [Theory]
     [MemberData(nameof(Seeds))]
     public void Readers_see_each_event_once_and_in_one_order_however_late_writers_commit(int seed) =>

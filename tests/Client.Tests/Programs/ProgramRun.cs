@@ -30,7 +30,7 @@ internal sealed class ProgramRun
 
     public void Note(string text) => Trace.Add($"{_time.GetElapsedTime(0).TotalMilliseconds, 7:0} ms  {text}");
 
-    /// <summary>Returns a token that is now and then cancelled, at once or within the given time.</summary>
+    /// <summary>Returns a token that is occasionally cancelled, immediately or within the given time.</summary>
     public CancellationToken AnyToken(int maxMilliseconds = 40)
     {
         if (!OneIn(5))

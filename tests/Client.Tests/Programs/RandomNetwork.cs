@@ -6,8 +6,8 @@ using TiKvActors.Protocol.Routing;
 namespace TiKvActors.Client.Tests.Programs;
 
 /// <summary>
-/// Delays requests and answers in virtual time, so that they overtake each other. A request arrives even if its caller
-/// has given up.
+/// Delays requests and responses in virtual time, so that they overtake each other. A request arrives even if its
+/// caller has given up.
 /// </summary>
 internal sealed class RandomNetwork : ICallerQueue
 {

@@ -4,7 +4,7 @@ using Effect = System.Action<TiKvActors.Client.Tests.Programs.TransactionModel>;
 namespace TiKvActors.Client.Tests.Programs;
 
 /// <summary>
-/// Makes random calls of one transaction, as a careless application would: it doesn't always await them, and goes on
+/// Makes random calls of one transaction, as a careless application would: it doesn't always await them, and continues
 /// after errors.
 /// </summary>
 internal sealed class RandomTransaction(ProgramRun run, string name, ITransaction transaction, TransactionOptions mode)

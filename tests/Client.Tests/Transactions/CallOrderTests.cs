@@ -3,7 +3,7 @@ using TiKvActors.Protocol.Kvrpcpb;
 
 namespace TiKvActors.Client.Tests.Transactions;
 
-/// <summary>Tests transactions whose calls come in an unusual order, run at the same time, or are cancelled.</summary>
+/// <summary>Tests transactions whose calls come in an unusual order, run concurrently, or are cancelled.</summary>
 public class CallOrderTests
 {
     private static readonly TransactionOptions _pessimistic = new() { Pessimistic = true };
@@ -273,7 +273,7 @@ public class CallOrderTests
     }
 
     /// <summary>
-    /// Lets requests of a type arrive after 1 s, even if their caller gives up. Their answers take another 0.2 s.
+    /// Lets requests of a type arrive after 1 s, even if their caller gives up. Their responses take another 0.2 s.
     /// </summary>
     private void Delay<TRequest>() =>
         _cluster.OnKv = (address, request, delivery, attempt) =>

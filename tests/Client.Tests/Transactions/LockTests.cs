@@ -206,7 +206,7 @@ public class LockTests
     }
 
     /// <summary>
-    /// The store does not answer while the request waits for the lock, so the client has no answer yet when its call
+    /// The store does not answer while the request waits for the lock, so the client has no response yet when its call
     /// times out.
     /// </summary>
     [Fact]
@@ -280,8 +280,7 @@ public class LockTests
     }
 
     /// <summary>
-    /// TiKV tells every transaction that has waited for a lock to try again, whether or not the key was written in the
-    /// meantime.
+    /// TiKV tells every transaction that has waited for a lock to retry, whether or not the key was written meanwhile.
     /// </summary>
     [Fact]
     public async Task Key_that_was_unlocked_without_a_write_causes_no_conflict()

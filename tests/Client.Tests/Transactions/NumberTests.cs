@@ -35,7 +35,9 @@ public sealed class NumberTests
         Assert.Equal("1024", _cluster.TxnValue("numbers"));
     }
 
-    /// <summary>A caller that comes during a reservation must not get a number that was reserved before it came.</summary>
+    /// <summary>
+    /// A caller that comes during a reservation must not get a number that was reserved before it came.
+    /// </summary>
     [Fact]
     public async Task Callers_of_an_ordered_sequence_share_the_next_commit()
     {

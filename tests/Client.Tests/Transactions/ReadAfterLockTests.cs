@@ -1,6 +1,6 @@
 namespace TiKvActors.Client.Tests.Transactions;
 
-/// <summary>Tests what a pessimistic transaction reads after one of its locks has met a newer commit.</summary>
+/// <summary>Tests what a pessimistic transaction reads after one of its locks has encountered a newer commit.</summary>
 public sealed class ReadAfterLockTests
 {
     private const int Callers = 8;
@@ -145,7 +145,7 @@ public sealed class ReadAfterLockTests
     private async Task<ITransaction> BeginAsync() =>
         await (await _cluster.ConnectAsync()).Transactions.BeginAsync(_pessimistic);
 
-    /// <summary>Runs a transaction in several clients at once, and returns how often its body has run.</summary>
+    /// <summary>Runs a transaction in several clients concurrently, and returns how often its body has run.</summary>
     private async Task<int> RunAllAsync(TransactionOptions options, Func<ITransaction, Task> body)
     {
         var random = new Random(1);

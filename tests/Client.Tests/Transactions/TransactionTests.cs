@@ -76,7 +76,7 @@ public class TransactionTests
     }
 
     /// <summary>
-    /// If all of them were repeated at the same time, they would keep conflicting and leave rollback records.
+    /// If all of them were repeated concurrently, they would keep conflicting and leave rollback records.
     /// </summary>
     [Fact]
     public async Task Conflicting_runs_are_repeated_one_at_a_time()
@@ -337,7 +337,8 @@ public class TransactionTests
                 most = Math.Max(most, ++underWay);
             if (most > 1)
                 areTwo.TrySetResult();
-            // The first prewrite locks the primary key by itself. The next one waits here until another is under way.
+            // The first prewrite locks the primary key on its own. The next one waits here until another is in
+            // progress.
             if (request is PrewriteRequest && Interlocked.Increment(ref prewrites) == 2)
                 await areTwo.Task;
             await Task.Yield();
@@ -427,7 +428,7 @@ public class TransactionTests
         Assert.Contains("PD needs a majority", failure.Message, StringComparison.Ordinal);
     }
 
-    /// <summary>0 is the value of a field that was not set, so it must not stand for the present.</summary>
+    /// <summary>0 is the value of a field that was not set, so it must not represent the present.</summary>
     [Fact]
     public async Task Snapshot_at_timestamp_0_is_refused()
     {

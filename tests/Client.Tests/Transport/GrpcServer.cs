@@ -77,7 +77,7 @@ internal sealed class GrpcServer : IAsyncDisposable
         );
     }
 
-    /// <summary>Stops the server at once and breaks its connections, even if requests are pending.</summary>
+    /// <summary>Stops the server immediately and breaks its connections, even if requests are pending.</summary>
     public Task KillAsync() => _app.StopAsync();
 
     public async ValueTask DisposeAsync()

@@ -20,8 +20,8 @@ public sealed class GrpcTransportTests : IAsyncLifetime
     private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(60);
 
     /// <summary>
-    /// The server shares its threads with other tests, so it may be silent for a while. Tests of silence have options
-    /// of their own.
+    /// The server shares its threads with other tests, so it may be unresponsive for a while. Tests of silence have
+    /// options of their own.
     /// </summary>
     private static readonly TikvClientOptions _options = new() { SilenceTimeout = _timeout };
 

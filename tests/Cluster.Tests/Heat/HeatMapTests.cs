@@ -206,7 +206,7 @@ public class HeatMapTests
     private static RegionReading Reading(string start, string end, long readKeys) =>
         new(ByteString.CopyFromUtf8(start), ByteString.CopyFromUtf8(end), readKeys, 0, 0, 0, 0);
 
-    /// <summary>Returns the values of the row that has exactly the range of a region.</summary>
+    /// <summary>Returns the values of the row that has exactly a region's range.</summary>
     private static List<float> RowOf(HeatMap map, int region)
     {
         var row = map.Keys.IndexOf(Key(region));

@@ -5,7 +5,7 @@ namespace TiKvActors.Cluster.Tests.History;
 
 public sealed class NodeHistoryTests
 {
-    /// <summary>A full hour, in milliseconds since 1970.</summary>
+    /// <summary>A full hour, in Unix milliseconds.</summary>
     private const long Start = 500_000 * 3_600_000L;
 
     private readonly NodeHistory _history = new();

@@ -8,7 +8,7 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 
 namespace TiKvActors.Cluster.Tests.Membership;
 
-/// <summary>Tests how the configuration of the meta group follows its table of members.</summary>
+/// <summary>Tests how the configuration of the meta group follows its member table.</summary>
 public sealed class MemberPlanTests
 {
     [Fact]
@@ -183,7 +183,7 @@ public sealed class MemberPlanTests
     }
 
     /// <summary>
-    /// Operators repeat their requests and contradict each other. Members join, lag, fail and return, and the leader
+    /// Operators retry their requests and contradict each other. Members join, lag, fail and return, and the leader
     /// changes. Some decisions are made from an outdated state.
     /// </summary>
     [Fact]

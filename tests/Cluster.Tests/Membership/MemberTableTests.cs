@@ -8,7 +8,7 @@ using Verdict = TiKvActors.Protocol.MetaMembersResponse.Types.Verdict;
 
 namespace TiKvActors.Cluster.Tests.Membership;
 
-/// <summary>Tests how requests of operators and nodes change the table of members.</summary>
+/// <summary>Tests how requests of operators and nodes change the member table.</summary>
 public sealed class MemberTableTests
 {
     private static readonly MetaMemberTable _three = MemberTable.Of(
@@ -95,7 +95,7 @@ public sealed class MemberTableTests
         Accepted(MemberChanges.Replace(3, 4, "host-3:1"));
         _table = _three;
         Accepted(MemberChanges.Remove(3));
-        // A removal that was accepted counts even before it is carried out.
+        // A removal that was accepted counts even before it is executed.
         Assert.Contains(
             "last voter",
             RefusedAfter(MemberChanges.Remove(2), MemberChanges.Remove(1)),
@@ -154,8 +154,8 @@ public sealed class MemberTableTests
     }
 
     /// <summary>
-    /// The other founders have recorded this member's token, so a founder that lost its directory cannot return as an
-    /// added member.
+    /// The other initial members have recorded this member's token, so an initial member that lost its directory cannot
+    /// return as an added member.
     /// </summary>
     [Fact]
     public void Founding_member_is_not_admitted_as_an_added_one()

@@ -119,8 +119,8 @@ public sealed class MetaAdmissionTests
     }
 
     /// <summary>
-    /// Founders know each other from their lists of members. Any other member has to be admitted by the group, whatever
-    /// its own list says.
+    /// Initial members know each other from their lists of members. Any other member has to be admitted by the group,
+    /// whatever its own list says.
     /// </summary>
     [Fact]
     public void Added_member_is_admitted_by_the_group_and_not_by_its_own_list()
@@ -147,8 +147,8 @@ public sealed class MetaAdmissionTests
         Assert.Null(four.Receive(founder.Answer(hello, new MemberAdmission(null, null, table))));
         Assert.True(four.Membership.Added);
 
-        // A member that was added earlier does not take the new member for a founder, although both have a list of all
-        // members.
+        // A member that was added earlier does not take the new member for an initial member, although both have a list
+        // of all members.
         var five = new MetaAdmission([.. listed, Member(5)], NewDirectory(5, "token 5"));
         var added = new MetaAdmission([.. listed, Member(5)], four.Membership);
         Assert.False(added.IsOfFounder(five.Hellos("", []).Single(h => h.To.Id == 4).Hello));

@@ -8,7 +8,7 @@ using TiKvActors.Protocol.Mvccpb;
 namespace TiKvActors.Conformance.Etcd;
 
 /// <summary>
-/// Calls a server of etcd's API, and removes from the answers what may differ between two correct servers.
+/// Calls a server of etcd's API, and removes from the responses what may differ between two correct servers.
 /// </summary>
 internal sealed class EtcdConnection : IDisposable
 {
@@ -25,7 +25,7 @@ internal sealed class EtcdConnection : IDisposable
         _watch = new Watch.WatchClient(_channel).Watch();
     }
 
-    /// <summary>The revision of the last answer.</summary>
+    /// <summary>The revision of the last response.</summary>
     public long Revision { get; private set; } = 1;
 
     /// <summary>The events that have been read, with the ids of their watches.</summary>

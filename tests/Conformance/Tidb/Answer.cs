@@ -45,13 +45,13 @@ internal sealed record Answer(int Error, List<string> Rows, SortedSet<int> Warni
 
     public bool HasResultOf(Answer other) => Error == other.Error && (Error != 0 || Rows.SequenceEqual(other.Rows));
 
-    /// <summary>Describes the answer, without the rows that another one has, too.</summary>
+    /// <summary>Describes the response, without the rows that another one has, too.</summary>
     public string Beside(Answer other) =>
         $"error {Error}, warnings [{string.Join(' ', Warnings)}], {Rows.Count} rows: "
         + $"{string.Join("; ", Rows.Except(other.Rows).Take(3))}";
 
     /// <summary>
-    /// TiDB passes on only some codes from a store, and reports the others as 1105. Those are recognized by their text.
+    /// TiDB forwards only some codes from a store, and reports the others as 1105. Those are recognized by their text.
     /// </summary>
     private static int CodeOf(MySqlException e) =>
         e.Number switch

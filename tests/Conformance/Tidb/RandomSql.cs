@@ -3,9 +3,9 @@ using System.Text.RegularExpressions;
 namespace TiKvActors.Conformance.Tidb;
 
 /// <summary>
-/// Generates a table with awkward values, and queries of it. In the templates, a letter in braces stands for an
-/// expression: i integer, r real, d decimal, n any number, s string, t date, u duration, j JSON, v vector,
-/// b condition, x anything. All {=} in a template have one kind.
+/// Generates a table with awkward values, and queries of it. In the templates, a letter in braces represents an
+/// expression: i integer, r real, d decimal, n any number, s string, t date, u duration, j JSON, v vector, b condition,
+/// x anything. All {=} in a template have one kind.
 /// </summary>
 internal sealed partial class RandomSql
 {

@@ -15,7 +15,7 @@ public sealed class TidbTests(TidbServer tidb, ITestOutputHelper print) : IClass
 {
     private const int QueriesPerTable = 500;
 
-    /// <summary>Makes TiDB decode datums, and so convert time zones by itself.</summary>
+    /// <summary>Makes TiDB decode datums, and so convert time zones on its own.</summary>
     private const string OracleSettings = "SET tidb_enable_chunk_rpc = 0";
 
     private readonly Dictionary<string, int> _counts = [];

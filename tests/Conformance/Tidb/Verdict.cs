@@ -1,6 +1,6 @@
 namespace TiKvActors.Conformance.Tidb;
 
-/// <summary>Compares an answer with TiDB's own.</summary>
+/// <summary>Compares a response with TiDB's own.</summary>
 internal static class Verdict
 {
     public const string Same = "same";
@@ -9,7 +9,7 @@ internal static class Verdict
     public const string TidbDeviates = "TiDB deviates from MySQL and TiKV";
 
     /// <param name="oracle">Runs a statement without push-down.</param>
-    /// <returns>The verdict, and the answers if someone should look at them.</returns>
+    /// <returns>The decision, and the responses if someone should look at them.</returns>
     public static async Task<(string Verdict, string? Details)> OfAsync(
         string query,
         Answer ours,

@@ -32,7 +32,7 @@ internal sealed class Wiretap : IDisposable
     /// <summary>Returns the requests since the last call.</summary>
     public List<Request> Take() => [.. Interlocked.Exchange(ref _seen, [])];
 
-    /// <summary>Repeats a request, and reads the pairs in its ranges.</summary>
+    /// <summary>Retries a request, and reads the pairs in its ranges.</summary>
     /// <returns>Null if its region has changed.</returns>
     public async Task<RecordedRequest?> RecordAsync(string sql, Request request)
     {

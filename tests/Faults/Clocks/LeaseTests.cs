@@ -206,7 +206,7 @@ public class LeaseTests(ITestOutputHelper print)
         }
 
         /// <summary>
-        /// Transfers the region's leadership to a store, and returns when this store leads. Repeats the request,
+        /// Transfers the region's leadership to a store, and returns when this store leads. Retries the request,
         /// because a transfer to a store that lags behind times out.
         /// </summary>
         public Task TransferAsync(NodeProcess to) =>
@@ -290,7 +290,7 @@ public class LeaseTests(ITestOutputHelper print)
                 catch (UndeterminedException)
                 {
                     // This is the only writer, so it can safely write the same count again. ProgressAsync limits how
-                    // long that may go on.
+                    // long that may continue.
                 }
             }
         }

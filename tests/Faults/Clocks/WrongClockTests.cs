@@ -80,7 +80,7 @@ public sealed class WrongClockTests(ITestOutputHelper print)
             (await cluster.TryAsync("restore", node.Backups, "--to", whileAhead)).Error
         );
 
-        // Raw keys expire by the time of day, so a backup has to keep and compare this one.
+        // Raw keys expire by the wall-clock time, so a backup has to keep and compare this one.
         await client.Raw.BatchPutAsync([new RawKeyValue("r", "v", TimeSpan.FromMinutes(30))]);
         using var location = BackupLocation.Open(node.Backups);
         var backup = await client.Backups.CreateAsync(location, new() { Kinds = KeyKinds.Raw, Keyspace = "DEFAULT" });

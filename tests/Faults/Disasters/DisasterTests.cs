@@ -222,7 +222,7 @@ public sealed class DisasterTests(ITestOutputHelper print) : IDisposable
         await Task.WhenAll(
             Enumerable.Range(0, 4).Select(n => cluster.Launch(n, n == 0 ? "--role pd" : "--role store").ReadyAsync())
         );
-        // After a change of members, the table in the stores' directories has a revision.
+        // After a membership change, the table in the stores' directories has a revision.
         await cluster.RunAsync("ctl", "member", "add", "9", "127.0.0.1:1", "--no-wait");
         var stores = await StoreIdsAsync(cluster, 4);
         var before = await FillAsync(cluster.Endpoints);
@@ -289,7 +289,7 @@ public sealed class DisasterTests(ITestOutputHelper print) : IDisposable
         );
     }
 
-    /// <summary>Repeats a command that PD refuses until a store has been silent for long enough.</summary>
+    /// <summary>Repeats a command that PD refuses until a store has been unresponsive for long enough.</summary>
     private static async Task<string> SucceedsAsync(ServerCluster cluster, params string[] arguments)
     {
         var last = (ExitCode: 0, Output: "", Error: "");

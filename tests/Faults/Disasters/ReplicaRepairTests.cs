@@ -166,11 +166,11 @@ public class ReplicaRepairTests(ITestOutputHelper print)
     }
 
     /// <summary>
-    /// Overwrites 16 bytes in the largest table file of a stopped store, beyond the rows that a new leader samples.
+    /// Overwrites 16 bytes in the largest SST file of a stopped store, beyond the rows that a new leader samples.
     /// </summary>
     private static void OverwriteBlock(string directory)
     {
-        // RocksDB writes its log to table files when it is opened.
+        // RocksDB writes its log to SST files when it is opened.
         StoreEngines.Open(directory).Dispose();
         using var file = new DirectoryInfo(Path.Combine(directory, "data"))
             .GetFiles("*.sst")

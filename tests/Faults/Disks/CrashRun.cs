@@ -18,14 +18,14 @@ internal sealed record CrashOptions
     /// <summary>What happens to bytes that were appended but not synced, see <see cref="FaultFs.LosePower"/>.</summary>
     public string Tails { get; init; } = "random";
 
-    /// <summary>The rules of <see cref="FaultFs"/> that apply from the beginning of each load to the kill.</summary>
+    /// <summary>The rules of <see cref="FaultFs"/> that apply from the start of each load to the kill.</summary>
     public IReadOnlyList<string> Rules { get; init; } = [];
 }
 
 /// <summary>
-/// Kills a playground with <c>kill -9</c> during a write load, again and again with the same data. After each restart,
-/// all acknowledged writes must be stored, and every other write must be stored completely or not at all. At the end
-/// the replicas must be equal. Some rounds kill the playground while it starts.
+/// Kills a playground with <c>kill -9</c> during a write load, repeatedly with the same data. After each restart, all
+/// acknowledged writes must be stored, and every other write must be stored completely or not at all. At the end the
+/// replicas must be equal. Some rounds kill the playground while it starts.
 /// </summary>
 internal sealed class CrashRun : IDisposable
 {

@@ -13,7 +13,7 @@ public sealed class DamageTests
 {
     private const int Rows = 400;
 
-    // The sizes are small, so that rows and logs soon reach table files.
+    // The sizes are small, so that rows and logs soon reach SST files.
     private const string Hocon = """
         tikv.region.log-limit = 256 KiB
         tikv.internal.region.log-compaction-threshold = 64 KiB

@@ -80,8 +80,8 @@ public sealed class DiskTests
     [Trait("Tier", "Full")]
     public async Task Deleting_keys_frees_a_full_disk_without_a_restart()
     {
-        // The three stores share the disk, and RocksDB compacts in all of them at the same time. So each needs its own
-        // 256 MiB.
+        // The three stores share the disk, and RocksDB compacts in all of them concurrently. So each needs its own 256
+        // MiB.
         using var disk = new Tmpfs("1536m");
         using var folder = new TemporaryDirectory();
         File.WriteAllText(
@@ -100,8 +100,7 @@ public sealed class DiskTests
         var value = new byte[256 << 10];
         new Random(1).NextBytes(value);
         var written = 0;
-        // The client repeats a refused put for its whole time limit, so the disk is still full after the logs have
-        // gone.
+        // The client repeats a refused put for its whole timeout, so the disk is still full after the logs have gone.
         await RefusalAsync(() => tikv.Raw.PutAsync(Key(written), value), () => written++);
 
         await tikv.Raw.DeleteRangeAsync(Key(1), Key(written + 1));

@@ -139,7 +139,7 @@ internal static class IngestionSteps
             receiver.Add(data.Staging.ReadChunk(_upload, receiver.NextChunk)!);
     }
 
-    /// <summary>Applies the first entry, and saves a survey of its rows.</summary>
+    /// <summary>Applies the first entry, and saves a size scan of its rows.</summary>
     private static void PutOldRows(DataEngine data)
     {
         Apply(data, new RaftCmdRequest { Requests = { Put("a"), Put("b") } }, ByteString.Empty);

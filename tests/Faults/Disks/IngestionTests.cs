@@ -93,7 +93,7 @@ public sealed class IngestionTests(ITestOutputHelper output)
         return string.Join(' ', values.Select(value => value is null ? "-" : Encoding.UTF8.GetString(value)));
     }
 
-    /// <returns>Null if no valid survey is saved.</returns>
+    /// <returns>Null if no valid size scan is saved.</returns>
     private static long? MaxRowsBySurvey(DataEngine data)
     {
         var section = NewSection();

@@ -102,7 +102,7 @@ public sealed class SetBackTests(ITestOutputHelper print) : IAsyncLifetime
         var shared = Segments();
         await _node.CopyAsync(whileRunning: false);
         await LogTransferAsync("bob");
-        // The copy doesn't see the new segments when it starts, as if both had started at the same time.
+        // The copy doesn't see the new segments when it starts, as if both had started concurrently.
         var unseen = Segments().Except(shared).ToList();
         unseen.ForEach(file => File.Move(file, $"{file}.hidden"));
         await _node.PutCopyBackAsync();

@@ -126,7 +126,7 @@ public class NetworkTests(ITestOutputHelper print)
         network.Partition([1], [2, 3]);
         network.SetBoth(2, 3, new Way(Delay: TimeSpan.FromMilliseconds(200)));
         var nodes = new[] { cluster.Launch(2), cluster.Launch(0), cluster.Launch(1) };
-        // Without node 1 the meta group cannot start, and no node may found a cluster without the meta group.
+        // Without node 1 the meta group cannot start, and no node may bootstrap a cluster without the meta group.
         await Eventually.TrueAsync(
             () => nodes.All(n => n.Output.Contains("waiting: ", StringComparison.Ordinal)),
             "every node says what it waits for"
@@ -245,7 +245,7 @@ public class NetworkTests(ITestOutputHelper print)
 
     /// <summary>
     /// The cluster removes no node, whether the nodes suspect the client or the client suspects them. The client
-    /// recovers by itself.
+    /// recovers on its own.
     /// </summary>
     [NetworkFact]
     public async Task Client_that_is_cut_off_or_flaps_causes_no_node_to_be_removed()
@@ -285,7 +285,7 @@ public class NetworkTests(ITestOutputHelper print)
 
         await EverybodyIsUpAsync();
         await load.ProgressAsync();
-        // The client's process ends without a message to the cluster.
+        // The client's process exits without a message to the cluster.
         IsGone();
         await client.StopAsync(handsOver: false);
         network.Heal();

@@ -110,7 +110,7 @@ public sealed class DescriptorTests(ITestOutputHelper print)
             await client.Raw.PutAsync(Encoding.UTF8.GetBytes($"key{i}"), _value);
     }
 
-    /// <summary>Changes the soft limit of a process. Does nothing if the process has ended.</summary>
+    /// <summary>Changes the soft limit of a process. Does nothing if the process has exited.</summary>
     private static Task SetLimitAsync(TkvProcess process, int limit) =>
         Programs.TryAsync("prlimit", $"--pid={process.Id}", $"--nofile={limit}:");
 

@@ -147,7 +147,7 @@ public sealed class MemoryTests(ITestOutputHelper print)
     }
 
     /// <summary>
-    /// Lets many clients read everything at the same time. Each must get all rows, or be told that the node is busy.
+    /// Lets many clients read everything concurrently. Each must get all rows, or be told that the node is busy.
     /// </summary>
     private static async Task ReadAtOnceAsync(ServerCluster server, Func<Tikv.TikvClient, Task<IPairsResponse>> read)
     {

@@ -5,7 +5,7 @@ namespace TiKvActors.Faults.Upgrades;
 
 /// <summary>
 /// Turns <c>tkv server</c> into a later release, which supports other cluster versions and has the feature
-/// <see cref="Greetings"/>. All of its code is in this assembly, so the program that users get can't be made to claim
+/// <see cref="Greetings"/>. All its code is in this assembly, so the program that users get can't be made to claim
 /// another version.
 /// </summary>
 internal static class SimulatedRelease

@@ -88,7 +88,7 @@ public sealed class UpgradeTests(ITestOutputHelper print) : IAsyncLifetime
         await load.EndAsync();
         print.WriteLine($"{load.Writes} writes");
 
-        // Node 2 has missed the raise, and would complete the majority of the only other node. PD is away.
+        // Node 2 has missed the raise, and would complete the majority of the only other node. PD is unavailable.
         ForgetRaise(2);
         await _cluster[1].KillAsync();
         await IsRefusedAsync(Launch(2, null), $"too old: the cluster has cluster version {New}");

@@ -305,7 +305,7 @@ public class CommandLineTests(SharedPlayground cluster)
         );
     }
 
-    /// <summary>Like TiKV, a write replaces the time to live with its own, or with none.</summary>
+    /// <summary>Like TiKV, a write replaces the TTL with its own, or with none.</summary>
     [Fact]
     public async Task Compare_and_swap_replaces_the_time_to_live()
     {
@@ -1006,7 +1006,7 @@ public class CommandLineTests(SharedPlayground cluster)
 
         var (exitCode, output, error) = await RunAsync("ctl", "gc");
         Assert.Equal((0, ""), (exitCode, error));
-        // PD's own garbage collection may advance the GC safe point to the transactions' safe point at any time.
+        // PD's own GC may advance the GC safe point to the transaction safe point at any time.
         Assert.Matches($@"GC safe point +({timestamp - 2}|{timestamp})  20\d\d-", output);
         Assert.Contains(
             "old versions are kept for 10 min; PD moves the safe points every 10 min",

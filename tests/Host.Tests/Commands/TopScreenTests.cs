@@ -8,7 +8,7 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 
 namespace TiKvActors.Host.Tests.Commands;
 
-/// <summary>Tests the figures and the layout of <c>tkv ctl top</c>.</summary>
+/// <summary>Tests the statistics and the layout of <c>tkv ctl top</c>.</summary>
 public class TopScreenTests
 {
     [Theory]

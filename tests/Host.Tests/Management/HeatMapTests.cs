@@ -72,7 +72,7 @@ public class HeatMapTests
     }
 
     /// <summary>
-    /// Returns the sum over time of the row that has exactly the range of a region; 0 if there is no such row.
+    /// Returns the sum over time of the row that has exactly a region's range; 0 if there is no such row.
     /// </summary>
     private static double TotalOf(HeatMap map, Protocol.Metapb.Region region)
     {

@@ -34,7 +34,7 @@ public class ServerTests(ITestOutputHelper print)
         await cluster.AreMembersAsync(0, 1, 2);
         await load.ProgressAsync();
 
-        // Send SIGTERM to the next PD's node. It leaves the cluster and hands PD over before its process ends.
+        // Send SIGTERM to the next PD's node. It leaves the cluster and hands PD over before its process exits.
         var next = cluster.NodeAt((await cluster.ShowAsync(pd)).Pd);
         watch.Restart();
         Assert.Equal(0, await cluster[next].TerminateAsync());
@@ -45,7 +45,7 @@ public class ServerTests(ITestOutputHelper print)
         await cluster.AreMembersAsync(0, 1, 2);
 
         // Pause PD's node for longer than any lease and any failure detection, then resume it. It joins the cluster
-        // again by itself.
+        // again on its own.
         var paused = cluster.NodeAt((await cluster.ShowAsync(next)).Pd);
         await cluster[paused].SignalAsync("STOP");
         await load.TimestampsAsync(1);
@@ -55,7 +55,7 @@ public class ServerTests(ITestOutputHelper print)
         Assert.Contains("the actor system starts again", cluster[paused].Output, StringComparison.Ordinal);
         await load.ProgressAsync();
 
-        // An administrator tells a node to leave the cluster. Its process ends.
+        // An administrator tells a node to leave the cluster. Its process exits.
         var leaving = (paused + 1) % 3;
         await cluster.RunAsync("ctl", "cluster", "leave", cluster.AddressOf(leaving));
         Assert.Equal(0, await cluster[leaving].ExitAsync());

@@ -20,7 +20,7 @@ using AkkaCluster = Akka.Cluster.Cluster;
 namespace TiKvActors.Hosting.Tests.Applications;
 
 /// <summary>
-/// Tests an application of Akka.Hosting that has a cluster, serializers and a journal of its own, and embeds a node.
+/// Tests an application of Akka.Hosting that has its own cluster, serializers and journal, and embeds a node.
 /// </summary>
 [Trait("Tier", "Full")]
 public sealed class AkkaApplicationTests : IDisposable

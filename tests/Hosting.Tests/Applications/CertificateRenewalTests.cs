@@ -69,7 +69,7 @@ public sealed class CertificateRenewalTests : IAsyncLifetime
     {
         Issue(_root, "first", _shortLife);
 
-        // Each port reads the files by itself, at most once a second.
+        // Each port reads the files on its own, at most once a second.
         await Eventually.TrueAsync(StoreShowsShortLivedCertificateAsync, "the store's port reads the files");
         await using var client = await ConnectAsync(Issue(_root, "client"));
         await client.Raw.PutAsync("key", "value");

@@ -15,7 +15,7 @@ using LogLevel = Microsoft.Extensions.Logging.LogLevel;
 
 namespace TiKvActors.Hosting.Tests.Applications;
 
-/// <summary>Tests the life of a node that <c>AddTiKvActors</c> has added.</summary>
+/// <summary>Tests the lifetime of a node that <c>AddTiKvActors</c> has added.</summary>
 [Trait("Tier", "Full")]
 [Collection(nameof(Environment.ExitCode))]
 public sealed class EmbeddedNodeTests : IDisposable

@@ -25,9 +25,7 @@ public sealed class EmbeddedTlsTests : IDisposable
         _files.Dispose();
     }
 
-    /// <summary>
-    /// The ports for clients listen on 127.0.0.1 in both cases, and the certificate names only the host.
-    /// </summary>
+    /// <summary>The client ports listen on 127.0.0.1 in both cases, and the certificate names only the host.</summary>
     [Theory]
     [InlineData("127.0.0.1")]
     [InlineData("localhost")]
@@ -211,9 +209,7 @@ public sealed class EmbeddedTlsTests : IDisposable
             """;
     }
 
-    /// <summary>
-    /// Writes a certificate and its key. Whoever has signed it, its owner trusts the cluster's authority.
-    /// </summary>
+    /// <summary>Writes a certificate and its key. Whoever has signed it, its owner trusts the cluster's CA.</summary>
     private TikvTlsOptions Issue(CertificateAuthority signer, string name, params string[] hosts)
     {
         using var certificate = signer.Certificate(name, hosts);

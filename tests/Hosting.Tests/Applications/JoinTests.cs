@@ -7,7 +7,7 @@ using TiKvActors.Client;
 namespace TiKvActors.Hosting.Tests.Applications;
 
 /// <summary>
-/// Tests nodes that find their cluster by addresses. NotesSampleTests has the life of such a cluster.
+/// Tests nodes that find their cluster by addresses. NotesSampleTests has the lifetime of such a cluster.
 /// </summary>
 public sealed class JoinTests
 {

@@ -13,8 +13,8 @@ public class LocalCallTests
     {
         await using var cluster = await StartAsync(node =>
         {
-            // No attempt times out, and no split refuses one. So after the first call, each write reaches its region at
-            // once.
+            // No attempt times out, and no split refuses one. So after the first call, each write reaches its region
+            // immediately.
             node.Client.AttemptTimeout = node.Client.CallTimeout = TimeSpan.FromHours(1);
             node.Settings = "tikv.pd.split-keyspaces = off";
         });

@@ -22,7 +22,7 @@ public sealed class StarvationTests
         var systems = cluster.Nodes.Select(node => node.System).ToList();
         using var released = new ManualResetEventSlim();
 
-        // The pool would need minutes to start so many threads by itself.
+        // The pool would need minutes to start so many threads on its own.
         var blocked = Enumerable
             .Range(0, 500)
             .Select(_ => Task.Run(() => released.Wait(TestApplication.Timeout)))

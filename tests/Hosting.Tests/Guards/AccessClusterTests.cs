@@ -6,7 +6,7 @@ using TiKvActors.Protocol.Tikvpb;
 
 namespace TiKvActors.Hosting.Tests.Guards;
 
-/// <summary>Tests of access control that need a cluster of their own.</summary>
+/// <summary>Tests of access control that need their own cluster.</summary>
 [Trait("Tier", "Full")]
 public sealed class AccessClusterTests
 {

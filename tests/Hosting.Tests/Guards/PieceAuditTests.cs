@@ -40,7 +40,7 @@ public sealed class PieceAuditTests(SecuredCluster cluster)
         return [.. File.ReadLines(path).Where(line => line.Contains("/RunPiece"))];
     }
 
-    /// <summary>Sends a piece, which fails because it names no file.</summary>
+    /// <summary>Sends a chunk, which fails because it names no file.</summary>
     private async Task RunAsync(string user, PieceOrder work, string location, string name)
     {
         var backup = new BackupAddress

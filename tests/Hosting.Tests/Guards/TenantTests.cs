@@ -162,7 +162,9 @@ public sealed class TenantTests(SecuredCluster cluster)
         await cluster.Admin.Raw.DeleteAsync(put.Key.ToByteArray());
     }
 
-    /// <summary>An import raises the version of its regions, and a request without keys is checked by its region.</summary>
+    /// <summary>
+    /// An import raises the version of its regions, and a request without keys is checked by its region.
+    /// </summary>
     [Fact]
     [Trait("Tier", "Full")]
     public async Task Tenant_can_resolve_locks_after_an_import()
@@ -316,7 +318,7 @@ public sealed class TenantTests(SecuredCluster cluster)
         Assert.Empty((await store.KvPrewriteAsync(Prewrite("ring-b", "ring-a"))).Errors);
         Assert.Contains("invalid key mode", (await store.KvPrewriteAsync(unreachable)).Errors[0].Abort);
 
-        // Garbage collection uses the same resolver as this client.
+        // GC uses the same resolver as this client.
         await cluster
             .Client("shop", "shop")
             .Transactions.RunAsync(transaction => transaction.PutAsync("ring-a", "free"));

@@ -84,8 +84,7 @@ public sealed class AdvertisedAddressTests : IAsyncLifetime
     }
 
     /// <summary>
-    /// Runs three members of the meta group on one machine, with ports in no particular order. One of them has no
-    /// store.
+    /// Runs three meta group members on one machine, with ports in no particular order. One of them has no store.
     /// </summary>
     [Fact]
     [Trait("Tier", "Full")]

@@ -10,7 +10,7 @@ using Pair = TiKvActors.Protocol.ImportSstpb.Pair;
 
 namespace TiKvActors.Hosting.Tests.Services;
 
-/// <summary>Makes the calls with which TiDB builds an index, in a keyspace of its own for each test.</summary>
+/// <summary>Makes the calls with which TiDB builds an index, in its own keyspace for each test.</summary>
 [Collection(nameof(SharedPlayground))]
 public sealed class ImportServiceTests(SharedPlayground cluster) : RowTestBase, IAsyncLifetime
 {
@@ -178,7 +178,7 @@ public sealed class ImportServiceTests(SharedPlayground cluster) : RowTestBase, 
         Assert.Null((await Leader.MultiIngestAsync(new() { Context = _leader, Ssts = { meta } })).Error);
     }
 
-    /// <summary>Sends each pair, given as key=value, in a batch of its own.</summary>
+    /// <summary>Sends each pair, given as key=value, in its own batch.</summary>
     private async Task<WriteResponse> WriteAsync(ImportSST.ImportSSTClient store, ulong commitTs, params string[] pairs)
     {
         using var call = store.Write();

@@ -8,7 +8,7 @@ public sealed class PieceMemoryTests
     private static readonly TimeSpan _timeout = TimeSpan.FromMinutes(1);
     private static readonly PieceOrder _copy = new() { Copy = new() };
 
-    /// <summary>Has room for two copies.</summary>
+    /// <summary>Has space for two copies.</summary>
     private readonly PieceMemory _memory = new(48 << 20);
 
     [Fact]
@@ -41,7 +41,7 @@ public sealed class PieceMemoryTests
 
         Task EndAsync()
         {
-            // The waiting piece gets its memory just as its job ends.
+            // The waiting chunk gets its memory just as its job ends.
             running.Dispose();
             throw new IOException();
         }

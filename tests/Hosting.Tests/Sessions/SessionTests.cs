@@ -66,7 +66,7 @@ public sealed class SessionTests(ITestOutputHelper print) : IAsyncLifetime
         await SerializableSessionNoticesAPhantomAsync();
         await WhatIsWrongIsSaidAsync();
 
-        // The cluster notices when an actor on one of its members stops, so the transaction ends long before the idle
+        // The cluster detects when an actor on one of its members stops, so the transaction ends long before the idle
         // timeout.
         await using var member = await TikvNode.StartAsync(
             new NodeOptions
@@ -87,7 +87,7 @@ public sealed class SessionTests(ITestOutputHelper print) : IAsyncLifetime
         owner.Die();
         await IsFreeAsync("watched");
 
-        // The cluster does not notice when an owner outside of it dies, so the session ends with its lease.
+        // The cluster does not notice when an owner outside it dies, so the session ends with its lease.
         var stranger = new SessionOwner(_stranger, _cluster.AddressOf(1));
         await stranger.BeginAsync(new TxnBeginRequest { Pessimistic = true });
         await stranger.DoAsync<TxnPutResponse>(Put(("leased", "new")));
@@ -166,7 +166,7 @@ public sealed class SessionTests(ITestOutputHelper print) : IAsyncLifetime
     }
 
     /// <summary>
-    /// Sends requests to the leaving node until its process ends, and checks that it answers none of them with
+    /// Sends requests to the leaving node until its process exits, and checks that it answers none of them with
     /// <c>Refused</c>.
     /// </summary>
     private async Task NothingIsRefusedForGoodAsync(int leaving, TxnOutcomeRequest outcome)
@@ -186,7 +186,7 @@ public sealed class SessionTests(ITestOutputHelper print) : IAsyncLifetime
             }
             catch (AskTimeoutException)
             {
-                // The process has ended, or is about to end.
+                // The process has exited, or is about to end.
             }
         }
     }
@@ -197,7 +197,7 @@ public sealed class SessionTests(ITestOutputHelper print) : IAsyncLifetime
         await owner.BeginAsync(new TxnBeginRequest { Id = "opening", PlacementKey = Bytes("account:ada") });
         Assert.Equal(await LeaderAsync(), owner.Node);
         var first = owner.Session;
-        // An owner that didn't receive the response repeats the request, and gets the same session.
+        // An owner that didn't receive the response retries the request, and gets the same session.
         await owner.BeginAsync(new TxnBeginRequest { Id = "opening", PlacementKey = Bytes("account:ada") });
         Assert.Equal(first, owner.Session);
         var put = await owner.DoAsync<TxnPutResponse>(Put(("account:ada", "150"), ("account:grace", "0")));

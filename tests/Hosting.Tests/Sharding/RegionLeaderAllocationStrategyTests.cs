@@ -192,7 +192,7 @@ public sealed class RegionLeaderAllocationStrategyTests : IAsyncLifetime
     }
 
     /// <summary>
-    /// The answers of the simulated PD: the store that leads the region of each key, or 0 if there is no leader.
+    /// The responses of the simulated PD: the store that leads the region of each key, or 0 if there is no leader.
     /// </summary>
     private sealed class PdPicture
     {

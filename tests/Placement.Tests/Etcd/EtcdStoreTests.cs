@@ -6,7 +6,7 @@ using static TiKvActors.Placement.Tests.Etcd.Requests;
 namespace TiKvActors.Placement.Tests.Etcd;
 
 /// <summary>
-/// Tests keys, limits and recovery. tests/Conformance compares the details of answers with those of etcd.
+/// Tests keys, limits and recovery. tests/Conformance compares the details of responses with those of etcd.
 /// </summary>
 public sealed class EtcdStoreTests
 {

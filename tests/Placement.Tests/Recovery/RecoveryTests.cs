@@ -134,7 +134,7 @@ public sealed class RecoveryTests
         // The region will get back the replicas that it had.
         Assert.Equal(3u, Assert.Single(_journal.OfType<ReplicasChanged>()).Replicas);
 
-        // PD moves to another node, which continues when the command repeats its request.
+        // PD moves to another node, which continues when the command retries its request.
         Restart();
         _ignoring.Clear();
         Until(_ => _ignoring.Count > 0, confirmed: true, false, 4, 5);
@@ -302,7 +302,7 @@ public sealed class RecoveryTests
         Until(
             a =>
             {
-                // PD repeats them until they are reported.
+                // PD retries them until they are reported.
                 foreach (var (id, region) in _created.Where(c => !_stores[c.StoreId].Contains(c.Region)))
                     _stores[id].Add(region);
                 _created.Clear();
@@ -325,7 +325,7 @@ public sealed class RecoveryTests
 
     // ---- the stores
 
-    /// <summary>How long the stores need for a report. They work on one question at a time.</summary>
+    /// <summary>How long the stores need for a report. They work on one request at a time.</summary>
     private TimeSpan _delay;
     private readonly Dictionary<(ulong StoreId, ulong Number), TimeSpan> _working = [];
 
@@ -354,7 +354,7 @@ public sealed class RecoveryTests
 
     private void Report(ulong id, ulong number)
     {
-        // Each region has a message of its own, and the first one arrives twice.
+        // Each region has its own message, and the first one arrives twice.
         var parts = _stores[id]
             .Select(r => new StorePeersRequest { Regions = { r } })
             .DefaultIfEmpty(new StorePeersRequest())

@@ -61,9 +61,7 @@ public sealed class BalanceTests
         Assert.InRange(int.Parse(cluster.Peers.Split(':')[^1]), 20, 30);
     }
 
-    /// <summary>
-    /// Empty regions don't count towards the stores' limits, so all of their moves run at the same time.
-    /// </summary>
+    /// <summary>Empty regions don't count towards the stores' limits, so all their moves run concurrently.</summary>
     [Fact]
     public void Moves_that_are_half_done_cause_no_further_moves()
     {

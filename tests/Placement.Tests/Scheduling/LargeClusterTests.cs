@@ -30,7 +30,7 @@ public sealed class LargeClusterTests
         // Half of all peers and leaders have to move.
         Assert.InRange(cluster.PeerMoves.All - peers.All, 0, 1.02 * 3 * Regions / 2);
         Assert.InRange(cluster.LeaderMoves.All - leaders.All, 0, 1.1 * Regions / 2);
-        // Busy regions may return to a store whose load has become lower.
+        // Hot regions may return to a store whose load has become lower.
         Assert.InRange(cluster.PeerMoves.Back - peers.Back + cluster.LeaderMoves.Back - leaders.Back, 0, 10);
 
         peers = cluster.PeerMoves;

@@ -5,7 +5,7 @@ using TiKvActors.Protocol.Pdpb;
 namespace TiKvActors.Placement.Tests.Scheduling;
 
 /// <summary>
-/// Tests the merges that PD starts by itself. The simple cases are in <c>testdata/scheduling/merge.txt</c>.
+/// Tests the merges that PD starts on its own. The simple cases are in <c>testdata/scheduling/merge.txt</c>.
 /// </summary>
 public sealed class MergingTests
 {

@@ -14,7 +14,7 @@ using SplitRequest = TiKvActors.Protocol.RaftCmdpb.SplitRequest;
 namespace TiKvActors.Placement.Tests.Scheduling;
 
 /// <summary>
-/// A cluster without faults that carries out PD's steps at once, by the regions' own rules. It is described in lines
+/// A cluster without faults that executes PD's steps immediately, by the regions' own rules. It is described in lines
 /// such as <c>store 1 zone=a</c> and <c>region 1 2 3 size=96 times=10</c>: the first store leads. Sizes are in MiB.
 /// </summary>
 internal sealed class SimulatedCluster
@@ -108,7 +108,7 @@ internal sealed class SimulatedCluster
     /// <summary>The stores whose peers the leaders report as not caught up.</summary>
     public HashSet<ulong> Lagging { get; } = [];
 
-    /// <summary>The number of steps that the regions have carried out.</summary>
+    /// <summary>The number of steps that the regions have executed.</summary>
     public int Steps { get; private set; }
 
     /// <summary>The number of short heartbeats that the regions have sent.</summary>
@@ -201,7 +201,7 @@ internal sealed class SimulatedCluster
         _regions[regionId].Contents[_regions[regionId].PeerOn(storeId).Id] = content;
 
     /// <summary>
-    /// Makes a replica unreadable. Its store notices damage at once, or else when the replica is hashed.
+    /// Makes a replica unreadable. Its store notices damage immediately, or else when the replica is hashed.
     /// </summary>
     /// <param name="error">RocksDB's message. It is about damage if it begins with Corruption.</param>
     public void Break(ulong regionId, ulong storeId, bool isNoticed, string error = "Corruption: in 000012.sst")
@@ -542,7 +542,7 @@ internal sealed class SimulatedCluster
 
         Assert.Null(RegionState.CheckMerge(source.Config, target.Config));
         target.Config = RegionState.Merge(source.Config, target.Config, index: 9);
-        // All replicas store the merge at once.
+        // All replicas store the merge immediately.
         target.Config.MergeIsUnsettled = false;
         target.Statistics.ApproximateSize += source.Statistics.ApproximateSize;
         _regions.Remove(source.Config.Id);

@@ -281,7 +281,7 @@ public sealed class VerificationTests
 
     private static void Succeeds(IPdResponse response) => Assert.Null(response.Header.Error);
 
-    /// <summary>Verifies the first region, and lets time pass until there is a verdict.</summary>
+    /// <summary>Verifies the first region, and lets time pass until there is a decision.</summary>
     private RegionVerification Verify(ulong id = 0)
     {
         while (true)

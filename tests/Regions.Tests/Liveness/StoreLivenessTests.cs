@@ -57,7 +57,7 @@ public sealed class StoreLivenessTests
     public void Support_is_counted_from_the_sending_and_withdrawn_a_timeout_after_the_receipt()
     {
         var sentAt = _stores.Now;
-        // The clock of store 2 is hours ahead, and the answer is slow.
+        // The clock of store 2 is hours ahead, and the response is slow.
         var receivedAt = TimeSpan.FromHours(5);
         _stores[2].Receive(1, _stores[1].HeartbeatTo(2, sentAt)!, receivedAt);
         _stores[1].Receive(2, _stores[2].HeartbeatTo(1, receivedAt)!, sentAt + TimeSpan.FromMilliseconds(500));

@@ -30,8 +30,8 @@ internal static class MetaAssert
                     var within = model.Events(id).Where(e => e.SequenceNr >= from && e.SequenceNr <= to).ToList();
                     Assert.Equal(within, Read(view, id, from, to, long.MaxValue, long.MaxValue).Events);
                     Assert.Equal(within.Take(2), Read(view, id, from, to, 2, long.MaxValue).Events);
-                    // Every event is larger than one byte, so the answer contains one event, and says whether there are
-                    // more.
+                    // Every event is larger than one byte, so the response contains one event, and says whether there
+                    // are more.
                     var one = Read(view, id, from, to, long.MaxValue, 1);
                     Assert.Equal(within.Take(1), one.Events);
                     Assert.Equal(within.Count > 1, one.More);

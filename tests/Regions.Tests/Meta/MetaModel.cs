@@ -27,7 +27,7 @@ internal sealed record MetaStep(int Kind, int Id, int A, int B, int Writer)
 internal sealed class MetaModel
 {
     /// <summary>
-    /// Ids that are prefixes of others, that end at the borders of memcomparable groups, and an empty one.
+    /// Ids that are prefixes of others, that end at the boundaries of memcomparable groups, and an empty one.
     /// </summary>
     public static readonly string[] Ids = ["a", "ab", "abcdefgh", "abcdefghi", ""];
 

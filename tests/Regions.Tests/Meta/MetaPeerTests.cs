@@ -32,7 +32,7 @@ public sealed class MetaPeerTests
     }
 
     /// <summary>
-    /// A write whose answer got lost with its leader succeeds when it is repeated, whether or not it had been
+    /// A write whose response got lost with its leader succeeds when it is repeated, whether or not it had been
     /// committed.
     /// </summary>
     [Fact]

@@ -57,7 +57,7 @@ public sealed class MetaStateMachineTests
     }
 
     /// <summary>
-    /// Both incarnations have recovered all events. The first one that writes goes on, and the other one is fenced.
+    /// Both incarnations have recovered all events. The first one that writes continues, and the other one is fenced.
     /// </summary>
     [Fact]
     public void First_of_two_incarnations_to_write_fences_the_other()

@@ -10,7 +10,7 @@ using TiKvActors.Regions.Monitoring;
 namespace TiKvActors.Regions.Tests.Monitoring;
 
 /// <summary>
-/// Tests counts, percentiles and the slow log. Listeners hear all tests of the process, so each has a node of its own.
+/// Tests counts, percentiles and the slow log. Listeners hear all tests of the process, so each has its own node.
 /// </summary>
 public sealed class RequestMonitorTests : IDisposable
 {

@@ -1,6 +1,6 @@
 namespace TiKvActors.Regions.Tests.Peers;
 
-/// <summary>Which entries a peer has applied at once, and which may gather.</summary>
+/// <summary>Which entries a peer has applied immediately, and which may gather.</summary>
 public class GatheredApplyTests
 {
     private readonly PeerCluster _cluster = new(3, config => config with { MaxPendingRequests = 64 });

@@ -113,7 +113,7 @@ public sealed class LeaderChangeTests
     }
 
     /// <summary>
-    /// Begins a transfer whose target campaigns, but asks for no votes until its journal is released.
+    /// Starts a transfer whose target campaigns, but asks for no votes until its journal is released.
     /// </summary>
     private static (PeerCluster.Replica Leader, PeerCluster.Replica Next) BeginSlowTransfer(PeerCluster cluster)
     {

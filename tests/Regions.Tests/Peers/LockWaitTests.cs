@@ -5,7 +5,7 @@ using TiKvActors.Storage.Resources;
 namespace TiKvActors.Regions.Tests.Peers;
 
 /// <summary>
-/// Tests transactions that wait for each other's locks. The deadlock detector learns of each wait at once.
+/// Tests transactions that wait for each other's locks. The deadlock detector learns of each wait immediately.
 /// </summary>
 public sealed class LockWaitTests
 {

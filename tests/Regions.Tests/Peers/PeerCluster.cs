@@ -23,7 +23,7 @@ namespace TiKvActors.Regions.Tests.Peers;
 
 /// <summary>
 /// Stores with their peers on one thread. Messages, journals and data are in memory, and the test advances the time.
-/// All work is done at once, unless a test cuts a store off or holds its journal.
+/// All work is done immediately, unless a test cuts a store off or holds its journal.
 /// </summary>
 internal sealed class PeerCluster
 {
@@ -304,7 +304,7 @@ internal sealed class PeerCluster
         public bool HoldApply { get; set; }
 
         /// <summary>
-        /// If true, committed entries gather for ever, unless the peer says that something waits for them.
+        /// If true, committed entries gather forever, unless the peer says that something waits for them.
         /// </summary>
         public bool AppliesOnlyIfAwaited { get; set; }
 

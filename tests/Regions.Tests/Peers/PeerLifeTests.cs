@@ -32,7 +32,7 @@ public sealed class PeerLifeTests
         Assert.Equal(Bytes("m"), regions[0].EndKey);
         Assert.Equal(1ul, regions[1].Id);
         var left = cluster.LeaderOf(regions[0].Id);
-        // The store that led the parent region leads the new region at once.
+        // The store that led the parent region leads the new region immediately.
         Assert.Equal(leader.StoreId, left.StoreId);
         var get = TestRead.Get(left, "a");
         var put = TestWrite.Put(cluster.LeaderOf(1), "z", "3");
@@ -122,7 +122,7 @@ public sealed class PeerLifeTests
             new Random(1),
             TimeSpan.Zero
         );
-        // A restarted peer may not campaign at once.
+        // A restarted peer may not campaign immediately.
         var now = raft.ElectionTimeout;
         peer.Raft.Campaign(now);
         var reads = 0;
@@ -497,7 +497,7 @@ public sealed class PeerLifeTests
 
     /// <summary>
     /// A learner never campaigns, so no other peer would tell it of its removal. Its range would stay occupied on its
-    /// store for ever.
+    /// store forever.
     /// </summary>
     [Fact]
     public void Learner_that_missed_its_removal_finds_out_and_is_destroyed()
@@ -590,7 +590,7 @@ public sealed class PeerLifeTests
     }
 
     /// <summary>
-    /// Returns a follower that was cut off until the leader had compacted the log, and that has begun to receive a
+    /// Returns a follower that was cut off until the leader had compacted the log, and that has started to receive a
     /// snapshot.
     /// </summary>
     private static (PeerCluster Cluster, PeerCluster.Replica Leader, PeerCluster.Replica Behind) PullingFollower(

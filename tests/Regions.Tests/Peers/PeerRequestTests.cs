@@ -60,7 +60,7 @@ public sealed class PeerRequestTests
         {
             var mine = context.Clone();
             change(mine);
-            // The right part of the split keeps the region's id, so key "a" is outside of the region.
+            // The right part of the split keeps the region's id, so key "a" is outside the region.
             var put = new TestWrite(mine, TimeSpan.MaxValue, Put("a", "1"));
             cluster.Submit(at, put);
             return put.Outcome.Kind;
@@ -374,7 +374,7 @@ public sealed class PeerRequestTests
     {
         var cluster = new PeerCluster(3);
         var leader = cluster.Elect();
-        // With a lease, the leader reads the data for a decision at once.
+        // With a lease, the leader reads the data for a decision immediately.
         cluster.Tick(5);
         var peer = leader.Peer;
         Assert.True(AsksAfterADecision(() => { }));
@@ -462,7 +462,7 @@ public sealed class PeerRequestTests
         leader.HoldApply = true;
         var first = new TestSwap(leader.Context(), "k1", null, "s1");
         cluster.Submit(leader, first);
-        // When the first swap is applied, both the write and the swap of k2 could go on. The write has to be first.
+        // When the first swap is applied, both the write and the swap of k2 could continue. The write has to be first.
         var write = new TestWrite(leader.Context(), TimeSpan.MaxValue, Put("k1", "w"), Put("k2", "w"));
         var second = new TestSwap(leader.Context(), "k2", null, "s2");
         cluster.Submit(leader, write, second);

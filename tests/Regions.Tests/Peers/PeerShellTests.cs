@@ -387,8 +387,8 @@ public sealed class PeerShellTests : IDisposable
     }
 
     /// <summary>
-    /// A host whose journal responds at once. Its other components do so, too, or never respond. A test can hold the
-    /// applier.
+    /// A host whose journal responds immediately. Its other components do so, too, or never respond. A test can hold
+    /// the applier.
     /// </summary>
     private sealed class Host : TimeProvider, IPeerActor, IPeerJournal, IPeerApplier, IPeerTransport, IPeerWorkers
     {

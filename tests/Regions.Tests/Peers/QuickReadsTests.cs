@@ -55,7 +55,7 @@ public sealed class QuickReadsTests : IDisposable
     }
 
     /// <summary>
-    /// Passes a get for each key to <see cref="QuickReads"/>, and returns how many it answers. Asserts that it hands
+    /// Passes a get for each key to <see cref="QuickReads"/>, and returns how many it responds. Asserts that it hands
     /// back every unanswered get, and no answered one.
     /// </summary>
     private int Answered(params byte[] keys)

@@ -4,7 +4,7 @@ using TiKvActors.Protocol.RaftCmdpb;
 
 namespace TiKvActors.Regions.Tests.Peers;
 
-/// <summary>Tests how a region goes on after it has lost the majority of its replicas for good.</summary>
+/// <summary>Tests how a region continues after it has lost the majority of its replicas permanently.</summary>
 public sealed class RecoveryTests
 {
     private readonly PeerCluster _cluster = new(5);

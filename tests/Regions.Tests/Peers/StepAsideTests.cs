@@ -4,7 +4,7 @@ namespace TiKvActors.Regions.Tests.Peers;
 public sealed class StepAsideTests
 {
     /// <summary>
-    /// If leaders chose by another rule, two damaged replicas could pass the leadership between them for ever.
+    /// If leaders chose by another rule, two damaged replicas could pass the leadership between them forever.
     /// </summary>
     [Fact]
     public void Leadership_reaches_every_voter_if_each_leader_steps_aside()

@@ -37,7 +37,7 @@ public sealed class WriteThrottleTests
         Assert.Equal(accepted, puts.Count(IsWritten));
         Assert.All(puts[accepted..], put => Assert.Contains("compactions", put.Outcome.Error!.ServerIsBusy.Reason));
 
-        // The refused writes don't hold up later ones.
+        // The refused writes don't delay later ones.
         _cluster.Tick();
         Assert.True(IsWritten(Put(1)[0]));
     }

@@ -269,7 +269,7 @@ public sealed class ReclaimerTests : IDisposable, IReclaimerHost
         Assert.Empty(_sizes);
     }
 
-    /// <summary>All of these rows end like a raw value that has expired long ago.</summary>
+    /// <summary>All these rows end like a raw value that has expired long ago.</summary>
     [Theory]
     [InlineData(APIVersion.V2, "default r\0", "write r\0")]
     [InlineData(APIVersion.V1Ttl, "default r\0", "default x\0", "write r\0", "write x\0")]
@@ -363,8 +363,8 @@ public sealed class ReclaimerTests : IDisposable, IReclaimerHost
     }
 
     /// <summary>
-    /// RocksDB deletes old files in the background, after a flush or a compaction has returned. It may also begin a
-    /// compaction of its own at any time, so a second measurement can be higher again.
+    /// RocksDB deletes old files in the background, after a flush or a compaction has returned. It may also begin its
+    /// own compaction at any time, so a second measurement can be higher again.
     /// </summary>
     private void AssertDiskBytes(long low, long high)
     {

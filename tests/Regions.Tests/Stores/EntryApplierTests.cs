@@ -162,9 +162,9 @@ public sealed class EntryApplierTests : IDisposable
     }
 
     /// <summary>
-    /// Locks that are set and released between two writes are left out. Readers must see the same locks as if all had
+    /// Locks that are set and released between two writes are omitted. Readers must see the same locks as if all had
     /// been written. Every round ends with an entry that cannot be applied: the entries before it are kept, and the
-    /// next incarnation of the peer goes on from there.
+    /// next incarnation of the peer continues from there.
     /// </summary>
     [Fact]
     public void Lock_that_is_set_and_released_in_one_batch_is_never_written()

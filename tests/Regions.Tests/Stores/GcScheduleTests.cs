@@ -150,7 +150,7 @@ public sealed class GcScheduleTests
         return _states[regionId];
     }
 
-    /// <summary>Begins to lead a region whose versions were written from minute 10 to minute 20.</summary>
+    /// <summary>Starts to lead a region whose versions were written from minute 10 to minute 20.</summary>
     private Leadership Lead(ulong regionId, long rows, long versions)
     {
         _states[regionId] = RegionState.InitialApplyState();

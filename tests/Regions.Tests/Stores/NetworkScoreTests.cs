@@ -26,7 +26,7 @@ public class NetworkScoreTests
     public void Stores_that_do_not_answer_do_not_raise_the_score() =>
         Assert.Equal(SlowScore.Best, ScoreAfter(seconds: 90));
 
-    /// <param name="roundTrips">The milliseconds after which each store answers, ascending.</param>
+    /// <param name="roundTrips">The milliseconds after which each store responds, ascending.</param>
     private int ScoreAfter(int seconds, params int[] roundTrips)
     {
         for (var end = _now + TimeSpan.FromSeconds(seconds); _now < end; _now += TimeSpan.FromSeconds(3))

@@ -77,7 +77,7 @@ public sealed class ReplicaHashesTests : IDisposable
         Assert.Equal((1ul, 2ul), (alone.Rows, alone.Size));
     }
 
-    /// <summary>Each store drops expired values at a time of its own.</summary>
+    /// <summary>Each store drops expired values at its own time.</summary>
     [Theory]
     [InlineData(APIVersion.V2)]
     [InlineData(APIVersion.V1Ttl)]

@@ -5,7 +5,7 @@ using TiKvActors.Regions.Tests.Peers;
 
 namespace TiKvActors.Regions.Tests.Stores;
 
-/// <summary>Tests surveys of one region with real peers. A store that is cut off doesn't answer.</summary>
+/// <summary>Tests size scans of one region with real peers. A store that is cut off doesn't respond.</summary>
 public sealed class ReplicaSurveyTests
 {
     private const string Weakened =

@@ -28,7 +28,7 @@ public sealed class SnapshotPullsTests
 
     private static RaftMessage Of(ulong regionId) => new() { RegionId = regionId };
 
-    /// <summary>Both receivers would write to the same folder, and delete it.</summary>
+    /// <summary>Both receivers would write to the same directory, and delete it.</summary>
     [Fact]
     public void Receiver_of_a_stopped_peer_ends_before_the_next_pull_of_its_region_begins()
     {

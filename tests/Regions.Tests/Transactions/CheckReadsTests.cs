@@ -9,7 +9,7 @@ using TiKvActors.Storage.Mvcc;
 
 namespace TiKvActors.Regions.Tests.Transactions;
 
-/// <summary>Tests the check of a transaction that has begun at 20, and wants to commit at 30.</summary>
+/// <summary>Tests the check of a transaction that has started at 20, and wants to commit at 30.</summary>
 public sealed class CheckReadsTests : IDisposable, IResponder
 {
     private const ulong StartTs = 20;
@@ -110,7 +110,7 @@ public sealed class CheckReadsTests : IDisposable, IResponder
         Assert.Contains("before the previous one ends", RequestFactory.Check(request, APIVersion.V1));
     }
 
-    /// <summary>Checks the key k by itself and as part of a range, which must have the same result.</summary>
+    /// <summary>Checks the key k on its own and as part of a range, which must have the same result.</summary>
     private KeyError? ErrorOfKeyAndRange()
     {
         var error = Check("k", "k\0").Error;

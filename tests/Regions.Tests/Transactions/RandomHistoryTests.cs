@@ -9,7 +9,7 @@ namespace TiKvActors.Regions.Tests.Transactions;
 
 /// <summary>
 /// Tests random histories. Clients commit in every way that TiKV offers, their steps interleave, and some clients
-/// disappear. Any request may be repeated later. Other clients find the locks and resolve them as TiKV's clients do. A
+/// disappear. Any request may be retried later. Other clients find the locks and resolve them as TiKV's clients do. A
 /// failure names its seed.
 /// </summary>
 public class RandomHistoryTests
@@ -52,12 +52,10 @@ public class RandomHistoryTests
 
         public bool IsOver { get; set; }
 
-        /// <summary>The commit timestamp that the client was told; 0 if it got no answer or an error.</summary>
+        /// <summary>The commit timestamp that the client was told; 0 if it got no response or an error.</summary>
         public ulong CommittedAt { get; set; }
 
-        /// <summary>
-        /// A commit timestamp that is not used yet, so that reads can come in between; 0 if there is none.
-        /// </summary>
+        /// <summary>A commit timestamp that is not used yet, so that reads can come in between; 0 if none.</summary>
         public ulong NextCommitTs { get; set; }
 
         /// <summary>

@@ -7,7 +7,7 @@ namespace TiKvActors.Regions.Tests.Transactions;
 
 public sealed class RawKeysTests
 {
-    /// <summary>A scan whose page ends at a key of maximum length goes on from that key's successor.</summary>
+    /// <summary>A scan whose page ends at a key of maximum length continues from that key's successor.</summary>
     [Theory]
     [InlineData(APIVersion.V1)]
     [InlineData(APIVersion.V1Ttl)]

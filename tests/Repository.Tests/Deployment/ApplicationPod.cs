@@ -1,7 +1,7 @@
 namespace TiKvActors.Repository.Tests.Deployment;
 
 /// <summary>
-/// A client in a pod of its own, which commits one key after the other. It ends at the first transaction that fails.
+/// A client in its own pod, which commits one key after the other. It ends at the first transaction that fails.
 /// </summary>
 internal sealed class ApplicationPod : IAsyncDisposable
 {

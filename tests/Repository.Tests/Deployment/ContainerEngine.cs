@@ -143,7 +143,7 @@ internal sealed class ContainerEngine : IAsyncDisposable
     public async Task<string> ExecAsync(ContainerSpec spec, string command) =>
         (await Programs.RunAsync(CommandOf(spec, command.Split(' ')))).TrimEnd();
 
-    /// <summary>Stops a container by SIGTERM, unless it has ended. Its address then no longer answers.</summary>
+    /// <summary>Stops a container by SIGTERM, unless it has ended. Its address then no longer responds.</summary>
     public async Task StopAsync(Container container, TimeSpan grace)
     {
         var (spec, process) = container;

@@ -9,7 +9,7 @@ namespace TiKvActors.Repository.Tests.Examples;
 /// </summary>
 public sealed partial class CodeBlockTests
 {
-    /// <summary>The blocks that no test has as a marked region, by a text in them.</summary>
+    /// <summary>The blocks that no test has as a marked region, by a string in them.</summary>
     private static readonly (string Page, string Text, string Reason)[] _exceptions =
     [
         ("README.md", "WebApplication.CreateBuilder", "PackageTests builds and runs it from the page"),

@@ -131,7 +131,7 @@ public sealed class ConfigurationExampleTests : IDisposable
             await using var tls = new SslStream(socket.GetStream(), false, (_, remote, _, _) =>
                 (shown = remote?.Subject) is not null
             );
-            // The system doesn't trust this authority, so it may end the handshake after it has shown its certificate.
+            // The system doesn't trust this CA, so it may end the handshake after it has shown its certificate.
             await tls.AuthenticateAsClientAsync("127.0.0.1")
                 .ConfigureAwait(
                     ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext

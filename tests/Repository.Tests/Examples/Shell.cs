@@ -14,7 +14,7 @@ internal sealed partial class Shell : IDisposable
 
     public Shell() => File.WriteAllText(FileOf("tkv"), $"#!/bin/sh\nexec dotnet '{TkvProcess.Program}' \"$@\"\n");
 
-    /// <summary>The texts of the page that the test replaces, such as addresses and placeholders.</summary>
+    /// <summary>The strings of the page that the test replaces, such as addresses and placeholders.</summary>
     public Dictionary<string, string> Replacements { get; } = [];
 
     public string FileOf(string name) => _directory.File(name);

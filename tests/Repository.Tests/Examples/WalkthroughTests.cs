@@ -45,7 +45,7 @@ public sealed class WalkthroughTests : IDisposable
         }
     }
 
-    /// <summary>Each machine is an address of the loopback interface, and a folder for its /etc and /var.</summary>
+    /// <summary>Each machine is an address of the loopback interface, and a directory for its /etc and /var.</summary>
     [Fact]
     public async Task Cluster_on_three_machines_survives_the_loss_of_one()
     {

@@ -51,7 +51,7 @@ public sealed class PrometheusTests : IAsyncLifetime
         );
         await UntilAsync("""count(ALERTS{alertname!="TikvDiskFillsUp"}) or vector(0)""", "0");
 
-        // The metrics of the stopped node end, and those of the other nodes in its process go on.
+        // The metrics of the stopped node end, and those of the other nodes in its process continue.
         await playground.TypeAsync("stop 2");
         await UntilAsync("count(tikv_store_open)", "2");
         await UntilAsync("""count(ALERTS{alertname="TikvStoreAway"})""", "1");

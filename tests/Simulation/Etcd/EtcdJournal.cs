@@ -5,7 +5,7 @@ using TiKvActors.Protocol.Mvccpb;
 namespace TiKvActors.Simulation.Etcd;
 
 /// <summary>
-/// The fenced journal in the meta group. It is also the truth with which clients compare their answers.
+/// The fenced journal in the meta group. It is also the truth with which clients compare their responses.
 /// </summary>
 internal sealed class EtcdJournal(World world)
 {

@@ -243,7 +243,7 @@ internal sealed class EtcdSimulation(World world)
         });
 
     /// <summary>Sends a request over a network that delays and loses messages.</summary>
-    /// <param name="then">Called once: with the answer, or with null after an error or a timeout.</param>
+    /// <param name="then">Called once: with the response, or with null after an error or a timeout.</param>
     private void Ask(EtcdRequest request, Action<EtcdResponse?> then)
     {
         var keeper = ChooseKeeper();

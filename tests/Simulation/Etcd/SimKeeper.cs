@@ -27,7 +27,7 @@ internal sealed class SimKeeper
 
     public TimeSpan PausedUntil { get; set; }
 
-    /// <summary>Until when requests to the journal are held up on their way.</summary>
+    /// <summary>Until when requests to the journal are delayed in flight.</summary>
     public TimeSpan CutUntil { get; set; }
 
     public void Receive(EtcdRequest request, Action<EtcdResponse> reply) =>

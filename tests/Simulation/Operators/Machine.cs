@@ -33,13 +33,13 @@ internal sealed class Machine(Fleet fleet, JoinSettings settings)
 
     public NodeProcess? Process { get; private set; }
 
-    /// <summary>Why the last process has ended by itself; null if it has not.</summary>
+    /// <summary>Why the last process has exited on its own; null if it has not.</summary>
     public string? ExitReason { get; private set; }
 
     /// <summary>Machines reach each other if they are on the same side.</summary>
     public int Side { get; set; }
 
-    /// <summary>Whether the operator has told the node to bootstrap a cluster of its own.</summary>
+    /// <summary>Whether the operator has told the node to bootstrap its own cluster.</summary>
     public bool IsStray { get; set; }
 
     public string Address => Settings.Self;

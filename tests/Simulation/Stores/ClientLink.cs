@@ -10,7 +10,7 @@ namespace TiKvActors.Simulation.Stores;
 
 /// <summary>
 /// Connects a real <see cref="TikvClient"/> to the simulated stores and PD. Some requests are delayed, so that others
-/// overtake them, and some answers are lost. The address of a store is its id.
+/// overtake them, and some responses are lost. The address of a store is its id.
 /// </summary>
 internal sealed class ClientLink(StoreCluster cluster, string name) : ITransport, ICallerQueue
 {

@@ -4,8 +4,8 @@ using TiKvActors.Storage;
 namespace TiKvActors.Simulation.Stores;
 
 /// <summary>
-/// The disk of a data engine, and the effects of a crash. Batches become visible at once, and durable with the next
-/// sync. A power failure removes all batches after some moment since that sync. An ingested file is durable by itself,
+/// The disk of a data engine, and the effects of a crash. Batches become visible immediately, and durable with the next
+/// sync. A power failure removes all batches after some moment since that sync. An ingested file is durable on its own,
 /// even if batches before it are lost.
 /// </summary>
 internal sealed class DataDisk
@@ -43,7 +43,7 @@ internal sealed class DataDisk
     }
 
     /// <summary>
-    /// Ends the process, but not the machine: the operating system still writes everything that it was given.
+    /// Terminates the process, but not the machine: the operating system still writes everything that it was given.
     /// </summary>
     public void Kill() => Staging.Kill();
 

@@ -6,8 +6,8 @@ using TiKvActors.Regions.Stores;
 namespace TiKvActors.Simulation.Stores;
 
 /// <summary>
-/// Collects garbage again and again, with a safe point so recent that running transactions fall behind it. The stores
-/// are not told the safe point: what each region has recorded must be enough to refuse reads and writes that depend on
+/// Collects garbage repeatedly, with a safe point so recent that running transactions fall behind it. The stores are
+/// not told the safe point: what each region has recorded must be enough to refuse reads and writes that depend on
 /// removed versions.
 /// </summary>
 internal sealed class GarbageRun(StoreCluster cluster)

@@ -12,9 +12,9 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 namespace TiKvActors.Simulation.Stores;
 
 /// <summary>
-/// Imports the same keys again and again, by the steps in docs/internals/backup.md, and deletes them in between.
-/// Meanwhile imports that have ended repeat their requests, and readers ask any replica. They must see the rows of
-/// committed imports, and no others.
+/// Imports the same keys repeatedly, by the steps in docs/internals/backup.md, and deletes them in between. Meanwhile
+/// imports that have ended retry their requests, and readers ask any replica. They must see the rows of committed
+/// imports, and no others.
 /// </summary>
 internal sealed class ImportRun
 {
@@ -320,7 +320,7 @@ internal sealed class ImportRun
         };
 
     /// <summary>
-    /// Repeats a request until it succeeds. It finds regions only in PD's table, which must therefore follow the
+    /// Retries a request until it succeeds. It finds regions only in PD's table, which must therefore follow the
     /// fences.
     /// </summary>
     private async Task<(IRegionResponse Answer, Region Region)> AskAsync(
@@ -374,7 +374,7 @@ internal sealed class ImportRun
 
     private void Check(bool holds, string violation) => _cluster.Checker.Check(holds, () => $"imports: {violation}");
 
-    /// <summary>One import. It stands for PD's record, too.</summary>
+    /// <summary>One import. It represents PD's record, too.</summary>
     private sealed class Round(ulong id, int valueBytes)
     {
         public ulong Id => id;

@@ -1,8 +1,8 @@
 namespace TiKvActors.Simulation.Stores;
 
 /// <summary>
-/// Simulates an actor: runs jobs one after the other, in the order in which they were posted, each a little later. It
-/// does nothing while its store is paused, and nothing after a crash.
+/// Simulates an actor: runs jobs sequentially, in the order in which they were posted, each a little later. It does
+/// nothing while its store is paused, and nothing after a crash.
 /// </summary>
 internal sealed class Mailbox(SimStore store, TimeSpan slowest)
 {

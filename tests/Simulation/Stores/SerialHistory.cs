@@ -1,7 +1,9 @@
 namespace TiKvActors.Simulation.Stores;
 
 /// <summary>A transaction that has committed, has only read, or may have committed.</summary>
-/// <param name="Timestamp">Its commit timestamp, or its snapshot if it has only read. Null: the outcome is unknown.</param>
+/// <param name="Timestamp">
+/// Its commit timestamp, or its snapshot if it has only read. Null: the outcome is unknown.
+/// </param>
 /// <param name="Reads">What it found of other transactions' writes; null for absent keys.</param>
 /// <param name="Writes">Null for deletions. Values are unique.</param>
 internal sealed record SerialTransaction(
@@ -12,12 +14,12 @@ internal sealed record SerialTransaction(
 );
 
 /// <summary>
-/// Checks that transactions could have run one after the other, in the order of their timestamps. That finds more than
-/// a search for cycles: any read that is outdated at the commit, even if another order would explain it.
+/// Checks that transactions could have run sequentially, in the order of their timestamps. That finds more than a
+/// search for cycles: any read that is outdated at the commit, even if another order would explain it.
 /// </summary>
 internal static class SerialHistory
 {
-    /// <returns>The first read that contradicts the order; null if there is none.</returns>
+    /// <returns>The first read that contradicts the order; null if none.</returns>
     public static string? Check(IReadOnlyList<SerialTransaction> history)
     {
         var undecided = history

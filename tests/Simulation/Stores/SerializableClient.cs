@@ -134,8 +134,8 @@ internal sealed class SerializableClient : TransactionClient
                 await transaction.CommitAsync();
                 client.Record(Name, transaction.CommitTimestamp, _reads, _writes);
             }
-            // The simulated garbage collection ignores running transactions, and may remove the record of a commit
-            // before a client that has lost the answer looks for it.
+            // The simulated GC ignores running transactions, and may remove the record of a commit before a client that
+            // has lost the response looks for it.
             catch (TikvException e) when (e is UndeterminedException || (client.Cluster.HasGc && IsAfterLostAnswer(e)))
             {
                 client.Record(Name, timestamp: null, _reads, _writes);

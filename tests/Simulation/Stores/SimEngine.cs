@@ -8,7 +8,7 @@ using TiKvActors.Storage.Tables;
 namespace TiKvActors.Simulation.Stores;
 
 /// <summary>
-/// A data engine that was opened on a <see cref="DataDisk"/>. It throws on each use after its process has ended.
+/// A data engine that was opened on a <see cref="DataDisk"/>. It throws on each use after its process has exited.
 /// </summary>
 internal sealed class SimEngine(DataDisk disk, FailPoints failPoints, int chunkBytes) : IDataEngine
 {
@@ -85,7 +85,7 @@ internal sealed class SimEngine(DataDisk disk, FailPoints failPoints, int chunkB
             throw new ObjectDisposedException("the data engine of an ended process");
     }
 
-    /// <param name="RegionId">The region whose applied index or state is changed; 0 if there is none.</param>
+    /// <param name="RegionId">The region whose applied index or state is changed; 0 if none.</param>
     /// <param name="Put">The value of a raw row.</param>
     private readonly record struct Op(
         Func<DataState, DataState> Change,

@@ -70,7 +70,7 @@ internal sealed class SimPd(StoreCluster cluster)
         });
     }
 
-    /// <summary>Answers a store's poll or its short heartbeats, unless the request or the answer gets lost.</summary>
+    /// <summary>Answers a store's poll or its short heartbeats, unless the request or the response gets lost.</summary>
     public void Report(SimStore from, RegionHeartbeatsRequest request, Action<RegionHeartbeatsResponse> answered)
     {
         if (LosesMessage())

@@ -70,7 +70,7 @@ internal sealed class SimPeer : IPeerActor, IPeerJournal, IPeerApplier, IPeerTra
             Shell.Receive(message);
         });
 
-    /// <summary>Stops the peer's actor for a while, as if one message took that long. Its store goes on.</summary>
+    /// <summary>Stops the peer's actor for a while, as if one message took that long. Its store continues.</summary>
     public void Hang(TimeSpan length)
     {
         if (_store.HangWatch.Enter(Shell.Peer!) is not { } turn)

@@ -75,7 +75,7 @@ internal sealed class SimReceiver
         Await();
     }
 
-    /// <summary>Waits for the next answer. Each answer restarts the timeout.</summary>
+    /// <summary>Waits for the next response. Each response restarts the timeout.</summary>
     private void Await()
     {
         var heard = ++_heard;

@@ -9,8 +9,8 @@ using TiKvActors.Storage.Tables;
 namespace TiKvActors.Simulation.Stores;
 
 /// <summary>
-/// The folder staging/ on a <see cref="DataDisk"/>. Its table files are packed rows. A power failure removes what is
-/// not synced, and may bring deleted folders back.
+/// The directory staging/ on a <see cref="DataDisk"/>. Its SST files are packed rows. A power failure removes what is
+/// not synced, and may bring deleted directories back.
 /// </summary>
 internal sealed class SimStaging(DataDisk disk) : IStagingDisk
 {

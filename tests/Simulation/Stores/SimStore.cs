@@ -144,7 +144,7 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
         IsUp = true;
         _isServing = false;
         _heldUntil = TimeSpan.Zero;
-        // When RocksDB is opened, it writes the content of its log to table files, which are durable.
+        // When RocksDB is opened, it writes the content of its log to SST files, which are durable.
         Data.Sync();
         Clock = new MonotonicClock(new SimTime(World, _clockRate));
         Data.Staging.Check = Cluster.Checker.Check;
@@ -291,7 +291,7 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
 
     private sealed record FirstPeer(PeerStart? Start);
 
-    /// <param name="powerFails">Whether the machine loses power; otherwise only the process ends.</param>
+    /// <param name="powerFails">Whether the machine loses power; otherwise only the process exits.</param>
     public void Crash(bool powerFails)
     {
         if (!IsUp)
@@ -313,7 +313,7 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
     }
 
     /// <summary>
-    /// Stops the process until <see cref="Resume"/>. Its clock goes on, and messages wait in the mailboxes.
+    /// Stops the process until <see cref="Resume"/>. Its clock continues, and messages wait in the mailboxes.
     /// </summary>
     /// <param name="midStep">
     /// Whether the pause comes in the middle of a step, so that the step's messages leave the process only after the
@@ -351,8 +351,8 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
     }
 
     /// <summary>
-    /// Runs an action outside of the process, such as a timer or the end of a disk write. It also runs while the
-    /// process is paused, but not after a crash.
+    /// Runs an action outside the process, such as a timer or the end of a disk write. It also runs while the process
+    /// is paused, but not after a crash.
     /// </summary>
     public void Outside(TimeSpan delay, Action action)
     {
@@ -364,7 +364,7 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
         });
     }
 
-    /// <summary>Runs work inside of the process. A crash skips the rest of the work.</summary>
+    /// <summary>Runs work inside the process. A crash skips the rest of the work.</summary>
     public void Perform(Action work)
     {
         try
@@ -589,7 +589,7 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
     }
 
     /// <summary>
-    /// Stops the store gracefully: the process ends when all peers have handed over their leadership, or after
+    /// Stops the store gracefully: the process exits when all peers have handed over their leadership, or after
     /// <paramref name="timeout"/>.
     /// </summary>
     public void StopInOrder(TimeSpan timeout, Action stopped)

@@ -230,9 +230,7 @@ internal sealed class StoreChecker(StoreCluster cluster)
         );
     }
 
-    /// <summary>
-    /// Checks that a replica has a tally, and that garbage collection would not overlook an old version.
-    /// </summary>
+    /// <summary>Checks that a replica has MVCC statistics, and that GC would not overlook an old version.</summary>
     private void CheckTally(SimStore store, Region region, RaftApplyState applied)
     {
         Check(applied.Tally is not null, () => $"tally: region {region.Id} on store {store.Id} has none");

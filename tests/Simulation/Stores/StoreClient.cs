@@ -10,8 +10,8 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 namespace TiKvActors.Simulation.Stores;
 
 /// <summary>
-/// Sends raw requests one after the other, each to the peer that it takes for the leader. Every attempt is a separate
-/// operation with a unique value. A refused operation must never take effect; one without an answer may.
+/// Sends raw requests sequentially, each to the peer that it takes for the leader. Every attempt is a separate
+/// operation with a unique value. A refused operation must never take effect; one without a response may.
 /// </summary>
 internal sealed class StoreClient(StoreCluster cluster, int number)
 {
@@ -304,7 +304,7 @@ internal sealed class StoreClient(StoreCluster cluster, int number)
     // ---- answers
 
     /// <summary>
-    /// Handles an answer when the store sends it. From now on, a write that it refuses must never take effect.
+    /// Handles a response when the store sends it. From now on, a write that it refuses must never take effect.
     /// </summary>
     private void OnAnswered(Operation operation, IMessage response)
     {

@@ -172,7 +172,7 @@ internal sealed class StoreCluster
 
     public SimStore Store(ulong id) => Stores[(int)id - 1];
 
-    /// <summary>Returns the region's leader with the highest term; null if there is none.</summary>
+    /// <summary>Returns the region's leader with the highest term; null if none.</summary>
     public SimPeer? LeaderOf(ulong regionId)
     {
         SimPeer? leader = null;

@@ -3,12 +3,12 @@ using TiKvActors.Stress.Check;
 namespace TiKvActors.Simulation.Stores;
 
 /// <summary>
-/// Records the clients' operations on single keys, and the answers. At the end the history of each key must be
+/// Records the clients' operations on single keys, and the responses. At the end the history of each key must be
 /// linearizable.
 /// </summary>
 internal sealed class StoreHistory(StoreCluster cluster)
 {
-    /// <summary>One write or read of a key. Without an answer, a write is uncertain and a read is ignored.</summary>
+    /// <summary>One write or read of a key. Without a response, a write is uncertain and a read is ignored.</summary>
     public sealed class Item
     {
         public required int Key { get; init; }

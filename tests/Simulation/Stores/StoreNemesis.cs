@@ -101,7 +101,7 @@ internal sealed class StoreNemesis
         });
 
     /// <summary>
-    /// Has the replicas of a region hashed now and then, as PD's patrol does. The checker compares the hashes.
+    /// Has the replicas of a region hashed occasionally, as PD's patrol does. The checker compares the hashes.
     /// </summary>
     private void ScheduleVerification() => Later(1, 8, () =>
         {
@@ -149,7 +149,7 @@ internal sealed class StoreNemesis
         var powerFails = _world.Chance(0.6);
         Count($"{(powerFails ? "power failure" : "kill")} of {what}");
         store.Crash(powerFails);
-        // In half of the cases, restart the store almost at once. The data that it lost must not matter even if the
+        // In half of the cases, restart the store almost immediately. The data that it lost must not matter even if the
         // other stores have not noticed the crash.
         Later(0, _world.Chance(0.5) ? 0.1 : 4, store.Start);
     }
@@ -318,7 +318,7 @@ internal sealed class StoreNemesis
             _cluster.Network.CutBoth(leader.Store.Id, unheard.Id);
         Later(0.5, 2, () =>
         {
-            // If only actors fail, the support goes on, and with it the lease.
+            // If only actors fail, the support continues, and with it the lease.
             var way = _world.Random.Next(4);
             if (way != 3)
                 IsolateStore(leader.Store);
@@ -359,7 +359,7 @@ internal sealed class StoreNemesis
     }
 
     /// <summary>
-    /// Transfers the leadership, and cuts all links to the old leader at once. The old leader must no longer serve
+    /// Transfers the leadership, and cuts all links to the old leader immediately. The old leader must no longer serve
     /// reads by its lease.
     /// </summary>
     private void AttackTransfer()
@@ -594,7 +594,7 @@ internal sealed class StoreNemesis
                     leader.Store.Pause(_world.Between(TimeSpan.Zero, _timeout * 4), _world.Chance(0.5));
                     break;
                 default:
-                    // Peers of the source region fail. The merge may go on before they have restarted.
+                    // Peers of the source region fail. The merge may continue before they have restarted.
                     for (var n = 0; n < 3; n++)
                         _cluster.Hits.Add(null, MergeFailPoints.MergeCompared, PointFault.Throw, _world.Random.Next(4));
                     break;

@@ -49,8 +49,8 @@ internal abstract class TransactionClient(StoreCluster cluster, string name)
 
             while (!await TryAsync(async () => await AuditAsync(await _requests.TimestampAsync())))
             {
-                // The last garbage collection may still be running, and remove versions that this snapshot needs.
-                // Try again with a new timestamp.
+                // The last GC may still be running, and remove versions that this snapshot needs. Retry with a new
+                // timestamp.
             }
 
             IsDone = true;
@@ -175,7 +175,7 @@ internal abstract class TransactionClient(StoreCluster cluster, string name)
 
     /// <summary>
     /// Rolls back the transaction, and resolves the lock that stopped it. Reads ignore pessimistic locks, so those of
-    /// dead clients would otherwise stay for ever.
+    /// dead clients would otherwise stay forever.
     /// </summary>
     private async Task<HistoryOutcome> GiveUpAsync(
         ulong start,
@@ -263,7 +263,7 @@ internal abstract class TransactionClient(StoreCluster cluster, string name)
             commit = Math.Max(commit, answer.MinCommitTs);
         }
 
-        // An async transaction is committed as soon as all of its locks are written.
+        // An async transaction is committed as soon as all its locks are written.
         var outcome = isAsync ? HistoryOutcome.Ok : HistoryOutcome.Unknown;
         if (Dies())
             return outcome;

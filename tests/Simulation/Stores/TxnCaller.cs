@@ -7,8 +7,8 @@ using MetaPeer = TiKvActors.Protocol.Metapb.Peer;
 namespace TiKvActors.Simulation.Stores;
 
 /// <summary>
-/// Sends the requests of Percolator transactions, and repeats them if there is no answer. A store may receive a request
-/// twice or late. All code runs on the simulation's only thread.
+/// Sends the requests of Percolator transactions, and repeats them if there is no response. A store may receive a
+/// request twice or late. All code runs on the simulation's only thread.
 /// </summary>
 internal sealed class TxnCaller(StoreCluster cluster, string name) : IRegionCaller
 {
@@ -82,7 +82,7 @@ internal sealed class TxnCaller(StoreCluster cluster, string name) : IRegionCall
         return sent;
     }
 
-    /// <returns>Null if there is no answer.</returns>
+    /// <returns>Null if there is no response.</returns>
     public Task<IRegionResponse?> SendAsync(SimStore store, IRegionRequest request)
     {
         var answered = new TaskCompletionSource<IRegionResponse?>();

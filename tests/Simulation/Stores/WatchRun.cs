@@ -11,7 +11,7 @@ using KeyRange = TiKvActors.Client.KeyRange;
 namespace TiKvActors.Simulation.Stores;
 
 /// <summary>
-/// Keeps an immediate, an ordered and a raw watch running, and restarts them from their cursors now and then. At the
+/// Keeps an immediate, an ordered and a raw watch running, and restarts them from their cursors occasionally. At the
 /// end, what they saw must equal what the stores have written.
 /// </summary>
 internal sealed class WatchRun(StoreCluster cluster)

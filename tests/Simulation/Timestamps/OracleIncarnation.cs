@@ -122,7 +122,7 @@ internal sealed class OracleIncarnation(TimestampCluster cluster, OracleNode nod
             Next();
     }
 
-    // Handles one message in three steps: the input, the answers, the journal. The process may be paused between any
+    // Handles one message in three steps: the input, the responses, the journal. The process may be paused between any
     // two of them.
     private void Next()
     {

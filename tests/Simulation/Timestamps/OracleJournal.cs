@@ -15,7 +15,7 @@ internal sealed class OracleJournal(World world)
 {
     private readonly List<(int Writer, object Event)> _events = [];
 
-    /// <summary>The longest time that an attempt or an answer is on its way. The simulation changes it.</summary>
+    /// <summary>The longest time that an attempt or a response is in flight. The simulation changes it.</summary>
     public TimeSpan Slowness { get; set; } = TimeSpan.FromMilliseconds(5);
 
     public double Loss { get; set; }
@@ -66,7 +66,7 @@ internal sealed class OracleJournal(World world)
     }
 
     /// <summary>
-    /// Reads all events that are durable at some moment between the request and the answer, like a read with a read
+    /// Reads all events that are durable at some moment between the request and the response, like a read with a read
     /// index.
     /// </summary>
     public void Read(Func<bool> isCut, Action<IReadOnlyList<object>> done) => Travel(isCut, () =>

@@ -22,7 +22,7 @@ internal sealed class OracleNode(World world, int id, double rate, TimeSpan orig
 
     public OracleIncarnation? Incarnation { get; set; }
 
-    /// <summary>What the node's member of the meta group knows about the journal.</summary>
+    /// <summary>What the node's meta group member knows about the journal.</summary>
     public JournalWatch Journal => _journal ??= new JournalWatch(() => Monotonic);
 
     /// <summary>The monotonic clock. Its rate differs between machines, and so does its origin.</summary>

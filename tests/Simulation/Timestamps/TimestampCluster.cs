@@ -11,7 +11,7 @@ internal sealed class TimestampRequest(uint count, Action<long> answered)
     /// <summary>The timestamp above which PD has to raise all timestamps; 0 for an ordinary request.</summary>
     public long RaiseTo { get; init; }
 
-    /// <summary>The highest timestamp of any answer that was delivered before this request arrived.</summary>
+    /// <summary>The highest timestamp of any response that was delivered before this request arrived.</summary>
     public long Floor { get; private set; }
 
     public void Arrived(long highestDelivered) => Floor = highestDelivered;

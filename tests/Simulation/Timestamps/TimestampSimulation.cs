@@ -124,7 +124,7 @@ internal sealed class TimestampSimulation
             );
     }
 
-    // ---- Clients. Most requests go to the newest incarnation, some to an older one. A client that gets no answer in
+    // ---- Clients. Most requests go to the newest incarnation, some to an older one. A client that gets no response in
     // time sends a new request; the old one may still be answered.
 
     private void Ask(int client)
@@ -253,8 +253,8 @@ internal sealed class TimestampSimulation
     }
 
     /// <summary>
-    /// Cuts the holder of the next lease off from the journal as soon as the lease has begun, but not from its clients.
-    /// Another PD starts on the machine with the fastest clock.
+    /// Cuts the holder of the next lease off from the journal as soon as the lease has started, but not from its
+    /// clients. Another PD starts on the machine with the fastest clock.
     /// </summary>
     private void AttackLease() =>
         _cluster.OnLease = holder =>

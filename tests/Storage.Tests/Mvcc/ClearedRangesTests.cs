@@ -11,9 +11,7 @@ public sealed class ClearedRangesTests : IDisposable
 
     public void Dispose() => _rows.Dispose();
 
-    /// <summary>
-    /// The test inserts items at the end of the queue and deletes them at its front, without garbage collection.
-    /// </summary>
+    /// <summary>The test inserts items at the end of the queue and deletes them at its front, without GC.</summary>
     [Fact]
     public void Scan_finds_the_front_of_a_queue_fast_after_many_deletions()
     {
@@ -176,7 +174,7 @@ public sealed class ClearedRangesTests : IDisposable
     {
         var startTs = ++_now;
         var commitTs = ++_now;
-        // Every write has a log entry of its own, so its commit timestamp can also serve as the entry's index.
+        // Every write has its own log entry, so its commit timestamp can also serve as the entry's index.
         _cleared.Written(MvccKeys.Versioned(MvccRows.Key(key), commitTs), index: commitTs);
         if (isPut)
             _rows.Put(key, startTs, commitTs, "value");

@@ -272,7 +272,7 @@ public sealed class SnapshotReadTests : IDisposable
 
         Assert.Equal(20ul, reader.ReadLock(MvccRows.Key("a"))?.StartTs);
         Assert.Equal(10ul, reader.ReadLock(MvccRows.Key("d"))?.StartTs);
-        // Key b was prewritten after the peer had passed on its locks in memory, so the stored lock is the newer one.
+        // Key b was prewritten after the peer had forwarded its locks in memory, so the stored lock is the newer one.
         Assert.Equal(
             ["a 20", "b 10", "c 20", "d 10", "e 20"],
             reader

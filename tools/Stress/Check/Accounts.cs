@@ -19,7 +19,7 @@ internal static class Accounts
     public static int BalanceOf(byte[]? value) => BalanceOf(value is null ? null : Encoding.ASCII.GetString(value));
 
     /// <returns>
-    /// A description of the first transaction that found a wrong sum over all accounts; null if there is none.
+    /// A description of the first transaction that found a wrong sum over all accounts; null if none.
     /// </returns>
     public static string? FindMissingMoney(IReadOnlyList<HistoryOperation> transactions)
     {

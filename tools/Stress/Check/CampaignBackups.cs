@@ -25,7 +25,7 @@ internal sealed class CampaignBackups(
         _job.RunAsync(name => client.Backups.CreateAsync(_location, new() { Name = name }, cancellation), cancellation);
 
     /// <summary>
-    /// Restores each backup into a keyspace of its own. A restore compares the stores' checksums with the backup's.
+    /// Restores each backup into its own keyspace. A restore compares the stores' checksums with the backup's.
     /// </summary>
     /// <returns>The number of backups.</returns>
     public async Task<int> RestoreAllAsync(CancellationToken cancellation)

@@ -5,8 +5,8 @@ using static System.FormattableString;
 namespace TiKvActors.Stress.Check;
 
 /// <summary>
-/// Runs bulk loads of transactional keys under faults, so that the stores ingest table files. Each load has a range of
-/// its own, after the keys of the check.
+/// Runs bulk loads of transactional keys under faults, so that the stores ingest SST files. Each load has its own
+/// range, after the keys of the check.
 /// </summary>
 internal sealed class CampaignImports(TikvClient client, CheckOptions options, Action<string> messages)
 {
@@ -21,7 +21,7 @@ internal sealed class CampaignImports(TikvClient client, CheckOptions options, A
         _job.RunAsync(name => LoadAsync(name, cancellation), cancellation);
 
     /// <summary>Reads all loaded keys. All faults must have ended.</summary>
-    /// <returns>The name of the first load whose range has other rows than were loaded; null if there is none.</returns>
+    /// <returns>The name of the first load whose range has other rows than were loaded; null if none.</returns>
     public async Task<string?> FindDamagedAsync(CancellationToken cancellation)
     {
         using var snapshot = await client.Transactions.SnapshotAsync(cancellation);

@@ -17,7 +17,7 @@ internal sealed record CampaignReport(
     ResourceTrend Trend
 )
 {
-    /// <summary>The verdict if the campaign has failed; else null.</summary>
+    /// <summary>The decision if the campaign has failed; else null.</summary>
     public string? Failure
     {
         get

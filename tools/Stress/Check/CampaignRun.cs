@@ -43,7 +43,7 @@ internal sealed class CampaignRun : IAsyncDisposable
     public static IReadOnlyList<string> Settings { get; } = ["tikv.resources.memory=512MiB"];
 
     /// <returns>
-    /// Completes after <see cref="CheckOptions.Duration"/>, when the calls that are under way have ended.
+    /// Completes after <see cref="CheckOptions.Duration"/>, when the calls that are in progress have ended.
     /// </returns>
     public Task RunAsync(CancellationToken cancellation) =>
         Task.WhenAll(

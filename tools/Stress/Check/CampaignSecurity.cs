@@ -16,7 +16,7 @@ internal sealed class CampaignSecurity
 
     private readonly PlaygroundTls _playground;
 
-    /// <summary>Creates the certificates in a folder of the directory.</summary>
+    /// <summary>Creates the certificates in a subdirectory of the directory.</summary>
     public CampaignSecurity(string directory)
     {
         _playground = new PlaygroundTls(directory);

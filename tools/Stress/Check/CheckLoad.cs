@@ -7,8 +7,8 @@ namespace TiKvActors.Stress.Check;
 /// <summary>
 /// Runs the clients of one process of <c>tkv stress check</c>. They read and write a few keys in every way until they
 /// are told to stop; each value is written only once. Half of the clients wait until the end of the call for the store
-/// that they asked. One client sends reads continuously without waiting for answers: these reach a paused leader after
-/// another one has taken writes, and the client records what the old leader answers when it is resumed.
+/// that they asked. One client sends reads continuously without waiting for responses: these reach a paused leader
+/// after another one has taken writes, and the client records what the old leader answers when it is resumed.
 /// </summary>
 internal sealed class CheckLoad(LoadOptions load, HistoryWriter history)
 {
@@ -58,7 +58,7 @@ internal sealed class CheckLoad(LoadOptions load, HistoryWriter history)
     }
 
     /// <summary>
-    /// Connects to the cluster. A process may start while no node can be reached: then it tries again until one can.
+    /// Connects to the cluster. A process may start while no node can be reached: then it retries until one can.
     /// </summary>
     public static async Task<TikvClient> ConnectAsync(string endpoints, TikvClientOptions options)
     {
@@ -75,7 +75,7 @@ internal sealed class CheckLoad(LoadOptions load, HistoryWriter history)
         }
     }
 
-    /// <summary>Makes a call and ignores errors of the cluster. Any other error ends the process.</summary>
+    /// <summary>Makes a call and ignores errors of the cluster. Any other error terminates the process.</summary>
     public static async Task TolerateAsync(Func<Task> call)
     {
         try

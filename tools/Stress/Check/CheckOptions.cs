@@ -10,7 +10,7 @@ internal sealed record CheckOptions
     public const int Stores = 4;
 
     /// <summary>
-    /// The majority of three replicas or sites. If so many are away, some region may be without its majority.
+    /// The majority of three replicas or sites. If so many are unavailable, some region may be without its majority.
     /// </summary>
     public const int Majority = 2;
 
@@ -23,7 +23,8 @@ internal sealed record CheckOptions
     public bool IsCampaign { get; init; }
 
     /// <summary>
-    /// How long no fault ends the process of <see cref="SparedStore"/>. Afterwards all stores can lose power at once.
+    /// How long no fault terminates the process of <see cref="SparedStore"/>. Afterwards all stores can lose power
+    /// together.
     /// </summary>
     public TimeSpan SparingTime => IsCampaign ? Duration * 0.9 : TimeSpan.Zero;
 

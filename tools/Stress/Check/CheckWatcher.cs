@@ -2,7 +2,9 @@ using TiKvActors.Client;
 
 namespace TiKvActors.Stress.Check;
 
-/// <summary>Watches the registers or accounts of a check, and records the updates for <see cref="WatchChecker"/>.</summary>
+/// <summary>
+/// Watches the registers or accounts of a check, and records the updates for <see cref="WatchChecker"/>.
+/// </summary>
 internal sealed class CheckWatcher : IAsyncDisposable
 {
     private static readonly TimeSpan _timeout = TimeSpan.FromMinutes(2);

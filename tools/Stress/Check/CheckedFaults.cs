@@ -25,8 +25,8 @@ internal sealed record CheckedFaults(
     public TimeSpan TimeWithoutMajority => Log.TimeWith(Away, CheckOptions.Majority);
 
     /// <summary>
-    /// Returns the times from the return of a majority to the next successful write, the longest first. Leaves out
-    /// times in which another fault was under way that can stop the service.
+    /// Returns the times from the return of a majority to the next successful write, the longest first. Omits times in
+    /// which another fault was in progress that can stop the service.
     /// </summary>
     public IReadOnlyList<ServiceGap> Resumptions(IReadOnlyCollection<long> writes) =>
         [
@@ -39,7 +39,7 @@ internal sealed record CheckedFaults(
     /// <summary>Whether the service resumed in time whenever a majority had returned.</summary>
     public bool HasResumed(IReadOnlyCollection<long> writes) => Resumptions(writes).All(g => g.Length <= _timeout);
 
-    /// <summary>Returns the faults that were under way during the gap.</summary>
+    /// <summary>Returns the faults that were in progress during the gap.</summary>
     public IEnumerable<FaultDone> Under(ServiceGap gap) =>
         Log.Done.Where(f => f.Began < gap.Ended && f.Ended > gap.Began);
 

@@ -10,7 +10,7 @@ namespace TiKvActors.Stress.Check;
 /// The client processes of a check, each of which runs a <see cref="CheckLoad"/>. A process that is killed is replaced
 /// by another, which has its own name and its own history. Each process stops when its standard input is closed.
 /// </summary>
-/// <param name="certificates">The folder with the clients' certificate; null if the cluster has no TLS.</param>
+/// <param name="certificates">The directory with the clients' certificate; null if the cluster has no TLS.</param>
 internal sealed class ClientProcesses(
     CheckOptions options,
     string directory,
@@ -38,7 +38,7 @@ internal sealed class ClientProcesses(
     public IReadOnlyDictionary<int, Party> Parties => _running.ToDictionary(p => p.Value.Id, p => Party.Client(p.Key));
 
     /// <exception cref="CommandException">
-    /// A process has ended by itself. Until that happens, the task doesn't complete.
+    /// A process has exited on its own. Until that happens, the task doesn't complete.
     /// </exception>
     public async Task EndAsync() => throw Failed(await _unexpectedEnd.Task);
 

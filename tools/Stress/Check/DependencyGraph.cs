@@ -24,9 +24,9 @@ internal readonly record struct Dependency(int From, int To, DependencyKind Kind
 }
 
 /// <summary>
-/// A graph of which transaction must come before which. Without a cycle, the transactions could have run one after the
-/// other. Snapshot isolation allows only cycles with two anti-dependencies in a row, which are write skew (Cerone,
-/// Gotsman: Analysing Snapshot Isolation, 2016).
+/// A graph of which transaction must come before which. Without a cycle, the transactions could have run sequentially.
+/// Snapshot isolation allows only cycles with two anti-dependencies in a row, which are write skew (Cerone, Gotsman:
+/// Analysing Snapshot Isolation, 2016).
 /// </summary>
 internal sealed class DependencyGraph(int transactions)
 {
@@ -42,7 +42,7 @@ internal sealed class DependencyGraph(int transactions)
     }
 
     /// <param name="withWriteSkew">Whether to search also for cycles that snapshot isolation allows.</param>
-    /// <returns>A shortest cycle; null if there is none.</returns>
+    /// <returns>A shortest cycle; null if none.</returns>
     public IReadOnlyList<Dependency>? FindCycle(bool withWriteSkew)
     {
         var places = new Places(_after, withWriteSkew);

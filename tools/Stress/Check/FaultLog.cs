@@ -3,7 +3,7 @@ namespace TiKvActors.Stress.Check;
 /// <summary>A fault that has taken place.</summary>
 /// <param name="Began">In nanoseconds of <see cref="HistoryWriter.Now"/>.</param>
 /// <param name="Ended">When the effect had ended: the store was served again, or the link worked again.</param>
-/// <param name="Overlapped">Whether another fault was under way when this one began.</param>
+/// <param name="Overlapped">Whether another fault was in progress when this one began.</param>
 internal sealed record FaultDone(PlannedFault Plan, string What, long Began, long Ended, bool Overlapped);
 
 /// <summary>Records the faults that took place, and when. Thread-safe.</summary>
@@ -25,7 +25,7 @@ internal sealed class FaultLog
 
     /// <summary>
     /// Returns how many faults of this kind could not be injected: the store was already in another fault, PD or the
-    /// region's leader was away, or there were enough regions.
+    /// region's leader was unavailable, or there were enough regions.
     /// </summary>
     public int Impossible(FaultKind kind)
     {
@@ -33,7 +33,7 @@ internal sealed class FaultLog
             return _impossible.GetValueOrDefault(kind);
     }
 
-    /// <returns>Whether another fault is under way.</returns>
+    /// <returns>Whether another fault is in progress.</returns>
     public bool Begin(PlannedFault fault)
     {
         lock (_gate)
@@ -62,7 +62,7 @@ internal sealed class FaultLog
     }
 
     /// <summary>
-    /// Returns for how long the faults under way had a total weight of at least <paramref name="least"/>.
+    /// Returns for how long the faults in progress had a total weight of at least <paramref name="least"/>.
     /// </summary>
     public TimeSpan TimeWith(Func<FaultDone, int> weigh, int least)
     {

@@ -42,20 +42,18 @@ internal sealed record KeyFinding(
 }
 
 /// <param name="Findings">Sorted by key. Empty if the history is linearizable.</param>
-/// <param name="Start">The time of the first invocation; 0 if there is none.</param>
+/// <param name="Start">The time of the first invocation; 0 if none.</param>
 internal sealed record HistoryVerdict(int Operations, int Keys, IReadOnlyList<KeyFinding> Findings, long Start)
 {
     public bool IsLinearizable => Findings.Count == 0;
 
-    /// <summary>The anomaly of those with snapshot isolation; null if they could have run one after the other.</summary>
+    /// <summary>The anomaly of those with snapshot isolation; null if they could have run sequentially.</summary>
     public IsolationFinding? Isolation { get; init; }
 
     /// <summary>The anomaly of the transactions that must be serializable; null if they are.</summary>
     public IsolationFinding? Serializability { get; init; }
 
-    /// <summary>
-    /// A description of a transaction that found a wrong sum over all accounts; null if there is none.
-    /// </summary>
+    /// <summary>A description of a transaction that found a wrong sum over all accounts; null if none.</summary>
     public string? MissingMoney { get; init; }
 
     public bool IsIsolated =>

@@ -29,7 +29,7 @@ internal enum HistoryOutcome
 
 /// <summary>
 /// One call of a client, as docs/internals/testing.md describes it. Keys and values are text, escaped as on the command
-/// line; null stands for an absent value.
+/// line; null represents an absent value.
 /// </summary>
 internal sealed record HistoryOperation
 {

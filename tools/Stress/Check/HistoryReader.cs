@@ -23,7 +23,7 @@ internal static class HistoryReader
 
     /// <summary>
     /// Joins the histories of several processes in one file, which <see cref="Read"/> also accepts. An incomplete last
-    /// line is left out.
+    /// line is omitted.
     /// </summary>
     public static async Task JoinAsync(IEnumerable<string> paths, string into, CancellationToken cancellation)
     {

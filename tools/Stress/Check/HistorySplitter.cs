@@ -79,7 +79,7 @@ internal static class HistorySplitter
             return;
         }
 
-        // A write that has not ended may have had one more attempt under way.
+        // A write that has not ended may have had one more attempt in progress.
         var tries = call.Completed == RegisterOperation.Never ? call.LostTries + 1 : Math.Max(1, call.LostTries);
         for (var i = 0; i < tries; i++)
             into.Add(
@@ -173,7 +173,7 @@ internal static class HistorySplitter
         return scan.Reverse ? Compare(key, scan.Keys[^1]) > 0 : Compare(key, scan.Keys[^1]) < 0;
     }
 
-    /// <summary>Compares the bytes of two keys: their escaped texts may have a different order.</summary>
+    /// <summary>Compares the bytes of two keys: their escaped strings may have a different order.</summary>
     private static int Compare(string a, string b) =>
         a.Contains('\\') || b.Contains('\\') || !Ascii.IsValid(a) || !Ascii.IsValid(b)
             ? KeyText.Parse(a).AsSpan().SequenceCompareTo(KeyText.Parse(b))

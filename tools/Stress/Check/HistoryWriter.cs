@@ -39,7 +39,7 @@ internal sealed class HistoryWriter : IDisposable
         });
     }
 
-    /// <summary>Nanoseconds of the machine's monotonic clock, the same for all of its processes.</summary>
+    /// <summary>Nanoseconds of the machine's monotonic clock, the same for all its processes.</summary>
     public static long Now => (long)(Stopwatch.GetTimestamp() * (1e9 / Stopwatch.Frequency));
 
     /// <returns>The operation's number.</returns>
@@ -77,7 +77,7 @@ internal sealed class HistoryWriter : IDisposable
         }
     }
 
-    /// <param name="at">The time at which the answer arrived.</param>
+    /// <param name="at">The time at which the response arrived.</param>
     public void Complete(long number, long at, HistoryOutcome outcome, Action<Utf8JsonWriter> details)
     {
         lock (_gate)

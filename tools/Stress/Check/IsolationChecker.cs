@@ -44,7 +44,7 @@ internal sealed class IsolationChecker
         }
     }
 
-    /// <returns>Null if the transactions could have run one after the other.</returns>
+    /// <returns>Null if the transactions could have run sequentially.</returns>
     public static IsolationFinding? Check(IReadOnlyList<CheckedTransaction> history)
     {
         var checker = new IsolationChecker(history);

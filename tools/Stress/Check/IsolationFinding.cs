@@ -13,7 +13,7 @@ internal enum Anomaly
     AbortedRead,
 
     /// <summary>
-    /// G1b: a transaction found a value that its writer replaced itself, or only a part of what the writer appended.
+    /// G1b: a transaction found a value that its writer replaced itself, or only part of what the writer appended.
     /// </summary>
     IntermediateRead,
 
@@ -42,8 +42,8 @@ internal enum Anomaly
     LockedWriteSkew,
 
     /// <summary>
-    /// G2: two transactions each read what the other one changes. If they had run one after the other,
-    /// the second would have seen the change.
+    /// G2: two transactions each read what the other one changes. If they had run sequentially, the second would have
+    /// seen the change.
     /// </summary>
     WriteSkew,
 }

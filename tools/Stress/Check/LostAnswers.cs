@@ -3,7 +3,7 @@ using TiKvActors.Client.Diagnostics;
 
 namespace TiKvActors.Stress.Check;
 
-/// <summary>Reports each attempt of a write whose answer was lost, before the client tries again.</summary>
+/// <summary>Reports each attempt of a write whose response was lost, before the client retries.</summary>
 internal sealed class LostAnswers : IObserver<DiagnosticListener>, IObserver<KeyValuePair<string, object?>>
 {
     private static readonly AsyncLocal<Action?> _onLost = new();

@@ -13,7 +13,7 @@ namespace TiKvActors.Stress.Check;
 /// <summary>
 /// Injects the planned faults into a cluster and its clients. The plan determines each fault and its time, but not what
 /// the cluster is doing at that moment. So the same seed gives the same faults, but not the same history. Every fault
-/// ends by itself.
+/// ends on its own.
 /// </summary>
 internal sealed class Nemesis(
     RelayedCluster cluster,
@@ -25,7 +25,7 @@ internal sealed class Nemesis(
 {
     private const int MostRegions = 8;
 
-    /// <summary>The highest number of faults under way at the same time.</summary>
+    /// <summary>The highest number of faults in progress concurrently.</summary>
     private const int MostAtOnce = 5;
     private static readonly TimeSpan _adminTimeout = TimeSpan.FromSeconds(5);
 
@@ -49,7 +49,7 @@ internal sealed class Nemesis(
 
     /// <summary>
     /// Injects faults for <see cref="CheckOptions.Duration"/>, and waits until the last one has ended. Faults planned
-    /// for later are left out.
+    /// for later are omitted.
     /// </summary>
     public async Task RunAsync(CancellationToken cancellation)
     {
@@ -72,7 +72,7 @@ internal sealed class Nemesis(
     }
 
     /// <summary>
-    /// Waits until few enough faults are under way. If the fault has to leave a majority alone, it also waits until
+    /// Waits until few enough faults are in progress. If the fault has to leave a majority alone, it also waits until
     /// that majority serves.
     /// </summary>
     private async Task ReadyAsync(

@@ -23,7 +23,7 @@ internal sealed class OverwriteLoad(IRawClient client, int seed, Action<string> 
     /// <summary>The last version of each key whose write was acknowledged.</summary>
     private readonly long[] _acknowledged = new long[Keys];
 
-    /// <summary>Versions whose write got no answer. They may take effect at any time.</summary>
+    /// <summary>Versions whose write got no response. They may take effect at any time.</summary>
     private readonly HashSet<long> _undetermined = [];
 
     private readonly Random _random = new(seed);
@@ -31,7 +31,7 @@ internal sealed class OverwriteLoad(IRawClient client, int seed, Action<string> 
     /// <summary>The number of acknowledged writes.</summary>
     public long Writes { get; private set; }
 
-    /// <summary>A description of the first wrong value; null if there was none.</summary>
+    /// <summary>A description of the first wrong value; null if none.</summary>
     public string? Loss { get; private set; }
 
     public async Task RunAsync(TimeSpan duration, CancellationToken cancellation)

@@ -62,7 +62,7 @@ internal enum CutDirection
 /// The time since the first fault could begin. The fault begins later if earlier ones were delayed.
 /// </param>
 /// <param name="Length">
-/// How long a store or client is away, a link is cut, or PD shuffles. Zero if the fault has no duration.
+/// How long a store or client is unavailable, a link is cut, or PD shuffles. Zero if the fault has no duration.
 /// </param>
 /// <param name="Store">
 /// The first store that the fault affects, from 1. If another fault has stopped it, the next free store takes its

@@ -27,8 +27,10 @@ internal readonly record struct RegisterResult(RegisterVerdict Verdict, int Fail
 /// <list type="bullet">
 /// <item>A read takes place as soon as its value is there.</item>
 /// <item>An uncertain write whose value was never found has not taken place.</item>
-/// <item>A write may have been overwritten at once by another that took place while it was open. That needs no
-/// configuration of its own.</item>
+/// <item>
+/// A write may have been overwritten immediately by another that took place while it was open. That needs no
+/// configuration of its own.
+/// </item>
 /// <item>
 /// A write whose readers are all still open takes place, together with them, right before the next write that does.
 /// </item>
@@ -39,7 +41,7 @@ internal static class RegisterChecker
     private const int DefaultMaxConfigurations = 50_000;
 
     /// <param name="maxConfigurations">
-    /// The limit at any one moment. Beyond it the verdict is <see cref="RegisterVerdict.Undecided"/>.
+    /// The limit at any one moment. Beyond it the decision is <see cref="RegisterVerdict.Undecided"/>.
     /// </param>
     public static RegisterResult Check(
         IReadOnlyList<RegisterOperation> operations,
@@ -249,7 +251,7 @@ internal static class RegisterChecker
                 return;
             }
 
-            // The write need not have taken place, or another write overwrote it at once. That it took place now
+            // The write need not have taken place, or another write overwrote it immediately. That it took place now
             // matters only if its value is found later.
             if (
                 !step.IsCertain

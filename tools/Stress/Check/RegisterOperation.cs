@@ -17,7 +17,7 @@ internal enum RegisterAction
 }
 
 /// <summary>
-/// One read or write of one register (a key). Null stands for an absent key. All times are of one clock, in any unit.
+/// One read or write of one register (a key). Null represents an absent key. All times are of one clock, in any unit.
 /// The operation takes effect at one moment from <see cref="Invoked"/> to <see cref="Completed"/>, both included.
 /// </summary>
 internal sealed record RegisterOperation

@@ -4,8 +4,8 @@ using TiKvActors.Client;
 namespace TiKvActors.Stress.Check;
 
 /// <summary>
-/// Runs a job at intervals during a campaign, at least four times. It resumes a failed run for as long as faults may be
-/// the cause.
+/// Runs a job at intervals during a campaign, at least four times. It resumes a failed run as long as faults may be the
+/// cause.
 /// </summary>
 /// <param name="kind">The runs are named after it: <c>KIND-1</c>, <c>KIND-2</c> and so on.</param>
 /// <param name="duration">The time of the faults.</param>

@@ -5,7 +5,7 @@ using System.Net.Sockets;
 namespace TiKvActors.Stress.Check;
 
 /// <summary>
-/// Finds out which process opened a connection on loopback, from the tables that Linux keeps in /proc.
+/// Determines which process opened a connection on loopback, from the tables that Linux keeps in /proc.
 /// </summary>
 internal static class SocketOwners
 {
@@ -66,12 +66,12 @@ internal static class SocketOwners
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
-            // The process has ended in the meantime.
+            // The process has exited meanwhile.
             return false;
         }
     }
 
-    /// <returns>Null if the process has closed the file in the meantime. Its other files may still be open.</returns>
+    /// <returns>Null if the process has closed the file meanwhile. Its other files may still be open.</returns>
     private static string? TargetOf(string file)
     {
         try

@@ -18,7 +18,7 @@ internal static class WatchChecker
         return copy.Count == pairs.Count && pairs.All(pair => copy.GetValueOrDefault(pair.Key) == pair.Value);
     }
 
-    /// <returns>The first difference; null if there is none.</returns>
+    /// <returns>The first difference; null if none.</returns>
     public static string? FindProblem(
         IReadOnlyList<WatchUpdate> updates,
         WatchOptions options,

@@ -170,7 +170,7 @@ internal static class CheckCommand
                 using var stop = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
                 var running = run(() => Console.Out.WriteLine(ClientProcesses.Connected), stop.Token);
                 // Standard input is closed when the parent process wants this one to stop, and also when the parent has
-                // ended.
+                // stopped.
                 var told = Task.Run(Console.In.ReadToEnd, CancellationToken.None);
                 if (await Task.WhenAny(running, told) == told)
                     await stop.CancelAsync();

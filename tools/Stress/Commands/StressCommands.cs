@@ -5,7 +5,7 @@ using TiKvActors.Host.Commands.Common;
 namespace TiKvActors.Stress.Commands;
 
 /// <summary>
-/// The command line of this program. Its root is named <c>tkv</c>, because that script forwards to it.
+/// The command line of this binary. Its root is named <c>tkv</c>, because that script forwards to it.
 /// </summary>
 internal static class StressCommands
 {

@@ -25,7 +25,7 @@ internal sealed class FaultFs : IDisposable
     /// <param name="folder">
     /// For the layer's own files, on the file system of the root. <see cref="Dispose"/> deletes it.
     /// </param>
-    /// <param name="root">Null for a directory in the folder.</param>
+    /// <param name="root">Null for a subdirectory of the directory.</param>
     public FaultFs(DirectoryInfo folder, string? root)
     {
         _folder = folder;
@@ -55,8 +55,8 @@ internal sealed class FaultFs : IDisposable
         File.Exists(Path.Combine(State, "events")) ? File.ReadAllLines(Path.Combine(State, "events")) : [];
 
     /// <summary>
-    /// Replaces all faults by these rules, whose syntax faultfs.c describes. They take effect at once,
-    /// also for operations that are waiting.
+    /// Replaces all faults by these rules, whose syntax faultfs.c describes. They take effect immediately, also for
+    /// operations that are waiting.
     /// </summary>
     public void Set(params string[] rules)
     {

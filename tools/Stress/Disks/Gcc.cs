@@ -26,7 +26,7 @@ internal static class Gcc
         name = Path.Combine(AppContext.BaseDirectory, name);
         if (File.Exists(name) && File.GetLastWriteTimeUtc(name) > File.GetLastWriteTimeUtc(source))
             return name;
-        // Several test processes may compile it at the same time.
+        // Several test processes may compile it concurrently.
         var unfinished = $"{name}.{Environment.ProcessId}";
         Run("gcc", ["-O2", "-Wall", "-Wextra", "-Werror", .. options, "-o", unfinished, source, "-ldl", "-lpthread"]);
         File.Move(unfinished, name, overwrite: true);

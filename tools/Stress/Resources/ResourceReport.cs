@@ -14,7 +14,7 @@ internal sealed class ResourceReport(ResourceTrend trend)
     private const int PlotWidth = 240;
     private const int PlotHeight = 110;
 
-    /// <summary>Prints the mean and the peak of each resource in a few periods, and the verdict.</summary>
+    /// <summary>Prints the mean and the peak of each resource in a few periods, and the decision.</summary>
     public void Print(Output output)
     {
         var periods = trend.Periods(PrintedPeriods);

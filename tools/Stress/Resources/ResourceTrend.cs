@@ -32,7 +32,7 @@ internal sealed class ResourceTrend(IReadOnlyList<ResourceSample> samples, TimeS
         period.Average(sample => sample.Values[resource]);
 
     /// <summary>
-    /// Returns the samples in periods of equal length, each with the time of its end. Empty periods are left out.
+    /// Returns the samples in periods of equal length, each with the time of its end. Empty periods are omitted.
     /// </summary>
     public List<IGrouping<TimeSpan, ResourceSample>> Periods(int count) =>
         [.. samples.GroupBy(sample => duration / count * (1 + (int)(sample.At / duration * count)))];

@@ -48,7 +48,7 @@ internal sealed class SoakLoad(ProcessCluster cluster, TikvClient client, HttpCl
     }
 
     /// <summary>Returns a page of a node's management port.</summary>
-    /// <exception cref="CommandException">The node does not answer, or answers with an error.</exception>
+    /// <exception cref="CommandException">The node does not respond, or responds with an error.</exception>
     public async Task<string> GetPageAsync(Uri page, CancellationToken cancellation)
     {
         try

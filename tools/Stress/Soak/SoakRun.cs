@@ -56,7 +56,7 @@ internal sealed class SoakRun(string directory, Action<string> messages)
         return new ResourceTrend(sampler.Samples, duration);
     }
 
-    /// <summary>Adds up the series whose names begin with a prefix, on a page in Prometheus's text format.</summary>
+    /// <summary>Sums the series whose names begin with a prefix, on a page in Prometheus's text format.</summary>
     /// <exception cref="CommandException">There is no such series. As 0, it would seem to level off.</exception>
     private static double Sum(string page, string prefix)
     {
@@ -72,7 +72,7 @@ internal sealed class SoakRun(string directory, Action<string> messages)
     private Uri ManagementOf(NodeProcess node) =>
         new UriBuilder("http", "127.0.0.1", PlaygroundAddress.ManagementOf(node.Number, _options).Port).Uri;
 
-    /// <summary>Measures all nodes. Of the figures of a process, it returns the highest.</summary>
+    /// <summary>Measures all nodes. Of the statistics of a process, it returns the highest.</summary>
     private async Task<OrderedDictionary<Resource, double>> MeasureAsync(
         ProcessCluster cluster,
         SoakLoad load,

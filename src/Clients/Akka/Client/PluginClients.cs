@@ -19,7 +19,7 @@ internal sealed class PluginClients(ActorSystem system) : IExtension
 
     public static PluginClients Of(ActorSystem system) => system.WithExtension<PluginClients, Provider>();
 
-    /// <summary>Returns the settings that every plugin has, in HOCON. Leaves out those that are null.</summary>
+    /// <summary>Returns the settings that every plugin has, in HOCON. Omits those that are null.</summary>
     public static string ToHocon(string? connectionString, string? keyPrefix)
     {
         return Line("connection-string", connectionString) + Line("key-prefix", keyPrefix);

@@ -7,8 +7,8 @@ namespace TiKvActors.Client;
 public static class TikvClientStreams
 {
     /// <summary>
-    /// Returns the updates of <see cref="ITikvClient.WatchAsync"/> as a source. Each materialization is a watch of its
-    /// own, which ends with its stream. Back-pressure reaches the stores, which then send nothing more; it never slows
+    /// Returns the updates of <see cref="ITikvClient.WatchAsync"/> as a source. Each materialization is its own watch,
+    /// which ends with its stream. Back-pressure reaches the stores, which then send nothing more; it never slows
     /// writers.
     /// </summary>
     /// <exception cref="InvalidRequestException">The range is empty, or the options contradict each other.</exception>

@@ -18,7 +18,7 @@ public sealed class TikvLeaseOptions : LeaseOptionBase
     /// </summary>
     public string? ConnectionString { get; set; }
 
-    /// <summary>The beginning of the leases' keys. The default is <c>leases/</c>.</summary>
+    /// <summary>The prefix of the leases' keys. The default is <c>leases/</c>.</summary>
     public string? KeyPrefix { get; set; }
 
     /// <summary>

@@ -150,8 +150,8 @@ public sealed class JournalCopy
             || await ReadAsync(id, next - 1, next - 1, cancellationToken).ConfigureAwait(false) is not [var original]
         )
             return true;
-        // Either may differ for the same event: not all sources have timestamps, and not all serializers repeat their
-        // bytes.
+        // Either may differ for the same event: not all sources have timestamps, and not all serializers are
+        // deterministic.
         return original.Row.Timestamp == last.Timestamp || original.Row.Payload.Equals(last.Payload);
 
         async Task<bool> SourceHasAsync(long from, long to) =>

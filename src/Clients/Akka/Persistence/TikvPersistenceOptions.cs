@@ -11,7 +11,7 @@ public sealed record TikvPersistenceOptions
     public string? ConnectionString { get; set; }
 
     /// <summary>
-    /// The beginning of the plugins' keys; <c>akka/</c> by default. Journals in one keyspace need different ones.
+    /// The prefix of the plugins' keys; <c>akka/</c> by default. Journals in one keyspace need different ones.
     /// </summary>
     public string? KeyPrefix { get; set; }
 
@@ -21,7 +21,7 @@ public sealed record TikvPersistenceOptions
     /// </summary>
     public bool? AllEvents { get; set; }
 
-    /// <summary>The shortest time between two looks of a live query for new events; 50 ms by default.</summary>
+    /// <summary>The shortest time between two polls of a live query for new events; 50 ms by default.</summary>
     public TimeSpan? RefreshInterval { get; set; }
 
     /// <summary>

@@ -11,8 +11,8 @@ namespace TiKvActors.Persistence;
 
 /// <summary>
 /// The queries of Akka.Persistence.Query. A current query has at least everything that was acknowledged before it
-/// began. Queries wait while the cluster is unavailable, and leave out deleted events. An envelope's timestamp is in
-/// ticks of UTC. Thread-safe.
+/// began. Queries wait while the cluster is unavailable, and omit deleted events. An envelope's timestamp is in ticks
+/// of UTC. Thread-safe.
 /// </summary>
 public sealed class TikvReadJournal
     : IPersistenceIdsQuery,
@@ -81,7 +81,7 @@ public sealed class TikvReadJournal
     /// </summary>
     /// <param name="offset">
     /// The offset of the last event that the caller has from this query, <see cref="NoOffset"/>, or
-    /// <see cref="FromEnd"/>. The stream fails with an <see cref="InvalidDataException"/> if the journal was set back
+    /// <see cref="FromEnd"/>. The stream fails with an <see cref="InvalidDataException"/> if the journal was reverted
     /// to before that event.
     /// </param>
     public Source<EventEnvelope, NotUsed> EventsByTag(string tag, Offset? offset = null) =>

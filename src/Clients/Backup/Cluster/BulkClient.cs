@@ -15,7 +15,7 @@ using TiKvActors.Protocol.Routing;
 namespace TiKvActors.Backup.Cluster;
 
 /// <summary>
-/// Sends the requests of long jobs to PD, and to the regions of any keyspace. All of them may be repeated. Thread-safe.
+/// Sends the requests of long jobs to PD, and to the regions of any keyspace. All of them are idempotent. Thread-safe.
 /// </summary>
 internal sealed class BulkClient
 {
@@ -111,7 +111,7 @@ internal sealed class BulkClient
         }
     }
 
-    /// <summary>Divides ranges at the borders of regions, as far as the client knows them.</summary>
+    /// <summary>Splits ranges at the region boundaries, as far as the client knows.</summary>
     public async IAsyncEnumerable<RowRange> DivideAsync(
         IEnumerable<RowRange> ranges,
         [EnumeratorCancellation] CancellationToken cancellation = default
@@ -168,7 +168,7 @@ internal sealed class BulkClient
             cancellation
         );
 
-    /// <summary>Makes a region begin at each of some request keys of a range.</summary>
+    /// <summary>Splits regions at the given request keys of a range.</summary>
     public async Task SplitAsync(RowRange range, IEnumerable<ByteString> keys, CancellationToken cancellation)
     {
         var shares = new RegionShares(RouterOf(range), Connection.Environment);
@@ -183,7 +183,7 @@ internal sealed class BulkClient
         }
     }
 
-    /// <summary>Passes on, in pages, the locks of a range whose transactions began at or before a timestamp.</summary>
+    /// <summary>Forwards, in pages, the locks of a range whose transactions began at or before a timestamp.</summary>
     /// <param name="take">Is called for several regions at a time, and never without a lock.</param>
     public Task ScanLocksAsync(
         RowRange range,

@@ -5,8 +5,8 @@ using TiKvActors.Protocol.Routing;
 namespace TiKvActors.Backup.Cluster;
 
 /// <summary>
-/// Chooses a follower, and stays with its store, which may have pinned a snapshot. If that store keeps failing, goes on
-/// to the leader. Serves one request at a time.
+/// Chooses a follower, and stays with its store, which may have pinned a snapshot. If that store keeps failing, falls
+/// back to the leader. Serves one request at a time.
 /// </summary>
 /// <param name="ownStoreId">The store in this process, whose replica comes first even if it leads; or 0.</param>
 internal sealed class FollowerChoice(Func<double> random, ulong ownStoreId) : IReplicaChoice

@@ -35,7 +35,7 @@ internal static class PieceMessages
             File = part.File?.ToMessage(),
         };
 
-    /// <summary>Refuses a name that could lead out of the backup's folder.</summary>
+    /// <summary>Refuses a name that could lead out of the backup's directory.</summary>
     public static DataFile ToFile(this BackupFile? file) =>
         file is not null && BackupFiles.IsDataFile(file.Name)
             ? new DataFile(

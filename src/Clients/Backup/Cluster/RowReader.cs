@@ -6,7 +6,9 @@ using TiKvActors.Protocol.Rows;
 
 namespace TiKvActors.Backup.Cluster;
 
-/// <summary>Reads the rows of a range page by page, and resolves the locks in its way. Not thread-safe.</summary>
+/// <summary>
+/// Reads the rows of a range page by page, and resolves the locks that it encounters. Not thread-safe.
+/// </summary>
 /// <param name="template">The fields that all requests have in common.</param>
 /// <param name="followers">
 /// Chooses the replicas for a backup, which also reads the raw pages of each region from one snapshot.
@@ -31,9 +33,10 @@ internal sealed class RowReader(
     public RowRange? Rest { get; private set; } = range;
 
     /// <summary>
-    /// Sums packed rows, and the rows that the cluster has in their range, both without those that expire soon.
+    /// Computes the checksums of packed rows, and of the rows that the cluster has in their range, both without those
+    /// that expire soon.
     /// </summary>
-    /// <param name="importId">The import that has closed the range; 0 if it is open.</param>
+    /// <param name="importId">The import that has fenced the range; 0 if none.</param>
     public static async Task<(RowSum Expected, RowSum Found)> CompareAsync(
         BulkClient cluster,
         RowRange range,
@@ -81,7 +84,7 @@ internal sealed class RowReader(
                 throw KeyErrors.ToException(error, call, cluster.Connection.TxnKeys);
             if (page.Locks.Count > 0)
                 await cluster.Locks.ResolveForReadAsync(call, page.Locks, template.Version, _passed);
-            // Waiting for the same lock again counts against the time limit of the same call.
+            // Waiting for the same lock again counts against the timeout of the same call.
             if (page.Locks.Count > 0 && page.EndKey == rest.Start)
                 continue;
             if (!page.SnapshotLost)
@@ -108,8 +111,8 @@ internal sealed class RowReader(
         _passed.AddTo(request.Context);
         if (followers is null || rest.Kind != KeyKind.Raw)
             return request;
-        // Each attempt at a first page has an id of its own, because an attempt without an answer may have pinned
-        // another snapshot.
+        // Each attempt at a first page has its own id, because an attempt without a response may have pinned another
+        // snapshot.
         if (!_continues)
             _snapshotId = (ulong)Random.Shared.NextInt64(1, long.MaxValue);
         request.SnapshotId = _snapshotId;

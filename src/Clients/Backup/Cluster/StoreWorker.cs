@@ -3,13 +3,13 @@ using TiKvActors.Protocol;
 
 namespace TiKvActors.Backup.Cluster;
 
-/// <summary>A store whose node runs pieces of a job. Thread-safe.</summary>
+/// <summary>A store whose node runs chunks of a job. Thread-safe.</summary>
 internal sealed class StoreWorker : IDisposable
 {
     /// <summary>The rows of a data file, and the file itself.</summary>
     public const long MinPieceBytes = 24 << 20;
 
-    /// <summary>How long a store gets no pieces after one has failed.</summary>
+    /// <summary>How long a store gets no chunks after one has failed.</summary>
     private const long PauseMillis = 30_000;
 
     private readonly WorkerConnection _connection;
@@ -20,7 +20,7 @@ internal sealed class StoreWorker : IDisposable
     {
         StoreId = storeId;
         Cores = offer.Cores;
-        // Most cores stay free for clients, and for the requests that the pieces make.
+        // Most cores stay free for clients, and for the requests that the chunks make.
         Slots = (int)Math.Max(2, Math.Min(offer.Cores / 4, offer.MemoryBytes / MinPieceBytes));
         PieceBytes = offer.MemoryBytes / Slots;
         _connection = connection;
@@ -31,16 +31,16 @@ internal sealed class StoreWorker : IDisposable
 
     public int Cores { get; }
 
-    /// <summary>The number of pieces that run at a time.</summary>
+    /// <summary>The number of chunks that run at a time.</summary>
     public int Slots { get; }
 
-    /// <summary>The memory for the rows of one piece.</summary>
+    /// <summary>The memory for the rows of one chunk.</summary>
     public long PieceBytes { get; }
 
     public bool IsPaused => Environment.TickCount64 < Volatile.Read(ref _pausedUntil);
 
-    /// <returns>Null if the store was paused while the piece waited for its turn.</returns>
-    /// <exception cref="NodeUnreachableException">The piece has failed. Its progress is taken back.</exception>
+    /// <returns>Null if the store was paused while the chunk waited for a slot.</returns>
+    /// <exception cref="NodeUnreachableException">The chunk has failed. Its progress is taken back.</exception>
     public async Task<PieceResult?> RunAsync(
         PieceOrder order,
         TransferMeter meter,

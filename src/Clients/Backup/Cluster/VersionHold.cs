@@ -3,14 +3,12 @@ using TiKvActors.Protocol.Pdpb;
 
 namespace TiKvActors.Backup.Cluster;
 
-/// <summary>
-/// Keeps the versions at a timestamp while a job runs, and for a limited time after it was interrupted.
-/// </summary>
+/// <summary>Holds a GC barrier at a timestamp while a job runs, and for a limited time after an interruption.</summary>
 internal sealed class VersionHold(BulkClient cluster, string id, ulong timestamp, TimeSpan ttl)
 {
     public static readonly TimeSpan RenewalInterval = TimeSpan.FromSeconds(20);
 
-    /// <returns>False if garbage collection has passed the timestamp.</returns>
+    /// <returns>False if GC has passed the timestamp.</returns>
     public async Task<bool> TrySetAsync(CancellationToken cancellation)
     {
         try

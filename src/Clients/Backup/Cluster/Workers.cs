@@ -7,8 +7,8 @@ using TiKvActors.Protocol.Pdpb;
 namespace TiKvActors.Backup.Cluster;
 
 /// <summary>
-/// Runs the pieces of a job on the nodes that can use its location, or else in this process. A piece that fails on a
-/// node is repeated here, so only errors that arise here end a job. Thread-safe once the nodes are probed.
+/// Runs the chunks of a job on the nodes that can use its location, or else in this process. A chunk that fails on a
+/// node is repeated here, so only errors that arise here fail a job. Thread-safe once the nodes are probed.
 /// </summary>
 internal sealed class Workers(BulkClient cluster, TransferRoute route, Action<string>? notice) : IDisposable
 {
@@ -28,14 +28,14 @@ internal sealed class Workers(BulkClient cluster, TransferRoute route, Action<st
     /// <summary>The file that the nodes have read; null if none was asked.</summary>
     public BackupFile? Probe { get; private set; }
 
-    /// <summary>The cores of the nodes that run pieces.</summary>
+    /// <summary>The cores of the nodes that run chunks.</summary>
     public int Cores => _stores.Sum(store => store.Cores);
 
-    /// <summary>The number of pieces that the job should have under way.</summary>
+    /// <summary>The number of chunks that the job should have in progress.</summary>
     public int Parallelism =>
         _stores.IsEmpty ? BackupFiles.Parallelism : PiecesPerSlot * _stores.Sum(store => store.Slots);
 
-    /// <summary>The memory that the rows of a piece may take, wherever it runs.</summary>
+    /// <summary>The memory that the rows of a chunk may take, wherever it runs.</summary>
     public long PieceBytes =>
         _stores
             .Select(store => store.PieceBytes)
@@ -93,7 +93,7 @@ internal sealed class Workers(BulkClient cluster, TransferRoute route, Action<st
     }
 
     /// <param name="near">The leader of this range's first region is preferred.</param>
-    /// <returns>Null if no node has done the piece. The caller then passes it to <see cref="RunHereAsync"/>.</returns>
+    /// <returns>Null if no node has done the chunk. The caller then passes it to <see cref="RunHereAsync"/>.</returns>
     public async Task<PieceResult?> TryOnNodeAsync(
         PieceOrder order,
         RowRange? near,
@@ -181,7 +181,7 @@ internal sealed class Workers(BulkClient cluster, TransferRoute route, Action<st
         Conclude(problems.Length == 0 ? "no store is up" : problems.OfType<string>().FirstOrDefault());
     }
 
-    /// <returns>Why the store cannot run pieces; null if it was added.</returns>
+    /// <returns>Why the store cannot run chunks; null if it was added.</returns>
     private async Task<string?> AddAsync(
         Protocol.Metapb.Store store,
         BackupFiles files,
@@ -212,7 +212,7 @@ internal sealed class Workers(BulkClient cluster, TransferRoute route, Action<st
         }
     }
 
-    /// <summary>Tells the user which way the data goes, or fails if that is not the way that was asked for.</summary>
+    /// <summary>Tells the user which route the data takes, or fails if that is not the requested route.</summary>
     private void Conclude(string? problem)
     {
         if (problem is not null && route == TransferRoute.Nodes)

@@ -38,7 +38,7 @@ internal sealed partial class BackupFiles(IBackupStorage storage, string name, B
 
     public BackupKey? Key => key;
 
-    /// <summary>The text with which a node can open the location; null if there is none.</summary>
+    /// <summary>The text with which a node can open the location; null if none.</summary>
     public string? Location { get; init; }
 
     public static bool IsDataFile(string name) => DataFileName().IsMatch(name);
@@ -123,12 +123,10 @@ internal sealed partial class BackupFiles(IBackupStorage storage, string name, B
         }
     }
 
-    /// <summary>
-    /// Frees the room of the data files that a failed or cancelled job has written in vain, if the storage allows it.
-    /// </summary>
+    /// <summary>Deletes the orphaned data files of a failed or cancelled job, if the storage allows it.</summary>
     public async Task DeleteUnlistedAsync()
     {
-        // The time limit is for each file, so that only a storage that doesn't answer ends the work.
+        // The timeout is for each file, so that only a storage that doesn't respond aborts the work.
         var deleting = Concurrently.ForEachAsync(
             _unlisted.Keys.ToAsyncEnumerable(),
             4 * Parallelism,
@@ -141,11 +139,12 @@ internal sealed partial class BackupFiles(IBackupStorage storage, string name, B
             },
             CancellationToken.None
         );
-        // The job reports its own failure. The files that stay go when the backup is complete, or when the log expires.
+        // The job reports its own failure. The files that remain are deleted when the backup is complete, or when the
+        // log expires.
         await deleting.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
     }
 
-    /// <summary>Deletes the data files of an unfinished backup that has begun again.</summary>
+    /// <summary>Deletes the data files of an unfinished backup that has started again.</summary>
     public async Task DeleteRowsAsync(Content abandoned, CancellationToken cancellation)
     {
         await CheckUnfinishedAsync(cancellation);
@@ -158,7 +157,7 @@ internal sealed partial class BackupFiles(IBackupStorage storage, string name, B
         var files = await storage.ListFilesAsync(Name, cancellation);
         if (files.ContainsKey(ManifestFile))
             throw new JobEndedException($"another program has completed backup {this} meanwhile");
-        // A listing can miss a file that is being replaced.
+        // A listing can miss a file being replaced.
         if (!files.ContainsKey(ProgressFile) && await storage.ReadAsync(PathOf(ProgressFile), cancellation) is null)
             throw new JobEndedException($"backup {this} was deleted while it ran");
     }
@@ -186,7 +185,7 @@ internal sealed partial class BackupFiles(IBackupStorage storage, string name, B
         if (content.AllFiles().Any(file => _unlisted.ContainsKey(file.Name)))
             await WriteProgressAsync(summary with { EndTimestamp = 0 }, content, cancellation);
         // If two jobs write the same backup, only one may delete the files that it doesn't know. The manifest that
-        // exists may also be this one, from an attempt whose answer was lost.
+        // exists may also be this one, from an attempt whose response was lost.
         var bytes = ManifestCodec.Encode(summary, content, key);
         if (
             !await storage.WriteAsync(PathOf(ManifestFile), bytes, overwrite: false, cancellation)
@@ -196,7 +195,7 @@ internal sealed partial class BackupFiles(IBackupStorage storage, string name, B
         await DeleteExceptAsync([ManifestFile, .. content.AllFiles().Select(file => file.Name)], cancellation);
     }
 
-    /// <returns>The full name of a data file that is missing, or has another size; null if there is none.</returns>
+    /// <returns>The full name of a data file that is missing, or has another size; null if none.</returns>
     public async Task<string?> FindLostFileAsync(Content content, CancellationToken cancellation)
     {
         var sizes = await storage.ListFilesAsync(Name, cancellation);
@@ -236,7 +235,7 @@ internal sealed partial class BackupFiles(IBackupStorage storage, string name, B
         return WriteRowsAsync(rows.WrittenMemory, RowSum.Of(rows.WrittenSpan), cancellation);
     }
 
-    /// <param name="sum">The sum that the stores have computed. A restore compares it with the rows.</param>
+    /// <param name="sum">The checksum that the stores have computed. A restore compares it with the rows.</param>
     public Task<DataFile> WriteRowsAsync(ReadOnlyMemory<byte> rows, RowSum sum, CancellationToken cancellation)
     {
         var file = $"{Guid.NewGuid():N}.rows";

@@ -1,6 +1,6 @@
 namespace TiKvActors.Backup.Format;
 
-/// <summary>The data files of a backup. Its text names it in messages. Thread-safe.</summary>
+/// <summary>The data files of a backup. Its <c>ToString</c> names it in messages. Thread-safe.</summary>
 internal interface IRowFiles
 {
     string Name { get; }

@@ -38,12 +38,12 @@ internal sealed partial class LogFiles(IBackupStorage storage, string name, Back
 
     private const int Parallelism = 16;
 
-    /// <summary>The data files, in a folder of their own: there are far more of them than segments.</summary>
+    /// <summary>The data files, in their own directory: there are far more of them than segments.</summary>
     public BackupFiles Rows { get; } = new(storage, $"{name}/rows", key);
 
     public string Name => name;
 
-    /// <summary>The beginning of the names of the full backups that the log's feed makes.</summary>
+    /// <summary>The prefix of the names of the full backups that the log's log backup task makes.</summary>
     public string BackupPrefix => BackupPrefixOf(name);
 
     /// <summary>
@@ -55,12 +55,13 @@ internal sealed partial class LogFiles(IBackupStorage storage, string name, Back
         name.EndsWith(Suffix, StringComparison.Ordinal) && BackupFiles.IsName(name[..^Suffix.Length]);
 
     /// <summary>
-    /// Returns the name of a feed's log. A feed begins one with a higher number when its cluster was set back.
+    /// Returns the name of a log backup task's log. A task starts one with a higher number when its cluster was
+    /// reverted to an older state.
     /// </summary>
     public static string NameOf(FeedRecord feed, uint number) =>
         $"{feed.Spec.Name}-{feed.CreatedAt}{(number == 0 ? "" : $"_{number:000}")}{Suffix}";
 
-    /// <summary>Returns whether a log's feed has left it for another log.</summary>
+    /// <summary>Returns whether a log's log backup task has left it for another log.</summary>
     public static bool IsFollowedBy(string name, string other) =>
         NumberInName().Replace(name, "") == NumberInName().Replace(other, "") && string.CompareOrdinal(name, other) < 0;
 
@@ -115,7 +116,7 @@ internal sealed partial class LogFiles(IBackupStorage storage, string name, Back
         var segments = new ConcurrentBag<LogSegment>();
         var problems = new ConcurrentBag<string>();
         var end = await storage.ReadAsync(EndPath, cancellation);
-        // One listing can miss a file that is being replaced.
+        // One listing can miss a file being replaced.
         var files = (await ListAsync(name, cancellation))
             .Union(await ListAsync(name, cancellation))
             .Where(f => f.EndsWith(".json", StringComparison.Ordinal));
@@ -231,7 +232,7 @@ internal sealed partial class LogFiles(IBackupStorage storage, string name, Back
         await DeleteAsync(name, segments, cancellation);
         await DeleteAsync(Rows.Name, rows, cancellation);
         var hasEnd = await storage.ReadAsync(EndPath, cancellation) is not null;
-        // This comes last, because a folder in a file system ends with the deletion of a file in it.
+        // This comes last, because deleting a directory's last file also removes the directory.
         await storage.DeleteAsync(EndPath, cancellation);
         return hasEnd || segments.Count + rows.Count > 0;
     }

@@ -25,23 +25,24 @@ internal sealed record Summary(
 )
 {
     /// <summary>
-    /// Set in a segment with which a feed has begun anew: its checkpoint before the gap, or 0 if it had none.
+    /// Set in a segment with which a log backup task has started again: its checkpoint before the gap, or 0 if it had
+    /// none.
     /// </summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
     public ulong? GapFrom { get; init; }
 
     /// <summary>
-    /// The commit timestamps of the imports whose transactional rows are left out, because they were not committed yet.
+    /// The commit timestamps of the imports whose transactional rows are omitted, because they were not committed yet.
     /// </summary>
     public IReadOnlyList<ulong> PendingImports { get; init; } = [];
 
-    /// <summary>The ids of all imports whose ranges a full backup has left out, also those of raw keys.</summary>
+    /// <summary>The ids of all imports whose ranges a full backup has omitted, also those of raw keys.</summary>
     public IReadOnlyList<ulong> OmittedImports { get; init; } = [];
 
     /// <summary>A mark from after the last read.</summary>
     public TimelineMark Mark { get; init; }
 
-    /// <summary>How far <see cref="Timestamp"/> was ahead of the time of day.</summary>
+    /// <summary>How far <see cref="Timestamp"/> was ahead of the wall-clock time.</summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
     public long LeadMillis { get; init; }
 

@@ -8,8 +8,8 @@ using TiKvActors.Protocol.Rows;
 namespace TiKvActors.Backup.Format;
 
 /// <summary>A range of request keys of one kind. An empty end is the end of all keys.</summary>
-/// <param name="Keyspace">The name of the keyspace; null for keys that belong to none.</param>
-/// <param name="Prefix">The prefix of the keyspace, which packed rows leave out.</param>
+/// <param name="Keyspace">The keyspace's name; null for keys that belong to none.</param>
+/// <param name="Prefix">The prefix of the keyspace, which packed rows omit.</param>
 /// <param name="ColumnFamily">
 /// Empty, except for raw keys that clients of API mode v1 have put into another family.
 /// </param>
@@ -35,7 +35,7 @@ internal sealed record RowRange(
         new(range.Kind, null, ByteString.Empty, range.StartKey, range.EndKey);
 
     /// <summary>
-    /// Checks the bounds that a caller has given. They become borders of regions, so they must leave room for a prefix.
+    /// Checks the bounds that a caller has given. They become region boundaries, so they must leave room for a prefix.
     /// </summary>
     /// <exception cref="InvalidRequestException">The range is empty or inverted, or a bound is too long.</exception>
     public static void Check(TikvBytes start, TikvBytes end)

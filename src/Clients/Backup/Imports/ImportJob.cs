@@ -10,20 +10,19 @@ using StoreState = TiKvActors.Protocol.Metapb.StoreState;
 namespace TiKvActors.Backup.Imports;
 
 /// <summary>
-/// Fills empty ranges so that clients see nothing or everything: closes their regions, writes and verifies each piece,
-/// commits in PD, and opens the regions. After an interruption, a job with the same plan goes on. See
-/// docs/internals/backup.md.
+/// Fills empty ranges atomically: fences their regions, writes and verifies each chunk, commits in PD, and unfences the
+/// regions. After an interruption, a job with the same plan continues. See docs/internals/backup.md.
 /// </summary>
 internal sealed class ImportJob(BulkClient cluster, TransferOptions options)
 {
-    /// <summary>The rows for one table file.</summary>
+    /// <summary>The rows for one SST file.</summary>
     private const long MaxUploadBytes = 64 << 20;
 
     private readonly ImportRecords _records = new(cluster);
 
     /// <summary>Checks that the ranges are empty, or are those of an interrupted import from the same source.</summary>
     /// <returns>That import; null if the ranges are empty.</returns>
-    /// <exception cref="BackupException">A range has keys, or another import has closed it.</exception>
+    /// <exception cref="BackupException">A range has keys, or another import has fenced it.</exception>
     public async Task<Import?> CheckTargetAsync(
         string source,
         IReadOnlyList<RowRange> ranges,
@@ -128,9 +127,9 @@ internal sealed class ImportJob(BulkClient cluster, TransferOptions options)
     }
 
     /// <param name="importId">
-    /// The import that has closed the ranges; 0 if they are open, so that locks can still be resolved.
+    /// The import that has fenced the ranges; 0 if they are not fenced, so that locks can still be resolved.
     /// </param>
-    /// <returns>False if a closed range has old versions of deleted keys.</returns>
+    /// <returns>False if a fenced range has old versions of deleted keys.</returns>
     private async Task<bool> CheckEmptyAsync(
         IReadOnlyList<RowRange> ranges,
         ulong importId,
@@ -158,7 +157,7 @@ internal sealed class ImportJob(BulkClient cluster, TransferOptions options)
                 var page = await reader.ReadAsync(cancellation);
                 if (!page.Rows.IsEmpty)
                     throw NotEmpty(range, $"there is {KeyText.Brief(new PackedRow(page.Rows.Span).Key)}");
-                // Backups and logs take the range for empty from the import's id on.
+                // Backups and logs treat the range as empty from the import's id on.
                 if (importId != 0 && page.LastWriteTs >= importId)
                     throw NotEmpty(range, "a transaction has just written");
                 hasHistory |= page.LastWriteTs != 0;
@@ -222,7 +221,7 @@ internal sealed class ImportJob(BulkClient cluster, TransferOptions options)
         );
 
     /// <summary>
-    /// Writes all pieces. If a store is removed meanwhile, as by an unsafe recovery, checks them again.
+    /// Writes all chunks. If a store is removed meanwhile, as by an unsafe recovery, checks them again.
     /// </summary>
     private async Task FillAsync(Import import, ImportPlan plan, Workers workers, CancellationToken cancellation)
     {
@@ -251,10 +250,10 @@ internal sealed class ImportJob(BulkClient cluster, TransferOptions options)
             State = ImportState.Writing,
             CommitTs = import.CommitTs,
         };
-        // The groups that are done while an earlier one is not, by their first pieces.
+        // The groups that are done while an earlier one is not, by their first chunks.
         var ahead = new Dictionary<ulong, (int Pieces, long Bytes)>();
         var uploadBytes = UploadBytes(import, workers);
-        // Pieces are somewhat larger than their rows, and their last rows should not get a file of their own.
+        // Chunks are somewhat larger than their rows, and their last rows should not get their own file.
         var maxUploadBytes = 2 * uploadBytes;
         var writer = new PieceWriter(cluster, import, meter, maxUploadBytes);
         var groupLength = (int)Math.Max(1, uploadBytes / BackupFiles.FileBytes);

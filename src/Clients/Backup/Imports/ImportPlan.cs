@@ -8,8 +8,8 @@ namespace TiKvActors.Backup.Imports;
 /// <summary>All rows of a range, packed and in key order. It is small enough for memory.</summary>
 internal sealed record Piece(RowRange Range, ReadOnlyMemory<byte> Rows);
 
-/// <summary>A piece that may not be in memory yet.</summary>
-/// <param name="Stored">The piece's range and file; null if it has no file.</param>
+/// <summary>A chunk that may not be in memory yet.</summary>
+/// <param name="Stored">The chunk's range and file; null if it has no file.</param>
 internal sealed record PieceSource(Func<CancellationToken, Task<Piece>> ReadAsync, BackupPart? Stored = null)
 {
     public static PieceSource Of(RowRange range, IRowFiles files, DataFile file) =>
@@ -19,14 +19,14 @@ internal sealed record PieceSource(Func<CancellationToken, Task<Piece>> ReadAsyn
         );
 }
 
-/// <summary>Stands for some rows that begin at a request key.</summary>
+/// <summary>A size sample: represents the rows that start at a request key.</summary>
 internal readonly record struct SizeSample(ByteString Key, long Keys, long Bytes);
 
 /// <summary>What a restore or a bulk load wants to write.</summary>
-/// <param name="Source">Is the same exactly for plans with the same pieces.</param>
-/// <param name="Ranges">The ranges that must be empty, and are closed.</param>
+/// <param name="Source">Equal if and only if two plans have the same chunks.</param>
+/// <param name="Ranges">The ranges that must be empty, and are fenced.</param>
 /// <param name="Samples">Describe all rows, in any order.</param>
-/// <param name="Pieces">The pieces in a fixed order.</param>
+/// <param name="Pieces">The chunks in a fixed order.</param>
 internal sealed record ImportPlan(
     string Description,
     string Source,

@@ -6,11 +6,15 @@ using TiKvActors.Protocol.Routing;
 namespace TiKvActors.Backup.Imports;
 
 /// <summary>
-/// Keeps PD's records of imports, and closes and opens regions as they say. PD alone decides between commit and abort.
+/// Keeps PD's records of imports, and fences and unfences regions accordingly. PD alone decides between commit and
+/// abort.
 /// </summary>
 internal sealed class ImportRecords(BulkClient cluster)
 {
-    /// <summary>How often a client that closes or opens regions keeps PD from taking its import over.</summary>
+    /// <summary>
+    /// The keepalive interval of a client that fences or unfences regions. Keepalives stop PD from taking the import
+    /// over.
+    /// </summary>
     public static readonly TimeSpan KeepaliveInterval = TimeSpan.FromSeconds(3);
 
     public async Task<IReadOnlyList<Import>> ListAsync(CancellationToken cancellation) =>
@@ -26,7 +30,7 @@ internal sealed class ImportRecords(BulkClient cluster)
         (await ListAsync(cancellation)).FirstOrDefault(import => Overlaps(import, ranges));
 
     /// <summary>
-    /// Waits until none of some imports is closing or opening its regions, and returns those that are writing.
+    /// Waits until none of the given imports is fencing or unfencing its regions, and returns those that are writing.
     /// </summary>
     public async Task<List<Import>> WaitUntilWritingAsync(Func<Import, bool> matters, CancellationToken cancellation)
     {
@@ -102,7 +106,7 @@ internal sealed class ImportRecords(BulkClient cluster)
         FenceAsync(import, Fence.Types.Change.Close, cancellation);
 
     /// <summary>
-    /// Opens the regions of an import that is committed or aborted, and removes its record, which it returns.
+    /// Unfences the regions of an import that is committed or aborted, and removes its record, which it returns.
     /// </summary>
     public async Task<Import> FinishAsync(Import import, CancellationToken cancellation)
     {

@@ -5,7 +5,7 @@ using TiKvActors.Protocol.Rows;
 
 namespace TiKvActors.Backup.Imports;
 
-/// <summary>Reads, writes and verifies pieces of an import, in a client or on a node.</summary>
+/// <summary>Reads, writes and verifies chunks of an import, in a client or on a node.</summary>
 internal sealed class PieceWriter(BulkClient cluster, Import import, ITransferMeter meter, long maxUploadBytes)
 {
     public static async Task<bool> IsStoredAsync(
@@ -19,8 +19,8 @@ internal sealed class PieceWriter(BulkClient cluster, Import import, ITransferMe
         return expected == found;
     }
 
-    /// <param name="done">The number of pieces, from the first one, that PD has recorded as written.</param>
-    /// <returns>The size of the keys and values of all pieces.</returns>
+    /// <param name="done">The number of chunks, from the first one, that PD has recorded as written.</param>
+    /// <returns>The size of the keys and values of all chunks.</returns>
     public async Task<long> WriteAsync(IEnumerable<PieceSource> sources, int done, CancellationToken cancellation)
     {
         var missing = new List<Piece>();
@@ -30,7 +30,7 @@ internal sealed class PieceWriter(BulkClient cluster, Import import, ITransferMe
             var piece = await source.ReadAsync(cancellation);
             var bytes = source.Stored?.File.RowBytes ?? RowSum.Of(piece.Rows.Span).Bytes;
             total += bytes;
-            // The regions may have lost a piece since PD recorded it.
+            // The regions may have lost a chunk since PD recorded it.
             if (index < done && await IsStoredAsync(cluster, piece, import.Id, cancellation))
                 meter.Add(0, bytes);
             else
@@ -48,7 +48,7 @@ internal sealed class PieceWriter(BulkClient cluster, Import import, ITransferMe
         return total;
     }
 
-    /// <summary>Checks that the cluster has exactly the rows of a piece.</summary>
+    /// <summary>Checks that the cluster has exactly the rows of a chunk.</summary>
     private async Task VerifyAsync(Piece piece, CancellationToken cancellation)
     {
         var range = piece.Range;

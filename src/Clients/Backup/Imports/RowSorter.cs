@@ -7,8 +7,8 @@ using TiKvActors.Protocol.Rows;
 namespace TiKvActors.Backup.Imports;
 
 /// <summary>
-/// Sorts more rows than fit into memory: writes sorted runs to a temporary file, and merges them. Of rows with the same
-/// key, the last one that was added stays. Not thread-safe; blocks on the disk.
+/// An external merge sort: writes sorted runs to a temporary file, and merges them. Of rows with the same key, the last
+/// one that was added wins. Not thread-safe; blocks on disk I/O.
 /// </summary>
 internal sealed class RowSorter : IDisposable
 {

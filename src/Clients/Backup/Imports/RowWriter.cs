@@ -10,22 +10,22 @@ using TiKvActors.Protocol.Rows;
 namespace TiKvActors.Backup.Imports;
 
 /// <summary>
-/// Writes the rows of an import to their regions: many as an upload, from which the leader builds table files, and few
+/// Writes the rows of an import to their regions: many as an upload, from which the leader builds SST files, and few
 /// through the Raft log. Thread-safe.
 /// </summary>
 /// <param name="maxUploadBytes">The most packed rows in one upload.</param>
 internal sealed class RowWriter(BulkClient cluster, Import import, ITransferMeter meter, long maxUploadBytes)
 {
-    /// <summary>Fewer rows are not worth a table file.</summary>
+    /// <summary>Fewer rows are not worth an SST file.</summary>
     private const int MinUploadBytes = 1 << 20;
 
-    /// <summary>Limits a request of tiny rows, each of which takes more room in the log than in the request.</summary>
+    /// <summary>Limits a request of tiny rows, each of which takes more space in the log than in the request.</summary>
     private const int MaxBatchRows = 8192;
 
     /// <summary>The rows of one request, and the size of their keys and values.</summary>
     private readonly record struct Batch(ReadOnlyMemory<byte> Rows, int Keys, long Bytes);
 
-    /// <summary>Writes pieces. Those that follow each other in one region share their table files.</summary>
+    /// <summary>Writes chunks. Those that follow each other in one region share their SST files.</summary>
     public async Task WriteAsync(IEnumerable<Piece> pieces, CancellationToken cancellation)
     {
         var rest = pieces.Where(piece => !piece.Rows.IsEmpty).ToList();

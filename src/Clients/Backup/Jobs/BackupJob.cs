@@ -7,11 +7,11 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Backup.Jobs;
 
 /// <summary>
-/// Makes or resumes one backup (docs/internals/backup.md). Progress is kept by key range, so regions may change freely.
+/// Takes or resumes one backup (docs/internals/backup.md). Progress is kept by key range, so regions may change freely.
 /// </summary>
 internal sealed class BackupJob(BulkClient cluster, BackupFiles files, BackupOptions options)
 {
-    /// <summary>How long an interrupted backup holds garbage collection back.</summary>
+    /// <summary>How long an interrupted backup blocks GC.</summary>
     private static readonly TimeSpan _barrierTtl = TimeSpan.FromMinutes(5);
 
     public async Task<BackupInfo> RunAsync(CancellationToken cancellation)
@@ -19,7 +19,7 @@ internal sealed class BackupJob(BulkClient cluster, BackupFiles files, BackupOpt
         var (summary, content, isResumed) = await BeginAsync(cancellation);
         var progress = new BackupProgress(cluster, files, summary, content);
         var barrier = BarrierOf(summary, content);
-        // A raw key is left out only if it has expired by the cluster's clock and by this machine's, whichever store
+        // A raw key is omitted only if it has expired by the cluster's clock and by this machine's, whichever store
         // reads it.
         var aliveAt = Math.Min(
             (await cluster.ClockAsync(cancellation)).Time.ToUnixTimeMilliseconds(),
@@ -74,7 +74,7 @@ internal sealed class BackupJob(BulkClient cluster, BackupFiles files, BackupOpt
                 }
                 catch (ServerErrorException e) when (e.ClosedBy is { } closedBy && !met.Contains(closedBy))
                 {
-                    // An import may have begun meanwhile.
+                    // An import may have started meanwhile.
                     met.Add(closedBy);
                 }
             }
@@ -88,7 +88,7 @@ internal sealed class BackupJob(BulkClient cluster, BackupFiles files, BackupOpt
             i => ImportRecords.Overlaps(i, ranges),
             cancellation
         );
-        // A backup of nothing would only make good ones expire.
+        // An empty backup would only make good ones expire.
         if (imports.Count > 0 && !ranges.Exists(range => range.Outside(ImportRecords.RangesOf(imports)).Any()))
             throw ImportRecords.InTheWay(imports[0]);
         foreach (var import in imports)

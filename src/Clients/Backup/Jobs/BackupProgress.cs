@@ -8,12 +8,12 @@ using TiKvActors.Protocol.Routing;
 namespace TiKvActors.Backup.Jobs;
 
 /// <summary>
-/// Collects the parts of a running backup, and saves them from time to time so that it can be resumed. Thread-safe.
+/// Collects the parts of a running backup, and saves them periodically so that it can be resumed. Thread-safe.
 /// </summary>
 internal sealed class BackupProgress(BulkClient cluster, BackupFiles files, Summary summary, Content content)
 {
     /// <summary>
-    /// The progress grows with the backup. Saving it takes at most one part in this many of the time.
+    /// The progress record grows with the backup. The interval between saves is this many times as long as a save.
     /// </summary>
     private const int PauseToSaveRatio = 20;
 
@@ -31,13 +31,13 @@ internal sealed class BackupProgress(BulkClient cluster, BackupFiles files, Summ
     /// <summary>
     /// Records the unread ranges of an import that is writing as empty, which they are for clients. No read may run.
     /// </summary>
-    /// <returns>False if the import is not in the backup's way.</returns>
+    /// <returns>False if the import doesn't block the backup.</returns>
     public bool LeaveOut(Import import)
     {
         var isInTheWay = false;
         lock (_gate)
         {
-            // A closed region serves reads from before its import.
+            // A fenced region serves reads from before its import.
             foreach (
                 var section in Snapshot()
                     .Content.Sections.Where(s => s.Range.Kind == KeyKind.Raw || import.Id <= summary.Timestamp)

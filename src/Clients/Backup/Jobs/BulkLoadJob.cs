@@ -17,7 +17,7 @@ namespace TiKvActors.Backup.Jobs;
 /// </summary>
 internal sealed class BulkLoadJob(BulkClient cluster, BulkLoadOptions options)
 {
-    /// <summary>The bounds of the range become borders of regions, which are kept short.</summary>
+    /// <summary>The bounds of the range become region boundaries, which are kept short.</summary>
     private const int MaxBoundBytes = 1024;
 
     private const int MinSamplesPerRegion = 16;
@@ -111,7 +111,7 @@ internal sealed class BulkLoadJob(BulkClient cluster, BulkLoadOptions options)
                 bytes = 0;
             }
 
-            // Expiry times differ when the load is resumed, so they must not decide where a piece ends.
+            // Expiry times differ when the load is resumed, so they must not decide where a chunk ends.
             var row = new PackedRow(packed.Span);
             bytes += row.Key.Length + row.Value.Length;
             rows.Write(row.Bytes);

@@ -10,13 +10,13 @@ using TiKvActors.Protocol.Routing;
 namespace TiKvActors.Backup.Jobs;
 
 /// <summary>
-/// Gives the transactional keys of a range the values that they had at a timestamp. All regions are closed before the
-/// commit timestamp is chosen, so no snapshot sees only a part of the change.
+/// Reverts the transactional keys of a range to their values at a timestamp. All regions are fenced before the commit
+/// timestamp is chosen, so no snapshot sees only part of the change.
 /// </summary>
 internal sealed class FlashbackJob(BulkClient cluster, RowRange range, ulong version)
 {
     /// <summary>
-    /// How long an interrupted flashback can be repeated with the same timestamp. Its regions stay closed until it is.
+    /// How long an interrupted flashback can be retried with the same timestamp. Its regions stay fenced until it is.
     /// </summary>
     private static readonly TimeSpan _barrierTtl = TimeSpan.FromDays(1);
 
@@ -96,7 +96,7 @@ internal sealed class FlashbackJob(BulkClient cluster, RowRange range, ulong ver
     }
 
     /// <summary>
-    /// Reads a row of each region, so that no region is closed if one of them lacks the old versions.
+    /// Reads a row of each region, so that no region is fenced if one of them lacks the old versions.
     /// </summary>
     private async Task CheckVersionsAsync(CancellationToken cancellation)
     {
@@ -130,12 +130,12 @@ internal sealed class FlashbackJob(BulkClient cluster, RowRange range, ulong ver
         }
         catch (ServerErrorException e) when (e.ClosedBy is not null)
         {
-            // An interrupted flashback has closed a region, and has done this before.
+            // An interrupted flashback has fenced a region, and has done this before.
         }
     }
 
     /// <summary>
-    /// A flashback rolls back all locks, but those that are older than its timestamp may stand for committed values.
+    /// A flashback rolls back all locks, but those that are older than its timestamp may represent committed values.
     /// </summary>
     private async Task WaitForOldTransactionsAsync(CancellationToken cancellation)
     {

@@ -5,8 +5,8 @@ using TiKvActors.Protocol;
 
 namespace TiKvActors.Backup.Jobs;
 
-/// <summary>Runs one piece of a job on a store's node, with the code that the job would run itself.</summary>
-/// <param name="report">Sends progress to the job, and returns when the piece may go on.</param>
+/// <summary>Runs one chunk of a job on a store's node, with the code that the job would run itself.</summary>
+/// <param name="report">Sends progress to the job, and returns when the chunk may continue.</param>
 internal sealed class PieceRunner(
     BulkClient cluster,
     BackupFiles files,
@@ -57,7 +57,7 @@ internal sealed class PieceRunner(
 
     private async Task<List<BackupPart>> CopyAsync(PieceOrder.Types.Copy copy, CancellationToken cancellation)
     {
-        // The folder may be unmounted, or the backup deleted, before or during the copy.
+        // The directory may be unmounted, or the backup deleted, before or during the copy.
         var probe = copy.Probe.ToFile();
         await files.ReadRowsAsync(probe, cancellation);
         try

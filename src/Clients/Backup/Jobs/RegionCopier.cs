@@ -6,7 +6,7 @@ using TiKvActors.Protocol.Rows;
 
 namespace TiKvActors.Backup.Jobs;
 
-/// <summary>Versions that the backup needs were erased.</summary>
+/// <summary>A range deletion has removed versions that the backup needs.</summary>
 internal sealed class ErasedException(RowRange range)
     : BackupException(
         $"a range of {range} was deleted with all its versions (KvDeleteRange) after the backup began, "
@@ -24,10 +24,10 @@ internal sealed class RegionCopier(
     ulong ownStoreId = 0
 )
 {
-    /// <summary>How often a region is begun again because its store has lost the pinned snapshot.</summary>
+    /// <summary>How often a region is started again because its store has lost the pinned snapshot.</summary>
     private const int MaxRestarts = 20;
 
-    /// <summary>Writes the rows from the beginning of a range to the end of its first region.</summary>
+    /// <summary>Writes the rows from the start of a range to the end of its first region.</summary>
     public async Task<List<Part>> CopyAsync(RowRange range, CancellationToken cancellation)
     {
         for (var restarts = 0; restarts < MaxRestarts; restarts++)

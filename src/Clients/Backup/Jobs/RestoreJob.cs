@@ -13,7 +13,7 @@ using TiKvActors.Protocol.Rows;
 namespace TiKvActors.Backup.Jobs;
 
 /// <summary>
-/// Finds the place of a backup's keys in a cluster, and restores them there or compares them with what is there.
+/// Maps a backup's keys to their target in a cluster, and restores them there or compares them with what is there.
 /// </summary>
 internal sealed class RestoreJob
 {
@@ -44,7 +44,7 @@ internal sealed class RestoreJob
             );
         }
 
-        // The ranges outside of keyspaces are nearly always empty, and then need not be empty in the target.
+        // The ranges outside keyspaces are nearly always empty, and then need not be empty in the target.
         _sections =
         [
             .. content.Sections.Where(s =>
@@ -219,9 +219,7 @@ internal sealed class RestoreJob
         FindPlaceOf(saved)
         ?? throw new BackupException($"the cluster has no keyspace named {_options.IntoKeyspace ?? saved.Keyspace}");
 
-    /// <summary>
-    /// Creates the missing keyspaces in the order of their ids, so that they get the same ids in a new cluster.
-    /// </summary>
+    /// <summary>Creates the missing keyspaces in id order, so that they get the same ids in a new cluster.</summary>
     private async Task CreateKeyspacesAsync(CancellationToken cancellation)
     {
         foreach (var saved in SelectedKeyspaces().Where(k => !_keyspaces.ContainsKey(_options.IntoKeyspace ?? k.Name)))

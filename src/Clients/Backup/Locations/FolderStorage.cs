@@ -3,7 +3,7 @@ using TiKvActors.Protocol.Common;
 
 namespace TiKvActors.Backup.Locations;
 
-/// <summary>A location in the file system. New folders are readable only by their owner.</summary>
+/// <summary>A location in the file system. New directories are readable only by their owner.</summary>
 internal sealed partial class FolderStorage(string root) : IBackupStorage
 {
     public bool MayWriteLate => false;

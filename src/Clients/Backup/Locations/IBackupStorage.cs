@@ -9,7 +9,7 @@ internal interface IBackupStorage : IDisposable
     /// <summary>Whether a write that has failed may still take effect later.</summary>
     bool MayWriteLate { get; }
 
-    /// <summary>Returns the full name of a file or folder, for messages.</summary>
+    /// <summary>Returns the full name of a file or directory, for messages.</summary>
     string Describe(string path);
 
     /// <returns>False if the file exists and may not be overwritten.</returns>
@@ -18,12 +18,12 @@ internal interface IBackupStorage : IDisposable
     /// <returns>Null if there is no such file.</returns>
     Task<byte[]?> ReadAsync(string path, CancellationToken cancellation);
 
-    /// <summary>Returns the names of the folders at the top.</summary>
+    /// <summary>Returns the names of the directories at the top.</summary>
     Task<IReadOnlyList<string>> ListFoldersAsync(CancellationToken cancellation);
 
-    /// <summary>Returns the sizes of the files directly in a folder, by their names.</summary>
+    /// <summary>Returns the sizes of the files directly in a directory, by their names.</summary>
     Task<IReadOnlyDictionary<string, long>> ListFilesAsync(string folder, CancellationToken cancellation);
 
-    /// <summary>Deletes a file, if it exists. A folder ends with its last file.</summary>
+    /// <summary>Deletes a file, if it exists. A directory is removed with its last file.</summary>
     Task DeleteAsync(string path, CancellationToken cancellation);
 }

@@ -3,9 +3,9 @@ using Amazon.Runtime;
 namespace TiKvActors.Backup.Locations;
 
 /// <summary>
-/// Creates HTTP clients that keep the AWS SDK from blocking. The SDK reads XML bodies synchronously and without a time
-/// limit, on the thread that received the headers. In a node, that thread polls all sockets: it would wait for itself,
-/// and the node would stop answering.
+/// Creates HTTP clients that keep the AWS SDK from blocking. The SDK reads XML bodies synchronously and without a
+/// timeout, on the thread that received the headers. In a node, that thread polls all sockets: it would wait for
+/// itself, and the node would stop answering.
 /// </summary>
 internal sealed class S3HttpClientFactory : HttpClientFactory
 {

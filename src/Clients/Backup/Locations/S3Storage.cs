@@ -11,8 +11,8 @@ using InvalidRequestException = TiKvActors.Client.InvalidRequestException;
 namespace TiKvActors.Backup.Locations;
 
 /// <summary>
-/// A location in S3, or in a server with its API. The SDK finds the credentials. Calls are repeated here instead of in
-/// the SDK, whose retries and time limit don't cover the body of a response.
+/// A location in S3, or in a server with its API. The SDK finds the credentials. Calls are retried here instead of in
+/// the SDK, whose retries and timeout don't cover the body of a response.
 /// </summary>
 internal sealed class S3Storage : IBackupStorage
 {
@@ -48,7 +48,7 @@ internal sealed class S3Storage : IBackupStorage
         _s3 = credentials is null ? new AmazonS3Client(config) : new AmazonS3Client(credentials, config);
     }
 
-    /// <summary>The time limit of one attempt to move a file, which has about 8 MiB.</summary>
+    /// <summary>The timeout of one attempt to move a file, which has about 8 MiB.</summary>
     public TimeSpan AttemptTimeout { get; init; } = TimeSpan.FromSeconds(60);
 
     /// <summary>The pause after the first failed attempt. Each further one is twice as long.</summary>
@@ -208,7 +208,7 @@ internal sealed class S3Storage : IBackupStorage
             catch (Exception e) when (e is AmazonServiceException or AmazonClientException || MayPass(e))
             {
                 cancellation.ThrowIfCancellationRequested();
-                // The cause is left out, because a server's response may repeat the signed request.
+                // The cause is omitted, because a server's response may quote the signed request.
                 if (!MayPass(e) || failures + 1 == Attempts)
                     throw new BackupException($"cannot {verb} {Describe(path)}: {Explain(e)}");
             }

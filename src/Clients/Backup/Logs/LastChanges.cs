@@ -8,7 +8,7 @@ using TiKvActors.Protocol.Rows;
 namespace TiKvActors.Backup.Logs;
 
 /// <summary>
-/// Finds each key's last change within a time, from rows in any order. Sorts on the disk. Not thread-safe.
+/// Finds each key's last change within a time range, from rows in any order. Sorts on the disk. Not thread-safe.
 /// </summary>
 /// <param name="after">Changes up to this timestamp are ignored, as are those after <paramref name="upTo"/>.</param>
 internal sealed class LastChanges(ulong after, ulong upTo, string folder) : IDisposable

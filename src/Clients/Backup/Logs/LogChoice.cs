@@ -5,8 +5,8 @@ using TiKvActors.Client;
 namespace TiKvActors.Backup.Logs;
 
 /// <summary>
-/// Finds the logs that a restore may use. The time never decides between clusters, keyspaces or histories. Does
-/// no I/O.
+/// Finds the logs that a restore may use. It never picks a cluster, keyspace or history by timestamp alone. Does no
+/// I/O.
 /// </summary>
 internal static class LogChoice
 {

@@ -4,7 +4,7 @@ using TiKvActors.Protocol;
 
 namespace TiKvActors.Backup.Logs;
 
-/// <summary>Says which times a log and the full backups beside it can restore. Does no I/O.</summary>
+/// <summary>Computes the points in time that a log backup and its full backups can restore. Does no I/O.</summary>
 /// <param name="Segments">
 /// They are sorted by their beginning, and overlap where a writer has repeated the work of another one.
 /// </param>
@@ -24,7 +24,7 @@ internal sealed record LogHistory(
     /// <summary>The cluster's timeline at the end of the log. Empty if the log has no segments.</summary>
     public Timeline Timeline => Segments.MaxBy(segment => segment.To)?.Manifest.Summary.Timeline ?? new Timeline();
 
-    /// <summary>The stretches of time without a gap in the log.</summary>
+    /// <summary>The time ranges that the log covers without a gap.</summary>
     public List<RestoreWindow> Stretches()
     {
         var stretches = new List<RestoreWindow>();
@@ -63,7 +63,7 @@ internal sealed record LogHistory(
 
     /// <summary>
     /// Returns the timestamp after which a backup needs the log. That is before its own if the log has rows there of an
-    /// import that the backup has left out.
+    /// import that the backup has omitted.
     /// </summary>
     public ulong ReplayStartOf(BackupInfo backup) =>
         backup
@@ -75,7 +75,7 @@ internal sealed record LogHistory(
             .Append(backup.Timestamp)
             .Min();
 
-    /// <summary>Returns the newest backup from which the log leads to a timestamp; null if there is none.</summary>
+    /// <summary>Returns the newest backup from which the log leads to a timestamp; null if none.</summary>
     public BackupInfo? FindBase(ulong timestamp) =>
         Stretches()
             .Where(stretch => timestamp <= stretch.To)
@@ -91,8 +91,8 @@ internal sealed record LogHistory(
         ];
 
     /// <summary>
-    /// Returns the log once for each of its histories. A cluster and its copy that start at the same time both continue
-    /// the log.
+    /// Returns the log once for each of its histories. A cluster and its copy that start concurrently both continue the
+    /// log.
     /// </summary>
     public List<LogHistory> Branches()
     {
@@ -108,10 +108,11 @@ internal sealed record LogHistory(
         );
     }
 
-    /// <summary>Describes the gaps that the feed has not left itself.</summary>
+    /// <summary>Describes the gaps that the task has not recorded itself.</summary>
     public IEnumerable<string> FindLosses()
     {
-        // A feed deletes its full backups before their segments, so the log must reach back to the oldest one.
+        // A log backup task deletes its full backups before their segments, so the log must reach back to the oldest
+        // one.
         var reached = Backups.FirstOrDefault(backup => LogFiles.Owns(Name, backup) && Suits(backup))?.Timestamp;
         foreach (var segment in Segments.Select(s => s.Manifest.Summary).OrderBy(s => s.GapFrom ?? s.Timestamp))
         {
@@ -132,7 +133,8 @@ internal sealed record LogHistory(
         );
 
     /// <summary>
-    /// Asks the segments from the backup on. Earlier ones can't know at which point the cluster was set back.
+    /// Checks the segments from the backup on. Earlier ones can't know at which point the cluster was reverted to an
+    /// older state.
     /// </summary>
     private bool IsOfThisHistory(BackupInfo backup) =>
         Segments

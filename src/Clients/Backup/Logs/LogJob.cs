@@ -13,8 +13,8 @@ using TiKvActors.Protocol.Kvrpcpb;
 namespace TiKvActors.Backup.Logs;
 
 /// <summary>
-/// Runs a named feed: watches its keys, and writes their changes to its log. If changes are lost, the log gets a gap
-/// and a new full backup.
+/// Runs a log backup task: watches its keys, and writes their changes to its log. If changes are lost, the log gets a
+/// gap and a new full backup.
 /// </summary>
 /// <param name="report">Gets the progress once it is durable, one call at a time.</param>
 internal sealed class LogJob(
@@ -69,7 +69,7 @@ internal sealed class LogJob(
                     if (!keeping.IsCompleted)
                         continue;
                     await keeping;
-                    // PD starts the feed again, which then begins another log.
+                    // PD starts the task again, which then begins another log.
                     throw new BackupException($"a copy of the cluster has also written to log {_log}");
                 }
             }
@@ -87,9 +87,10 @@ internal sealed class LogJob(
     }
 
     /// <summary>
-    /// Leaves a log that has changes of another history. It stays as it is, so that history can still be restored.
+    /// Switches away from a log that has changes of another history. It stays as it is, so that history can still be
+    /// restored.
     /// </summary>
-    /// <returns>Why the feed can't go on from its checkpoint; null if it can.</returns>
+    /// <returns>Why the task can't continue from its checkpoint; null if it can.</returns>
     private async Task<string?> ChooseLogAsync(CancellationToken cancellation)
     {
         for (string? reason = null; ; )
@@ -254,7 +255,10 @@ internal sealed class LogJob(
             progress.RestorableFrom = from;
         });
 
-    /// <summary>Runs the keeper until the log has another history. The log goes on while the keeper fails.</summary>
+    /// <summary>
+    /// Runs log maintenance (full backups and retention) until the log's history diverges. Its failures don't stop the
+    /// log.
+    /// </summary>
     private async Task KeepAsync(CancellationToken cancellation)
     {
         var keeper = new LogKeeper(cluster, location, _log, _options, _keepFor);

@@ -6,8 +6,9 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Backup.Logs;
 
 /// <summary>
-/// Makes the full backups that a feed's log needs, and deletes what is older than the feed keeps. It relies only on its
-/// own backups, because others may be deleted at any time. It deletes nothing while the location has another history.
+/// Takes the full backups that a log backup task needs, and deletes what is past its retention period. It relies only
+/// on its own backups, because others may be deleted at any time. It deletes nothing while the location holds backups
+/// of a diverged copy of the cluster.
 /// </summary>
 internal sealed class LogKeeper(
     BulkClient cluster,

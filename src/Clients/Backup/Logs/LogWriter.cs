@@ -7,7 +7,7 @@ namespace TiKvActors.Backup.Logs;
 
 /// <summary>
 /// Appends changes to a log. Each checkpoint writes a data file, and then replaces the file of the current segment.
-/// Neither is shared with another writer, so one that has been replaced and still runs does no harm. Not thread-safe.
+/// Neither is shared with another writer, so one that has been replaced and still runs is harmless. Not thread-safe.
 /// </summary>
 /// <param name="from">The writer gets all changes after this timestamp.</param>
 /// <param name="segmentLength">The difference of timestamps after which a new segment begins.</param>

@@ -10,7 +10,7 @@ using TiKvActors.Protocol.Rows;
 namespace TiKvActors.Backup.Logs;
 
 /// <summary>
-/// The uncommitted imports whose ranges one watch of a feed leaves out, because they would hold it up
+/// The uncommitted imports whose ranges a log backup task doesn't watch, because they would block its checkpoint
 /// (docs/internals/backup.md). Not thread-safe.
 /// </summary>
 internal sealed class PendingImports(BulkClient cluster, WatchedKeys keys)
@@ -30,16 +30,16 @@ internal sealed class PendingImports(BulkClient cluster, WatchedKeys keys)
         )),
     ];
 
-    /// <summary>Why the feed needs a new watch.</summary>
+    /// <summary>Why the task needs a new watch.</summary>
     public enum Change
     {
         None,
 
-        /// <summary>The watch has reached a further import.</summary>
+        /// <summary>The watch has reached a new import.</summary>
         Begun,
 
         /// <summary>
-        /// A range that the watch leaves out may be open. So its progress marks are no checkpoints any more.
+        /// A range that the watch omits may be unfenced. So its progress marks are no longer valid checkpoints.
         /// </summary>
         Ended,
     }

@@ -4,11 +4,13 @@ using TiKvActors.Protocol;
 
 namespace TiKvActors.Backup.Logs;
 
-/// <summary>Finds the full backup and the log that lead to a timestamp, and replays them.</summary>
+/// <summary>
+/// Point-in-time recovery: finds the full backup and the log that cover a timestamp, and replays them.
+/// </summary>
 internal static class PointInTime
 {
     /// <summary>
-    /// Calls <paramref name="use"/> with the backup that <see cref="RestoreOptions.ToTimestamp"/> stands for.
+    /// Calls <paramref name="use"/> with the backup that <see cref="RestoreOptions.ToTimestamp"/> represents.
     /// </summary>
     /// <exception cref="BackupNotFoundException">No log covers the timestamp.</exception>
     public static async Task<T> UseAsync<T>(
@@ -104,7 +106,7 @@ internal static class PointInTime
         var found = logs.FindAll(log => log.FindBase(TimestampIn(log)) is not null);
         var chosen = found.LastOrDefault() ?? logs[^1];
         var timestamp = TimestampIn(chosen);
-        // Taking an earlier time in silence would lose data.
+        // Silently using an earlier time would lose data.
         if (found.Count == 0 || (isLatest && problems.Length > 0))
         {
             throw new BackupNotFoundException(

@@ -111,7 +111,7 @@ internal sealed class ReplayedBackup(BackupFiles full, ulong timestamp, LastChan
     public void Dispose() => _changeFile.Dispose();
 
     /// <summary>
-    /// Divides a range at the borders of the full backup's parts. A later keyspace lies within a part of another
+    /// Divides a range at the boundaries of the full backup's parts. A later keyspace lies within a part of another
     /// prefix.
     /// </summary>
     private static IEnumerable<(RowRange Whole, Recipe Recipe)> Divide(Content saved, RowRange range) =>

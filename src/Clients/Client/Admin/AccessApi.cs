@@ -36,21 +36,21 @@ public sealed class AccessApi
         );
     }
 
-    /// <summary>Gives a user a grant. Giving it again does no harm.</summary>
+    /// <summary>Gives a user a grant. Giving it again is harmless.</summary>
     /// <returns>HOST:PORT of the nodes that have not confirmed the change. They get it when they reach PD.</returns>
     /// <exception cref="ServerErrorException">
     /// The change is invalid, or would leave the caller without the grant admin.
     /// </exception>
-    /// <exception cref="UndeterminedException">PD did not answer in time.</exception>
+    /// <exception cref="UndeterminedException">PD did not respond in time.</exception>
     public Task<IReadOnlyList<string>> GrantAsync(UserGrant grant, CancellationToken cancellationToken = default) =>
         ChangeAsync(new ChangeAccessRequest { Grant = ToMessage(grant) }, cancellationToken);
 
-    /// <summary>Takes a grant away, also from open streams. The user must have exactly this grant.</summary>
+    /// <summary>Revokes a grant, also for open streams. The user must have exactly this grant.</summary>
     /// <inheritdoc cref="GrantAsync"/>
     public Task<IReadOnlyList<string>> RevokeAsync(UserGrant grant, CancellationToken cancellationToken = default) =>
         ChangeAsync(new ChangeAccessRequest { Revoke = ToMessage(grant) }, cancellationToken);
 
-    /// <summary>Takes all grants of a user away.</summary>
+    /// <summary>Revokes all grants of a user.</summary>
     /// <inheritdoc cref="GrantAsync"/>
     public Task<IReadOnlyList<string>> RemoveUserAsync(string user, CancellationToken cancellationToken = default) =>
         ChangeAsync(new ChangeAccessRequest { RemoveUser = user }, cancellationToken);
@@ -63,7 +63,7 @@ public sealed class AccessApi
         ChangeAsync(new ChangeAccessRequest { Enable = isEnabled }, cancellationToken);
 
     /// <summary>Changes the limits of a keyspace. Null leaves a limit as it is, and 0 lifts it.</summary>
-    /// <param name="keyspace">The name of the keyspace.</param>
+    /// <param name="keyspace">The keyspace's name.</param>
     /// <param name="requestsPerSecond">The requests that each store admits.</param>
     /// <param name="maxBytes">The size from which the keyspace accepts no more data; at least 1 MiB.</param>
     /// <param name="cancellationToken">Ends the wait.</param>

@@ -23,7 +23,7 @@ public enum Privilege
 public sealed record UserGrant(string User, Privilege Privilege, string? Keyspace = null);
 
 /// <summary>The limits of a keyspace.</summary>
-/// <param name="Keyspace">The name of the keyspace.</param>
+/// <param name="Keyspace">The keyspace's name.</param>
 /// <param name="RequestsPerSecond">The requests that each store admits; null for no limit.</param>
 /// <param name="MaxBytes">The size from which the keyspace accepts no more data; null for no limit.</param>
 /// <param name="Bytes">PD's estimate of the size of one copy of the keyspace.</param>

@@ -5,8 +5,8 @@ using TiKvActors.Protocol.Kvrpcpb;
 namespace TiKvActors.Client.Admin;
 
 /// <summary>
-/// The administration that applications do from code. <c>tkv ctl</c> has the rest. A change that PD does not answer in
-/// time ends with an <see cref="UndeterminedException"/>; <see cref="TikvClient"/> describes the other errors. Most
+/// The administrative operations for applications. <c>tkv ctl</c> has the rest. A change that PD does not confirm in
+/// time fails with an <see cref="UndeterminedException"/>; <see cref="TikvClient"/> describes the other errors. Most
 /// calls work only with TiKvActors, because TiKV's PD has no gRPC method for them. Thread-safe.
 /// </summary>
 public sealed class AdminApi
@@ -21,16 +21,16 @@ public sealed class AdminApi
     /// <summary>Manages the grants of users, and the limits of keyspaces.</summary>
     public AccessApi Access => new(_cluster);
 
-    /// <summary>Manages the schedules by which PD makes backups.</summary>
+    /// <summary>Manages the schedules by which PD takes backups.</summary>
     public BackupScheduleApi BackupSchedules => new(_cluster);
 
-    /// <summary>Manages the named feeds, which write log backups.</summary>
+    /// <summary>Manages the log backup tasks, which write log backups.</summary>
     public FeedApi Feeds => new(_cluster);
 
     /// <summary>Spreads the cluster or a keyspace over sites.</summary>
     public SiteApi Sites => new(this);
 
-    /// <summary>Keeps old versions from garbage collection.</summary>
+    /// <summary>Protects old versions from GC.</summary>
     public GcApi Gc => new(_cluster);
 
     // The command line, the console and backups use these. They return the protocol's messages, and throw a
@@ -50,7 +50,7 @@ public sealed class AdminApi
     internal APIVersion ApiVersion => _cluster.Keys.ApiVersion;
     internal KeyKind KeyKind => _cluster.KeyKind;
 
-    /// <summary>Splits regions so that one begins at each key, for example to spread a load that is to come.</summary>
+    /// <summary>Splits regions so that one begins at each key, for example to spread an expected load.</summary>
     /// <param name="keys">Keys of the client's keyspace, in any order.</param>
     /// <param name="raw">Whether the keys are raw. Otherwise they are transactional.</param>
     /// <exception cref="InvalidRequestException">A key is empty or too long.</exception>
@@ -62,7 +62,7 @@ public sealed class AdminApi
     /// Returns a timestamp from PD. It is greater than every timestamp that PD has given to any client before this
     /// call. Concurrent calls share requests.
     /// </summary>
-    /// <returns>The upper bits are the milliseconds since 1970 UTC; the lower 18 bits are a counter.</returns>
+    /// <returns>The upper bits are the Unix milliseconds; the lower 18 bits are a counter.</returns>
     public Task<ulong> GetTimestampAsync(CancellationToken cancellationToken = default) =>
         GetTimestampsAsync(1, cancellationToken);
 

@@ -6,7 +6,7 @@ using TiKvActors.Protocol.Routing;
 
 namespace TiKvActors.Client.Admin;
 
-/// <summary>Sends the requests of administration. Errors name a call by its <c>what</c>.</summary>
+/// <summary>Sends administrative requests. Errors name a call by its <c>what</c>.</summary>
 internal static class AdminCalls
 {
     /// <summary>Returns HOST:PORT of a node's actor protocol.</summary>

@@ -1,6 +1,6 @@
 namespace TiKvActors.Client.Admin;
 
-/// <summary>Says when and where PD makes backups, and how long it keeps them.</summary>
+/// <summary>Indicates when and where PD takes backups, and how long it keeps them.</summary>
 public sealed class BackupSchedule
 {
     /// <summary>
@@ -12,7 +12,7 @@ public sealed class BackupSchedule
     public required string Cron { get; init; }
 
     /// <summary>
-    /// The absolute path of a folder that all PD nodes share, or <c>s3://BUCKET/PREFIX</c>, without credentials.
+    /// The absolute path of a directory that all PD nodes share, or <c>s3://BUCKET/PREFIX</c>, without credentials.
     /// </summary>
     public required string Location { get; init; }
 

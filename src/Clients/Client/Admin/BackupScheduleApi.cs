@@ -5,7 +5,7 @@ using Change = TiKvActors.Protocol.ChangeBackupScheduleRequest.Types.Change;
 
 namespace TiKvActors.Client.Admin;
 
-/// <summary>Manages the schedules by which PD makes backups. Thread-safe.</summary>
+/// <summary>Manages the schedules by which PD takes backups. Thread-safe.</summary>
 public sealed class BackupScheduleApi
 {
     private readonly ClusterConnection _cluster;
@@ -30,10 +30,10 @@ public sealed class BackupScheduleApi
     public async Task<BackupScheduleInfo?> GetAsync(string name, CancellationToken cancellationToken = default) =>
         (await ListAsync(cancellationToken).ConfigureAwait(false)).FirstOrDefault(info => info.Schedule.Name == name);
 
-    /// <summary>Adds a schedule. Adding the same one again does no harm.</summary>
+    /// <summary>Adds a schedule. Adding the same one again is harmless.</summary>
     /// <exception cref="InvalidRequestException">The retention is not positive.</exception>
     /// <exception cref="ServerErrorException">The schedule is invalid, or a different one has its name.</exception>
-    /// <exception cref="UndeterminedException">PD did not answer in time.</exception>
+    /// <exception cref="UndeterminedException">PD did not respond in time.</exception>
     public async Task<BackupScheduleInfo> AddAsync(
         BackupSchedule schedule,
         CancellationToken cancellationToken = default
@@ -67,20 +67,20 @@ public sealed class BackupScheduleApi
     }
 
     /// <summary>
-    /// Begins a backup now, even if the schedule is paused, unless one is running. Does not wait for the backup.
+    /// Starts a backup now, even if the schedule is paused, unless one is running. Does not wait for the backup.
     /// </summary>
     /// <exception cref="ServerErrorException">There is no such schedule.</exception>
-    /// <exception cref="UndeterminedException">PD did not answer in time.</exception>
+    /// <exception cref="UndeterminedException">PD did not respond in time.</exception>
     public async Task<BackupScheduleInfo> RunAsync(string name, CancellationToken cancellationToken = default) =>
         new(await ChangeAsync(name, Change.Run, cancellationToken).ConfigureAwait(false));
 
     /// <summary>Pauses a schedule, stops its current backup, and waits for that.</summary>
     /// <exception cref="ServerErrorException">There is no such schedule.</exception>
-    /// <exception cref="UndeterminedException">PD did not answer in time, or the backup did not stop.</exception>
+    /// <exception cref="UndeterminedException">PD did not respond in time, or the backup did not stop.</exception>
     public async Task<BackupScheduleInfo> PauseAsync(string name, CancellationToken cancellationToken = default) =>
         new(await StopAsync(name, Change.Pause, cancellationToken).ConfigureAwait(false));
 
-    /// <summary>Resumes a schedule. If it has missed a backup, it begins one at once.</summary>
+    /// <summary>Resumes a schedule. If it has missed a backup, it begins one immediately.</summary>
     /// <inheritdoc cref="RunAsync"/>
     public async Task<BackupScheduleInfo> ResumeAsync(string name, CancellationToken cancellationToken = default) =>
         new(await ChangeAsync(name, Change.Resume, cancellationToken).ConfigureAwait(false));

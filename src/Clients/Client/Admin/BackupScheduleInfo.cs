@@ -8,7 +8,7 @@ public enum BackupScheduleState
     /// <summary>No backup is due.</summary>
     Idle,
 
-    /// <summary>A backup is due, and waits for its turn.</summary>
+    /// <summary>A backup is due, and is queued.</summary>
     Waiting,
 
     /// <summary>A backup is being made.</summary>
@@ -17,11 +17,11 @@ public enum BackupScheduleState
     /// <summary>The last attempt failed.</summary>
     Failing,
 
-    /// <summary>The schedule makes backups only on request.</summary>
+    /// <summary>The schedule takes backups only on request.</summary>
     Paused,
 }
 
-/// <summary>A backup schedule and how it has fared.</summary>
+/// <summary>A backup schedule and its results so far.</summary>
 public sealed class BackupScheduleInfo
 {
     internal BackupScheduleInfo(BackupScheduleStatus status)
@@ -68,21 +68,21 @@ public sealed class BackupScheduleInfo
     /// <summary>When the next backup or retry is due; null if none is, because the schedule is paused.</summary>
     public DateTimeOffset? Next { get; }
 
-    /// <summary>The backup that has begun and not ended, with its progress.</summary>
+    /// <summary>The backup that has started and not ended, with its progress.</summary>
     public ScheduledBackup? Current { get; }
 
-    /// <summary>The newest complete backup that the location still has; null if there is none.</summary>
+    /// <summary>The newest complete backup that the location still has; null if none.</summary>
     public ScheduledBackup? LastGood { get; }
 
     /// <summary>
-    /// The last ten backups that were completed or given up, newest first. Some may have been deleted since.
+    /// The last ten backups that were completed or abandoned, newest first. Some may have been deleted since.
     /// </summary>
     public IReadOnlyList<ScheduledBackup> History { get; }
 
     private static string? NullIfEmpty(string text) => text.Length == 0 ? null : text;
 }
 
-/// <summary>A backup that a schedule has begun.</summary>
+/// <summary>A backup that a schedule has started.</summary>
 public sealed class ScheduledBackup
 {
     private readonly BackupRun _run;
@@ -100,7 +100,7 @@ public sealed class ScheduledBackup
     /// <summary>When the schedule began the backup.</summary>
     public DateTimeOffset Started => DateTimeOffset.FromUnixTimeMilliseconds(_run.StartedAt);
 
-    /// <summary>When the backup was completed or given up; null until then.</summary>
+    /// <summary>When the backup was completed or abandoned; null until then.</summary>
     public DateTimeOffset? Ended => _run.EndedAt == 0 ? null : DateTimeOffset.FromUnixTimeMilliseconds(_run.EndedAt);
 
     /// <summary>Whether the backup was completed.</summary>
@@ -115,9 +115,7 @@ public sealed class ScheduledBackup
     /// <summary>The size of the keys and values so far.</summary>
     public long Bytes => _progress?.Bytes ?? _run.Bytes;
 
-    /// <summary>
-    /// The size of all keys and values. It is an estimate while the backup runs, or 0 if there is none.
-    /// </summary>
+    /// <summary>The size of all keys and values. It is an estimate while the backup runs, or 0 if none.</summary>
     public long TotalBytes => _progress?.TotalBytes ?? _run.Bytes;
 
     /// <summary>The size of the backup's files; 0 unless it is complete.</summary>

@@ -2,7 +2,7 @@ using TiKvActors.Protocol;
 
 namespace TiKvActors.Client.Admin;
 
-/// <summary>A named feed, which writes the changes of transactional keys to the storage of backups.</summary>
+/// <summary>A log backup task, which writes the changes of transactional keys to the storage of backups.</summary>
 public sealed record Feed
 {
     /// <summary>The name: 1 to 40 letters, digits, hyphens and underscores.</summary>
@@ -15,11 +15,11 @@ public sealed record Feed
     public string? Keyspace { get; init; }
 
     /// <summary>
-    /// How far back restores can go, at least. The feed makes a full backup this often, and deletes what is older.
+    /// How far back restores can go, at least. The task takes a full backup this often, and deletes what is older.
     /// </summary>
     public TimeSpan KeepFor { get; init; } = TimeSpan.FromDays(7);
 
-    /// <summary>The lag up to which the feed holds garbage collection back. Beyond it, the log may get a gap.</summary>
+    /// <summary>The lag up to which the task blocks GC. Beyond it, the log may get a gap.</summary>
     public TimeSpan MaxGcLag { get; init; } = TimeSpan.FromDays(1);
 
     /// <inheritdoc cref="BackupSchedule.KeyFile"/>
@@ -29,30 +29,30 @@ public sealed record Feed
     public string? KeyVariable { get; init; }
 }
 
-/// <summary>What a feed is doing.</summary>
+/// <summary>The state of a log backup task.</summary>
 public enum FeedState
 {
-    /// <summary>The feed is making the full backup that its log needs.</summary>
+    /// <summary>The task is making the full backup that its log needs.</summary>
     Starting,
 
-    /// <summary>The feed writes its log.</summary>
+    /// <summary>The task writes its log.</summary>
     Running,
 
-    /// <summary>The feed has an error, and keeps trying.</summary>
+    /// <summary>The task has an error, and keeps trying.</summary>
     Failing,
 
-    /// <summary>An administrator has paused the feed.</summary>
+    /// <summary>An administrator has paused the task.</summary>
     Paused,
 }
 
-/// <summary>The state of a feed. Immutable.</summary>
+/// <summary>The status of a log backup task. Immutable.</summary>
 public sealed class FeedInfo
 {
     private readonly FeedStatus _status;
 
     internal FeedInfo(FeedStatus status) => _status = status;
 
-    /// <summary>What was asked for.</summary>
+    /// <summary>The task's definition.</summary>
     public Feed Feed =>
         new()
         {
@@ -65,13 +65,13 @@ public sealed class FeedInfo
             KeyVariable = OrNull(Spec.KeyVariable),
         };
 
-    /// <summary>What the feed is doing.</summary>
+    /// <summary>What the task is doing.</summary>
     public FeedState State => (FeedState)_status.State;
 
-    /// <summary>The timestamp up to which the storage has all changes; 0 until the feed has begun.</summary>
+    /// <summary>The timestamp up to which the storage has all changes; 0 until the task has started.</summary>
     public ulong Checkpoint => Progress.Checkpoint;
 
-    /// <summary>The age of the checkpoint, or of the feed if it has none.</summary>
+    /// <summary>The age of the checkpoint, or of the task if it has none.</summary>
     public TimeSpan Lag => TimeSpan.FromMilliseconds(_status.LagMillis);
 
     /// <summary>
@@ -79,10 +79,10 @@ public sealed class FeedInfo
     /// </summary>
     public ulong RestorableFrom => Progress.RestorableFrom;
 
-    /// <summary>What holds the checkpoint back; null if nothing does.</summary>
+    /// <summary>What blocks the checkpoint; null if nothing does.</summary>
     public string? WaitingFor => OrNull(Progress.WaitingFor);
 
-    /// <summary>Why the feed fails; otherwise null.</summary>
+    /// <summary>Why the task fails; otherwise null.</summary>
     public string? Error => OrNull(Progress.Error);
 
     /// <summary>

@@ -4,14 +4,14 @@ using Change = TiKvActors.Protocol.ChangeFeedRequest.Types.Change;
 
 namespace TiKvActors.Client.Admin;
 
-/// <summary>Manages the named feeds, which PD's node runs. Thread-safe.</summary>
+/// <summary>Manages the log backup tasks, which PD's node runs. Thread-safe.</summary>
 public sealed class FeedApi
 {
     private readonly ClusterConnection _cluster;
 
     internal FeedApi(ClusterConnection cluster) => _cluster = cluster;
 
-    /// <summary>Lists the feeds in the order of their names.</summary>
+    /// <summary>Lists the log backup tasks in the order of their names.</summary>
     public async Task<IReadOnlyList<FeedInfo>> ListAsync(CancellationToken cancellationToken = default)
     {
         var response = await _cluster
@@ -20,16 +20,16 @@ public sealed class FeedApi
         return [.. response.Feeds.Select(status => new FeedInfo(status))];
     }
 
-    /// <summary>Finds a feed by its name.</summary>
-    /// <returns>Null if there is no such feed.</returns>
+    /// <summary>Finds a log backup task by its name.</summary>
+    /// <returns>Null if there is no such log backup task.</returns>
     public async Task<FeedInfo?> GetAsync(string name, CancellationToken cancellationToken = default) =>
         (await ListAsync(cancellationToken).ConfigureAwait(false)).FirstOrDefault(info => info.Feed.Name == name);
 
     /// <summary>
-    /// Creates a feed, which begins after the call has returned. Creating the same one again does no harm.
+    /// Creates a log backup task, which begins after the call has returned. Creating the same one again is harmless.
     /// </summary>
-    /// <exception cref="ServerErrorException">The feed is invalid, or a different one has its name.</exception>
-    /// <exception cref="UndeterminedException">PD did not answer in time.</exception>
+    /// <exception cref="ServerErrorException">The task is invalid, or a different one has its name.</exception>
+    /// <exception cref="UndeterminedException">PD did not respond in time.</exception>
     public Task CreateAsync(Feed feed, CancellationToken cancellationToken = default)
     {
         ArgumentNullException.ThrowIfNull(feed);
@@ -51,22 +51,25 @@ public sealed class FeedApi
     }
 
     /// <summary>
-    /// Pauses a feed, and waits until it has stopped writing. It still holds garbage collection back, up to
+    /// Pauses a log backup task, and waits until it has stopped writing. It still blocks GC, up to
     /// <see cref="Feed.MaxGcLag"/>.
     /// </summary>
-    /// <exception cref="ServerErrorException">There is no such feed.</exception>
-    /// <exception cref="UndeterminedException">PD did not answer in time, or the feed did not stop in time.</exception>
+    /// <exception cref="ServerErrorException">There is no such log backup task.</exception>
+    /// <exception cref="UndeterminedException">
+    /// PD did not respond in time, or the task did not stop in time.
+    /// </exception>
     public Task PauseAsync(string name, CancellationToken cancellationToken = default) =>
         StopAsync(name, Change.Pause, cancellationToken);
 
-    /// <summary>Lets a feed go on from its checkpoint.</summary>
-    /// <exception cref="ServerErrorException">There is no such feed.</exception>
-    /// <exception cref="UndeterminedException">PD did not answer in time.</exception>
+    /// <summary>Resumes a log backup task from its checkpoint.</summary>
+    /// <exception cref="ServerErrorException">There is no such log backup task.</exception>
+    /// <exception cref="UndeterminedException">PD did not respond in time.</exception>
     public Task ResumeAsync(string name, CancellationToken cancellationToken = default) =>
         ChangeAsync(name, Change.Resume, cancellationToken);
 
     /// <summary>
-    /// Removes a feed, and waits until it has stopped writing. What it has written stays, and can be restored.
+    /// Removes a log backup task, and waits until it has stopped writing. What it has written stays, and can be
+    /// restored.
     /// </summary>
     /// <inheritdoc cref="PauseAsync" path="/exception"/>
     public Task RemoveAsync(string name, CancellationToken cancellationToken = default) =>

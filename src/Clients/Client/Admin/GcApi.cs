@@ -3,7 +3,7 @@ using TiKvActors.Protocol.Pdpb;
 
 namespace TiKvActors.Client.Admin;
 
-/// <summary>Keeps old versions from garbage collection. Thread-safe.</summary>
+/// <summary>Protects old versions from GC. Thread-safe.</summary>
 public sealed class GcApi
 {
     private readonly ClusterConnection _cluster;
@@ -11,8 +11,8 @@ public sealed class GcApi
     internal GcApi(ClusterConnection cluster) => _cluster = cluster;
 
     /// <summary>
-    /// Sets a barrier, which keeps everything from a timestamp on readable for a limited time. Set it again to prolong
-    /// that time.
+    /// Sets a GC barrier (service safe point), which keeps everything from a timestamp on readable for a limited time.
+    /// Set it again to extend that time.
     /// </summary>
     /// <param name="ttl">How long the barrier lasts, rounded up to whole seconds. Null: until it is deleted.</param>
     /// <exception cref="ServerErrorException">The timestamp is below the transaction safe point.</exception>
@@ -35,9 +35,7 @@ public sealed class GcApi
         );
 
     /// <summary>Deletes a barrier.</summary>
-    /// <returns>
-    /// False if there was none, or if an earlier attempt whose answer was lost has deleted it.
-    /// </returns>
+    /// <returns>False if there was none, or if an earlier attempt whose response was lost has deleted it.</returns>
     public async Task<bool> DeleteBarrierAsync(string id, CancellationToken cancellationToken = default)
     {
         var response = await _cluster
@@ -100,7 +98,7 @@ public sealed class GcApi
         );
 }
 
-/// <summary>The state of garbage collection, which removes old versions.</summary>
+/// <summary>The state of GC, which removes old versions.</summary>
 /// <param name="TxnSafePoint">
 /// The transaction safe point. Transactions and snapshots cannot read below this timestamp.
 /// </param>
@@ -108,11 +106,11 @@ public sealed class GcApi
 /// The GC safe point. Stores may remove the versions that only reads below this timestamp would need.
 /// </param>
 /// <param name="Barriers">
-/// The barriers that have not expired, lowest timestamp first. If a barrier holds the safe points back, it is the first
+/// The barriers that have not expired, lowest timestamp first. If a barrier blocks the safe points, it is the first
 /// one.
 /// </param>
 /// <param name="LifeTime">
-/// How long old versions stay readable. Null: PD does not advance the safe points by itself.
+/// How long old versions stay readable. Null: PD does not advance the safe points on its own.
 /// </param>
 /// <param name="RunInterval">The interval at which PD advances the safe points.</param>
 /// <param name="Problem">Why the last run did not finish; empty if it did.</param>

@@ -13,7 +13,7 @@ public sealed class KeyspaceApi
 
     internal KeyspaceApi(ClusterConnection cluster) => _cluster = cluster;
 
-    /// <summary>Lists all keyspaces in the order of their ids. Only clusters of API mode v2 have keyspaces.</summary>
+    /// <summary>Lists all keyspaces in id order. Only clusters of API mode v2 have keyspaces.</summary>
     public async Task<IReadOnlyList<KeyspaceInfo>> ListAsync(CancellationToken cancellationToken = default)
     {
         var call = _cluster.StartRead("listing the keyspaces", cancellationToken);
@@ -46,7 +46,7 @@ public sealed class KeyspaceApi
     /// A keyspace with this name exists, the name is invalid, or the cluster's API mode is not v2.
     /// </exception>
     /// <exception cref="UndeterminedException">
-    /// PD did not answer in time. Or the keyspace exists, but an earlier attempt of this call may have created it.
+    /// PD did not respond in time. Or the keyspace exists, but an earlier attempt of this call may have created it.
     /// </exception>
     public async Task<KeyspaceInfo> CreateAsync(string name, CancellationToken cancellationToken = default)
     {
@@ -61,8 +61,8 @@ public sealed class KeyspaceApi
     }
 
     /// <summary>
-    /// Changes the state of a keyspace. Only an enabled keyspace can be opened. Clients that have already opened it are
-    /// not affected. Repeating the call does no harm.
+    /// Changes a keyspace's state. Only an enabled keyspace can be opened. Clients that have already opened it are not
+    /// affected. Repeating the call is harmless.
     /// </summary>
     /// <exception cref="ServerErrorException">The keyspace is unknown, is DEFAULT, or is archived.</exception>
     public async Task<KeyspaceInfo> SetStateAsync(

@@ -16,7 +16,7 @@ public enum KeyspaceState
     /// <summary>Clients can't open the keyspace until it is enabled again.</summary>
     Disabled,
 
-    /// <summary>The keyspace is disabled for good.</summary>
+    /// <summary>The keyspace is disabled permanently.</summary>
     Archived,
 
     /// <summary>The last state, which follows <see cref="Archived"/>.</summary>

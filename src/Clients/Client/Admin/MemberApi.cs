@@ -12,8 +12,7 @@ namespace TiKvActors.Client.Admin;
 internal sealed class MemberApi(ClusterConnection cluster)
 {
     /// <summary>
-    /// Lists the present and former members of the meta group by id. That is the Raft group in which PD keeps its
-    /// state.
+    /// Lists the present and former meta group members by id. That is the Raft group in which PD keeps its state.
     /// </summary>
     public Task<IReadOnlyList<Member>> ListAsync(CancellationToken cancellationToken = default) =>
         AskMembersAsync(
@@ -24,8 +23,8 @@ internal sealed class MemberApi(ClusterConnection cluster)
         );
 
     /// <summary>
-    /// Adds a member to the meta group. Returns once the change is recorded; the group then carries it out by itself,
-    /// and <see cref="ListAsync"/> shows the progress. Repeating the call does no harm.
+    /// Adds a member to the meta group. Returns once the change is recorded; the group then executes it on its own, and
+    /// <see cref="ListAsync"/> shows the progress. Repeating the call is harmless.
     /// </summary>
     /// <param name="address">
     /// The address of the node that is configured as this member: HOST:PORT of its actor protocol.
@@ -59,7 +58,7 @@ internal sealed class MemberApi(ClusterConnection cluster)
         );
 
     /// <summary>
-    /// Replaces a member of the meta group by a new one, as soon as the new member has received all data. Like
+    /// Replaces a meta group member by a new one, as soon as the new member has received all data. Like
     /// <see cref="AddAsync"/>, the call returns once the change is recorded.
     /// </summary>
     /// <param name="address">
@@ -106,7 +105,7 @@ internal sealed class MemberApi(ClusterConnection cluster)
         {
             Verdict.Accepted => response.Members,
             Verdict.NotFound => throw new NoSuchMemberException(response.Why),
-            // This also holds after a lost answer: the group accepts a repeated change, so a refusal means that the
+            // This also holds after a lost response: the group accepts a repeated change, so a refusal means that the
             // change was not recorded.
             _ => throw new ServerErrorException($"{what} was refused: {response.Why}"),
         };

@@ -27,7 +27,7 @@ internal sealed class MonitoringApi(ClusterConnection cluster)
     public Task<HeatMap> GetHeatMapAsync(HeatMapRequest request, CancellationToken cancellationToken = default) =>
         cluster.AskNodeAsync<HeatMap>("heat map", CallKind.Read, request, cancellationToken);
 
-    /// <summary>Changes the log level of a node until its process ends.</summary>
+    /// <summary>Changes the log level of a node until its process exits.</summary>
     /// <param name="node">HOST:PORT of the node's actor protocol.</param>
     /// <param name="level">debug, info, warning or error.</param>
     public async Task SetLogLevelAsync(string node, string level, CancellationToken cancellationToken = default)

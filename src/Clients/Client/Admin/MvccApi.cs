@@ -30,8 +30,8 @@ internal sealed class MvccApi(ClusterConnection cluster)
     }
 
     /// <summary>
-    /// Searches for the keys of a transaction. Returns, for each region, the first key that the transaction has locked
-    /// or written, with everything that is stored for that key. This is slow, because it reads all records.
+    /// Searches for a transaction's keys. Returns, for each region, the first key that the transaction has locked or
+    /// written, with everything that is stored for that key. This is slow, because it reads all records.
     /// </summary>
     public async IAsyncEnumerable<(byte[] Key, MvccInfo Info)> FindAsync(
         ulong startTimestamp,

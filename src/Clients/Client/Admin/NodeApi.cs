@@ -8,8 +8,8 @@ namespace TiKvActors.Client.Admin;
 internal sealed class NodeApi(ClusterConnection cluster)
 {
     /// <summary>
-    /// Returns the nodes of the cluster, as the node that answers sees them. Works without PD and
-    /// without a majority of the nodes.
+    /// Returns the nodes of the cluster, as the node that responds sees them. Works without PD and without a majority
+    /// of the nodes.
     /// </summary>
     public Task<ClusterStateResponse> ListAsync(CancellationToken cancellationToken = default) =>
         cluster.AskNodeAsync<ClusterStateResponse>(
@@ -21,7 +21,7 @@ internal sealed class NodeApi(ClusterConnection cluster)
 
     /// <summary>
     /// Asks a node whether every region, and PD's meta group, keeps a majority of up-to-date replicas if it stops now.
-    /// The answer reserves nothing: two nodes may each be safe to stop, but not together. Works without PD.
+    /// The response reserves nothing: two nodes may each be safe to stop, but not together. Works without PD.
     /// </summary>
     /// <param name="node">HOST:PORT of the node's actor protocol, as <see cref="ListAsync"/> shows it.</param>
     /// <returns>The reasons why the node should not stop; empty if it may.</returns>
@@ -39,14 +39,14 @@ internal sealed class NodeApi(ClusterConnection cluster)
 
     /// <summary>
     /// Shuts a node down gracefully: it transfers its leaderships to other nodes and leaves the cluster. Returns as
-    /// soon as the node has begun to leave. Works without PD.
+    /// soon as the node has started to leave. Works without PD.
     /// </summary>
     /// <param name="node">HOST:PORT of the node's actor protocol, as <see cref="ListAsync"/> shows it.</param>
     public Task LeaveAsync(string node, CancellationToken cancellationToken = default) =>
         ChangeNodeAsync(ClusterChangeRequest.Types.Change.Leave, node, cancellationToken);
 
     /// <summary>
-    /// Removes a node that does not answer, without waiting for the failure detector. If the node is still running, it
+    /// Removes a node that does not respond, without waiting for the failure detector. If the node is still running, it
     /// restarts its actor system and joins the cluster again. Works without PD.
     /// </summary>
     /// <inheritdoc cref="LeaveAsync"/>
@@ -55,7 +55,7 @@ internal sealed class NodeApi(ClusterConnection cluster)
 
     /// <summary>
     /// Keeps PD from raising the cluster version, so that nodes can go back to their former release. Without the hold,
-    /// PD raises it for good as soon as all nodes support a newer one.
+    /// PD raises it permanently as soon as all nodes support a newer one.
     /// </summary>
     public async Task<ClusterVersionStatus> HoldVersionAsync(bool isHeld, CancellationToken cancellationToken = default)
     {

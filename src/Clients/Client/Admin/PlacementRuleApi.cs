@@ -44,7 +44,7 @@ internal sealed class PlacementRuleApi(ClusterConnection cluster, RegionBoundari
     }
 
     /// <summary>
-    /// Adds, replaces and removes rules and groups, all at once or not at all. Removing a missing rule is no error.
+    /// Adds, replaces and removes rules and groups atomically. Removing a missing rule is not an error.
     /// </summary>
     public Task ChangeAsync(
         IReadOnlyList<PlacementRuleChanged> changes,

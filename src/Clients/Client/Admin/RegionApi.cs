@@ -103,7 +103,7 @@ internal sealed class RegionApi(ClusterConnection cluster, RegionBoundaries boun
 
     /// <summary>
     /// Splits regions so that a region begins at each of the keys. A region that holds several of the keys is split at
-    /// up to 256 of them at once.
+    /// up to 256 of them at a time.
     /// </summary>
     /// <param name="keys">The keys, in any order. Duplicates are ignored.</param>
     /// <param name="kind">Whether the keys are raw or transactional, for clusters that have both kinds.</param>
@@ -126,7 +126,7 @@ internal sealed class RegionApi(ClusterConnection cluster, RegionBoundaries boun
         var regions = new ConcurrentDictionary<ulong, Protocol.Metapb.Region>();
         foreach (var group in RegionShares.GroupSplitKeys(keys.Select(key => RegionBoundaries.RequestKey(space, key))))
         {
-            // Each group of keys has a time limit of its own.
+            // Each group of keys has its own timeout.
             await new RegionShares(router, cluster.Environment)
                 .RunAsync(Begin(), ShareItem.Of(group), SplitAsync)
                 .ConfigureAwait(false);
@@ -168,11 +168,11 @@ internal sealed class RegionApi(ClusterConnection cluster, RegionBoundaries boun
     }
 
     /// <summary>
-    /// Compares the replicas of a region: all of them hash their rows at the same entry of the region's log. The region
+    /// Compares a region's replicas: all of them hash their rows at the same entry of the region's log. The region
     /// keeps serving. PD waits up to 30 s for the hashes, and remembers a difference until the replicas are equal
     /// again.
     /// </summary>
-    /// <returns>The verdict, and what each replica has found.</returns>
+    /// <returns>The result, and what each replica has found.</returns>
     public async Task<RegionVerification> VerifyAsync(ulong regionId, CancellationToken cancellationToken = default)
     {
         var id = 0ul;
@@ -215,14 +215,14 @@ internal sealed class RegionApi(ClusterConnection cluster, RegionBoundaries boun
 
     /// <summary>
     /// Recovers the regions that lost the majority of their replicas, because stores were destroyed. The remaining
-    /// replicas go on without the lost ones; their last writes may be missing. Each call describes what is left to do,
-    /// and does the next step if <paramref name="isConfirmed"/> is true. So repeat it until nothing is left. A recovery
-    /// that was interrupted goes on with the next call.
+    /// replicas continue without the lost ones; their last writes may be missing. Each call describes what is left to
+    /// do, and does the next step if <paramref name="isConfirmed"/> is true. So repeat it until nothing is left. A
+    /// recovery that was interrupted continues with the next call.
     /// </summary>
     /// <param name="storeIds">The destroyed stores. They can never return, even if they still exist.</param>
     /// <param name="isConfirmed">False: only describe what would be done.</param>
     /// <param name="fillsLostRanges">
-    /// Whether to create empty regions for the ranges of which no replica is left. Their data is lost for good.
+    /// Whether to create empty regions for the ranges of which no replica is left. Their data is lost permanently.
     /// </param>
     public async Task<RegionRecovery> RecoverAsync(
         IReadOnlyCollection<ulong> storeIds,
@@ -267,7 +267,7 @@ internal sealed class RegionApi(ClusterConnection cluster, RegionBoundaries boun
 /// <param name="EndKey">
 /// The exclusive end of the region, in the same form. Empty: the region ends with its keyspace, or after all keys.
 /// </param>
-/// <param name="Leader">The leader of the region; null until a leader has reported to PD.</param>
+/// <param name="Leader">The region's leader; null until a leader has reported to PD.</param>
 internal sealed record RegionInfo(Protocol.Metapb.Region Region, byte[] StartKey, byte[] EndKey, Peer? Leader)
 {
     /// <summary>
@@ -322,8 +322,8 @@ internal sealed record RegionRecovery(
 )
 {
     /// <summary>
-    /// The time until which the remaining replicas heard from each lost store; null if that is unknown. They lack what
-    /// it has acknowledged since about a second earlier, and more if they were catching up.
+    /// The time until which the remaining replicas heard from each lost store; null if unknown. They lack what it has
+    /// acknowledged since about a second earlier, and more if they were catching up.
     /// </summary>
     public IReadOnlyDictionary<ulong, DateTimeOffset?> LastHeard { get; init; } =
         new Dictionary<ulong, DateTimeOffset?>();

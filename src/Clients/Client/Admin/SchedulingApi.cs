@@ -8,7 +8,7 @@ namespace TiKvActors.Client.Admin;
 /// </summary>
 internal sealed class SchedulingApi(ClusterConnection cluster)
 {
-    /// <summary>Lists the operators: the changes of regions that PD has begun.</summary>
+    /// <summary>Lists the operators: the changes of regions that PD has started.</summary>
     /// <param name="regionId">Only the operators of this region. 0: of all regions.</param>
     /// <param name="withEnded">Whether to include the last 1,000 operators that have ended.</param>
     public async Task<IReadOnlyList<Operator>> ListOperatorsAsync(
@@ -142,7 +142,7 @@ internal sealed class SchedulingApi(ClusterConnection cluster)
     }
 
     /// <summary>
-    /// Changes a setting of PD or of a store. The change takes effect at once, and outlasts restarts.
+    /// Changes a setting of PD or of a store. The change takes effect immediately, and outlasts restarts.
     /// </summary>
     /// <param name="value">
     /// The value as in the configuration file. Empty: the value of the configuration file again.

@@ -7,7 +7,7 @@ using TiKvActors.Protocol.Metapb;
 namespace TiKvActors.Client.Admin;
 
 /// <summary>
-/// Spreads a cluster over sites. A plan is stored as the placement rules that carry it out. Thread-safe.
+/// Spreads a cluster over sites. A plan is stored as the placement rules that implement it. Thread-safe.
 /// </summary>
 public sealed class SiteApi
 {
@@ -43,7 +43,7 @@ public sealed class SiteApi
     /// The stores can't satisfy the plan, or the keyspace doesn't exist.
     /// </exception>
     /// <exception cref="ServerErrorException">The plan contradicts other placement rules.</exception>
-    /// <exception cref="UndeterminedException">PD did not answer in time.</exception>
+    /// <exception cref="UndeterminedException">PD did not respond in time.</exception>
     public async Task SetAsync(SitePlan plan, CancellationToken cancellationToken = default)
     {
         var stores = (await _admin.Stores.ListAsync(cancellationToken).ConfigureAwait(false)).Where(s =>
@@ -63,7 +63,7 @@ public sealed class SiteApi
     /// Removes the plan of a keyspace, or that of the cluster if <paramref name="keyspace"/> is null.
     /// </summary>
     /// <exception cref="InvalidRequestException">There is no such plan.</exception>
-    /// <exception cref="UndeterminedException">PD did not answer in time.</exception>
+    /// <exception cref="UndeterminedException">PD did not respond in time.</exception>
     public Task RemoveAsync(string? keyspace, CancellationToken cancellationToken = default) =>
         ReplaceAsync(keyspace, null, cancellationToken);
 

@@ -32,7 +32,7 @@ public sealed record SitePlan(IReadOnlyList<string> Sites, string Primary, Survi
     private const int VotingSites = 3;
 
     /// <summary>
-    /// The name of the keyspace. Null: the plan is for PD, and for all keys that have no plan of their own.
+    /// The keyspace's name. Null: the plan is for PD, and for all keys that have no plan of their own.
     /// </summary>
     public string? Keyspace { get; init; }
 

@@ -20,7 +20,7 @@ internal sealed class StoreApi(ClusterConnection cluster)
         return response.Stores;
     }
 
-    /// <summary>Lists the states of all stores in the order of their ids, including the removed ones.</summary>
+    /// <summary>Lists the states of all stores in id order, including the removed ones.</summary>
     public async Task<IReadOnlyList<StoreStatus>> ListStatusAsync(CancellationToken cancellationToken = default)
     {
         var response = await AskForStatusAsync(cluster.StartRead("listing the stores", cancellationToken), 0)
@@ -28,7 +28,7 @@ internal sealed class StoreApi(ClusterConnection cluster)
         return response.Stores;
     }
 
-    /// <summary>Returns the state of a store.</summary>
+    /// <summary>Returns a store's state.</summary>
     /// <returns>Null if there is no such store.</returns>
     public async Task<StoreStatus?> GetStatusAsync(ulong storeId, CancellationToken cancellationToken = default)
     {
@@ -43,7 +43,7 @@ internal sealed class StoreApi(ClusterConnection cluster)
     }
 
     /// <summary>Returns the statistics of a store since its process started.</summary>
-    /// <exception cref="ConnectionFailedException">The store does not answer.</exception>
+    /// <exception cref="ConnectionFailedException">The store does not respond.</exception>
     public async Task<StoreStatistics> GetStatisticsAsync(ulong storeId, CancellationToken cancellationToken = default)
     {
         var call = new Call(
@@ -71,11 +71,11 @@ internal sealed class StoreApi(ClusterConnection cluster)
 
     /// <summary>
     /// Removes a store: PD moves its replicas to other stores and does not let it return. The removal has only begun
-    /// when this call returns; the store's status shows the progress. Repeating the call does no harm.
+    /// when this call returns; the store's status shows the progress. Repeating the call is harmless.
     /// </summary>
     /// <param name="physicallyDestroyed">
-    /// True if the store will never run again. A new store may then use its address at once. Refused while the store is
-    /// alive.
+    /// True if the store will never run again. A new store may then use its address immediately. Refused while the
+    /// store is alive.
     /// </param>
     public Task RemoveAsync(
         ulong storeId,
@@ -99,12 +99,12 @@ internal sealed class StoreApi(ClusterConnection cluster)
         );
 
     /// <summary>
-    /// Has a store rewrite all its files without deleted, overwritten and expired data, and waits for the end. Stores
-    /// return most of that space by themselves, so this is rarely needed. The call has no time limit as long as the
-    /// store answers. If it is cancelled, the store goes on.
+    /// Compacts all files of a store to drop deleted, overwritten and expired data, and waits until it is done. Stores
+    /// return most of that space on their own, so this is rarely needed. The call has no timeout as long as the store
+    /// responds. If it is cancelled, the store continues.
     /// </summary>
     /// <param name="progress">Receives the part that is done, from 0 to 1.</param>
-    /// <exception cref="ConnectionFailedException">The store does not exist, or does not answer.</exception>
+    /// <exception cref="ConnectionFailedException">The store does not exist, or does not respond.</exception>
     public async Task<StoreCompaction> CompactAsync(
         ulong storeId,
         IProgress<double>? progress = null,
@@ -128,7 +128,7 @@ internal sealed class StoreApi(ClusterConnection cluster)
 
     /// <summary>
     /// Sets how many replicas every region has, each on a different store. PD has only begun to add replicas when this
-    /// call returns: <see cref="GetReplicationAsync"/> shows the progress. Repeating the call does no harm.
+    /// call returns: <see cref="GetReplicationAsync"/> shows the progress. Repeating the call is harmless.
     /// </summary>
     public Task SetReplicasAsync(int replicas, CancellationToken cancellationToken = default)
     {
@@ -182,5 +182,5 @@ internal sealed class StoreApi(ClusterConnection cluster)
         cluster.AskPdAsync<GetStoreStatusResponse>(call, () => new GetStoreStatusRequest { StoreId = storeId });
 }
 
-/// <summary>The size of a store's table files and write-ahead logs before and after a compaction.</summary>
+/// <summary>The size of a store's SST files and WALs before and after a compaction.</summary>
 internal readonly record struct StoreCompaction(ulong BytesBefore, ulong BytesAfter);

@@ -4,7 +4,7 @@ namespace TiKvActors.Client.Caching;
 
 /// <summary>
 /// Fails the start of an application whose cluster can't expire keys. If the cluster is down, the application starts,
-/// and the check stops it when the cluster answers.
+/// and the check stops it when the cluster responds.
 /// </summary>
 internal sealed class ApiModeCheck(ITikvClient client) : BackgroundService
 {

@@ -4,7 +4,7 @@ namespace TiKvActors.Client.Caching;
 public sealed record TikvCacheOptions
 {
     /// <summary>
-    /// The beginning of the cache's raw keys. Applications that share a keyspace, but not a cache, need different ones.
+    /// The prefix of the cache's raw keys. Applications that share a keyspace, but not a cache, need different ones.
     /// </summary>
     public string KeyPrefix { get; set; } = "cache/";
 

@@ -7,7 +7,7 @@ namespace TiKvActors.Client.Cluster;
 /// </summary>
 internal sealed class ClientHealthCheck(TikvClient client) : IHealthCheck
 {
-    /// <summary>The time limit of the check. A probe would not wait for the call timeout.</summary>
+    /// <summary>The timeout of the check. A probe would not wait for the call timeout.</summary>
     public static readonly TimeSpan Timeout = TimeSpan.FromSeconds(5);
 
     public async Task<HealthCheckResult> CheckHealthAsync(

@@ -3,8 +3,8 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Client;
 
 /// <summary>
-/// Converts between a cluster's timestamps and times of day. The milliseconds in a timestamp are not enough for that:
-/// timestamps never go back, so they stay ahead once a clock was ahead. Immutable.
+/// Converts between a cluster's timestamps and wall-clock time. The milliseconds in a timestamp are not enough for
+/// that: timestamps never go back, so they stay ahead once a clock was ahead. Immutable.
 /// </summary>
 public sealed class ClusterClock
 {
@@ -14,17 +14,17 @@ public sealed class ClusterClock
         Time = DateTimeOffset.FromUnixTimeMilliseconds(time);
     }
 
-    /// <summary>The cluster's time of day when the clock was read.</summary>
+    /// <summary>The cluster's wall-clock time when the clock was read.</summary>
     public DateTimeOffset Time { get; }
 
     internal Timeline Timeline { get; }
 
-    /// <summary>Returns the cluster's time of day when it issued a timestamp.</summary>
+    /// <summary>Returns the cluster's wall-clock time when it issued a timestamp.</summary>
     public DateTimeOffset TimeOf(ulong timestamp) =>
         DateTimeOffset.FromUnixTimeMilliseconds(Timeline.TimeOf(timestamp));
 
     /// <summary>
-    /// Returns the timestamp of a time of day, for a snapshot, a flashback or <see cref="WatchCursor.At"/>.
+    /// Returns the timestamp of a wall-clock time, for a snapshot, a flashback or <see cref="WatchCursor.At"/>.
     /// </summary>
     /// <exception cref="InvalidRequestException">
     /// The moment is not certain, for example because the clock was changed since.

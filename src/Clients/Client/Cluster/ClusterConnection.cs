@@ -47,7 +47,7 @@ internal sealed class ClusterConnection : IAsyncDisposable
     public TxnKeySpace TxnKeys => Cluster.TxnKeys;
 
     /// <summary>
-    /// Whether a cluster of API mode v1 holds raw or transactional keys, as far as the client knows. See
+    /// Whether an API v1 cluster holds raw or transactional keys, as far as the client knows. See
     /// <see cref="LearnKeyKindAsync"/>.
     /// </summary>
     public KeyKind KeyKind => Cluster.KeyKind;
@@ -101,7 +101,7 @@ internal sealed class ClusterConnection : IAsyncDisposable
         }
     }
 
-    /// <summary>Starts a call, and connects within its time limit if necessary.</summary>
+    /// <summary>Starts a call, and connects within its timeout if necessary.</summary>
     /// <inheritdoc cref="OpenAsync" path="/exception"/>
     public ValueTask<Call> StartAsync(Operation operation, CallKind kind, CancellationToken cancellation)
     {
@@ -116,7 +116,7 @@ internal sealed class ClusterConnection : IAsyncDisposable
     }
 
     /// <summary>
-    /// Asks PD whether a cluster of API mode v1 holds raw or transactional keys, unless the client already knows. The
+    /// Asks PD whether an API v1 cluster holds raw or transactional keys, unless the client already knows. The
     /// cluster's first write decides that permanently.
     /// </summary>
     /// <exception cref="ConnectionFailedException">No endpoint answered in time.</exception>

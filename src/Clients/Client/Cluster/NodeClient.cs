@@ -5,7 +5,7 @@ using TiKvActors.Protocol.Routing;
 
 namespace TiKvActors.Client.Cluster;
 
-/// <summary>Sends administrative requests that any node can answer, even without PD. Thread-safe.</summary>
+/// <summary>Sends administrative requests that any node can serve, even without PD. Thread-safe.</summary>
 internal sealed class NodeClient(PdClient pd, ITransport transport)
 {
     /// <summary>
@@ -14,8 +14,8 @@ internal sealed class NodeClient(PdClient pd, ITransport transport)
     /// </summary>
     private const int MaxRefusedRounds = 4;
 
-    /// <summary>Sends a request to one endpoint after the other, until one of them answers.</summary>
-    /// <param name="timeout">The time limit of one request to one endpoint.</param>
+    /// <summary>Sends a request to one endpoint after the other, until one of them responds.</summary>
+    /// <param name="timeout">The timeout of one request to one endpoint.</param>
     /// <param name="lacks">
     /// Returns why a response does not tell the outcome of the request, so that the next endpoint must be asked.
     /// Returns null if the response is final.

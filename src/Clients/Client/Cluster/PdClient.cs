@@ -24,13 +24,13 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
 
     private static readonly TimeSpan _discoveryInterval = TimeSpan.FromSeconds(5);
 
-    /// <summary>How long the other endpoints may take to name their cluster, once one has answered.</summary>
+    /// <summary>How long the other endpoints may take to name their cluster, once one has responded.</summary>
     private static readonly TimeSpan _crossCheckTimeout = TimeSpan.FromMilliseconds(500);
 
     private volatile string _current = endpoints[0].ToString();
     private volatile string[] _addresses = [.. endpoints.Select(endpoint => endpoint.ToString()).Distinct()];
 
-    /// <summary>The id of the cluster; 0 until <see cref="ConnectAsync"/> has succeeded.</summary>
+    /// <summary>The cluster's id; 0 until <see cref="ConnectAsync"/> has succeeded.</summary>
     public ulong ClusterId { get; private set; }
 
     /// <summary>Whether the cluster is one of TiKV itself. Known once the client has connected.</summary>
@@ -187,8 +187,10 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
         where TResponse : class, IPdResponse =>
         (await AskAsync<TResponse>(call, build, rounds: int.MaxValue).ConfigureAwait(false))!;
 
-    /// <summary>Sends a change that PD makes at most once, even if the request is repeated.</summary>
-    /// <exception cref="UndeterminedException">An answer was lost, and no later answer confirms the change.</exception>
+    /// <summary>Sends a change that PD makes at most once, even if the request is retried.</summary>
+    /// <exception cref="UndeterminedException">
+    /// A response was lost, and no later response confirms the change.
+    /// </exception>
     /// <inheritdoc cref="AskAsync{TResponse}(Call, Func{IPdRequest})"/>
     public async Task<TResponse> ChangeAsync<TResponse>(Call call, Func<IPdRequest> build)
         where TResponse : class, IPdResponse =>
@@ -274,7 +276,7 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
     }
 
     /// <summary>
-    /// Changes to the endpoint on whose node PD runs by now. The old one would go on forwarding requests without an
+    /// Changes to the endpoint on whose node PD runs by now. The old one would continue forwarding requests without an
     /// error.
     /// </summary>
     private async Task SwitchToLeaderAsync(Call call, GetMembersResponse members)

@@ -26,7 +26,7 @@ internal sealed class TimelineClient(PdClient pd, TimestampClient timestamps, Cl
     }
 
     /// <summary>
-    /// Returns a timeline that has the era of a timestamp. All watches need one at the same time, so they share it.
+    /// Returns a timeline that has the era of a timestamp. All watches need one concurrently, so they share it.
     /// </summary>
     public async Task<GetTimelineResponse> GetCoveringAsync(ulong timestamp, Call call)
     {
@@ -47,7 +47,7 @@ internal sealed class TimelineClient(PdClient pd, TimestampClient timestamps, Cl
     }
 
     /// <summary>
-    /// Returns false for the answer of a PD that was superseded before the timestamp, or that issues none yet.
+    /// Returns false for the response of a PD that was superseded before the timestamp, or that issues none yet.
     /// </summary>
     private static bool Covers(GetTimelineResponse response, ulong timestamp) =>
         timestamp < response.WindowEnd && response.Timeline.Eras[^1].Begin != 0;

@@ -9,7 +9,7 @@ namespace TiKvActors.Client.Cluster;
 /// <summary>
 /// Gets timestamps from PD's timestamp oracle. Only one request is in progress at a time. It serves all callers that
 /// asked before it was sent; later callers are served by the next request. So a timestamp is always greater than every
-/// timestamp that PD issued before the call. Thread-safe.
+/// timestamp that PD issued before the call. Thread-safe. Compare PD's client/clients/tso.
 /// </summary>
 internal sealed class TimestampClient(PdClient pd, ICallerQueue callers, ClientEnvironment environment)
 {
@@ -21,8 +21,8 @@ internal sealed class TimestampClient(PdClient pd, ICallerQueue callers, ClientE
     private volatile ClockReading? _latest;
 
     /// <summary>
-    /// Estimates PD's current time from its last answer and this machine's clock. The estimate is slightly late and is
-    /// not a timestamp that PD has issued, so it is only good for computing ages. 0 before the first answer.
+    /// Estimates PD's current time from its last response and this machine's clock. The estimate is slightly late and
+    /// is not a timestamp that PD has issued, so it is only good for computing ages. 0 before the first response.
     /// </summary>
     public ulong Estimate =>
         _latest is not { } latest
@@ -34,7 +34,7 @@ internal sealed class TimestampClient(PdClient pd, ICallerQueue callers, ClientE
                     0
                 );
 
-    /// <summary>The highest timestamp that PD has given this client; 0 before the first answer.</summary>
+    /// <summary>The highest timestamp that PD has given this client; 0 before the first response.</summary>
     public ulong Highest => _latest is { } latest ? (ulong)TimestampLayout.Compose(latest.Physical, latest.Logical) : 0;
 
     /// <param name="count">1 to <see cref="TimestampLayout.LogicalCount"/>.</param>
@@ -61,7 +61,7 @@ internal sealed class TimestampClient(PdClient pd, ICallerQueue callers, ClientE
 
     /// <summary>
     /// Returns the timestamp of a moment that is <paramref name="age"/> ago. Doesn't wait for PD if it has answered
-    /// since that moment, and asks it now and then so that this stays true.
+    /// since that moment, and asks it occasionally so that this stays true.
     /// </summary>
     public async ValueTask<ulong> GetPastAsync(TimeSpan age, Call call)
     {
@@ -76,7 +76,7 @@ internal sealed class TimestampClient(PdClient pd, ICallerQueue callers, ClientE
         return (ulong)TimestampLayout.Compose(latest.Physical + (long)since.TotalMilliseconds, 0) - past;
     }
 
-    /// <summary>A failure is no error: once the last answer is too old, callers wait for PD themselves.</summary>
+    /// <summary>A failure is not an error: once the last response is too old, callers wait for PD themselves.</summary>
     private async Task RefreshAsync(Call call) =>
         await ((Task)GetAsync(1, call)).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
 
@@ -157,11 +157,11 @@ internal sealed class TimestampClient(PdClient pd, ICallerQueue callers, ClientE
     }
 
     /// <summary>
-    /// Fails the callers whose time is over, at least the first one. The others wait for the next request.
+    /// Fails the callers that have timed out, at least the first one. The others wait for the next request.
     /// </summary>
     private void GiveUp(List<Waiter> batch, Exception why)
     {
-        // The batch is in the order of arrival.
+        // The batch is in arrival order.
         var over = Math.Max(1, batch.Count(w => Remaining(w) <= TimeSpan.Zero));
         lock (_lock)
             _waiting.InsertRange(0, batch[over..]);

@@ -66,8 +66,8 @@ internal sealed class ClientEnvironment(TikvClientOptions options)
     {
         var text = response switch
         {
-            // The swap has happened. The error only says that the previous value did not fit into the answer,
-            // and the caller knows that value.
+            // The swap has happened. The error only says that the previous value did not fit into the response, and the
+            // caller knows that value.
             RawCASResponse { Succeed: true } => null,
             IErrorTextResponse r => r.Error,
             RawBatchGetResponse r => Abort(r.Pairs),
@@ -109,7 +109,7 @@ internal sealed class ClientEnvironment(TikvClientOptions options)
     {
         var (operation, limit, tries, (problem, text, _), replicas) = timeout;
         var message = $"{operation} did not finish within {limit} ({tries}; last: {text})";
-        // Answers then wait in this process, so whatever seems to have gone wrong in the cluster may not have.
+        // Responses then wait in this process, so whatever seems to have gone wrong in the cluster may not have.
         if (PoolThreads.Starvation is { } starvation)
             return new DeadlineExceededException($"{starvation}. Probably for that reason, {message}");
         return problem switch

@@ -124,7 +124,9 @@ internal static class StrictSettings
         return value ?? throw new InvalidRequestException($"{name} = \"{text}\" is not allowed, it must be {expected}");
     }
 
-    /// <summary>Accepts only a name. <see cref="Enum.Parse(Type, string)"/> alone would also accept any number.</summary>
+    /// <summary>
+    /// Accepts only a name. <see cref="Enum.Parse(Type, string)"/> alone would also accept any number.
+    /// </summary>
     private static object? ParseEnum(Type type, string text) =>
         Enum.GetNames(type).Contains(text, StringComparer.OrdinalIgnoreCase)
             ? Enum.Parse(type, text, ignoreCase: true)

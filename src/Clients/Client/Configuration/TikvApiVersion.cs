@@ -3,7 +3,7 @@ using TiKvActors.Protocol.Kvrpcpb;
 namespace TiKvActors.Client;
 
 /// <summary>
-/// The API mode of a cluster, which is fixed when it is founded. TiKV calls it <c>storage.api-version</c>.
+/// The API mode of a cluster, which is fixed when it is bootstrapped. TiKV calls it <c>storage.api-version</c>.
 /// </summary>
 public enum TikvApiVersion
 {

@@ -64,39 +64,39 @@ public sealed record TikvClientOptions : IBindableOptions
 
     /// <summary>
     /// How long the client tries to connect. The default is longer than PD takes to start on another node. If no
-    /// endpoint accepts connections, the client gives up sooner. The next call then tries again.
+    /// endpoint accepts connections, the client gives up sooner. The next call then retries.
     /// </summary>
     public TimeSpan ConnectTimeout { get; set; } = TimeSpan.FromSeconds(20);
 
     /// <summary>
-    /// The time limit of a call, including all its attempts and pauses. In a scan, it applies to each page.
+    /// The timeout of a call, including all its attempts and pauses. In a scan, it applies to each page.
     /// </summary>
     public TimeSpan CallTimeout { get; set; } = TimeSpan.FromSeconds(20);
 
     /// <summary>
-    /// The time limit of one attempt of a get, put, delete, batch or compare-and-swap. The client then tries another
-    /// replica. The wait for a turn on the stream to a busy store does not count.
+    /// The timeout of one attempt of a get, put, delete, batch or compare-and-swap. The client then tries another
+    /// replica. Queueing on the stream to a busy store does not count.
     /// </summary>
     public TimeSpan AttemptTimeout { get; set; } = TimeSpan.FromSeconds(3);
 
     /// <summary>
-    /// The time limit of one attempt of a call whose work grows with the data: a page of a scan, a range delete, a
+    /// The timeout of one attempt of a call whose work grows with the data: a page of a scan, a range delete, a
     /// checksum or a split.
     /// </summary>
     public TimeSpan SlowAttemptTimeout { get; set; } = TimeSpan.FromSeconds(15);
 
     /// <summary>
-    /// How long the client waits for a store that shows no sign of life, or for a connection to open. This detects
-    /// paused processes and network failures early, even during calls that may take long.
+    /// How long the client waits for an unresponsive store, or for a connection to open. This detects paused processes
+    /// and network failures early, even during calls that may take long.
     /// </summary>
     public TimeSpan SilenceTimeout { get; set; } = TimeSpan.FromSeconds(2);
 
-    /// <summary>The time limit of one request to a PD endpoint. The client then tries the next endpoint.</summary>
+    /// <summary>The timeout of one request to a PD endpoint. The client then tries the next endpoint.</summary>
     public TimeSpan PdAttemptTimeout { get; set; } = TimeSpan.FromSeconds(2);
 
     /// <summary>
-    /// The time limit of one request about PD's members to a node. It is longer than the nodes'
-    /// the meta group's limit of 10 s, so that a node can still report why the members do not answer.
+    /// The timeout of one request about PD's members to a node. It is longer than the meta group's limit of 10 s, so
+    /// that a node can still report why the members do not respond.
     /// </summary>
     public TimeSpan MembersAttemptTimeout { get; set; } = TimeSpan.FromSeconds(12);
 
@@ -107,19 +107,19 @@ public sealed record TikvClientOptions : IBindableOptions
 
     /// <summary>
     /// The maximum size in bytes of the requests in one message to a store, and of one request of a batch call. A
-    /// larger request is sent in a message of its own.
+    /// larger request is sent in its own message.
     /// </summary>
     public int MaxBatchBytes { get; set; } = 1 << 20;
 
     /// <summary>
-    /// The maximum number of requests that one batch call has in progress at the same time. Each request goes to one
+    /// The maximum number of requests that one batch call has in progress concurrently. Each request goes to one
     /// region.
     /// </summary>
     public int MaxParallelShares { get; set; } = 16;
 
     /// <summary>
-    /// The maximum number of requests to one store that are queued or unanswered. Further requests wait and try again,
-    /// as if the store were busy.
+    /// The maximum number of requests to one store that are queued or unanswered. Further requests wait and retry, as
+    /// if the store were busy.
     /// </summary>
     public int MaxPendingRequests { get; set; } = 65_536;
 
@@ -151,9 +151,9 @@ public sealed record TikvClientOptions : IBindableOptions
     public TimeSpan MaxTransactionTime { get; set; } = TimeSpan.FromHours(1);
 
     /// <summary>
-    /// The age at which the client registers a transaction, scan or snapshot with PD, so that garbage collection keeps
-    /// the versions that it reads. If the client dies, the registration expires after three times this period. Must be
-    /// well below the cluster's <c>tikv.gc.life-time</c>.
+    /// The age at which the client registers a transaction, scan or snapshot with PD, so that GC keeps the versions
+    /// that it reads. If the client dies, the registration expires after three times this period. Must be well below
+    /// the cluster's <c>tikv.gc.life-time</c>.
     /// </summary>
     public TimeSpan RegisterAfter { get; set; } = TimeSpan.FromMinutes(1);
 

@@ -9,8 +9,7 @@ namespace TiKvActors.Client;
 public sealed record TikvTlsOptions : IBindableOptions
 {
     /// <summary>
-    /// The file with the certificates of the authorities that the client trusts. Null: the authorities that the machine
-    /// trusts.
+    /// The file with the certificates of the CAs that the client trusts. Null: the CAs that the machine trusts.
     /// </summary>
     public string? AuthorityFile { get; set; }
 

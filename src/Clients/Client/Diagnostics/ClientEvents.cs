@@ -13,8 +13,8 @@ internal static class ClientEvents
     public const string ListenerName = "TiKvActors.Client";
 
     /// <summary>
-    /// The client has sent a write and got no answer, so the write may have taken effect. If the client sends it again,
-    /// it may take effect twice.
+    /// The client has sent a write and got no response, so the write may have taken effect. If the client sends it
+    /// again, it may take effect twice.
     /// </summary>
     public const string AnswerLost = "tikv.client.answer-lost";
 

@@ -89,7 +89,7 @@ internal sealed class ClientTelemetry(TikvClientOptions options)
         Log.AttemptFailed(operation, text);
         if (CurrentSpan is not { } span)
             return;
-        // The parts of a batch run at the same time.
+        // The parts of a batch run concurrently.
         lock (span)
             span.SetTag(RetriesTag, (int)(span.GetTagItem(RetriesTag) ?? 0) + 1)
                 .AddEvent(new ActivityEvent("retry", tags: new([tag])));

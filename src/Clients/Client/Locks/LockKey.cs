@@ -12,7 +12,7 @@ namespace TiKvActors.Client.Locks;
 internal sealed record Grant(Holder Holder, LeaseTime RequestedAt);
 
 /// <summary>
-/// Changes the <see cref="LockRecord"/> of one lock. Each change is a transaction, and may be repeated. Thread-safe.
+/// Changes the <see cref="LockRecord"/> of one lock. Each change is an idempotent transaction. Thread-safe.
 /// </summary>
 internal sealed partial class LockKey(string name, ITikvClient client, TikvLockOptions options, ILogger log)
 {
@@ -55,7 +55,7 @@ internal sealed partial class LockKey(string name, ITikvClient client, TikvLockO
         catch (Exception e)
             when (e is TikvException { IsTransient: true } or UndeterminedException or OperationCanceledException)
         {
-            // An attempt whose answer was lost may have taken the lock. If it arrives even later than this, its lease
+            // An attempt whose response was lost may have taken the lock. If it arrives even later than this, its lease
             // has to expire.
             _ = ReleaseAsync(id, "withdraw the request for");
             throw;
@@ -94,7 +94,7 @@ internal sealed partial class LockKey(string name, ITikvClient client, TikvLockO
         }
     }
 
-    /// <summary>Returns a holder whose lease has not expired; null if there is none.</summary>
+    /// <summary>Returns a holder whose lease has not expired; null if none.</summary>
     public async Task<Holder?> FindHolderAsync(CancellationToken cancellationToken)
     {
         using var snapshot = await client.Transactions.SnapshotAsync(cancellationToken).ConfigureAwait(false);

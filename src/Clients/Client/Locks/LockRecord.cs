@@ -14,7 +14,7 @@ internal enum LockMode
 }
 
 /// <param name="Id">
-/// The same in all attempts of an acquisition, so that an attempt recognizes one whose answer was lost.
+/// The same in all attempts of an acquisition, so that an attempt recognizes one whose response was lost.
 /// </param>
 /// <param name="Token">The fencing token: the start timestamp of the transaction that granted the lock.</param>
 /// <param name="Expires">The time of PD from which others may take the lock.</param>
@@ -35,7 +35,7 @@ internal sealed record LockRecord(Holder[] Holders, DateTimeOffset? WriterWaitsU
 
     /// <summary>Grants the lock if its other holders allow that, and then removes those that have expired.</summary>
     /// <param name="maxHolders">The size of a semaphore.</param>
-    /// <param name="willWait">True if the candidate tries again after a refusal.</param>
+    /// <param name="willWait">True if the candidate retries after a refusal.</param>
     public LockRecord Acquire(Holder candidate, int maxHolders, bool willWait, DateTimeOffset now)
     {
         var others = Array.FindAll(Holders, holder => holder.Id != candidate.Id && holder.Expires > now);
@@ -62,7 +62,7 @@ internal sealed record LockRecord(Holder[] Holders, DateTimeOffset? WriterWaitsU
     }
 
     /// <summary>
-    /// Returns when a refused candidate must try again if the record doesn't change. A writer renews its precedence
+    /// Returns when a refused candidate must retry if the record doesn't change. A writer renews its precedence
     /// halfway.
     /// </summary>
     public DateTimeOffset NextExpiry(DateTimeOffset now) =>

@@ -13,7 +13,7 @@ public sealed class TikvElection
     internal TikvElection(LockKey key) => _key = key;
 
     /// <summary>
-    /// Waits until this process leads, and calls <paramref name="lead"/>. If the leadership is lost, runs for it again.
+    /// Waits until this process leads, and calls <paramref name="lead"/>. If the leadership is lost, campaigns again.
     /// Resigns and ends if the function returns while it leads, or fails for another reason than the loss. Such an
     /// exception reaches the caller.
     /// </summary>
@@ -53,9 +53,7 @@ public sealed class TikvElection
         }
     }
 
-    /// <summary>
-    /// Returns the leader; null if there is none. A leader that has died is reported until its lease expires.
-    /// </summary>
+    /// <summary>Returns the leader; null if none. A leader that has died is reported until its lease expires.</summary>
     /// <exception cref="TikvException">The cluster is unavailable.</exception>
     public async Task<TikvLeader?> GetLeaderAsync(CancellationToken cancellationToken = default) =>
         await _key.FindHolderAsync(cancellationToken).ConfigureAwait(false) is { } holder

@@ -4,7 +4,7 @@ using TiKvActors.Protocol.Common;
 namespace TiKvActors.Client.Locks;
 
 /// <summary>
-/// A named mutex or semaphore. It is not reentrant, and those who wait for it are not served in order. Thread-safe.
+/// A named mutex or semaphore. It is not reentrant, and waiters are not served in order. Thread-safe.
 /// </summary>
 public sealed class TikvLock : IDistributedLock, IDistributedSemaphore
 {

@@ -55,7 +55,7 @@ public class TikvLockHandle : IDistributedSynchronizationHandle
         {
             lock (_gate)
             {
-                // The timers miss a suspension, and the wall clock that shows it may be set back later.
+                // The timers miss a suspension, and the wall clock that shows it may move backwards later.
                 if (Key.TimeLeft(_grant) <= TimeSpan.Zero)
                     Lose();
                 return !_hasEnded;
@@ -156,7 +156,7 @@ public class TikvLockHandle : IDistributedSynchronizationHandle
         }
     }
 
-    /// <summary>Takes the answer to a renewal or an upgrade. Answers may come in any order.</summary>
+    /// <summary>Handles the response to a renewal or an upgrade. Responses may come in any order.</summary>
     /// <param name="grant">Null if the lock's record no longer has this holder.</param>
     private protected void Extend(Grant? grant)
     {
@@ -217,7 +217,7 @@ public class TikvLockHandle : IDistributedSynchronizationHandle
         if (!StopRenewing())
             return;
         Key.LogLoss(Key.Name);
-        // The application's callbacks run on another thread, outside of the gate.
+        // The application's callbacks run on another thread, outside the lock.
         _ = _lost.CancelAsync();
     }
 }

@@ -3,7 +3,7 @@ namespace TiKvActors.Client.Locks;
 /// <summary>The options of a <see cref="TikvLockProvider"/>. Later changes have no effect. Not thread-safe.</summary>
 public sealed record TikvLockOptions
 {
-    /// <summary>The beginning of the locks' transactional keys. The rest of a key is the lock's name.</summary>
+    /// <summary>The prefix of the locks' transactional keys. The rest of a key is the lock's name.</summary>
     public string KeyPrefix { get; set; } = "locks/";
 
     /// <summary>

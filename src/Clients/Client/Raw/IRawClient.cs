@@ -8,7 +8,7 @@ namespace TiKvActors.Client;
 public interface IRawClient : IKeyReader
 {
     /// <summary>Writes a key, whether it exists or not.</summary>
-    /// <param name="ttl">The time to live, rounded up to whole seconds. Null: the key does not expire.</param>
+    /// <param name="ttl">The TTL, rounded up to whole seconds. Null: the key does not expire.</param>
     /// <exception cref="InvalidRequestException">The key, the entry or the TTL exceeds its limit.</exception>
     /// <exception cref="UndeterminedException">No attempt was answered: the write may have happened or not.</exception>
     Task PutAsync(TikvBytes key, TikvBytes value, TimeSpan? ttl = null, CancellationToken cancellationToken = default);
@@ -22,11 +22,11 @@ public interface IRawClient : IKeyReader
     /// Writes <paramref name="value"/> if the current value is <paramref name="expected"/>, as one atomic step.
     /// </summary>
     /// <param name="expected">The expected value. Null: the key must be absent.</param>
-    /// <param name="ttl">The time to live, rounded up to whole seconds. Null: the key does not expire.</param>
+    /// <param name="ttl">The TTL, rounded up to whole seconds. Null: the key does not expire.</param>
     /// <exception cref="InvalidRequestException">The key, the entry or the TTL exceeds its limit.</exception>
     /// <exception cref="UndeterminedException">
-    /// The answer was lost. The client does not try again, because a second attempt might compare with the value that
-    /// the first one has written.
+    /// The response was lost. The client does not retry, because a second attempt might compare with the value that the
+    /// first one has written.
     /// </exception>
     Task<RawCasResult> CompareAndSwapAsync(
         TikvBytes key,
@@ -46,14 +46,13 @@ public interface IRawClient : IKeyReader
     /// pairs have the same key, the last one is written.
     /// </summary>
     /// <param name="ttl">
-    /// The time to live of the pairs that have none of their own, rounded up to whole seconds. Null: these pairs do not
-    /// expire.
+    /// The TTL of the pairs that have none of their own, rounded up to whole seconds. Null: these pairs do not expire.
     /// </param>
     /// <exception cref="InvalidRequestException">
     /// A key, an entry or a TTL exceeds its limit; nothing was written.
     /// </exception>
     /// <exception cref="UndeterminedException">
-    /// Answers were lost: the write may have happened for some, all or none of the keys.
+    /// Responses were lost: the write may have happened for some, all or none of the keys.
     /// </exception>
     Task BatchPutAsync(
         IReadOnlyList<RawKeyValue> pairs,
@@ -67,11 +66,11 @@ public interface IRawClient : IKeyReader
     /// </summary>
     /// <exception cref="InvalidRequestException">A key is empty or too long; nothing was deleted.</exception>
     /// <exception cref="UndeterminedException">
-    /// Answers were lost: the write may have happened for some, all or none of the keys.
+    /// Responses were lost: the write may have happened for some, all or none of the keys.
     /// </exception>
     Task BatchDeleteAsync(IReadOnlyList<TikvBytes> keys, CancellationToken cancellationToken = default);
 
-    /// <summary>Scans several ranges at the same time.</summary>
+    /// <summary>Scans several ranges concurrently.</summary>
     /// <param name="eachLimit">The maximum number of pairs from each range.</param>
     /// <returns>The pairs of each range, in the ranges' order.</returns>
     /// <exception cref="InvalidRequestException">

@@ -6,7 +6,7 @@ using TiKvActors.Protocol.Routing;
 
 namespace TiKvActors.Client.Raw;
 
-// Operations on all keys in [start, end). They process the regions one after the other.
+// Operations on all keys in [start, end). They process the regions sequentially.
 internal sealed partial class RawClient
 {
     public Task DeleteRangeAsync(TikvBytes start, TikvBytes end, CancellationToken cancellationToken = default) =>

@@ -1,10 +1,10 @@
 namespace TiKvActors.Client;
 
 /// <summary>A key and the value to write.</summary>
-/// <param name="Ttl">The time to live, rounded up to whole seconds. Null: the call's TTL applies.</param>
+/// <param name="Ttl">The TTL, rounded up to whole seconds. Null: the call's TTL applies.</param>
 public readonly record struct RawKeyValue(TikvBytes Key, TikvBytes Value, TimeSpan? Ttl = null);
 
-/// <summary>How long a key has left to live.</summary>
+/// <summary>The remaining TTL of a key.</summary>
 /// <param name="Remaining">The remaining time, rounded up to whole seconds. Null: the key does not expire.</param>
 public readonly record struct RawTtl(TimeSpan? Remaining);
 

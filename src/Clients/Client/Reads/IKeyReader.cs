@@ -11,7 +11,7 @@ public interface IKeyReader
     /// </summary>
     ITikvSerializer Serializer => JsonTikvSerializer.Default;
 
-    /// <summary>Reads the value of a key.</summary>
+    /// <summary>Reads a key's value.</summary>
     /// <returns>Null if the key is absent.</returns>
     /// <exception cref="InvalidRequestException">The key is empty or too long.</exception>
     Task<byte[]?> GetAsync(TikvBytes key, CancellationToken cancellationToken = default);

@@ -5,12 +5,12 @@ namespace TiKvActors.Client;
 /// and nothing else. If a read finds a lock, it waits as long as the lock's transaction may still commit at or before
 /// the snapshot's timestamp. Thread-safe.
 /// <para>
-/// Garbage collection keeps the versions that a snapshot needs as long as it is read from time to time
+/// GC keeps the versions that a snapshot needs as long as it is read periodically
 /// (<see cref="TikvClientOptions.MaxSnapshotIdleTime"/>). Dispose of the snapshot to release them earlier.
 /// </para>
 /// <para>
-/// A read throws a <see cref="SnapshotTooOldException"/> if garbage collection may have removed versions that it needs,
-/// and a <see cref="LockTimeoutException"/> if the transaction for which it waits does not finish in time.
+/// A read throws a <see cref="SnapshotTooOldException"/> if GC may have removed versions that it needs, and a
+/// <see cref="LockTimeoutException"/> if the transaction for which it waits does not finish in time.
 /// </para>
 /// </summary>
 public interface ISnapshot : IKeyReader, IDisposable

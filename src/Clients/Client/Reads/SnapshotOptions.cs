@@ -3,7 +3,7 @@ namespace TiKvActors.Client;
 /// <summary>Which replicas of a region answer reads.</summary>
 public enum ReplicaRead
 {
-    /// <summary>The leader of the region.</summary>
+    /// <summary>The region's leader.</summary>
     Leader,
 
     /// <summary>
@@ -17,8 +17,8 @@ public enum ReplicaRead
 }
 
 /// <summary>
-/// Which replicas answer the reads of a snapshot. They all return the same data. If a replica cannot answer, the client
-/// asks the leader. A client with a <see cref="TikvClientOptions.Site"/> chooses the nearest of them.
+/// Which replicas answer the reads of a snapshot. They all return the same data. If a replica cannot respond, the
+/// client asks the leader. A client with a <see cref="TikvClientOptions.Site"/> chooses the nearest of them.
 /// </summary>
 public sealed record SnapshotOptions
 {

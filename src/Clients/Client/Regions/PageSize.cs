@@ -4,7 +4,7 @@ namespace TiKvActors.Client.Regions;
 
 /// <summary>
 /// Chooses how many pairs the next page of a scan has. TiKV's protocol only limits the number of pairs in a page, but a
-/// store refuses to send an answer that is too large. So the client derives the number from the sizes that it has seen
+/// store refuses to send a response that is too large. So the client derives the number from the sizes that it has seen
 /// so far. Not thread-safe.
 /// </summary>
 internal sealed class PageSize(int maxPairs, int pageBytes)
@@ -33,8 +33,8 @@ internal sealed class PageSize(int maxPairs, int pageBytes)
     }
 
     /// <summary>
-    /// Called after the store was busy or its answer would have been too large. The next page has a single pair, which
-    /// always fits.
+    /// Called after the store was busy or its response would have been too large. The next page has a single pair,
+    /// which always fits.
     /// </summary>
     public void RecordRefusal() => _pairs = 1;
 }

@@ -9,11 +9,11 @@ namespace TiKvActors.Client.Regions;
 /// leaders after one attempt has failed. Thread-safe.
 /// </summary>
 /// <param name="random">Returns a random number that is at least 0 and less than 1.</param>
-/// <param name="site">The client's site; null if it is not known.</param>
+/// <param name="site">The client's site; null if unknown.</param>
 internal sealed class ReplicaChoice(SnapshotOptions options, string? site, Func<double> random) : IReplicaChoice
 {
     /// <summary>
-    /// The part of the reads that try any site, if the client's own has no replica. A first answer is always slow.
+    /// The fraction of reads that try any site, if the client's own has no replica. A first response is always slow.
     /// </summary>
     private const double ProbeShare = 0.005;
 

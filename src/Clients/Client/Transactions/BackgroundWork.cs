@@ -1,7 +1,7 @@
 namespace TiKvActors.Client.Transactions;
 
 /// <summary>
-/// Runs work that continues after its caller got an answer, such as the removal of a committed transaction's locks.
+/// Runs work that continues after its caller got a response, such as the removal of a committed transaction's locks.
 /// Thread-safe.
 /// </summary>
 internal sealed class BackgroundWork

@@ -8,13 +8,14 @@ using TiKvActors.Protocol.Routing;
 namespace TiKvActors.Client.Transactions;
 
 /// <summary>
-/// Commits one transaction, in the shortest way that fits:
+/// Commits one transaction with the cheapest protocol that applies:
 /// <code>
 /// one phase      all keys in one request: the store commits them when it is asked to prewrite them
 /// async commit   up to 256 keys: committed once all are prewritten, because every lock leads to all others
 /// two phases     committed once the primary's lock is committed; the only way with a check of reads in between
 /// </code>
-/// The other locks are committed in the background. For one call of <see cref="RunAsync"/>.
+/// The other locks are committed in the background. Call <see cref="RunAsync"/> only once. See the Percolator paper
+/// (Peng and Dabek, 2010), section 2.2. Compare client-go's txnkv/transaction/2pc.go.
 /// </summary>
 internal sealed class Committer
 {
@@ -276,7 +277,7 @@ internal sealed class Committer
                 var (response, sent) = await SendCommitAsync(call, commitTs).ConfigureAwait(false);
                 if (response.Error is null)
                     return CommitLocksInBackground(Math.Max(commitTs, response.CommitVersion), AllKeys.Except(sent));
-                // CommitTsExpired means that a later read has already passed the lock. Try again with a later commit
+                // CommitTsExpired means that a later read has already bypassed the lock. Retry with a later commit
                 // timestamp.
                 if (response.Error.CommitTsExpired is null)
                     throw KeyErrors.ToException(response.Error, call, _cluster.Keys);
@@ -358,9 +359,9 @@ internal sealed class Committer
     }
 
     /// <summary>
-    /// Handles the failure of a step. If an answer was lost that may have committed the transaction, its records in the
-    /// cluster tell the outcome. If they leave it open, the transaction is rolled back, so that late requests have no
-    /// effect. Throws unless the transaction is committed.
+    /// Handles the failure of a step. If a response was lost that may have committed the transaction, its records in
+    /// the cluster tell the outcome. If they leave it open, the transaction is rolled back, so that late requests have
+    /// no effect. Throws unless the transaction is committed.
     /// </summary>
     /// <returns>The commit timestamp, if the transaction is committed after all.</returns>
     private async Task<ulong> RecoverFromFailureAsync(Call step, Exception failure)
@@ -389,7 +390,7 @@ internal sealed class Committer
     }
 
     /// <summary>
-    /// Finds out the outcome, even if the commit is cancelled: its caller takes a cancellation for a rollback.
+    /// Determines the outcome, even if the commit is cancelled: its caller treats a cancellation as a rollback.
     /// </summary>
     private async Task<TxnStatus> DecideAsync(Exception failure)
     {

@@ -36,8 +36,8 @@ internal sealed class HeartBeat : IDisposable
             await pause.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             if (end.IsCancellationRequested)
                 return;
-            // Start the next interval before this heartbeat. If the heartbeat fails only after the whole interval,
-            // the next one is sent at once.
+            // Start the next interval before this heartbeat. If the heartbeat fails only after the whole interval, the
+            // next one is sent immediately.
             pause = Task.Delay(interval, _cluster.Time, end);
             try
             {
@@ -45,7 +45,7 @@ internal sealed class HeartBeat : IDisposable
             }
             catch (Exception e) when (e is TikvException or OperationCanceledException)
             {
-                // The next heartbeat may succeed. If none does, the commit notices that the lock has expired.
+                // The next heartbeat may succeed. If none does, the commit detects that the lock has expired.
             }
         }
     }

@@ -8,10 +8,10 @@ namespace TiKvActors.Client;
 /// <para>
 /// Its reads return a key as the transaction has written or locked it, and any other key from its snapshot. They fail
 /// like those of an <see cref="ISnapshot"/>. A scan does not show the writes that the transaction makes after the
-/// enumeration has begun.
+/// enumeration has started.
 /// </para>
 /// <para>
-/// Thread-safe. Calls may run at the same time, and take effect in the order in which they were made. In a pessimistic
+/// Thread-safe. Calls may run concurrently, and take effect in the order in which they were made. In a pessimistic
 /// transaction, a call first waits for the locks of earlier calls, for up to
 /// <see cref="TikvClientOptions.CallTimeout"/>. Await all calls before a commit or a savepoint. Calls that are still
 /// running at a rollback or at the disposal fail with an <see cref="InvalidOperationException"/>.
@@ -20,9 +20,9 @@ namespace TiKvActors.Client;
 public interface ITransaction : IKeyReader, IAsyncDisposable, IDisposable
 {
     /// <summary>
-    /// The timestamp of the snapshot. It also identifies the transaction, for example in errors of other transactions.
-    /// In <see cref="ITransactionClient.RunAsync{T}"/>, it is 0 until the transaction's first read. A pessimistic
-    /// lock before the first read can move the snapshot to a later time; this timestamp stays the same.
+    /// The snapshot's timestamp. It also identifies the transaction, for example in errors of other transactions. In
+    /// <see cref="ITransactionClient.RunAsync{T}"/>, it is 0 until the transaction's first read. A pessimistic lock
+    /// before the first read can move the snapshot to a later time; this timestamp stays the same.
     /// </summary>
     ulong StartTimestamp { get; }
 
@@ -32,8 +32,8 @@ public interface ITransaction : IKeyReader, IAsyncDisposable, IDisposable
     ulong? CommitTimestamp { get; }
 
     /// <summary>
-    /// The first key that the transaction has written or locked; null if there is none. The record of this key decides
-    /// whether the transaction is committed (<see cref="ITransactionClient.FindOutcomeAsync"/>).
+    /// The first key that the transaction has written or locked; null if none. The record of this key decides whether
+    /// the transaction is committed (<see cref="ITransactionClient.FindOutcomeAsync"/>).
     /// </summary>
     byte[]? PrimaryKey { get; }
 
@@ -60,9 +60,9 @@ public interface ITransaction : IKeyReader, IAsyncDisposable, IDisposable
     Task InsertAsync(TikvBytes key, TikvBytes value, CancellationToken cancellationToken = default);
 
     /// <summary>
-    /// Adds to a counter that many transactions change at the same time (<see cref="TikvExtensions.GetCounterAsync"/>).
-    /// A counter is the sum of up to 1,024 keys, which begin with its own key. Each transaction locks and writes a
-    /// random one of them, so additions seldom conflict. Await the call before you read the counter.
+    /// Adds to a counter that many transactions change concurrently (<see cref="TikvExtensions.GetCounterAsync"/>). A
+    /// counter is the sum of up to 1,024 keys, which begin with its own key. Each transaction locks and writes a random
+    /// one of them, so additions seldom conflict. Await the call before you read the counter.
     /// </summary>
     /// <param name="amount">May be negative.</param>
     /// <exception cref="OverflowException">That key's part of the sum would not fit a <see cref="long"/>.</exception>
@@ -70,15 +70,15 @@ public interface ITransaction : IKeyReader, IAsyncDisposable, IDisposable
     Task AddToCounterAsync(TikvBytes counter, long amount = 1, CancellationToken cancellationToken = default);
 
     /// <summary>
-    /// Reads keys and makes sure that no other transaction changes them before this one commits, like SELECT ... FOR
+    /// Reads keys and ensures that no other transaction changes them before this one commits, like SELECT ... FOR
     /// UPDATE in SQL. A pessimistic transaction locks the keys now and reads their latest values, which may be newer
     /// than its snapshot; its later reads return these values, too. But if it has already read or scanned a key that
     /// has changed since, there is a conflict. An optimistic transaction reads its snapshot, and its commit fails if
     /// one of the keys has changed since.
     /// <para>
-    /// If a pessimistic lock meets a newer commit before the transaction's first read, later reads use a snapshot from
-    /// after the lock. So a lock can guard other keys. If the transaction has already read something, its next scan or
-    /// read of an unlocked key throws a <see cref="WriteConflictException"/>, and rolls it back.
+    /// If a pessimistic lock encounters a newer commit before the transaction's first read, later reads use a snapshot
+    /// from after the lock. So a lock can guard other keys. If the transaction has already read something, its next
+    /// scan or read of an unlocked key throws a <see cref="WriteConflictException"/>, and rolls it back.
     /// </para>
     /// </summary>
     /// <param name="wait">
@@ -100,7 +100,7 @@ public interface ITransaction : IKeyReader, IAsyncDisposable, IDisposable
     );
 
     /// <summary>Reads and locks a single key.</summary>
-    /// <returns>The value of the key; null if the key is absent.</returns>
+    /// <returns>The key's value; null if the key is absent.</returns>
     /// <inheritdoc cref="LockAsync(IReadOnlyList{TikvBytes}, TimeSpan?, CancellationToken)"/>
     Task<byte[]?> LockAsync(TikvBytes key, TimeSpan? wait = null, CancellationToken cancellationToken = default);
 
@@ -122,7 +122,7 @@ public interface ITransaction : IKeyReader, IAsyncDisposable, IDisposable
     );
 
     /// <summary>
-    /// Commits the transaction: all of its writes happen, or none. The transaction has ended afterwards, even if the
+    /// Commits the transaction: all its writes happen, or none. The transaction has ended afterwards, even if the
     /// commit fails. A commit that is cancelled after it was sent finds out its outcome, for up to
     /// <see cref="TikvClientOptions.AttemptTimeout"/>. It succeeds if the cancellation came too late.
     /// </summary>
@@ -134,9 +134,9 @@ public interface ITransaction : IKeyReader, IAsyncDisposable, IDisposable
     /// <exception cref="KeyExistsException">Nothing was written.</exception>
     /// <exception cref="DeadlineExceededException">Nothing was written.</exception>
     /// <exception cref="CommitUndeterminedException">
-    /// It is unknown whether everything was written or nothing. An answer was lost, and the client could not find out
-    /// the outcome: the store that knows it is unavailable, or the transaction is so old that garbage collection may
-    /// have removed its records.
+    /// It is unknown whether everything was written or nothing. A response was lost, and the client could not find out
+    /// the outcome: the store that knows it is unavailable, or the transaction is so old that GC may have removed its
+    /// records.
     /// </exception>
     Task CommitAsync(CancellationToken cancellationToken = default);
 
@@ -151,11 +151,11 @@ public interface ITransaction : IKeyReader, IAsyncDisposable, IDisposable
     Task CommitBeforeAsync(ulong deadline, CancellationToken cancellationToken = default);
 
     /// <summary>Rolls the transaction back, unless it has ended. Its locks are released in the background.</summary>
-    /// <exception cref="InvalidOperationException">The commit is running, and goes on.</exception>
+    /// <exception cref="InvalidOperationException">The commit is running, and continues.</exception>
     void RollBack();
 
     /// <summary>
-    /// Marks the present state of the transaction's writes, so that <see cref="RollBackTo"/> can undo later ones.
+    /// Marks the current state of the transaction's writes, so that <see cref="RollBackTo"/> can undo later ones.
     /// </summary>
     /// <exception cref="InvalidOperationException">Calls of the transaction are running.</exception>
     Savepoint SetSavepoint();

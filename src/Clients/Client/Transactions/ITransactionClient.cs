@@ -3,17 +3,17 @@ namespace TiKvActors.Client;
 /// <summary>
 /// Runs transactions over any keys of a cluster. Transactional keys are separate from the keys of
 /// <see cref="IRawClient"/>. <see cref="TikvClient"/> describes timeouts and errors. Any number of transactions may be
-/// open at the same time. Thread-safe.
+/// open concurrently. Thread-safe.
 /// </summary>
 public interface ITransactionClient
 {
     /// <summary>
     /// Runs a transaction and commits it. Its snapshot is taken at its first read. If the transaction conflicts with
     /// others, it runs again with a new snapshot, until the call timeout is over. Transactions of this client that have
-    /// conflicted over the same key run one after the other.
+    /// conflicted over the same key run sequentially.
     /// <para>
     /// <paramref name="body"/> may run more than once, so its only effects should be those of the transaction. It may
-    /// commit or roll back by itself. After a commit, or if the outcome of a commit is unknown, it does not run again.
+    /// commit or roll back on its own. After a commit, or if the outcome of a commit is unknown, it does not run again.
     /// An error that has ended the transaction counts even if the body has caught it. Cancelling the token rolls the
     /// transaction back, so its calls fail.
     /// </para>
@@ -40,7 +40,7 @@ public interface ITransactionClient
     );
 
     /// <summary>
-    /// Begins a transaction. Its snapshot shows the present state, unless <paramref name="options"/> set another
+    /// Starts a transaction. Its snapshot shows the current state, unless <paramref name="options"/> set another
     /// timestamp.
     /// </summary>
     Task<ITransaction> BeginAsync(TransactionOptions? options = null, CancellationToken cancellationToken = default);
@@ -74,16 +74,16 @@ public interface ITransactionClient
 
     /// <summary>
     /// Returns the outcome of a transaction whose commit was not answered. The transaction may belong to another
-    /// client. If it is not decided yet, this call rolls it back, so the answer is final.
+    /// client. If it is not decided yet, this call rolls it back, so the response is final.
     /// </summary>
     /// <param name="startTimestamp">The start timestamp of the transaction.</param>
     /// <param name="primaryKey">
-    /// The transaction's <see cref="ITransaction.PrimaryKey"/>. With any other key, the answer may be wrong.
+    /// The transaction's <see cref="ITransaction.PrimaryKey"/>. With any other key, the response may be wrong.
     /// </param>
     /// <returns>The commit timestamp. Null: the transaction had no effect and never will.</returns>
     /// <exception cref="InvalidRequestException">The key is empty or too long.</exception>
     /// <exception cref="UndeterminedException">
-    /// The transaction began so long ago that its records may have been removed by garbage collection.
+    /// The transaction began so long ago that its records may have been removed by GC.
     /// </exception>
     Task<ulong?> FindOutcomeAsync(
         ulong startTimestamp,

@@ -12,7 +12,7 @@ internal static class KeyErrors
         "the transaction was rolled back, because its locks had expired or a client has asked for its outcome: "
         + "run it again";
 
-    /// <returns>The locks among the errors; empty if there are none.</returns>
+    /// <returns>The locks among the errors; empty if none.</returns>
     /// <exception cref="TikvException">One of the errors is not a lock.</exception>
     public static List<LockInfo> LocksIn(IEnumerable<KeyError?> errors, Call call, KeySpace keys)
     {

@@ -23,8 +23,8 @@ internal sealed class LockResolver
     }
 
     /// <summary>
-    /// Handles the locks that a read has found. The caller can then try again, with the updated
-    /// <paramref name="passed"/>.
+    /// Handles the locks that a read has found. The caller can then retry, with the updated <paramref name="passed"/>.
+    /// Compare client-go's txnkv/txnlock/lock_resolver.go.
     /// </summary>
     public async Task ResolveForReadAsync(Call call, IReadOnlyList<LockInfo> locks, ulong readTs, PassedLocks passed)
     {
@@ -58,7 +58,7 @@ internal sealed class LockResolver
         _transactions.NoteOwnCommit(startTs, primary, commitTs);
 
     /// <summary>Handles the locks that a write has found: removes the locks of decided transactions.</summary>
-    /// <returns>A lock that could not be removed; null if there is none.</returns>
+    /// <returns>A lock that could not be removed; null if none.</returns>
     public async Task<LockInfo?> ClearAsync(Call call, IReadOnlyList<LockInfo> locks)
     {
         var now = await _cluster.ApproximateNowAsync(call.ForAuxiliaryRequests()).ConfigureAwait(false);
@@ -70,17 +70,17 @@ internal sealed class LockResolver
     }
 
     /// <summary>
-    /// Remembers a lock as the reason of a failed attempt. If the call's time is over before the next attempt is
+    /// Records a lock as the reason of a failed attempt. If the call's time is over before the next attempt is
     /// answered, its exception names the lock.
     /// </summary>
     public void NoteLock(Call call, LockInfo met) =>
         call.Failed(Problem.Locked, KeyErrors.Describe(met, _cluster.Keys));
 
     /// <summary>
-    /// Finds out whether a transaction is committed. If its records and locks leave that open, rolls it back.
+    /// Determines whether a transaction is committed. If its records and locks leave that open, rolls it back.
     /// </summary>
     /// <exception cref="UndeterminedException">
-    /// The transaction began so long ago that its records may have been removed by garbage collection.
+    /// The transaction began so long ago that its records may have been removed by GC.
     /// </exception>
     public async Task<TxnStatus> DecideAsync(Call call, ByteString primary, ulong startTs)
     {
@@ -88,8 +88,8 @@ internal sealed class LockResolver
         var status = await _transactions
             .CheckAsync(new Requests(_cluster, call), asked, 0, now: ulong.MaxValue, rollBackIfMissing: true)
             .ConfigureAwait(false);
-        // Garbage collection removes the record of a committed transaction once other transactions have written the
-        // key. A missing record then proves nothing.
+        // GC removes the record of a committed transaction once other transactions have written the key. A missing
+        // record then proves nothing.
         if (
             status.State != TxnState.Committed
             && _cluster.SafePoints.MayBeCollected(startTs)
@@ -143,7 +143,7 @@ internal sealed class LockResolver
 
         public Exception ToException(KeyError error) => KeyErrors.ToException(error, call, cluster.Keys);
 
-        /// <summary>A backup also meets the locks of clients that use API V1 in a cluster of mode v2.</summary>
+        /// <summary>A backup also encounters the locks of clients that use API V1 in an API v2 cluster.</summary>
         private IRegionRequest InModeOf(ByteString key, IRegionRequest request)
         {
             if (!KeyspaceKeys.Contains(key.Span))

@@ -12,7 +12,7 @@ namespace TiKvActors.Client.Transactions;
 internal readonly record struct WantedLock(ByteString Key, bool MustBeUnchanged);
 
 /// <summary>A pessimistic lock that a transaction has taken.</summary>
-/// <param name="Value">The value of the key; null if the key is absent.</param>
+/// <param name="Value">The key's value; null if the key is absent.</param>
 /// <param name="ForUpdateTs">
 /// The timestamp as of which the value was read. The commit needs a lock with exactly this timestamp. A delayed request
 /// may have taken a lock with another one, after newer writes.
@@ -49,16 +49,16 @@ internal sealed class LockStatement(
     private readonly TakenLock[] _taken = new TakenLock[wanted.Count];
 
     /// <summary>
-    /// True if a request that has waited for a key gets the lock even if the key was written in the meantime, together
-    /// with the new value. Otherwise, every commit would wake all waiting transactions one after the other, only to let
-    /// them start again. Stores support this for single keys only.
+    /// True if a request that has waited for a key gets the lock even if the key was written meanwhile, together with
+    /// the new value. Otherwise, every commit would wake all waiting transactions sequentially, only to let them start
+    /// again. Stores support this for single keys only.
     /// </summary>
     private readonly bool _isForced = wanted is [{ MustBeUnchanged: false }];
 
     /// <summary>The timestamp as of which the present attempt locks its keys.</summary>
     private ulong _forUpdateTs;
 
-    /// <summary>The conflict that made the last attempt fail; null if there was none.</summary>
+    /// <summary>The conflict that made the last attempt fail; null if none.</summary>
     private Exception? _conflict;
 
     /// <summary>True if a running transaction has locked one of the keys.</summary>
@@ -117,7 +117,7 @@ internal sealed class LockStatement(
         {
             if (conflict.Conflict.ConflictCommitTs <= _forUpdateTs)
             {
-                // The key was released, and this transaction has seen its latest version: try again.
+                // The key was released, and this transaction has seen its latest version: retry.
                 cluster.Locks.NoteLock(
                     part,
                     new LockInfo { Key = conflict.Conflict.Key, LockVersion = conflict.Conflict.ConflictTs }
@@ -138,8 +138,8 @@ internal sealed class LockStatement(
                 $"{KeyErrors.Describe(inTheWay, cluster.Keys)}, "
                     + $"which did not release it within {wait!.Value.TotalSeconds:0.###} s: try again, or wait longer"
             );
-        // A request that has waited at the store is repeated at once, to keep its place in the queue. If the store
-        // answered quickly, pause first, to avoid flooding it.
+        // A request that has waited at the store is retried immediately, to keep its place in the queue. If the store
+        // answered quickly, back off first, to avoid flooding it.
         if (cluster.Time.GetElapsedTime(asked) < storeWait / 2)
             await part.PauseAsync(BackoffKind.Contention).ConfigureAwait(false);
         return share;

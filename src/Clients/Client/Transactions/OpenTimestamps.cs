@@ -47,9 +47,7 @@ internal sealed class OpenTimestamps(TimeSpan idleLimit, TimeSpan maxHold)
     /// <summary>Records that a snapshot will not be read any more.</summary>
     public void End(ulong timestamp) => Change(timestamp, entry => entry.LastRead = null);
 
-    /// <returns>
-    /// The oldest open timestamp that is greater than <paramref name="after"/>; null if there is none.
-    /// </returns>
+    /// <returns>The oldest open timestamp that is greater than <paramref name="after"/>; null if none.</returns>
     public ulong? Oldest(TimeSpan now, ulong after = 0)
     {
         lock (_lock)
@@ -66,7 +64,7 @@ internal sealed class OpenTimestamps(TimeSpan idleLimit, TimeSpan maxHold)
     }
 
     /// <summary>
-    /// Forgets a timestamp that is too old to be registered, so that the later ones can be registered.
+    /// Discards a timestamp that is too old to be registered, so that the later ones can be registered.
     /// </summary>
     public void GiveUp(ulong timestamp)
     {

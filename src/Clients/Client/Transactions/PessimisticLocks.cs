@@ -6,7 +6,8 @@ namespace TiKvActors.Client.Transactions;
 
 /// <summary>
 /// Takes the locks of a pessimistic transaction, keeps them alive, and releases them. Only one <see cref="TakeAsync"/>
-/// may run at a time. <see cref="ReleaseAll"/> may be called meanwhile, on any thread.
+/// may run at a time. <see cref="ReleaseAll"/> may be called meanwhile, on any thread. Compare client-go's
+/// txnkv/transaction/pessimistic.go.
 /// </summary>
 /// <remarks>
 /// Locks and releases travel on different connections, so either can overtake the other. Therefore a release is
@@ -20,7 +21,7 @@ internal sealed class PessimisticLocks(TxnCluster cluster, ulong startTs)
     /// <summary>Guards the fields below.</summary>
     private readonly Lock _gate = new();
 
-    /// <summary>The keys that may be locked, and whose release has not begun.</summary>
+    /// <summary>The keys that may be locked, and whose release has not started.</summary>
     private readonly HashSet<ByteString> _requested = [];
     private CancellationTokenRegistration _releaseOnClose;
     private HeartBeat? _heartBeat;
@@ -101,7 +102,7 @@ internal sealed class PessimisticLocks(TxnCluster cluster, ulong startTs)
         }
     }
 
-    /// <summary>Notes keys before they are sent to a store.</summary>
+    /// <summary>Records keys before they are sent to a store.</summary>
     /// <returns>The source of <see cref="_answered"/>.</returns>
     private TaskCompletionSource Request(IEnumerable<ByteString> keys, ByteString primary)
     {

@@ -6,8 +6,8 @@ using TiKvActors.Protocol.Routing;
 namespace TiKvActors.Client.Transactions;
 
 /// <summary>
-/// Makes sure that what a serializable transaction has read from its snapshot is still true at its commit timestamp.
-/// The transaction then has the same effect as if it had run alone at that moment. See docs/internals/serializable.md.
+/// Validates that the read set of a serializable transaction is unchanged at its commit timestamp. The transaction then
+/// has the same effect as if it had run alone at that moment. See docs/internals/serializable.md.
 /// </summary>
 /// <param name="ranges">Ascending, and without overlaps.</param>
 internal sealed class ReadCheck(TxnCluster cluster, ulong startTs, List<ReadRange> ranges, long keysRead)
@@ -81,9 +81,9 @@ internal sealed class ReadCheck(TxnCluster cluster, ulong startTs, List<ReadRang
         ];
 
     /// <summary>
-    /// Removes the lock of a transaction that has ended, or else waits for it a moment. Unlike a read, the check doesn't
-    /// push the other transaction, which might have to check again and push this one in turn. As in a prewrite, only
-    /// the younger of two transactions waits, so they cannot wait for each other.
+    /// Removes the lock of a transaction that has ended, or else waits for it a moment. Unlike a read, the check
+    /// doesn't push the other transaction, which might have to check again and push this one in turn. As in a prewrite,
+    /// only the younger of two transactions waits, so they cannot wait for each other.
     /// </summary>
     private async Task WaitForAsync(Call call, LockInfo met)
     {

@@ -15,8 +15,8 @@ internal readonly record struct ReadRange(ByteString Start, ByteString End)
 }
 
 /// <summary>
-/// What a transaction has read from its snapshot, including the keys that it has found absent. A set that outgrows its
-/// memory joins neighbouring ranges, which can only cause more conflicts. One caller at a time.
+/// What a transaction has read from its snapshot, including the keys that it has found absent. A set that exceeds its
+/// memory limit merges neighbouring ranges, which can only cause more conflicts. One caller at a time.
 /// </summary>
 internal sealed class ReadSet(long maxBytes)
 {
@@ -47,7 +47,7 @@ internal sealed class ReadSet(long maxBytes)
         Add(ReadRange.Of(key));
     }
 
-    /// <summary>Begins a scan. The caller updates its progress, and calls <see cref="EndScan"/>.</summary>
+    /// <summary>Starts a scan. The caller updates its progress, and calls <see cref="EndScan"/>.</summary>
     public ScanProgress BeginScan(ReadRange range, bool isReverse)
     {
         var scan = new ScanProgress(range, isReverse);
@@ -107,7 +107,7 @@ internal sealed class ReadSet(long maxBytes)
     }
 
     /// <summary>
-    /// Halves the number of ranges. Joins the neighbours with the longest common prefixes, because those with short
+    /// Halves the number of ranges. Merges the neighbours with the longest common prefixes, because those with short
     /// ones may have whole tables between them.
     /// </summary>
     private void Widen()
@@ -124,7 +124,7 @@ internal sealed class ReadSet(long maxBytes)
     private static long BytesOf(ReadRange range) => range.Start.Length + range.End.Length + RangeOverheadBytes;
 }
 
-/// <summary>How far the application has followed a scan. One caller at a time.</summary>
+/// <summary>How far the application has consumed a scan. One caller at a time.</summary>
 internal sealed class ScanProgress(ReadRange range, bool isReverse)
 {
     private ByteString? _last;
@@ -136,7 +136,7 @@ internal sealed class ScanProgress(ReadRange range, bool isReverse)
     /// <summary>True once the application has learned that the range has no more pairs.</summary>
     public bool IsComplete { get; set; }
 
-    /// <summary>The part of the range that the application knows; null if there is none.</summary>
+    /// <summary>The part of the range that the application knows; null if none.</summary>
     public ReadRange? Read
     {
         get

@@ -8,9 +8,9 @@ using TiKvActors.Protocol.Routing;
 namespace TiKvActors.Client.Transactions;
 
 /// <summary>
-/// Tells PD the oldest timestamp at which this client still reads, so that garbage collection keeps the versions that
-/// it needs. There is one barrier for the whole client, which expires if the client dies. Short transactions are never
-/// registered. Thread-safe.
+/// Tells PD the oldest timestamp at which this client still reads, so that GC keeps the versions that it needs. There
+/// is one barrier for the whole client, which expires if the client dies. Short transactions are never registered.
+/// Thread-safe.
 /// </summary>
 internal sealed class SafePointKeeper
 {
@@ -23,9 +23,7 @@ internal sealed class SafePointKeeper
     private readonly OpenTimestamps _open;
     private readonly long _origin;
 
-    /// <summary>
-    /// The id of the barrier. It also tells administrators which client holds garbage collection back.
-    /// </summary>
+    /// <summary>The id of the barrier. It also tells administrators which client blocks GC.</summary>
     private readonly string _id = string.Create(
         CultureInfo.InvariantCulture,
         $"client-{Environment.MachineName}-{Environment.ProcessId}-{Interlocked.Increment(ref _count)}-{Random.Shared.Next():x}"
@@ -76,8 +74,8 @@ internal sealed class SafePointKeeper
     }
 
     /// <summary>
-    /// Returns whether garbage collection may have passed a timestamp, even if it is held. A client that was suspended
-    /// may have missed the time to register, which only the machine's clock shows.
+    /// Returns whether GC may have passed a timestamp, even if it is held. A client that was suspended may have missed
+    /// the time to register, which only the machine's clock shows.
     /// </summary>
     public bool MayBeCollected(ulong timestamp)
     {
@@ -111,7 +109,7 @@ internal sealed class SafePointKeeper
             _isWatching = true;
         }
 
-        // The watch serves all transactions, so it must not inherit the trace of the first one.
+        // The update loop serves all transactions, so it must not inherit the trace of the first one.
         using (ExecutionContext.SuppressFlow())
             _ = WatchAsync();
     }
@@ -134,12 +132,13 @@ internal sealed class SafePointKeeper
         }
     }
 
-    /// <returns>False if a timestamp was opened in the meantime, so that watching has to continue.</returns>
+    /// <returns>False if a timestamp was opened meanwhile, so that the update loop has to continue.</returns>
     private bool HasEnded()
     {
         lock (_lock)
         {
-            // Reset the flag before the check, so that a timestamp that is opened after the check starts a new watch.
+            // Reset the flag before the check, so that a timestamp that is opened after the check starts a new update
+            // loop.
             Volatile.Write(ref _isWatching, false);
             if (_open.Oldest(Now) is null)
                 return true;
@@ -189,8 +188,8 @@ internal sealed class SafePointKeeper
         }
         catch (Exception e) when (e is TikvException or OperationCanceledException)
         {
-            // PD is unavailable, so it does not advance the safe points, either. The next round tries again. Or the
-            // client is closing.
+            // PD is unavailable, so it does not advance the safe points, either. The next round retries. Or the client
+            // is closing.
         }
 
         return true;
@@ -209,7 +208,7 @@ internal sealed class SafePointKeeper
         }
         catch (TikvException)
         {
-            // The barrier expires by itself.
+            // The barrier expires on its own.
         }
     }
 

@@ -139,7 +139,7 @@ internal sealed class Snapshot : ISnapshot
     }
 
     /// <summary>Sets the snapshot's timestamp to the present time, unless it has one already.</summary>
-    /// <returns>The timestamp of the snapshot.</returns>
+    /// <returns>The snapshot's timestamp.</returns>
     internal async ValueTask<ulong> EnsureTimestampAsync(Call call)
     {
         if (ChecksTimestamp)

@@ -6,7 +6,7 @@ namespace TiKvActors.Client.Transactions;
 /// <summary>The keys and values of sequences and counters. Values are decimal digits, as in JSON.</summary>
 internal static class StoredNumbers
 {
-    /// <summary>The most keys that a counter has.</summary>
+    /// <summary>The maximum number of keys that a counter has.</summary>
     public const int Shards = 1024;
 
     /// <summary>Follows a counter's key. If that is a tuple, the keys of the shards are tuples, too.</summary>

@@ -48,8 +48,10 @@ public sealed class TikvSequence
         _maxBlockSize = maxBlockSize;
     }
 
-    /// <summary>Returns the next number. After any error, the call may be repeated.</summary>
-    /// <exception cref="InvalidRequestException">The key is empty or too long, or its value is not a number.</exception>
+    /// <summary>Returns the next number. After any error, the call may be retried.</summary>
+    /// <exception cref="InvalidRequestException">
+    /// The key is empty or too long, or its value is not a number.
+    /// </exception>
     /// <exception cref="TikvException">No block could be reserved.</exception>
     public Task<long> NextAsync(CancellationToken cancellationToken = default)
     {
@@ -74,7 +76,9 @@ public sealed class TikvSequence
         return waiter.Task.WaitAsync(cancellationToken);
     }
 
-    /// <summary>Reserves numbers as long as callers wait. An exception goes to the callers of its reservation.</summary>
+    /// <summary>
+    /// Reserves numbers as long as callers wait. An exception goes to the callers of its reservation.
+    /// </summary>
     private async Task ServeAsync()
     {
         while (TakeWaiting() is { } batch)

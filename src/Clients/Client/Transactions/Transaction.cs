@@ -9,9 +9,9 @@ namespace TiKvActors.Client.Transactions;
 
 /// <inheritdoc cref="ITransaction"/>
 /// <remarks>
-/// Each call counts as running from its start to its end, and uses the buffer only under the gate. Calls of a
-/// pessimistic transaction also take turns, because they wait for a store before they change the buffer. Reads of the
-/// snapshot need no turn, and run in parallel.
+/// Each call counts as running from its start to its end, and uses the buffer only under the lock. Calls of a
+/// pessimistic transaction also run one at a time, because they wait for a store before they change the buffer. Reads
+/// of the snapshot run in parallel.
 /// </remarks>
 internal sealed class Transaction : ITransaction
 {
@@ -46,7 +46,7 @@ internal sealed class Transaction : ITransaction
     private Exception? _failure;
 
     /// <param name="startTimestamp">
-    /// The timestamp of the snapshot. 0: the first read or the commit determines it; not allowed for pessimistic
+    /// The snapshot's timestamp. 0: the first read or the commit determines it; not allowed for pessimistic
     /// transactions.
     /// </param>
     internal Transaction(TxnCluster cluster, ulong startTimestamp, TransactionOptions? options)
@@ -75,7 +75,9 @@ internal sealed class Transaction : ITransaction
 
     public bool IsOpen => !_hasEnded;
 
-    /// <summary>True if the transaction is committed, or if that is unknown. It must not be run again then.</summary>
+    /// <summary>
+    /// True if the transaction is committed, or if its outcome is unknown. It must not be run again then.
+    /// </summary>
     internal bool MayBeCommitted => IsCommitting || _failure is UndeterminedException || CommitTimestamp is not null;
 
     /// <summary>The timestamp of the snapshot, which a lock may have moved past the start timestamp.</summary>
@@ -368,7 +370,9 @@ internal sealed class Transaction : ITransaction
         }
     }
 
-    /// <summary>Prepares the snapshot for a read, or ends the transaction. It must be the caller's turn.</summary>
+    /// <summary>
+    /// Prepares the snapshot for a read, or aborts the transaction. The caller must be first in the call queue.
+    /// </summary>
     private async ValueTask BeginReadAsync(CancellationToken cancellationToken)
     {
         try
@@ -514,7 +518,9 @@ internal sealed class Transaction : ITransaction
         }
     }
 
-    /// <summary>Takes the pessimistic locks that the transaction lacks. It must be the caller's turn.</summary>
+    /// <summary>
+    /// Takes the pessimistic locks that the transaction lacks. The caller must be first in the call queue.
+    /// </summary>
     private async Task LockAtStoresAsync(
         List<ByteString> requestKeys,
         Func<ByteString, bool> mustBeUnchanged,
@@ -533,15 +539,15 @@ internal sealed class Transaction : ITransaction
         }
         catch (TxnRetryableException e)
         {
-            // A commit would now write only a part of the transaction. The rollback also lets other transactions have
-            // the locks.
+            // A commit would now write only part of the transaction. The rollback also lets other transactions have the
+            // locks.
             Abort(e);
             throw;
         }
     }
 
     /// <summary>
-    /// Locks a key unless it is locked, or has changed since the snapshot. It must be the caller's turn.
+    /// Locks a key unless it is locked, or has changed since the snapshot. The caller must be first in the call queue.
     /// </summary>
     /// <returns>The value; null if the key is skipped.</returns>
     private async Task<ByteString?> TryLockAsync(ByteString requestKey, CancellationToken cancellationToken)
@@ -678,7 +684,7 @@ internal sealed class Transaction : ITransaction
         _cluster.SafePoints.Release(StartTimestamp);
     }
 
-    /// <summary>Enters the gate, or throws if the transaction has ended.</summary>
+    /// <summary>Takes the lock, or throws if the transaction has ended.</summary>
     private Lock.Scope EnterIfOpen()
     {
         var scope = _gate.EnterScope();
@@ -695,7 +701,8 @@ internal sealed class Transaction : ITransaction
     }
 
     /// <summary>
-    /// Returns the error of calls after the end. Concurrent calls share a conflict, so each of them leads to a retry.
+    /// Returns the error for calls on a finished transaction. Concurrent calls share a conflict, so each of them leads
+    /// to a retry.
     /// </summary>
     private Exception Ended() =>
         _failure is TxnRetryableException or OperationCanceledException && _commit is null

@@ -128,8 +128,8 @@ internal sealed class TransactionClient : ITransactionClient
                     _cluster.Telemetry.NoteRetry(new Operation("transaction"), "Conflict", e.Message);
                 }
 
-                // After a write conflict, no pause is needed: the other transaction has committed or is committing, so
-                // there is progress.
+                // After a write conflict, no backoff is needed: the other transaction has committed or is committing,
+                // so there is progress.
                 if (failure is not WriteConflictException conflict)
                 {
                     await call.PauseAsync(BackoffKind.Contention).ConfigureAwait(false);

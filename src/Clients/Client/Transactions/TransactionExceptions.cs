@@ -23,7 +23,7 @@ public sealed class WriteConflictException(string message, byte[] key, ulong con
 public sealed class CommitTooLateException(string message) : TxnRetryableException(message);
 
 /// <summary>
-/// The transaction may have committed: all of its writes have happened, or none. Don't run it again before
+/// The transaction may have committed: all its writes have happened, or none. Don't run it again before
 /// <see cref="TikvExtensions.FindOutcomeAsync"/> has told which.
 /// </summary>
 public sealed class CommitUndeterminedException(
@@ -42,8 +42,8 @@ public sealed class CommitUndeterminedException(
 
 /// <summary>
 /// The snapshot is older than the cluster's safe point, so versions that it needs may have been removed. Nothing was
-/// written. Begin again with a new snapshot. To keep old versions for longer, increase <c>tikv.gc.life-time</c> or set
-/// a barrier (<see cref="Admin.GcApi.SetBarrierAsync"/>).
+/// written. Start over with a new snapshot. To keep old versions for longer, increase <c>tikv.gc.life-time</c> or set a
+/// barrier (<see cref="Admin.GcApi.SetBarrierAsync"/>).
 /// </summary>
 public sealed class SnapshotTooOldException(string message) : TikvException(message);
 

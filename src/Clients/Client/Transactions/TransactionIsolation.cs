@@ -1,6 +1,6 @@
 namespace TiKvActors.Client;
 
-/// <summary>How a transaction is protected from others that run at the same time.</summary>
+/// <summary>How a transaction is protected from others that run concurrently.</summary>
 public enum TransactionIsolation
 {
     /// <summary>

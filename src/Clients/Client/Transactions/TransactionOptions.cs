@@ -4,9 +4,9 @@ namespace TiKvActors.Client;
 public sealed record TransactionOptions
 {
     /// <summary>
-    /// True (pessimistic): each write locks its key at once and waits for the locks of other transactions. Conflicts
-    /// then show at the write and not at the commit. This is better if many transactions write the same keys. False
-    /// (optimistic): the client sends no writes before the commit.
+    /// True (pessimistic): each write locks its key immediately and waits for the locks of other transactions.
+    /// Conflicts then show at the write and not at the commit. This is better if many transactions write the same keys.
+    /// False (optimistic): the client sends no writes before the commit.
     /// </summary>
     public bool Pessimistic { get; init; }
 
@@ -15,7 +15,7 @@ public sealed record TransactionOptions
 
     /// <summary>
     /// The timestamp of the snapshot, from PD. Null: now. A transaction with a given timestamp can neither write nor
-    /// lock. Stores identify transactions by this timestamp, so they would take two writers that share it for one.
+    /// lock. Stores identify transactions by this timestamp, so they would mistake two writers that share it for one.
     /// </summary>
     public ulong? StartTimestamp { get; init; }
 }

@@ -5,12 +5,12 @@ using TiKvActors.Protocol.Routing;
 namespace TiKvActors.Client.Transactions;
 
 /// <summary>
-/// The snapshot that a transaction reads. A pessimistic lock that meets a newer commit makes it outdated, because it
-/// lacks what the lock's last holder wrote. An outdated snapshot is replaced if nothing was read from it. The calls of
-/// a pessimistic transaction use this class during their turns.
+/// The snapshot that a transaction reads. A pessimistic lock that encounters a newer commit makes it outdated, because
+/// it lacks what the lock's last holder wrote. An outdated snapshot is replaced if nothing was read from it. The calls
+/// of a pessimistic transaction use this class one at a time.
 /// </summary>
 /// <param name="start">
-/// The snapshot at the start timestamp. The transaction holds it against garbage collection, which covers later ones.
+/// The snapshot at the start timestamp. The transaction holds it against GC, which covers later ones.
 /// </param>
 internal sealed class TransactionSnapshot(TxnCluster cluster, Snapshot start)
 {
@@ -19,7 +19,7 @@ internal sealed class TransactionSnapshot(TxnCluster cluster, Snapshot start)
 
     public Snapshot Current { get; private set; } = start;
 
-    /// <summary>True once a read has begun. <see cref="Current"/> doesn't change after that.</summary>
+    /// <summary>True once a read has started. <see cref="Current"/> doesn't change after that.</summary>
     public bool HasReads { get; private set; }
 
     public void NoteLock(ByteString key, TakenLock taken)

@@ -2,21 +2,21 @@ using TiKvActors.Client.Transport;
 
 namespace TiKvActors.Client.Transactions;
 
-/// <summary>Lets the callers with the same key take turns, in the order of their arrival. Thread-safe.</summary>
+/// <summary>Serializes callers with the same key, in FIFO order. Thread-safe.</summary>
 internal sealed class TurnQueues<TKey>(ICallerQueue callers, TimeProvider time)
     where TKey : class
 {
-    /// <summary>The waiting callers, for each key whose turn some caller has.</summary>
+    /// <summary>The waiting callers, for each key that some caller holds.</summary>
     private readonly Dictionary<TKey, Queue<TaskCompletionSource>> _byKey = [];
 
-    /// <returns>The first of the keys that has a queue; null if there is none.</returns>
+    /// <returns>The first of the keys that has a queue; null if none.</returns>
     public TKey? Find(IEnumerable<TKey> keys)
     {
         lock (_byKey)
             return _byKey.Count == 0 ? null : keys.FirstOrDefault(_byKey.ContainsKey);
     }
 
-    /// <summary>Waits for the caller's turn, in the order of arrival.</summary>
+    /// <summary>Waits for the caller's turn, in arrival order.</summary>
     /// <returns>
     /// The caller's turn. Disposing of it lets the next caller run. Null if the turn did not come in time.
     /// </returns>

@@ -36,8 +36,8 @@ internal sealed class TxnCluster
     public SafePointKeeper SafePoints { get; }
 
     /// <summary>
-    /// Queues the transactions that have lost a conflict over a key. They run one after the other, so each of them
-    /// commits at its second attempt. If they all ran at once, they would conflict again and again.
+    /// Queues the transactions that have lost a conflict over a key. They run sequentially, so each of them commits at
+    /// its second attempt. If they all ran concurrently, they would conflict repeatedly.
     /// </summary>
     public TurnQueues<ByteString> Conflicts { get; }
 
@@ -138,7 +138,7 @@ internal sealed class TxnCluster
             ? throw new InvalidRequestException(complaint)
             : Keys.ToRequestKey(key.Span);
 
-    /// <summary>Sends requests about keys, grouped by region, and repeats each request until it succeeds.</summary>
+    /// <summary>Sends requests about keys, grouped by region, and retries each request until it succeeds.</summary>
     /// <param name="build">Creates a request for some of the keys.</param>
     /// <param name="take">Processes a response and the number of keys that it is about.</param>
     /// <exception cref="TikvException">A store refuses a request.</exception>

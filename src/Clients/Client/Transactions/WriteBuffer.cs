@@ -61,7 +61,7 @@ internal sealed class BufferedKey(ByteString requestKey)
             };
 }
 
-/// <summary>A key as its transaction has seen it at one moment.</summary>
+/// <summary>A transaction's own view of a key at one point in time.</summary>
 /// <param name="Value">Null if the key is absent.</param>
 internal readonly record struct OwnValue(ByteString RequestKey, ByteString? Value);
 
@@ -140,7 +140,7 @@ internal sealed class WriteBuffer(TikvClientOptions settings)
     }
 
     /// <summary>
-    /// Marks a key from <see cref="FindUnlocked"/> as locked. The commit makes sure that it has not changed.
+    /// Marks a key from <see cref="FindUnlocked"/> as locked. The commit ensures that it has not changed.
     /// </summary>
     /// <param name="taken">Null in an optimistic transaction.</param>
     public void Lock(ByteString requestKey, TakenLock? taken)

@@ -8,7 +8,7 @@ namespace TiKvActors.Client.Transport;
 /// </summary>
 internal sealed class CallerQueue : ICallerQueue
 {
-    /// <summary>A caller whose turn takes longer is busy with other work, so senders don't wait for it.</summary>
+    /// <summary>A caller that runs longer is busy with other work, so senders don't wait for it.</summary>
     private static readonly TimeSpan _maxTurn = TimeSpan.FromMicroseconds(200);
 
     private long _begunTurns;
@@ -34,8 +34,8 @@ internal sealed class CallerQueue : ICallerQueue
 
     private void RunSender(Action send)
     {
-        // The last turns may still run on other threads. Without this wait, their requests would need a batch and a log
-        // entry of their own.
+        // The last callers may still run on other threads. Without this wait, their requests would need their own batch
+        // and log entry.
         var begun = Volatile.Read(ref _begunTurns);
         var lastBegin = Volatile.Read(ref _lastBegin);
         while (Volatile.Read(ref _endedTurns) < begun && Stopwatch.GetElapsedTime(lastBegin) < _maxTurn)

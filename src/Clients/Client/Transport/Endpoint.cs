@@ -13,7 +13,7 @@ internal readonly record struct Endpoint(string Host, int Port)
 
     private const string Http = "http://";
 
-    /// <param name="list"><c>HOST:PORT[,…]</c>; a port may be left out.</param>
+    /// <param name="list"><c>HOST:PORT[,…]</c>; a port may be omitted.</param>
     /// <exception cref="InvalidRequestException">The text is malformed.</exception>
     public static IReadOnlyList<Endpoint> ParseList(string list)
     {

@@ -14,7 +14,7 @@ internal interface ISubscriber
 }
 
 /// <summary>
-/// The stream that a client's watches share to one store. It ends when it fails, or has been unused for a while.
+/// The stream that a client's watches share to one store. It closes when it fails, or has been unused for a while.
 /// Thread-safe.
 /// </summary>
 internal sealed class FeedConnection
@@ -144,7 +144,7 @@ internal sealed class FeedConnections(GrpcConnector connector, TimeSpan silenceT
     private ulong _lastWindowId;
     private bool _isClosed;
 
-    /// <summary>Limits the searches for leaders, which thousands of watches begin at once when a store fails.</summary>
+    /// <summary>Limits the leader lookups, which thousands of watches start together when a store fails.</summary>
     public SemaphoreSlim Searches { get; } = new(64);
 
     public ulong NewWindowId() => Interlocked.Increment(ref _lastWindowId);

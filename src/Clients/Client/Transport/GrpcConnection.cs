@@ -68,8 +68,8 @@ internal sealed class GrpcConnection : IDisposable
         }
     }
 
-    /// <summary>Checks whether the server answers.</summary>
-    /// <returns>True if the server has answered, with whatever status.</returns>
+    /// <summary>Checks whether the server responds.</summary>
+    /// <returns>True if the server has responded, with whatever status.</returns>
     public async Task<bool> PingAsync(TimeSpan timeout)
     {
         try
@@ -93,7 +93,6 @@ internal sealed class GrpcConnection : IDisposable
         }
     }
 
-    /// <summary>Returns the exception for a call or stream that failed on this connection.</summary>
     public NodeUnreachableException Unreachable(Exception failure)
     {
         var tlsProblem = _closedBecause is null ? FindTlsProblem(failure) : null;

@@ -10,7 +10,7 @@ namespace TiKvActors.Client.Transport;
 internal sealed class GrpcConnector : IDisposable
 {
     /// <summary>
-    /// The initial HTTP/2 window of a stream. With a smaller one, large answers would have to wait for the window to
+    /// The initial HTTP/2 window of a stream. With a smaller one, large responses would have to wait for the window to
     /// grow.
     /// </summary>
     private const int StreamWindowBytes = 4 << 20;
@@ -53,7 +53,7 @@ internal sealed class GrpcConnector : IDisposable
     public void Dispose() => _certificates?.Dispose();
 
     /// <summary>
-    /// Opens a connection for an HTTP handler. The handler's own TLS would keep its first certificates for ever.
+    /// Opens a connection for an HTTP handler. The handler's own TLS would keep its first certificates forever.
     /// </summary>
     /// <inheritdoc cref="Open" path="/param[@name='connected']"/>
     public async ValueTask<Stream> ConnectAsync(
@@ -92,7 +92,7 @@ internal sealed class GrpcConnector : IDisposable
     private async Task<Stream> ConnectAsync(DnsEndPoint endpoint, CancellationToken cancellation)
     {
         // Without lingering, closing the socket discards what it has not delivered. Otherwise the operating system
-        // would go on sending the requests of an abandoned connection, and a put could arrive after later ones.
+        // would continue sending the requests of an abandoned connection, and a put could arrive after later ones.
         var socket = new Socket(SocketType.Stream, ProtocolType.Tcp)
         {
             NoDelay = true,

@@ -13,7 +13,7 @@ namespace TiKvActors.Client.Transport;
 
 /// <summary>A request that is sent as a unary call.</summary>
 /// <param name="Delivery">
-/// Notes that the request is sent. That happens when gRPC serializes it, which it does once there is a connection.
+/// Records that the request is sent. That happens when gRPC serializes it, which it does once there is a connection.
 /// </param>
 internal sealed record UnaryRequest(IMessage Message, Delivery Delivery);
 
@@ -42,7 +42,7 @@ internal static class GrpcMethods
         );
 
     /// <summary>
-    /// gRPC's own health service. The content of the messages does not matter: any answer shows that the server is
+    /// gRPC's own health service. The content of the messages does not matter: any response shows that the server is
     /// running.
     /// </summary>
     public static Method<byte[], byte[]> Health { get; } =
@@ -75,7 +75,7 @@ internal static class GrpcMethods
             var method in services.SelectMany(s => s.Methods).Where(m => !m.IsClientStreaming && !m.IsServerStreaming)
         )
         {
-            // Two methods of PD take the same message; the second has a type of its own here, with the same fields.
+            // Two methods of PD take the same message; the second has its own type here, with the same fields.
             var request = method.Name == "GetPrevRegion" ? typeof(GetPrevRegionRequest) : method.InputType.ClrType;
             methods.Add(
                 request,

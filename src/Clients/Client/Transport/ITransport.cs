@@ -3,7 +3,7 @@ using TiKvActors.Protocol.Routing;
 
 namespace TiKvActors.Client.Transport;
 
-/// <summary>Sends requests to nodes and returns their answers. Thread-safe.</summary>
+/// <summary>Sends requests to nodes and returns their responses. Thread-safe.</summary>
 internal interface ITransport : IStoreTransport, IAsyncDisposable
 {
     /// <summary>The queue through which answered callers resume.</summary>
@@ -12,9 +12,7 @@ internal interface ITransport : IStoreTransport, IAsyncDisposable
     /// <summary>The streams of watches.</summary>
     FeedConnections Feeds { get; }
 
-    /// <summary>
-    /// Whether the client must keep track of PD's members, because it may outlive all of its endpoints.
-    /// </summary>
+    /// <summary>Whether the client must keep track of PD's members, because it may outlive all its endpoints.</summary>
     bool DiscoversPd => false;
 
     /// <summary>Sends a request to PD, or an administrative request to the node itself.</summary>

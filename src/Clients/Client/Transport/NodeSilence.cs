@@ -1,14 +1,14 @@
 namespace TiKvActors.Client.Transport;
 
 /// <summary>
-/// Detects nodes that have stopped responding, because the process hangs or the network is cut. A node that is only
-/// slow still answers when it is asked whether it is running.
+/// Detects nodes that have stopped responding, because the process hangs or the network is partitioned. A node that is
+/// only slow still responds to probes.
 /// </summary>
 internal sealed class NodeSilence
 {
     /// <summary>
-    /// The number of checks within the time for which a node may be silent. Checks are counted instead of time, so that
-    /// a pause of the client itself does not count.
+    /// The number of checks within the time for which a node may be unresponsive. Checks are counted instead of time,
+    /// so that a pause of the client itself does not count.
     /// </summary>
     public const int ChecksPerTimeout = 4;
 
@@ -22,7 +22,7 @@ internal sealed class NodeSilence
     /// asks the node whether it is running.
     /// </summary>
     /// <param name="isAwaited">True if a request is waiting for the node.</param>
-    /// <returns>True if the node has left all questions unanswered. The count then starts again.</returns>
+    /// <returns>True if the node has left all requests unanswered. The count then starts again.</returns>
     public bool Check(bool isAwaited)
     {
         var unanswered = Volatile.Read(ref _unanswered);

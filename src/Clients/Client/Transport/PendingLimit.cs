@@ -1,7 +1,7 @@
 namespace TiKvActors.Client.Transport;
 
 /// <summary>
-/// Limits the number of requests to one node that are queued or unanswered, on all of its connections. Thread-safe.
+/// Limits the number of requests to one node that are queued or unanswered, on all its connections. Thread-safe.
 /// </summary>
 internal sealed class PendingLimit(int limit)
 {

@@ -11,8 +11,9 @@ namespace TiKvActors.Client.Transport;
 
 /// <summary>
 /// A connection to one store for one kind of requests, with a <c>BatchCommands</c> stream. Requests that arrive while a
-/// batch is being written are sent together in the next batch. When the stream ends, all unanswered requests fail at
-/// once, and the next request opens a new stream. Thread-safe.
+/// batch is being written are sent together in the next batch. When the stream ends, all unanswered requests fail
+/// immediately, and the next request opens a new stream. Thread-safe. Compare client-go's
+/// internal/client/client_batch.go.
 /// </summary>
 internal sealed class StoreConnection : IAsyncDisposable
 {
@@ -80,7 +81,7 @@ internal sealed class StoreConnection : IAsyncDisposable
 
     public TimeProvider Time => _options.TimeProvider;
 
-    /// <summary>Whether a stream is open, so that waiting requests will get their turn.</summary>
+    /// <summary>Whether a stream is open, so that waiting requests will be sent.</summary>
     public bool IsStreaming => _isStreaming;
 
     private bool HasWaitingRequests =>
@@ -128,7 +129,7 @@ internal sealed class StoreConnection : IAsyncDisposable
         }
     }
 
-    /// <summary>Forgets a request whose caller has given up.</summary>
+    /// <summary>Discards a request whose caller has given up.</summary>
     public void Forget(StreamedRequest request)
     {
         if (request.Id != 0)
@@ -268,7 +269,7 @@ internal sealed class StoreConnection : IAsyncDisposable
         }
     }
 
-    /// <param name="end">Cancelled when no more answers can arrive.</param>
+    /// <param name="end">Cancelled when no more responses can arrive.</param>
     private async Task ReceiveAsync(IAsyncStreamReader<BatchCommandsResponse> answers, CancellationTokenSource end)
     {
         try

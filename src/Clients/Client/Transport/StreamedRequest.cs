@@ -4,7 +4,7 @@ using TiKvActors.Protocol.Routing;
 namespace TiKvActors.Client.Transport;
 
 /// <summary>A request on the stream of a <see cref="StoreConnection"/>. Thread-safe.</summary>
-/// <param name="bytes">The size of the request.</param>
+/// <param name="bytes">The request's size.</param>
 /// <param name="pending">The limit that counts this request until its caller resumes.</param>
 internal sealed class StreamedRequest(
     IRegionRequest request,
@@ -29,12 +29,12 @@ internal sealed class StreamedRequest(
     /// <summary>The id of the request on the connection; 0 until it is sent.</summary>
     public ulong Id { get; set; }
 
-    /// <summary>Notes that the last byte of the request has passed the store's flow control.</summary>
+    /// <summary>Records that the last byte of the request has passed the store's flow control.</summary>
     public void MarkWritten(long timestamp) => Volatile.Write(ref _writtenAt, timestamp);
 
     /// <summary>
-    /// Returns the time that counts against the attempt's timeout. Waiting for a turn on a working stream doesn't
-    /// count, but waiting for a connection does.
+    /// Returns the time that counts against the attempt's timeout. Queueing on a working stream doesn't count, but
+    /// waiting for a connection does.
     /// </summary>
     public TimeSpan CountedTime()
     {

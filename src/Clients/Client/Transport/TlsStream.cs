@@ -18,7 +18,7 @@ internal sealed class TlsStream : SslStream
     /// </summary>
     public bool HasReceived => _hasReceived;
 
-    /// <summary>Makes the handshake. If that fails, it closes <paramref name="inner"/>.</summary>
+    /// <summary>Performs the handshake. If that fails, it closes <paramref name="inner"/>.</summary>
     public static async Task<TlsStream> OpenAsync(
         Stream inner,
         SslClientAuthenticationOptions options,

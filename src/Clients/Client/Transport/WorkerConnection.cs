@@ -4,7 +4,7 @@ namespace TiKvActors.Client.Transport;
 
 /// <summary>
 /// A connection to a store's service <c>tikvactors.BackupWorker</c>. Calls throw a
-/// <see cref="NodeUnreachableException"/> if the node fails or is silent. Thread-safe.
+/// <see cref="NodeUnreachableException"/> if the node fails or is unresponsive. Thread-safe.
 /// </summary>
 internal sealed class WorkerConnection : IDisposable
 {

@@ -22,7 +22,7 @@ internal sealed class CommitOrder(long maxBytes)
     /// <summary>The lowest commit timestamp of the rows when the ceiling was set.</summary>
     private ulong _floor;
 
-    /// <summary>Rows after this place are dropped. Null: none are.</summary>
+    /// <summary>Rows after this position are dropped. Null: none are.</summary>
     public Position? Ceiling { get; private set; }
 
     private Position First => Position.Of(_rows.Min!);
@@ -40,7 +40,7 @@ internal sealed class CommitOrder(long maxBytes)
 
     /// <summary>Removes the oldest transaction, if it was committed at or below a timestamp.</summary>
     /// <returns>
-    /// Its rows, and the place after them. That has a key if the rest of the transaction is above the ceiling.
+    /// Its rows, and the position after them. That has a key if the rest of the transaction is above the ceiling.
     /// </returns>
     public (List<Row> Rows, Position End)? TakeTransaction(ulong resolvedTs)
     {
@@ -76,7 +76,7 @@ internal sealed class CommitOrder(long maxBytes)
 
         Ceiling = Last.EndOfTransaction();
         _floor = first.CommitTs;
-        // Only a transaction that doesn't fit by itself is cut.
+        // Only a transaction that doesn't fit on its own is split.
         while (_bytes > maxBytes && _rows.Count > 1)
         {
             Remove(_rows.Max!);

@@ -5,7 +5,7 @@ using Row = TiKvActors.Protocol.Cdcpb.Event.Types.Row;
 namespace TiKvActors.Client.Watches;
 
 /// <summary>
-/// Remembers the changes that a watch has delivered ahead of its progress mark, because a new subscription sends them
+/// Records the changes that a watch has delivered ahead of its progress mark, because a new subscription sends them
 /// again. Keys beyond the memory limit are not remembered.
 /// </summary>
 internal sealed class DeliveredKeys(long maxBytes)

@@ -4,7 +4,10 @@ using TiKvActors.Protocol.Routing;
 
 namespace TiKvActors.Client.Watches;
 
-/// <summary>Keeps a watch within one history of its cluster (docs/internals/timeline.md). Not thread-safe.</summary>
+/// <summary>
+/// Detects that a watch's cluster was replaced or reverted to an older state (docs/internals/timeline.md). Not
+/// thread-safe.
+/// </summary>
 /// <param name="watch">Starts another watch of the same keys.</param>
 internal sealed class HistoryGuard(
     ClusterConnection cluster,
@@ -26,7 +29,7 @@ internal sealed class HistoryGuard(
         update.Changes.Select(change => change.CommitTimestamp).Append(update.Cursor?.Timestamp ?? 0).Max();
 
     /// <summary>
-    /// Notes that a subscription has begun. Its store may have another history than the last one had.
+    /// Records that a subscription has started. Its store may have another history than the last one had.
     /// </summary>
     public void NoteSubscription() => _known = null;
 
@@ -50,7 +53,7 @@ internal sealed class HistoryGuard(
             }
         }
 
-        // A slow watcher may have received these events before the cluster was set back.
+        // A slow watcher may have received these events before the cluster was reverted to an older state.
         if (_known.Timeline.Skips(timestamp))
             throw HistoryLostException.After(_reached, Timeline.SetBack);
         _reached = Math.Max(_reached, timestamp);
@@ -59,7 +62,7 @@ internal sealed class HistoryGuard(
     /// <summary>Adds to the cursor of an admitted update what a later watch needs for its checks.</summary>
     public WatchUpdate Stamp(WatchUpdate update)
     {
-        // The deletion of a range erases the commits before it, so they prove nothing.
+        // The range deletion removes the commits before it, so they prove nothing.
         foreach (var change in update.Changes)
             _lastCommit = change.Kind == ChangeKind.DeleteRange ? 0 : Math.Max(_lastCommit, change.CommitTimestamp);
         return update.Cursor is { } cursor

@@ -4,7 +4,7 @@ using Row = TiKvActors.Protocol.Cdcpb.Event.Types.Row;
 
 namespace TiKvActors.Client.Watches;
 
-/// <summary>A place in the order of all changes: by commit timestamp, then by transaction, then by key.</summary>
+/// <summary>A position in the order of all changes: by commit timestamp, then by transaction, then by key.</summary>
 /// <param name="StartTs">2^64-1 is after all transactions with the commit timestamp.</param>
 /// <param name="Key">Null is after all keys of the transaction.</param>
 internal readonly record struct Position(ulong CommitTs, ulong StartTs = ulong.MaxValue, ByteString? Key = null)
@@ -12,7 +12,7 @@ internal readonly record struct Position(ulong CommitTs, ulong StartTs = ulong.M
 {
     public Position EndOfTransaction() => this with { Key = null };
 
-    /// <summary>The highest timestamp whose changes all come before this place.</summary>
+    /// <summary>The highest timestamp whose changes all come before this position.</summary>
     public ulong Checkpoint => this == new Position(CommitTs) ? CommitTs : CommitTs - 1;
 
     public static Position Of(Row row) =>

@@ -30,12 +30,12 @@ internal sealed class Subscriptions(ClusterConnection cluster, RegionRouter rout
     public void Wake() => Post(static () => { });
 
     /// <summary>Waits for events, and passes some of them to the state.</summary>
-    /// <exception cref="TikvException">The watch can't go on.</exception>
+    /// <exception cref="TikvException">The watch can't continue.</exception>
     public async ValueTask ReceiveAsync(CancellationToken cancellation)
     {
         while (state.Spans.TakeIdle() is { } span)
         {
-            // Dividing the range at known region borders lets the watch look for all their leaders at once.
+            // Dividing the range at known region boundaries lets the watch look for all their leaders in parallel.
             if (router.Cache.Find(span.Start) is { } known)
                 state.Spans.Fit(span, known.End);
             _ = FindLeaderAsync(span, span.Failures);

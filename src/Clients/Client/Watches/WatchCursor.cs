@@ -7,8 +7,8 @@ using TiKvActors.Client.Serialization;
 namespace TiKvActors.Client;
 
 /// <summary>
-/// A place in the history of a cluster's transactional keys, from which a watch resumes. Store it as its text, or
-/// in a serialized object.
+/// A position in the history of a cluster's transactional keys, from which a watch resumes. Store it as a string, or in
+/// a serialized object.
 /// </summary>
 [DataContract]
 [JsonConverter(typeof(WatchCursorJsonConverter))]
@@ -33,10 +33,10 @@ public readonly record struct WatchCursor
     /// </summary>
     internal ulong StartTimestamp { get; }
 
-    /// <summary>The era of the cluster's timeline in which the watch ran; 0 if that is not known.</summary>
+    /// <summary>The era of the cluster's timeline in which the watch ran; 0 if unknown.</summary>
     internal ulong Era { get; init; }
 
-    /// <summary>The highest commit timestamp of the changes that were delivered; 0 if there is none.</summary>
+    /// <summary>The highest commit timestamp of the changes that were delivered; 0 if none.</summary>
     internal ulong LastCommit { get; init; }
 
     /// <summary>The form for serializers that follow data contracts, such as Akka's default one.</summary>
@@ -48,7 +48,8 @@ public readonly record struct WatchCursor
     }
 
     /// <summary>
-    /// Returns the place after all commits up to a timestamp: that of a snapshot, or from a <see cref="ClusterClock"/>.
+    /// Returns the position after all commits up to a timestamp: that of a snapshot, or from a
+    /// <see cref="ClusterClock"/>.
     /// </summary>
     public static WatchCursor At(ulong timestamp) => new(0, timestamp, 0);
 
@@ -66,7 +67,7 @@ public readonly record struct WatchCursor
         );
         if (numbers.Length == 3)
             numbers = [numbers[0], numbers[1], 0, 0, numbers[2]];
-        // The cluster comes last, so that a text that was cut short is refused.
+        // The cluster comes last, so that a string that was cut short is refused.
         if (
             numbers is [{ } commit and <= long.MaxValue, { } start, { } era, { } last and <= long.MaxValue, { } cluster]
             && start <= commit

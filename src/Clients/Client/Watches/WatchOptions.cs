@@ -5,7 +5,7 @@ namespace TiKvActors.Client;
 
 /// <summary>
 /// The options of <see cref="ITikvClient.WatchAsync"/>. By default, it delivers each new change of a transactional key
-/// at once.
+/// immediately.
 /// </summary>
 public sealed record WatchOptions
 {
@@ -17,7 +17,7 @@ public sealed record WatchOptions
 
     /// <summary>
     /// Delivers whole transactions in the order of their commits, a few hundred milliseconds after them. Otherwise
-    /// changes come at once, and only those of the same key are in order.
+    /// changes come immediately, and only those of the same key are in order.
     /// </summary>
     public bool Ordered { get; init; }
 

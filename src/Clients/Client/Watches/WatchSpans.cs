@@ -4,7 +4,8 @@ using TiKvActors.Protocol.Keys;
 namespace TiKvActors.Client.Watches;
 
 /// <summary>
-/// A part of a watch's range, in request keys, which has one subscription at a time. Its progress outlasts the regions.
+/// A part of a watch's range, in request keys, which has one subscription at a time. Its progress survives splits and
+/// merges.
 /// </summary>
 internal sealed class WatchSpan(ByteString start, ByteString end)
 {
@@ -26,7 +27,7 @@ internal sealed class WatchSpan(ByteString start, ByteString end)
     /// <summary>The number of subscriptions that have ended since the last one that became live.</summary>
     public int Failures { get; set; }
 
-    /// <summary>What has held the span up since its last progress.</summary>
+    /// <summary>What has blocked the span since its last progress.</summary>
     public string? Obstacle { get; set; }
 }
 
@@ -34,7 +35,7 @@ internal enum SpanState
 {
     Unsubscribed,
 
-    /// <summary>The store has not answered yet.</summary>
+    /// <summary>The store has not responded yet.</summary>
     Requested,
     CatchingUp,
     Live,
@@ -43,7 +44,7 @@ internal enum SpanState
     Gone,
 }
 
-/// <summary>Divides the ranges of a watch into spans that follow the borders of regions.</summary>
+/// <summary>Divides the ranges of a watch into spans that follow the region boundaries.</summary>
 internal sealed class WatchSpans
 {
     private readonly Dictionary<ByteString, WatchSpan> _byStart = [];
@@ -61,7 +62,7 @@ internal sealed class WatchSpans
             Release(_byStart[start] = new WatchSpan(start, end) { ResolvedTs = resolvedTs });
     }
 
-    /// <summary>Returns a span that needs a subscription, once; null if there is none.</summary>
+    /// <summary>Returns a span that needs a subscription, once; null if none.</summary>
     public WatchSpan? TakeIdle()
     {
         while (_idle.TryDequeue(out var span))
@@ -73,7 +74,7 @@ internal sealed class WatchSpans
         return null;
     }
 
-    /// <summary>Notes that a span needs a new subscription.</summary>
+    /// <summary>Records that a span needs a new subscription.</summary>
     public void Release(WatchSpan span)
     {
         span.State = SpanState.Unsubscribed;

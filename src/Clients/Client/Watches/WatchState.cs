@@ -52,7 +52,7 @@ internal sealed class WatchState
     public long Accepted { get; private set; }
 
     /// <summary>
-    /// True if the caller has to get a timestamp from PD, and call <see cref="Begin"/> before it passes on further
+    /// True if the caller has to get a timestamp from PD, and call <see cref="Begin"/> before it forwards further
     /// events. A watch without a cursor subscribes first: then all commits above that timestamp come as live events,
     /// and no store has to scan for them.
     /// </summary>
@@ -100,7 +100,7 @@ internal sealed class WatchState
         };
     }
 
-    /// <exception cref="TikvException">The watch can't go on.</exception>
+    /// <exception cref="TikvException">The watch can't continue.</exception>
     public void Receive(WatchSpan span, Event received)
     {
         if (span.State == SpanState.Gone)
@@ -128,7 +128,7 @@ internal sealed class WatchState
         }
     }
 
-    /// <summary>Notes that a span's subscription has ended, or could not begin.</summary>
+    /// <summary>Records that a span's subscription has ended, or could not begin.</summary>
     public void Fail(WatchSpan span, string obstacle)
     {
         if (span.State == SpanState.Gone)

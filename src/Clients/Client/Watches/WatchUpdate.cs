@@ -1,6 +1,6 @@
 namespace TiKvActors.Client;
 
-/// <summary>What a <see cref="WatchUpdate"/> says.</summary>
+/// <summary>The kind of a <see cref="WatchUpdate"/>.</summary>
 public enum UpdateKind
 {
     /// <summary>Keys have changed. In an ordered watch, the update is one transaction.</summary>
@@ -8,7 +8,7 @@ public enum UpdateKind
 
     /// <summary>
     /// Everything up to the cursor was delivered. It comes about once a second, and in an ordered watch five times as
-    /// often. A watch of raw keys has one when it has begun, and one after the values that follow a reset.
+    /// often. A watch of raw keys has one when it has started, and one after the values that follow a reset.
     /// </summary>
     Progress,
 
@@ -42,7 +42,7 @@ public enum ChangeKind
 /// <param name="Changes">Empty unless the kind is <see cref="UpdateKind.Changes"/>.</param>
 /// <param name="Cursor">
 /// Where to resume once this update is processed. In a watch that is not ordered, it is that of the last progress mark.
-/// Null for raw keys, and until the watch has begun and has delivered the current values.
+/// Null for raw keys, and until the watch has started and has delivered the current values.
 /// </param>
 public sealed record WatchUpdate(UpdateKind Kind, IReadOnlyList<KeyChange> Changes, WatchCursor? Cursor)
 {
@@ -51,7 +51,7 @@ public sealed record WatchUpdate(UpdateKind Kind, IReadOnlyList<KeyChange> Chang
     /// </summary>
     public bool IsPartial { get; init; }
 
-    /// <summary>Names the transaction or the failure that holds the watch up; null unless it is waiting.</summary>
+    /// <summary>Names the transaction or the failure that blocks the watch; null unless it is waiting.</summary>
     public string? WaitingFor { get; init; }
 }
 
@@ -65,7 +65,7 @@ public sealed record KeyChange(ChangeKind Kind, TikvBytes Key, TikvBytes Value)
     public TikvBytes EndKey { get; init; }
 
     /// <summary>
-    /// The value before the change. Null if there was none, or without <see cref="WatchOptions.PreviousValues"/>.
+    /// The value before the change. Null if none, or without <see cref="WatchOptions.PreviousValues"/>.
     /// </summary>
     public TikvBytes? PreviousValue { get; init; }
 

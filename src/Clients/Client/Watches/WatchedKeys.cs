@@ -5,7 +5,7 @@ using Row = TiKvActors.Protocol.Cdcpb.Event.Types.Row;
 namespace TiKvActors.Client.Watches;
 
 /// <summary>The keys of a watch, and how its changes name them.</summary>
-/// <param name="Prefix">The beginning of all request keys, which changes leave out.</param>
+/// <param name="Prefix">The prefix of all request keys, which changes omit.</param>
 /// <param name="Ranges">Ranges of request keys that don't overlap.</param>
 internal sealed record WatchedKeys(
     KeySpace Space,

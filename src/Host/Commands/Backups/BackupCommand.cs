@@ -333,7 +333,7 @@ internal sealed class BackupCommand
 
     private Command WithAction(Command command, Run run)
     {
-        // The parser takes an unknown option for the next argument, which would then name a folder or a backup.
+        // The parser mistakes an unknown option for the next argument, which would then name a directory or a backup.
         command.Validators.Add(result =>
         {
             if (result.Tokens.FirstOrDefault(token => token.Value.StartsWith('-')) is { } unknown)

@@ -86,7 +86,9 @@ internal sealed class BackupFlags
             HelpName = "DIR",
         };
 
-    /// <summary>Adds <see cref="To"/> to the options. Only the log can tell the timestamp of a time of day.</summary>
+    /// <summary>
+    /// Adds <see cref="To"/> to the options. Only the log can tell the timestamp of a wall-clock time.
+    /// </summary>
     public async Task<RestoreOptions> WithTimeAsync(
         RestoreOptions options,
         ParseResult parsed,
@@ -121,7 +123,7 @@ internal sealed class BackupFlags
             ),
         };
 
-    /// <returns>Bytes a second; 0 for no limit; null for the default.</returns>
+    /// <returns>Bytes per second; 0 for no limit; null for the default.</returns>
     public long? ReadRate(ParseResult parsed) =>
         parsed.GetValue(Rate) switch
         {

@@ -12,7 +12,6 @@ namespace TiKvActors.Host.Commands.Backups;
 /// <param name="keyText">Formats a key.</param>
 internal sealed class BackupPrinter(Output output, Func<TikvBytes, string> keyText)
 {
-    /// <summary>Describes an amount of work that is done.</summary>
     public static string Amount(long keys, long bytes, TimeSpan took) =>
         string.Create(
             CultureInfo.InvariantCulture,

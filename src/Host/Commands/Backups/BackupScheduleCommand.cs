@@ -7,7 +7,7 @@ using TiKvActors.Host.Terminal;
 namespace TiKvActors.Host.Commands.Backups;
 
 /// <summary>
-/// The commands <c>tkv backup schedule …</c>, which manage the backups that the cluster makes by itself.
+/// The commands <c>tkv backup schedule …</c>, which manage the backups that the cluster makes on its own.
 /// </summary>
 internal static class BackupScheduleCommand
 {

@@ -115,7 +115,7 @@ internal sealed class FeedCommand(CommonOptions common)
         );
     }
 
-    /// <summary>Makes a command run an action, and then list the feeds.</summary>
+    /// <summary>Makes a command run an action, and then list the log backup tasks.</summary>
     private Command WithAction(Command command, Func<TikvClient, ParseResult, Output, CancellationToken, Task> run)
     {
         command.SetAction((parsed, cancellation) => common.WithTikv(parsed, cancellation, async (client, output) =>
@@ -131,7 +131,7 @@ internal sealed class FeedCommand(CommonOptions common)
         return command;
     }
 
-    /// <summary>Lets a healthy feed write what was committed until now, and removes it.</summary>
+    /// <summary>Lets a healthy log backup task write what was committed until now, and removes it.</summary>
     private static async Task RemoveAsync(TikvClient client, string name, Output output, CancellationToken cancellation)
     {
         var now = await client.Admin.GetTimestampAsync(cancellation);

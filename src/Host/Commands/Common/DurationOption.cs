@@ -3,7 +3,7 @@ using TiKvActors.Protocol.Common;
 
 namespace TiKvActors.Host.Commands.Common;
 
-/// <summary>Reads the value of an option that is a length of time.</summary>
+/// <summary>Reads the value of an option that is a duration.</summary>
 internal static class DurationOption
 {
     /// <exception cref="CommandException">The text is something else.</exception>

@@ -5,7 +5,6 @@ using System.Numerics;
 
 namespace TiKvActors.Host.Commands.Common;
 
-/// <summary>Helps with options and arguments that take a number.</summary>
 internal static class Numbers
 {
     public static Option<int> Option(string name, string description, int byDefault, int least, int most)
@@ -36,7 +35,7 @@ internal static class Numbers
             ? given
             : null;
 
-    /// <returns>A message for a text that is not a valid number; null for any other error.</returns>
+    /// <returns>A message for a string that is not a valid number; null for any other error.</returns>
     public static string? DescribeError(ParseError error)
     {
         var (name, type) = error.SymbolResult switch

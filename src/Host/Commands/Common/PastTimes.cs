@@ -5,13 +5,13 @@ using TiKvActors.Protocol.Common;
 
 namespace TiKvActors.Host.Commands.Common;
 
-/// <summary>Reads a moment in the cluster's past.</summary>
+/// <summary>Parses a past point in time.</summary>
 internal static class PastTimes
 {
     public const string Forms =
         "an age such as 5m, a time with its zone such as 2026-12-28T09:30:00Z, or a timestamp from 'ctl tso'";
 
-    /// <summary>Smaller numbers are not timestamps of a cluster, but perhaps seconds since 1970.</summary>
+    /// <summary>Smaller numbers are not timestamps of a cluster, but perhaps Unix seconds.</summary>
     private const ulong MinTimestamp = 1ul << 56;
 
     private static readonly string[] _formats = ["yyyy-MM-dd'T'HH:mm:ss.FFFFFFFzzz", "yyyy-MM-dd HH:mm:ss.FFFFFFFzzz"];
@@ -46,7 +46,7 @@ internal static class PastTimes
             ? number
             : null;
 
-    /// <summary>Reads an age or a time of day, which may also be in the future.</summary>
+    /// <summary>Reads an age or a wall-clock time, which may also be in the future.</summary>
     public static async Task<(DateTimeOffset Time, ClusterClock Clock)> ParseTimeAsync(
         string option,
         string text,

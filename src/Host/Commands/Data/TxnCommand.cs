@@ -209,7 +209,7 @@ internal static class TxnCommand
 
     private static Task<string?> AskAsync(TxnSession session, Utf8Lines lines, CancellationToken cancellation)
     {
-        // The star shows that a transaction has begun and not ended.
+        // The star shows that a transaction has started and not ended.
         if (!Console.IsInputRedirected)
             Console.Error.Write(session.HasBegun ? "tkv*> " : "tkv> ");
         return lines.NextLineAsync(cancellation);

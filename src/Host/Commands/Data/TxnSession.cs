@@ -5,7 +5,7 @@ using TiKvActors.Host.Terminal;
 namespace TiKvActors.Host.Commands.Data;
 
 /// <summary>
-/// Runs operations given as words: in the transaction that was begun, or else each in its own transaction.
+/// Runs operations given as words: in the transaction that was started, or else each in its own transaction.
 /// </summary>
 /// <param name="parse">Converts a word to a key or value.</param>
 /// <param name="format">Converts a key or value to text.</param>
@@ -26,8 +26,8 @@ internal sealed partial class TxnSession(
         "the transaction was not committed: it was rolled back, and none of its writes took effect";
 
     /// <summary>
-    /// The transaction that was begun. It is kept until commit or rollback, even if it fails before: the operations
-    /// that follow must not run outside of it.
+    /// The transaction that was started. It is kept until commit or rollback, even if it fails before: the operations
+    /// that follow must not run outside it.
     /// </summary>
     private ITransaction? _begun;
 

@@ -38,7 +38,6 @@ internal sealed class ValueInput
         });
     }
 
-    /// <summary>Adds the argument VALUE and the option --file.</summary>
     public static ValueInput AddArgument(Command command, KeyNotation keys)
     {
         var value = new Argument<string?>("VALUE") { Arity = ArgumentArity.ZeroOrOne };
@@ -52,7 +51,6 @@ internal sealed class ValueInput
         );
     }
 
-    /// <summary>Adds the options --value and --file.</summary>
     public static ValueInput AddOption(Command command, KeyNotation keys)
     {
         var value = new Option<string?>("--value") { Description = "Value to store", HelpName = "V" };

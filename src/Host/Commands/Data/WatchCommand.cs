@@ -80,7 +80,7 @@ internal sealed class WatchCommand
         _keys.AddTo(command);
         command.Validators.Add(result =>
         {
-            // The parser takes an unknown option for a key, and the watch would stay silent.
+            // The parser mistakes an unknown option for a key, and the watch would stay silent.
             if (
                 result.Tokens.FirstOrDefault(token => token.Value.StartsWith("--", StringComparison.Ordinal)) is
                 { } unknown
@@ -127,7 +127,7 @@ internal sealed class WatchCommand
                 printer.Print(update);
                 cursor = update.Cursor;
                 left -= update.Changes.Count;
-                // A script that reads page by page must get ahead.
+                // A script that reads page by page must make progress.
                 if (
                     left <= 0
                     && (options.From is null || options.Ordered || cursor?.Timestamp > options.From.Value.Timestamp)

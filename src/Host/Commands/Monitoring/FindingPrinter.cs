@@ -7,7 +7,7 @@ using Severity = TiKvActors.Protocol.Finding.Types.Severity;
 
 namespace TiKvActors.Host.Commands.Monitoring;
 
-/// <summary>Prints the checks and findings of a report of the cluster, for people or as JSON.</summary>
+/// <summary>Prints the checks and findings of a cluster report, for display or as JSON.</summary>
 internal static class FindingPrinter
 {
     /// <returns>Null if there is no finding.</returns>
@@ -80,7 +80,6 @@ internal static class FindingPrinter
             );
     }
 
-    /// <summary>Writes the property <c>survives</c>.</summary>
     public static void WriteSurvival(Utf8JsonWriter json, ClusterReport report)
     {
         json.WriteStartObject("survives");
@@ -103,7 +102,6 @@ internal static class FindingPrinter
         json.WriteEndObject();
     }
 
-    /// <summary>Writes the property <c>findings</c>.</summary>
     public static void Write(Utf8JsonWriter json, IEnumerable<Finding> findings)
     {
         json.WriteStartArray("findings");

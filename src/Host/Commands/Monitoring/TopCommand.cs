@@ -8,7 +8,7 @@ using TiKvActors.Host.Terminal;
 namespace TiKvActors.Host.Commands.Monitoring;
 
 /// <summary>
-/// The command <c>tkv ctl top</c>, which shows the health and the load of a cluster until it is ended.
+/// The command <c>tkv ctl top</c>, which shows the health and the load of a cluster until it is stopped.
 /// </summary>
 internal static class TopCommand
 {

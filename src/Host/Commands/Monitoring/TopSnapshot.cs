@@ -6,7 +6,7 @@ using TiKvActors.Protocol;
 
 namespace TiKvActors.Host.Commands.Monitoring;
 
-/// <summary>What a node has done recently. The rates are per second.</summary>
+/// <summary>A node's recent load. The rates are per second.</summary>
 /// <param name="P99Micros">The higher of the values for reads and writes; 0 without requests.</param>
 /// <param name="Cores">The CPU that the node's process has used: 1 is one core.</param>
 internal sealed record NodeLoad(double Reads, double Writes, double Errors, uint P99Micros, uint Leaders, double Cores)
@@ -35,8 +35,8 @@ internal sealed record NodeLoad(double Reads, double Writes, double Errors, uint
     }
 }
 
-/// <summary>The figures that <c>tkv ctl top</c> shows at one time.</summary>
-/// <param name="Report">Null if no node has answered.</param>
+/// <summary>The statistics that <c>tkv ctl top</c> shows at one time.</summary>
+/// <param name="Report">Null if no node has responded.</param>
 /// <param name="Error">Why the report or the hot regions are missing. Empty if they are there.</param>
 /// <param name="Interval">The time over which rates are averaged.</param>
 internal sealed record TopSnapshot(
@@ -54,7 +54,7 @@ internal sealed record TopSnapshot(
 
     private static readonly TimeSpan _pdTimeout = TimeSpan.FromSeconds(2);
 
-    /// <exception cref="TikvException">No node answers.</exception>
+    /// <exception cref="TikvException">No node responds.</exception>
     public static async Task<TopSnapshot> TakeAsync(TikvClient tikv, TimeSpan interval, CancellationToken cancellation)
     {
         var parts = new NodeReportRequest
@@ -88,7 +88,7 @@ internal sealed record TopSnapshot(
     }
 
     /// <summary>
-    /// Returns the number of regions with a replica on a node; null without a store, or while PD is away.
+    /// Returns the number of regions with a replica on a node; null without a store, or while PD is unavailable.
     /// </summary>
     public uint? RegionsOf(NodeReport node) => Report?.Stores.FirstOrDefault(s => s.Store.Id == node.StoreId)?.Regions;
 

@@ -10,9 +10,7 @@ using TiKvActors.Protocol.Common;
 
 namespace TiKvActors.Host.Commands.Nodes;
 
-/// <summary>
-/// The command <c>tkv ctl compact</c>, which has stores rewrite their files without the data that is gone.
-/// </summary>
+/// <summary>The command <c>tkv ctl compact</c>, which compacts stores to reclaim the space of deleted data.</summary>
 internal static class CompactCommand
 {
     private static readonly TimeSpan _progressInterval = TimeSpan.FromSeconds(5);
@@ -52,7 +50,7 @@ internal static class CompactCommand
                         }
                         catch (TikvException e)
                         {
-                            // The other stores need their space all the more.
+                            // Continue, because the other stores still need to free space.
                             output.Alert($"tkv: {e.Message}");
                             exitCode = ExitCode.Failed;
                         }

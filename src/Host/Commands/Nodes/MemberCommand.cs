@@ -10,8 +10,7 @@ using Role = TiKvActors.Protocol.MetaMembersResponse.Types.Role;
 namespace TiKvActors.Host.Commands.Nodes;
 
 /// <summary>
-/// The commands <c>tkv ctl member …</c>, which manage the members of the meta group: the Raft group that stores PD's
-/// state.
+/// The commands <c>tkv ctl member …</c>, which manage the meta group members: the Raft group that stores PD's state.
 /// </summary>
 internal static class MemberCommand
 {

@@ -209,7 +209,7 @@ internal sealed class SiteCommand(CommonOptions common)
         return await ShowAsync(tikv, output, cancellation);
     }
 
-    /// <summary>Counts by the nodes' answers, because PD takes longer to notice a failure.</summary>
+    /// <summary>Counts by the nodes' responses, because PD takes longer to notice a failure.</summary>
     private static int CountAnswering(ClusterReport report, string site) =>
         report.Nodes.Count(node => node is { StoreId: not 0, Error: "" } && node.Site == site);
 

@@ -26,8 +26,8 @@ internal static class ResetPdCommand
 
     private static readonly TimeSpan _connectTimeout = TimeSpan.FromSeconds(2);
 
-    /// <param name="yes">The option that skips the question.</param>
-    /// <param name="confirm">Asks the question, and throws unless the answer is yes.</param>
+    /// <param name="yes">The option that skips the confirmation.</param>
+    /// <param name="confirm">Asks the user to confirm, and throws unless the answer is yes.</param>
     public static Command Create(
         CommonOptions common,
         Option<bool> yes,

@@ -20,7 +20,6 @@ internal static class OperatorCommand
             Cancel(common),
         };
 
-    /// <summary>Reports an operator that has just begun.</summary>
     public static void PrintStarted(Output output, Operator begun)
     {
         if (output.Json)

@@ -114,7 +114,7 @@ internal sealed class RegionCommand(CommonOptions common, KeyNotation keys)
         command.SetAction((parsed, cancellation) => common.WithTikv(parsed, cancellation, async (tikv, output) =>
                 {
                     var checkedRegions = await tikv.Admin.Regions.CheckAsync(cancellation);
-                    // An empty region is no fault: it costs a little, and a merge removes it.
+                    // An empty region is not a fault: it costs a little, and a merge removes it.
                     var faults = checkedRegions
                         .Problems.Where(p => p.Problem != RegionProblem.EmptyRegion)
                         .Sum(p => (long)p.Regions);

@@ -106,7 +106,7 @@ internal static class VerifyCommands
         return command;
     }
 
-    /// <param name="regions">In the order of their keys.</param>
+    /// <param name="regions">In key order.</param>
     private static bool CoverAllKeys(List<Protocol.Metapb.Region> regions) =>
         regions.Count > 0
         && regions

@@ -6,9 +6,7 @@ using TiKvActors.Host.Terminal;
 
 namespace TiKvActors.Host.Commands.Servers;
 
-/// <summary>
-/// The commands <c>tkv cert create …</c>, which make an authority, and certificates for nodes and users.
-/// </summary>
+/// <summary>The commands <c>tkv cert create …</c>, which create a CA, and certificates for nodes and users.</summary>
 internal static class CertCommand
 {
     private static readonly TimeSpan _maxValidity = TimeSpan.FromDays(36_500);

@@ -4,7 +4,7 @@ using TiKvActors.Host.Terminal;
 
 namespace TiKvActors.Host.Commands.Servers;
 
-/// <summary>The options that spread a cluster on this machine over imitated sites.</summary>
+/// <summary>The options that spread a cluster on this machine over simulated sites.</summary>
 internal sealed class SiteFlags
 {
     private readonly Option<string?> _sites = new("--sites")

@@ -168,7 +168,7 @@ internal sealed class AccessCommand(CommonOptions common)
 
     private Command WithAction(Command command, Func<ParseResult, TikvClient, Output, CancellationToken, Task> run)
     {
-        // The parser takes an unknown option for the next argument, which would then name a user or a keyspace.
+        // The parser mistakes an unknown option for the next argument, which would then name a user or a keyspace.
         command.Validators.Add(result =>
         {
             if (

@@ -9,7 +9,7 @@ using TiKvActors.Protocol.Pdpb;
 
 namespace TiKvActors.Host.Commands.Transactions;
 
-/// <summary>The command <c>tkv ctl gc</c>, which shows the safe points and what holds them back.</summary>
+/// <summary>The command <c>tkv ctl gc</c>, which shows the safe points and what blocks them.</summary>
 internal static class GcCommand
 {
     public static Command Create(CommonOptions common)

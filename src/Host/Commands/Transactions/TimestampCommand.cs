@@ -57,7 +57,6 @@ internal static class TimestampCommand
         return command;
     }
 
-    /// <summary>Formats a time in UTC.</summary>
     public static string Time(DateTimeOffset time) =>
         time.UtcDateTime.ToString("yyyy-MM-dd HH:mm:ss.fff'Z'", CultureInfo.InvariantCulture);
 

@@ -8,7 +8,7 @@ using AkkaCluster = Akka.Cluster.Cluster;
 namespace TiKvActors.Node.Grpc.Services;
 
 /// <summary>
-/// Has PD change the access policy, and brings the new one to all nodes before the call returns. Thread-safe.
+/// Changes the access policy in PD, and distributes it to all nodes before the call returns. Thread-safe.
 /// </summary>
 internal sealed class AccessChanges(NodeActors actors)
 {
@@ -41,7 +41,7 @@ internal sealed class AccessChanges(NodeActors actors)
     }
 
     /// <summary>
-    /// Includes the stores that are no members at the moment, because a store that is cut off still serves.
+    /// Includes the stores that are not members at the moment, because a partitioned store still serves.
     /// </summary>
     private IEnumerable<string> Nodes() =>
         AkkaCluster

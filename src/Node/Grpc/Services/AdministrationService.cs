@@ -194,11 +194,11 @@ internal sealed class AdministrationService(NodeActors actors) : Administration.
     public override Task<SafeToStopResponse> CheckSafeToStop(SafeToStopRequest request, ServerCallContext context) =>
         AskNodeAsync<SafeToStopResponse>("cluster", request, context);
 
-    /// <param name="name">The actor that answers, <c>/user/tikv/{name}</c>.</param>
+    /// <param name="name">The actor that responds, <c>/user/tikv/{name}</c>.</param>
     private Task<T> AskNodeAsync<T>(string name, Google.Protobuf.IMessage request, ServerCallContext context) =>
         NodeActors.AskAsync<T>(actors.Local(name), request, CallTime.Of(context));
 
-    /// <param name="storeId">0: the store of this node.</param>
+    /// <param name="storeId">0: this node's store.</param>
     /// <param name="name">The actor that answers on the store's node, <c>/user/tikv/{name}</c>.</param>
     private async Task<T> AskStoreAsync<T>(
         ulong storeId,

@@ -9,14 +9,14 @@ using TiKvActors.Storage.Resources;
 namespace TiKvActors.Node.Grpc.Services;
 
 /// <summary>
-/// One stream of <c>BatchCommands</c>, with the actor to which the gateway sends its answers. One thread submits
-/// requests, and one takes answers. The actor lives until all submitted requests are answered, even if the client has
+/// One stream of <c>BatchCommands</c>, with the actor to which the gateway sends its responses. One thread submits
+/// requests, and one takes responses. The actor lives until all submitted requests are answered, even if the client has
 /// left. It also stops when the gateway stops, because the remaining requests will never be answered.
 /// </summary>
 internal sealed class BatchStream
 {
     /// <summary>
-    /// The limit of requests that are unanswered, or whose answers the client has not taken. A client that sends more
+    /// The limit of requests that are unanswered, or whose responses the client has not taken. A client that sends more
     /// has to wait.
     /// </summary>
     private const int MaxOpen = 4096;
@@ -37,7 +37,7 @@ internal sealed class BatchStream
     private int _unanswered;
 
     /// <param name="memory">
-    /// The account of the answers. The caller disposes it, which releases those that were never taken.
+    /// The account of the responses. The caller disposes it, which releases those that were never taken.
     /// </param>
     /// <exception cref="RpcException">UNAVAILABLE: the actor system is stopping.</exception>
     public BatchStream(ActorSystem system, IActorRef kv, MemoryAccount memory)
@@ -50,13 +50,13 @@ internal sealed class BatchStream
         }
         catch (InvalidOperationException)
         {
-            // This is how Akka refuses new actors once the system has begun to stop. It can't be asked beforehand.
+            // This is how Akka refuses new actors once the system has started to stop. It can't be asked beforehand.
             throw RpcErrors.Unavailable(Stopped);
         }
     }
 
     /// <summary>
-    /// Ends a turn of <see cref="LargeMessages"/> when the batch's largest request is answered. Call it before the
+    /// Releases a slot of <see cref="LargeMessages"/> when the batch's largest request is answered. Call it before the
     /// batch is submitted.
     /// </summary>
     public void EndWhenAnswered(BatchCommandsRequest batch, IDisposable turn)
@@ -70,7 +70,7 @@ internal sealed class BatchStream
             _turns[requests.MaxBy(request => request.Bytes).Id] = turn;
     }
 
-    /// <param name="refusals">The answers to further requests, which don't go to the gateway.</param>
+    /// <param name="refusals">The responses to further requests, which don't go to the gateway.</param>
     public async Task SubmitAsync(
         BatchCommandsRequest batch,
         CancellationToken cancellation,
@@ -89,13 +89,13 @@ internal sealed class BatchStream
     }
 
     /// <summary>
-    /// Tells the stream that no more requests follow. Answers that arrive after the client has stopped taking them are
-    /// dropped.
+    /// Tells the stream that no more requests follow. Responses that arrive after the client has stopped taking them
+    /// are dropped.
     /// </summary>
     public void End() => _actor.Tell(Ended.Instance);
 
     /// <summary>
-    /// Sends the answers one after the other. Completes when the stream has ended and all requests are answered.
+    /// Sends the responses sequentially. Completes when the stream has ended and all requests are answered.
     /// </summary>
     /// <exception cref="RpcException">
     /// UNAVAILABLE: the gateway has stopped. Clients then open another stream.
@@ -116,7 +116,7 @@ internal sealed class BatchStream
     /// <summary>Whether one more batch may be submitted.</summary>
     internal bool HasRoom => Volatile.Read(ref _open) < MaxOpen && !_backlog.IsLarge;
 
-    /// <summary>Whether all submitted requests are answered, even if the client has not taken the answers.</summary>
+    /// <summary>Whether all submitted requests are answered, even if the client has not taken the responses.</summary>
     internal bool IsAnswered => Volatile.Read(ref _unanswered) == 0;
 
     private void Enqueue(MeteredResponses responses)
@@ -172,7 +172,7 @@ internal sealed class BatchStream
                 Context.Stop(Self);
         }
 
-        /// <summary>Completes the answers. This also runs when the actor system stops.</summary>
+        /// <summary>Completes the responses. This also runs when the actor system stops.</summary>
         protected override void PostStop() =>
             stream._answers.Writer.TryComplete(IsDone ? null : RpcErrors.Unavailable(Stopped));
     }

@@ -2,7 +2,7 @@ using Grpc.Core;
 
 namespace TiKvActors.Node.Grpc.Services;
 
-/// <summary>How long a caller waits for its answer.</summary>
+/// <summary>How long a caller waits for its response.</summary>
 /// <param name="Left">The time left, never negative. Null if the caller has set no deadline.</param>
 internal readonly record struct CallTime(TimeSpan? Left, CancellationToken Cancellation)
 {

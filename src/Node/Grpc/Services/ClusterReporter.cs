@@ -11,8 +11,8 @@ using AkkaCluster = Akka.Cluster.Cluster;
 namespace TiKvActors.Node.Grpc.Services;
 
 /// <summary>
-/// Gathers the report of the cluster: asks all nodes, PD and the meta group at the same time, and checks what they
-/// answer. Thread-safe.
+/// Builds the cluster report: queries all nodes, PD and the meta group concurrently, and checks their responses.
+/// Thread-safe.
 /// </summary>
 internal sealed class ClusterReporter(NodeActors actors, TimeProvider clock)
 {
@@ -26,7 +26,8 @@ internal sealed class ClusterReporter(NodeActors actors, TimeProvider clock)
     private static readonly TimeSpan _maxReuse = TimeSpan.FromSeconds(5);
 
     /// <summary>
-    /// After this time without a report, the stores and regions may have changed too much for PD's last answer to help.
+    /// After this time without a report, the stores and regions may have changed too much for PD's last response to
+    /// help.
     /// </summary>
     private static readonly TimeSpan _maxPause = TimeSpan.FromMinutes(10);
 
@@ -46,7 +47,7 @@ internal sealed class ClusterReporter(NodeActors actors, TimeProvider clock)
         Timeline Timeline
     );
 
-    /// <summary>Returns what has answered within 1.5 s. The report says what is missing.</summary>
+    /// <summary>Returns what has responded within 1.5 s. The report says what is missing.</summary>
     public async Task<ClusterReport> GatherAsync(NodeReportRequest parts, CallTime time)
     {
         time = time.AtMost(_timeout);
@@ -59,7 +60,7 @@ internal sealed class ClusterReporter(NodeActors actors, TimeProvider clock)
         )
             _last = null;
 
-        // A node outside of the cluster doesn't know which nodes are away, so it has to ask them all.
+        // A node outside the cluster doesn't know which nodes are unavailable, so it has to ask them all.
         var isMember = cluster.Members.Any(m => m.Address == node.Address);
         var addresses = isMember
             ? cluster.Members.Select(m => m.Address)
@@ -153,7 +154,7 @@ internal sealed class ClusterReporter(NodeActors actors, TimeProvider clock)
         return response?.Verdict == MetaMembersResponse.Types.Verdict.Accepted ? response : null;
     }
 
-    /// <returns>PD's answer, or why there is none.</returns>
+    /// <returns>PD's response, or why there is none.</returns>
     private async Task<(PdAnswer? Answer, string Error)> AskPdAsync(
         TikvExtension node,
         ClusterStateResponse cluster,
@@ -237,11 +238,11 @@ internal sealed class ClusterReporter(NodeActors actors, TimeProvider clock)
     private static TimeSpan ReuseOf(CheckRegionsResponse check) =>
         TimeSpan.FromTicks(Math.Min(_reusePerRegion.Ticks * (long)check.Regions, _maxReuse.Ticks));
 
-    /// <returns>Null if the actor does not answer in time.</returns>
+    /// <returns>Null if the actor does not respond in time.</returns>
     private static async Task<T?> TryAskAsync<T>(Akka.Actor.ICanTell actor, object request, CallTime time)
         where T : class
     {
-        // Akka would take a timeout of zero for none.
+        // Akka would treat a timeout of zero as infinite.
         if (time.Left <= TimeSpan.Zero)
             return null;
         try

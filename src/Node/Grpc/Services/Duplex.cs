@@ -4,14 +4,14 @@ using TiKvActors.Node.Access;
 
 namespace TiKvActors.Node.Grpc.Services;
 
-/// <summary>Runs the two directions of a stream at the same time.</summary>
+/// <summary>Runs the two directions of a stream concurrently.</summary>
 internal static class Duplex
 {
-    /// <summary>The limit of requests of one stream that wait for their answers.</summary>
+    /// <summary>The limit of requests of one stream that wait for their responses.</summary>
     private const int MaxOpen = 1024;
 
     /// <summary>
-    /// Answers the requests of a stream in their order. Many of them may be under way at the same time.
+    /// Answers the requests of a stream in their order. Many of them may be in progress concurrently.
     /// </summary>
     /// <param name="complete">
     /// Completes a response before it is sent, or throws the status that ends the stream.

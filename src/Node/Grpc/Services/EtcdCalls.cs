@@ -8,16 +8,16 @@ using TiKvActors.Protocol.Etcdserverpb;
 namespace TiKvActors.Node.Grpc.Services;
 
 /// <summary>
-/// Sends the requests of etcd's services to PD, and repeats them while PD moves if that is safe. Thread-safe.
+/// Sends the requests of etcd's services to PD, and retries them while PD moves if that is safe. Thread-safe.
 /// </summary>
 internal sealed class EtcdCalls(NodeActors actors)
 {
     /// <summary>
-    /// How long a request is repeated. Then the client should try another node: this one may be cut off.
+    /// How long a request is retried. Then the client should try another node: this one may be partitioned.
     /// </summary>
     private static readonly TimeSpan _retryTimeout = TimeSpan.FromSeconds(15);
 
-    /// <summary>How long a request that can't be repeated waits for its answer.</summary>
+    /// <summary>How long a request that can't be retried waits for its response.</summary>
     private static readonly TimeSpan _writeTimeout = TimeSpan.FromSeconds(7);
 
     private static readonly TimeSpan _readTimeout = TimeSpan.FromSeconds(2);
@@ -69,13 +69,13 @@ internal sealed class EtcdCalls(NodeActors actors)
 
     private async Task<EtcdResponse> AttemptAsync(EtcdRequest request, TimeSpan timeout, CancellationToken cancellation)
     {
-        // etcd's clients spread their calls over all nodes, and don't repeat a write. So a node that is starting lets
+        // etcd's clients spread their calls over all nodes, and don't retry a write. So a node that is starting lets
         // them wait.
         if (actors.WhyClosed is not null)
             return new EtcdResponse { Error = EtcdError.NotServing };
         try
         {
-            // The question outlives a cancelled call. Otherwise the answer to each abandoned poll would be a dead
+            // The request outlives a cancelled call. Otherwise the response to each abandoned poll would be a dead
             // letter.
             return await actors
                 .Local("pd")
@@ -89,7 +89,7 @@ internal sealed class EtcdCalls(NodeActors actors)
     }
 
     /// <summary>
-    /// Translates an error. The texts that begin with "etcdserver" are part of the protocol: clients compare them.
+    /// Translates an error. The strings that begin with "etcdserver" are part of the protocol: clients compare them.
     /// </summary>
     private static RpcException ToException(EtcdError error) =>
         new(

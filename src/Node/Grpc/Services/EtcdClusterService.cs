@@ -4,8 +4,8 @@ using TiKvActors.Protocol.Etcdserverpb;
 namespace TiKvActors.Node.Grpc.Services;
 
 /// <summary>
-/// Serves <c>etcdserverpb.Cluster</c>: client-go's transactional client asks the etcd inside PD for its members.
-/// The answer lists PD's members.
+/// Serves <c>etcdserverpb.Cluster</c>: client-go's transactional client asks the etcd inside PD for its members. The
+/// response lists PD's members.
 /// </summary>
 internal sealed class EtcdClusterService(PdMembers members) : Protocol.Etcdserverpb.Cluster.ClusterBase
 {

@@ -45,8 +45,8 @@ internal sealed class EtcdKvService(EtcdCalls calls, SafePointKey safePoint) : K
         };
 
     /// <summary>
-    /// Stops a TiDB at its start if its certificate is only for clients. TiDB also serves with that certificate, and some
-    /// statements would wait forever for a connection to its own status port.
+    /// Stops a TiDB at its start if its certificate is only for clients. TiDB also serves with that certificate, and
+    /// some statements would wait forever for a connection to its own status port.
     /// </summary>
     private static void RefuseTidbThatCannotServe(PutRequest request, ServerCallContext context)
     {

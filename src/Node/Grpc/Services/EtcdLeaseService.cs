@@ -23,7 +23,7 @@ internal sealed class EtcdLeaseService(EtcdCalls calls) : Lease.LeaseBase
         };
 
     /// <summary>
-    /// A client renews all its leases on one stream, and repeats unanswered renewals. If they waited for each other, a
+    /// A client renews all its leases on one stream, and resends unanswered renewals. If they waited for each other, a
     /// slow PD would fall further and further behind.
     /// </summary>
     public override Task LeaseKeepAlive(

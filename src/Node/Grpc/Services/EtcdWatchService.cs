@@ -19,7 +19,7 @@ internal sealed class EtcdWatchService(EtcdCalls calls) : Watch.WatchBase
         ServerCallContext context
     )
     {
-        // The channel is never completed: watches go on after the client has sent its last request.
+        // The channel is never completed: watches continue after the client has sent its last request.
         var requests = Channel.CreateBounded<WatchRequest>(1);
         return Duplex.RunAsync(
             context.CancellationToken,

@@ -222,7 +222,7 @@ internal sealed class KvService(
     }
 
     /// <summary>
-    /// Opens an account for the memory of a call's responses. It is closed when the last byte of the call has left.
+    /// Opens an account for the memory of a call's responses. It is closed when the last byte of the call is sent.
     /// </summary>
     private MemoryAccount MemoryOf(ServerCallContext context)
     {
@@ -267,7 +267,7 @@ internal sealed class KvService(
     }
 
     /// <summary>
-    /// Divides a batch into the admitted requests and the answers to the refused ones (null if none is refused).
+    /// Divides a batch into the admitted requests and the responses to the refused ones (null if none is refused).
     /// </summary>
     private (BatchCommandsRequest Admitted, BatchCommandsResponse? Refusals) Screen(
         Caller caller,
@@ -314,7 +314,7 @@ internal sealed class KvService(
             {
                 var message = response.Message();
                 rules.Inspect(message);
-                // A client that asks for the store's health reads it from the batch, not from its answer.
+                // A client that asks for the store's health reads it from the batch, not from its response.
                 if (message is GetHealthFeedbackResponse { HealthFeedback: { } asked })
                     batch.HealthFeedback = asked;
             }

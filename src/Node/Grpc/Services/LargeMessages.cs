@@ -6,15 +6,16 @@ using System.Threading.RateLimiting;
 namespace TiKvActors.Node.Grpc.Services;
 
 /// <summary>
-/// Lets large gRPC messages take turns before they are read. Receiving and refusing one would cost much of what
-/// executing it does, and the client would send it again. Thread-safe.
+/// Queues large gRPC messages before they are read. Receiving and refusing one would cost much of what executing it
+/// does, and the client would send it again. Thread-safe.
 /// </summary>
-/// <param name="limitBytes">The total size of the messages that have a turn. A larger message goes alone.</param>
+/// <param name="limitBytes">
+/// The total size of the messages that hold a slot. A larger message is admitted alone.
+/// </param>
 internal sealed class LargeMessages(long limitBytes, TimeProvider time) : IDisposable
 {
     /// <summary>
-    /// A turn ends by itself after this time, so that a slow sender or a region without a majority can't hold up all
-    /// others.
+    /// A slot is released after this time, so that a slow sender or a region without a majority can't delay all others.
     /// </summary>
     public static readonly TimeSpan MaxTurn = TimeSpan.FromSeconds(2);
 
@@ -47,10 +48,10 @@ internal sealed class LargeMessages(long limitBytes, TimeProvider time) : IDispo
     }
 
     /// <summary>
-    /// Waits until the next message of a stream may be read, in the order of arrival. Meanwhile HTTP/2's flow control
-    /// holds its sender back.
+    /// Waits until the next message of a stream may be read, in arrival order. Meanwhile HTTP/2's flow control blocks
+    /// its sender.
     /// </summary>
-    /// <returns>The turn, to be disposed of when the message is answered. Null if the message needs none.</returns>
+    /// <returns>The slot, to be disposed of when the message is answered. Null if the message needs none.</returns>
     public async ValueTask<IDisposable?> WaitForTurnAsync(PipeReader body, CancellationToken cancellation)
     {
         var length = await PeekLengthAsync(body, cancellation).ConfigureAwait(false);
@@ -60,7 +61,7 @@ internal sealed class LargeMessages(long limitBytes, TimeProvider time) : IDispo
         return new Turn(await _limiter.AcquireAsync(permits, cancellation).ConfigureAwait(false), time);
     }
 
-    /// <summary>Returns whether a message may be read at once.</summary>
+    /// <summary>Returns whether a message may be read immediately.</summary>
     /// <param name="turn">To be disposed of when the message is answered. Null if the message needs none.</param>
     public bool TryTakeTurn(uint length, out IDisposable? turn)
     {

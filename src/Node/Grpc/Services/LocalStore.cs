@@ -10,7 +10,7 @@ namespace TiKvActors.Node.Grpc.Services;
 
 /// <summary>
 /// Serves requests of clients in the node's process as <see cref="KvService"/> does, but without the network. Requests
-/// and answers are copied, so the store and its client never share a message or its bytes. Thread-safe.
+/// and responses are copied, so the store and its client never share a message or its bytes. Thread-safe.
 /// </summary>
 /// <param name="address">host:port under which PD lists the store.</param>
 internal sealed class LocalStore(
@@ -30,7 +30,7 @@ internal sealed class LocalStore(
     /// Called once, just before the store gets the request. Returns false if the caller has given up.
     /// </param>
     /// <exception cref="RpcException">
-    /// The store does not serve, has stopped without an answer, or the request is too large.
+    /// The store does not serve, has stopped without a response, or the request is too large.
     /// </exception>
     /// <exception cref="OperationCanceledException">The caller has given up.</exception>
     public async Task<IRegionResponse> SendAsync(

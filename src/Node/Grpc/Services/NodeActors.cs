@@ -54,7 +54,7 @@ internal sealed class NodeActors(Func<ActorSystem> system)
         return System.ActorSelection($"{protocol}://{System.Name}@{address}/user/tikv/{name}");
     }
 
-    /// <exception cref="RpcException">PD does not answer, or the request is for another cluster.</exception>
+    /// <exception cref="RpcException">PD does not respond, or the request is for another cluster.</exception>
     public Task<T> AskPdAsync<T>(IPdRequest request, ServerCallContext call)
         where T : IPdResponse => AskPdAsync<T>(request, CallTime.Of(call));
 
@@ -73,7 +73,7 @@ internal sealed class NodeActors(Func<ActorSystem> system)
         return response;
     }
 
-    /// <exception cref="RpcException">DEADLINE_EXCEEDED: the actor does not answer.</exception>
+    /// <exception cref="RpcException">DEADLINE_EXCEEDED: the actor does not respond.</exception>
     public static async Task<T> AskAsync<T>(ICanTell actor, object request, CallTime time)
     {
         try

@@ -11,8 +11,8 @@ using Error = TiKvActors.Protocol.Errorpb.Error;
 namespace TiKvActors.Node.Grpc.Services;
 
 /// <summary>
-/// Uploads the pairs that TiDB has sorted to a region's leader on this store. Between TiDB's two calls, the state of the
-/// upload is in <paramref name="meta"/>, which TiDB passes on. Not thread-safe.
+/// Uploads the pairs that TiDB has sorted to a region's leader on this store. Between TiDB's two calls, the state of
+/// the upload is in <paramref name="meta"/>, which TiDB forwards. Not thread-safe.
 /// </summary>
 internal sealed class PairUpload(KvService kv, Context leader, SSTMeta meta, ServerCallContext call)
 {
@@ -26,7 +26,9 @@ internal sealed class PairUpload(KvService kv, Context leader, SSTMeta meta, Ser
 
     private ArrayBufferWriter<byte> _rows = new();
 
-    /// <summary>Sends the pairs. Those that arrive while the leader is busy with one part make up the next one.</summary>
+    /// <summary>
+    /// Sends the pairs. Those that arrive while the leader is busy with one part make up the next one.
+    /// </summary>
     /// <exception cref="InvalidDataException">The pairs are invalid, or the disk is full.</exception>
     /// <exception cref="RpcException">The region has changed. TiDB looks it up, and writes again.</exception>
     public async Task WriteAsync(IAsyncEnumerable<WriteBatch?> batches)
@@ -55,7 +57,7 @@ internal sealed class PairUpload(KvService kv, Context leader, SSTMeta meta, Ser
             throw new InvalidDataException("the call has no pairs");
     }
 
-    /// <summary>Has the rows replicated and ingested.</summary>
+    /// <summary>Replicates and ingests the rows.</summary>
     /// <returns>The region error; null on success.</returns>
     /// <exception cref="InvalidDataException">The description is invalid.</exception>
     public Task<Error?> IngestAsync() => SendAsync(ByteString.Empty, isLast: true);

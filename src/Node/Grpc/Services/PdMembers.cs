@@ -22,7 +22,7 @@ internal sealed class PdMembers(NodeActors actors)
         if (self is null || response.Leader.ClientUrls.Count > 0)
             return response;
 
-        // PD's node has no port for clients, but this node's port serves PD's clients as well.
+        // PD's node has no client port, but this node's port serves PD's clients as well.
         var leader = new Member(response.Leader) { ClientUrls = { self.ClientUrls } };
         return new GetMembersResponse
         {

@@ -7,14 +7,14 @@ using Region = TiKvActors.Protocol.Pdpb.Region;
 namespace TiKvActors.Node.Grpc.Services;
 
 /// <summary>
-/// Serves <c>pdpb.PD</c>: passes requests to <c>/user/tikv/pd</c>, which finds PD wherever it runs. The answers differ
-/// from those of the actor protocol: addresses are those of gRPC ports, a region always has a leader, and some of PD's
-/// errors become gRPC statuses.
+/// Serves <c>pdpb.PD</c>: passes requests to <c>/user/tikv/pd</c>, which finds PD wherever it runs. The responses
+/// differ from those of the actor protocol: addresses are those of gRPC ports, a region always has a leader, and some
+/// of PD's errors become gRPC statuses.
 /// </summary>
 internal sealed class PdService(NodeActors actors, PdMembers members) : PD.PDBase
 {
     /// <summary>
-    /// The timeout of one request in a stream. Later answers have to wait for it, and PD may never have received the
+    /// The timeout of one request in a stream. Later responses have to wait for it, and PD may never have received the
     /// request.
     /// </summary>
     private static readonly TimeSpan _streamTimeout = TimeSpan.FromSeconds(3);
@@ -114,7 +114,7 @@ internal sealed class PdService(NodeActors actors, PdMembers members) : PD.PDBas
         return Task.FromResult(new LoadGlobalConfigResponse { Items = { missing }, Revision = 1 });
     }
 
-    /// <summary>Answers 0, which means unset. TiDB reads this timestamp for every <c>SHOW VARIABLES</c>.</summary>
+    /// <summary>Returns 0, which means unset. TiDB reads this timestamp for every <c>SHOW VARIABLES</c>.</summary>
     public override async Task<GetExternalTimestampResponse> GetExternalTimestamp(
         GetExternalTimestampRequest request,
         ServerCallContext context
@@ -251,7 +251,7 @@ internal sealed class PdService(NodeActors actors, PdMembers members) : PD.PDBas
     }
 
     /// <exception cref="RpcException">
-    /// UNAVAILABLE if PD doesn't answer in time. Clients then open another stream.
+    /// UNAVAILABLE if PD doesn't respond in time. Clients then open another stream.
     /// </exception>
     private async Task<TResponse> AskInStreamAsync<TResponse>(IPdRequest request, CallTime time)
         where TResponse : IPdResponse

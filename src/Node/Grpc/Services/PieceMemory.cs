@@ -7,10 +7,9 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Node.Grpc.Services;
 
 /// <summary>
-/// The memory that the pieces of all backups and restores share on a node. Pieces get it in the order of their arrival.
-/// Thread-safe.
+/// The memory that the chunks of all backups and restores share on a node. Chunks get it in arrival order. Thread-safe.
 /// </summary>
-/// <param name="limitBytes">The total size of the pieces that run. A larger piece runs alone.</param>
+/// <param name="limitBytes">The total size of the chunks that run. A larger chunk runs alone.</param>
 internal sealed class PieceMemory(long limitBytes)
 {
     /// <summary>The limiter counts in 32 bits, also for its queue.</summary>
@@ -27,9 +26,9 @@ internal sealed class PieceMemory(long limitBytes)
 
     public long LimitBytes => limitBytes;
 
-    /// <summary>Waits until there is room for a piece.</summary>
-    /// <param name="keepAlive">Called at intervals meanwhile, so that the piece's job keeps waiting.</param>
-    /// <returns>The memory, to be disposed of when the piece has ended.</returns>
+    /// <summary>Waits until there is space for a chunk.</summary>
+    /// <param name="keepAlive">Called at intervals meanwhile, so that the chunk's job keeps waiting.</param>
+    /// <returns>The memory, to be disposed of when the chunk has ended.</returns>
     public async Task<IDisposable> TakeAsync(PieceOrder order, Func<Task> keepAlive, CancellationToken cancellation)
     {
         var permits = PermitsFor(Math.Min(BytesOf(order), limitBytes));

@@ -3,9 +3,9 @@ using TiKvActors.Protocol.Kvrpcpb;
 namespace TiKvActors.Node.Grpc.Services;
 
 /// <summary>
-/// Keeps track of answers that tell clients the new leader of a region. A store that has handed over its regions goes
-/// on giving these answers for as long as clients need them. If it closed the connection instead, clients would not
-/// know the outcome of requests that they have sent. Thread-safe.
+/// Tracks responses that tell clients the new leader of a region. A store that has transferred its leaders continues
+/// giving these responses as long as clients need them. If it closed the connection instead, clients would not know the
+/// outcome of requests that they have sent. Thread-safe.
 /// </summary>
 internal sealed class Redirections(TimeProvider time)
 {
@@ -25,7 +25,7 @@ internal sealed class Redirections(TimeProvider time)
             Volatile.Write(ref _last, time.GetTimestamp());
     }
 
-    /// <summary>Completes when no client has needed such an answer for a while, or after the longest wait.</summary>
+    /// <summary>Completes when no client has needed such a response for a while, or after the longest wait.</summary>
     public async Task EndAsync()
     {
         var start = time.GetTimestamp();

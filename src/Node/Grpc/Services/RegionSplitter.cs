@@ -16,8 +16,8 @@ internal sealed class RegionSplitter(NodeActors actors)
     private static readonly TimeSpan _pollInterval = TimeSpan.FromMilliseconds(10);
 
     /// <summary>
-    /// How long to wait until PD knows of the splits. A leader reports its split at once; if it fails, the next leader
-    /// does so when it is elected.
+    /// How long to wait until PD knows of the splits. A leader reports its split immediately; if it fails, the next
+    /// leader does so when it is elected.
     /// </summary>
     private static readonly TimeSpan _reportTimeout = TimeSpan.FromSeconds(30);
 
@@ -32,7 +32,7 @@ internal sealed class RegionSplitter(NodeActors actors)
         };
     }
 
-    /// <summary>Splits regions, and has PD begin to spread the new ones over the stores.</summary>
+    /// <summary>Splits regions, and asks PD to scatter the new ones.</summary>
     public async Task<SplitAndScatterRegionsResponse> SplitAsync(SplitAndScatterRegionsRequest request, CallTime time)
     {
         var (header, regions, percentage) = await SplitAsync(request.Header, request.SplitKeys, time);
@@ -128,9 +128,9 @@ internal sealed class RegionSplitter(NodeActors actors)
     }
 
     /// <summary>
-    /// Converts region keys to the keys of a request. Region keys are encoded (memcomparable) in API mode v2, and in v1
-    /// if the data is transactional. In a cluster of mode v1 that has no data yet, the keys themselves show whether
-    /// they are encoded.
+    /// Converts region keys to a request's keys. Region keys are encoded (memcomparable) in API mode v2, and in v1 if
+    /// the data is transactional. In an API v1 cluster that has no data yet, the keys themselves show whether they are
+    /// encoded.
     /// </summary>
     private static SplitRegionRequest Request(GetClusterIdentityResponse cluster, IReadOnlyList<ByteString> regionKeys)
     {

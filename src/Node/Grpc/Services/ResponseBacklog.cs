@@ -6,13 +6,13 @@ using TiKvActors.Protocol.Tikvpb;
 namespace TiKvActors.Node.Grpc.Services;
 
 /// <summary>
-/// Limits the bytes of a stream's answers that its client has not taken. The length of an answer isn't known before it
-/// arrives. So no more requests are read while many bytes wait, and the answer of a read that exceeds the limit is
+/// Limits the bytes of a stream's responses that its client has not taken. The length of a response isn't known before
+/// it arrives. So no more requests are read while many bytes wait, and the response of a read that exceeds the limit is
 /// replaced by an error that makes the client retry. Thread-safe.
 /// </summary>
 internal sealed class ResponseBacklog
 {
-    /// <summary>Answers of reads beyond this limit are replaced. A single answer may be longer.</summary>
+    /// <summary>Read responses beyond this limit are replaced. A single response may be longer.</summary>
     public const long MaxBytes = 64 << 20;
 
     private const long LargeBytes = 4 << 20;
@@ -43,7 +43,7 @@ internal sealed class ResponseBacklog
     public void Remove(int bytes) => Interlocked.Add(ref _bytes, -bytes);
 
     /// <summary>
-    /// Replaces the answer of a read. Answers of writes stay: they are short, and the client must know the outcome.
+    /// Replaces the response of a read. Write responses stay: they are short, and the client must know the outcome.
     /// </summary>
     private static BatchCommandsResponse.Types.Response Refused(BatchCommandsResponse.Types.Response response)
     {

@@ -9,7 +9,7 @@ using ResponseHeader = TiKvActors.Protocol.Etcdserverpb.ResponseHeader;
 namespace TiKvActors.Node.Grpc.Services;
 
 /// <summary>
-/// Serves the <see cref="SavedSafePoint"/>. That key is not stored with the other keys, but stands for PD's safe point.
+/// Serves the <see cref="SavedSafePoint"/>. That key is not stored with the other keys, but represents PD's safe point.
 /// So clients see the same value whether PD or TiDB collects garbage.
 /// </summary>
 internal sealed class SafePointKey(NodeActors actors)

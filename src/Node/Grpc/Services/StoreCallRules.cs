@@ -5,9 +5,9 @@ using TiKvActors.Protocol.Kvrpcpb;
 namespace TiKvActors.Node.Grpc.Services;
 
 /// <summary>
-/// Applies the limits of the store's port to requests and answers. TiKV's clients don't understand truncated answers.
-/// So requests allow answers of up to <paramref name="maxResponseBytes"/>, and a request whose answer would be longer
-/// fails with <c>server_is_busy</c>. Thread-safe.
+/// Applies the limits of the store's port to requests and responses. TiKV's clients don't understand truncated
+/// responses. So requests allow responses of up to <paramref name="maxResponseBytes"/>, and a request whose response
+/// would be longer fails with <c>server_is_busy</c>. Thread-safe.
 /// </summary>
 internal sealed class StoreCallRules(uint maxResponseBytes, Redirections redirections)
 {

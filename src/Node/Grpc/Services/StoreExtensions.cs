@@ -6,7 +6,7 @@ internal static class StoreExtensions
 {
     /// <summary>
     /// Returns a copy of a store for gRPC clients, with the address of its gRPC port. It is a copy because PD keeps the
-    /// object that it answers with.
+    /// object that it responds with.
     /// </summary>
     public static Store ForClients(this Store store) =>
         new(store)

@@ -33,7 +33,7 @@ internal sealed class UnaryAdmission(IEnumerable<ServiceDescriptor> services, La
             ? ServeOrRefuseAsync(context, serve, refusal)
             : serve(context);
 
-    /// <summary>A caller without grants will be denied, and must not hold the turns of others until then.</summary>
+    /// <summary>A caller without grants will be denied, and must not hold a slot until then.</summary>
     private bool MayTakeTurn(HttpContext context) =>
         access?.Rules.Authorize(Callers.Of(context), new Permission(Level.User)) is null;
 

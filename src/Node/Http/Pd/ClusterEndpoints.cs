@@ -64,8 +64,8 @@ internal static class ClusterEndpoints
         };
 
     /// <summary>
-    /// Reports as healthy PD's own node, and the members that answer the leader of the meta group. A member that the
-    /// group refuses doesn't answer.
+    /// Reports as healthy PD's own node, and the members that answer the meta group's leader. A member that the group
+    /// refuses doesn't respond.
     /// </summary>
     private static async Task<object?> HealthAsync(EndpointCall call)
     {

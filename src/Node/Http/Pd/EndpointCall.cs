@@ -12,9 +12,9 @@ using static TiKvActors.Node.Http.Pd.EndpointErrors;
 namespace TiKvActors.Node.Http.Pd;
 
 /// <summary>
-/// A request for one of PD's endpoints, and the way to PD. It remembers which parameters the endpoint has read, in the
-/// query and in the body. Any other parameter is refused before the first change, and before the answer. So an endpoint
-/// must read all of its parameters before it changes anything, and can't ignore one.
+/// A request for one of PD's endpoints, and its connection to PD. It remembers which parameters the endpoint has read,
+/// in the query and in the body. Any other parameter is refused before the first change, and before the response. So an
+/// endpoint must read all its parameters before it changes anything, and can't ignore one.
 /// </summary>
 internal sealed class EndpointCall
 {
@@ -47,7 +47,7 @@ internal sealed class EndpointCall
 
     public NodeActors Actors { get; }
 
-    /// <summary>How long the endpoint waits for each answer of an actor.</summary>
+    /// <summary>How long the endpoint waits for each response of an actor.</summary>
     public CallTime Time => new(_timeout, _http.RequestAborted);
 
     public JsonInput Body => _body.Read();
@@ -67,7 +67,6 @@ internal sealed class EndpointCall
 
     // ---- Parameters
 
-    /// <summary>Returns a part of the path.</summary>
     public string Route(string name) => (string)_http.Request.RouteValues[name]!;
 
     /// <summary>
@@ -80,7 +79,6 @@ internal sealed class EndpointCall
         return start < 0 ? ByteString.Empty : EndpointKeys.Unescape(path[(start + prefix.Length)..]);
     }
 
-    /// <summary>Returns all values of a parameter of the query.</summary>
     public List<string> QueryList(string name) => Values(name).ConvertAll(value => value.ToStringUtf8());
 
     /// <returns>Null if the query lacks the parameter.</returns>
@@ -131,7 +129,7 @@ internal sealed class EndpointCall
     public async Task<RequestHeader> HeaderAsync() => new() { ClusterId = (await MembersAsync()).Header.ClusterId };
 
     /// <summary>Sends PD a request that changes nothing.</summary>
-    /// <exception cref="RpcException">PD refuses the request, or does not answer.</exception>
+    /// <exception cref="RpcException">PD refuses the request, or does not respond.</exception>
     public async Task<T> AskAsync<T>(IPdRequest request)
         where T : IPdResponse
     {
@@ -156,7 +154,7 @@ internal sealed class EndpointCall
     }
 
     /// <summary>
-    /// Like <see cref="ChangeAsync"/>, but returns the answer of an endpoint that has nothing else to say.
+    /// Like <see cref="ChangeAsync"/>, but returns the response of an endpoint that has nothing else to say.
     /// </summary>
     public async Task<object?> ConfirmAsync<T>(IPdRequest request)
         where T : IPdResponse

@@ -6,9 +6,7 @@ namespace TiKvActors.Node.Http.Pd;
 /// <summary>Creates the exceptions with which an endpoint refuses a request.</summary>
 internal static class EndpointErrors
 {
-    /// <summary>Returns the exception for status 400.</summary>
     public static RpcException Invalid(string why) => RpcErrors.Of(StatusCode.InvalidArgument, why);
 
-    /// <summary>Returns the exception for status 404.</summary>
     public static RpcException NotFound(string why) => RpcErrors.Of(StatusCode.NotFound, why);
 }

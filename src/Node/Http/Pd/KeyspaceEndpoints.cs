@@ -14,7 +14,7 @@ internal static class KeyspaceEndpoints
         endpoints.Get("v2/keyspaces/id/{id}", async call => Describe(await FindByIdAsync(call)));
         endpoints.Get("v2/keyspaces/{name}", async call =>
         {
-            // pd-ctl sends this by default. No answer is ever out of date, so there is nothing to refresh.
+            // pd-ctl sends this by default. No response is ever out of date, so there is nothing to refresh.
             call.QueryFlag("force_refresh_group_id");
             return Describe(await FindByNameAsync(call));
         });

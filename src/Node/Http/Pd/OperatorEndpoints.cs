@@ -41,7 +41,7 @@ internal static class OperatorEndpoints
         return running.Where(o => kinds.Count == 0 || kinds.Exists(isOfKind => isOfKind(o))).Select(Describe);
     }
 
-    /// <summary>Returns the operators that have ended since <c>from</c>, in seconds since 1970 UTC.</summary>
+    /// <summary>Returns the operators that have ended since <c>from</c>, in Unix seconds.</summary>
     private static async Task<object?> EndedAsync(EndpointCall call)
     {
         var oldestMillis =
@@ -98,7 +98,7 @@ internal static class OperatorEndpoints
         };
 
     /// <summary>
-    /// Splits a region at the keys in the body. No operator begins: the split is done when the endpoint answers.
+    /// Splits a region at the keys in the body. No operator begins: the split is done when the endpoint responds.
     /// </summary>
     private static async Task<object?> SplitAsync(EndpointCall call)
     {

@@ -17,11 +17,11 @@ internal delegate Task<object?> EndpointHandler(EndpointCall request);
 
 /// <summary>
 /// Serves <c>/pd/api</c> on PD's port, in the format that PD's tools read. Fields that this cluster doesn't know are
-/// left out. A parameter that the endpoint has not read is refused: see <see cref="EndpointCall"/>.
+/// omitted. A parameter that the endpoint has not read is refused: see <see cref="EndpointCall"/>.
 /// </summary>
 internal sealed class PdEndpoints
 {
-    /// <summary>The answer to a change.</summary>
+    /// <summary>The response to a change.</summary>
     public const string Done = "done";
 
     private static readonly JsonSerializerOptions _json = new()

@@ -63,13 +63,13 @@ internal static class RegionEndpoints
         (await call.AskAsync<GetRegionResponse>(new GetRegionByIDRequest { RegionId = id })).Region
         ?? throw NotFound($"region {id} not found");
 
-    /// <summary>Returns a region, or null if there is none.</summary>
+    /// <summary>Returns a region, or null if none.</summary>
     private static async Task<object?> OneAsync(EndpointCall call, IPdRequest request)
     {
         if (await call.AskAsync<GetRegionResponse>(request) is not { Region: { } region } found)
             return null;
         var listed = await ScanAsync(call, new ListRegionsRequest { StartKey = region.StartKey }, limit: 1);
-        // The region may have been split or merged between the two questions.
+        // The region may have been split or merged between the two requests.
         return Describe(
             listed.Find(r => r.Region.Equals(region)) ?? new RegionStatus { Region = region, Leader = found.Leader }
         );
@@ -84,7 +84,7 @@ internal static class RegionEndpoints
             : Describe(await ScanAsync(call, new ListRegionsRequest { StartKey = start, EndKey = end }, Limit(call)));
     }
 
-    /// <summary>Adds up the regions of a range. TiDB estimates the size of a table by this.</summary>
+    /// <summary>Sums the regions of a range. TiDB estimates the size of a table by this.</summary>
     private static async Task<object?> StatisticsAsync(EndpointCall call)
     {
         var start = call.QueryBytes("start_key") ?? ByteString.Empty;
@@ -181,9 +181,7 @@ internal static class RegionEndpoints
             ? int.MaxValue
             : (int)Math.Min(call.QueryNumber("limit") ?? DefaultLimit, int.MaxValue);
 
-    /// <summary>
-    /// Returns regions in the order of their keys, even if they are more than one answer of PD can have.
-    /// </summary>
+    /// <summary>Returns regions in key order, even if they don't fit in one response from PD.</summary>
     private static async Task<List<RegionStatus>> ScanAsync(
         EndpointCall call,
         ListRegionsRequest request,

@@ -6,8 +6,7 @@ using TiKvActors.Protocol.Pdpb;
 namespace TiKvActors.Node.Http.Pd;
 
 /// <summary>
-/// The endpoints that show and change placement rules, their groups, and bundles: a group together with all of its
-/// rules.
+/// The endpoints that show and change placement rules, their groups, and bundles: a group together with all its rules.
 /// </summary>
 internal static class RuleEndpoints
 {
@@ -104,7 +103,7 @@ internal static class RuleEndpoints
                     .Where(c => c is { Removed: false, Rule: not null })
                     .SelectMany(c => new[] { c.Rule.StartKey, c.Rule.EndKey })
             );
-            // pd-ctl saves all rules that it has loaded. One that is unchanged goes on following max-replicas.
+            // pd-ctl saves all rules that it has loaded. One that is unchanged continues following max-replicas.
             var shown = known.Rules.ToDictionary(r => new PlacementRule(r.Rule) { Count = r.Replicas }, r => r.Rule);
             foreach (var change in changes.Where(c => c.Rule is not null))
                 change.Rule = shown.GetValueOrDefault(change.Rule, change.Rule);
@@ -125,7 +124,7 @@ internal static class RuleEndpoints
             RuleJson.Describe
         );
 
-    /// <summary>Says whether the regions of a range follow their rules, as TiDB's SHOW PLACEMENT asks.</summary>
+    /// <summary>Indicates whether the regions of a range follow their rules, as TiDB's SHOW PLACEMENT asks.</summary>
     private static async Task<object?> ReplicatedAsync(EndpointCall call)
     {
         var start = EndpointKeys.FromHex(call.Query("startKey") ?? "");

@@ -9,7 +9,7 @@ namespace TiKvActors.Node.Http.Pd;
 /// <summary>The endpoints about safe points, barriers, and the stores' safe timestamps.</summary>
 internal static class SafePointEndpoints
 {
-    /// <summary>How long to wait for one store's part of an answer: clients ask every two seconds.</summary>
+    /// <summary>How long to wait for one store's part of a response: clients ask every two seconds.</summary>
     private static readonly TimeSpan _storeTimeout = TimeSpan.FromSeconds(1);
 
     public static void Map(PdEndpoints endpoints)
@@ -30,7 +30,7 @@ internal static class SafePointEndpoints
     }
 
     /// <summary>
-    /// Returns the barriers as service safe points, and the transactions' safe point as that of gc_worker.
+    /// Returns the barriers as service safe points, and the transaction safe point as that of gc_worker.
     /// </summary>
     private static async Task<object?> SafePointsAsync(EndpointCall call)
     {
@@ -60,7 +60,7 @@ internal static class SafePointEndpoints
 
     /// <summary>
     /// Returns the timestamps up to which stores answer stale reads. It is 0 for a store that doesn't know its own or
-    /// doesn't answer; clients then ask that store themselves.
+    /// doesn't respond; clients then ask that store themselves.
     /// </summary>
     /// <param name="ids">The ids of the stores; empty for all stores.</param>
     private static async Task<object?> MinResolvedTsAsync(EndpointCall call, HashSet<ulong> ids, bool tellsStores)

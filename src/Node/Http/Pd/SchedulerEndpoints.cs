@@ -26,7 +26,7 @@ internal static class SchedulerEndpoints
         });
         endpoints.Delete("v1/schedulers/{name}", call => ChangeAsync(call, call.Route("name"), SchedulerChange.Remove));
 
-        // pd-ctl takes evict-leader and grant-leader for one scheduler each, with a list of stores that these paths
+        // pd-ctl treats evict-leader and grant-leader as one scheduler each, with a list of stores that these paths
         // show and change.
         endpoints.Get("v1/scheduler-config/{name}/list", SettingsAsync);
         endpoints.Post("v1/scheduler-config/{name}/config", AddStoreAsync);

@@ -120,7 +120,7 @@ internal static class StoreEndpoints
         }
     }
 
-    /// <summary>Returns each store's reads and writes in a second, as of its last heartbeat.</summary>
+    /// <summary>Returns each store's reads and writes per second, as of its last heartbeat.</summary>
     private static async Task<object?> LoadsAsync(EndpointCall call)
     {
         var stats = (await Task.WhenAll((await ListAsync(call)).Select(s => StatsAsync(call, s.Store.Id))))

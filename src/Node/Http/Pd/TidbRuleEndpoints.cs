@@ -11,7 +11,6 @@ namespace TiKvActors.Node.Http.Pd;
 /// </summary>
 internal static class TidbRuleEndpoints
 {
-    /// <summary>The group of the rules for TiFlash's replicas.</summary>
     private const string TiFlashGroup = "tiflash";
 
     /// <summary>The rank that TiDB wants this group to have.</summary>

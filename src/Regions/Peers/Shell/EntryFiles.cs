@@ -32,13 +32,15 @@ internal sealed class EntryFiles(
 
     private const long SlowBytesPerTimeout = 256 << 10;
 
-    /// <summary>The complete folders that an entry refers to, with its index.</summary>
+    /// <summary>The complete directories that an entry refers to, with its index.</summary>
     private readonly Dictionary<StagingId, ulong> _logged = [];
 
-    /// <summary>The other complete folders, with the time at which they are given up.</summary>
+    /// <summary>The other complete directories, with the time at which they are abandoned.</summary>
     private readonly Dictionary<StagingId, TimeSpan> _waiting = [];
 
-    /// <summary>The number of deletions under way. No pull begins meanwhile, as it might use the same folder.</summary>
+    /// <summary>
+    /// The number of deletions in progress. No pull begins meanwhile, as it might use the same directory.
+    /// </summary>
     private int _deletions;
 
     private bool _isChecking;
@@ -49,7 +51,7 @@ internal sealed class EntryFiles(
 
     public bool NeedsTicks => _waiting.Count > 0;
 
-    /// <param name="found">The region's folders on the disk, complete or not.</param>
+    /// <param name="found">The region's directories on the disk, complete or not.</param>
     public void Start(IReadOnlyList<Entry> log, IEnumerable<StagingId> found)
     {
         foreach (var entry in log)
@@ -61,7 +63,7 @@ internal sealed class EntryFiles(
         Delete([.. found.Where(folder => !_logged.ContainsKey(folder))]);
     }
 
-    /// <summary>Notes that files are complete on this store.</summary>
+    /// <summary>Records that files are complete on this store.</summary>
     public void Add(ImportedFiles files)
     {
         var timeouts = MaxElectionTimeouts + TimeoutsToPull(files);
@@ -73,7 +75,7 @@ internal sealed class EntryFiles(
 
     public bool Has(ImportedFiles files) => _logged.ContainsKey(IdOf(files)) || _waiting.ContainsKey(IdOf(files));
 
-    /// <summary>Notes that an entry for these files may be in the log.</summary>
+    /// <summary>Records that an entry for these files may be in the log.</summary>
     public void NoteEntry(ImportedFiles files, ulong index)
     {
         _waiting.Remove(IdOf(files));
@@ -191,7 +193,7 @@ internal sealed class EntryFiles(
             Step(held);
     }
 
-    /// <summary>Finds out whether a follower's pull has failed because the files here are damaged.</summary>
+    /// <summary>Determines whether a follower's pull has failed because the files here are damaged.</summary>
     private void Check(StagingId folder, ulong followerId)
     {
         _isChecking = true;

@@ -10,20 +10,21 @@ internal interface IPeerApplier
     void Register(RegionApplier applier);
 
     /// <summary>
-    /// Takes the region from its applier. Then <see cref="PeerMessage.ApplierReleased"/>, after all other messages of
-    /// the applier.
+    /// Unregisters the region from its applier. Completes with <see cref="PeerMessage.ApplierReleased"/>, after all
+    /// other messages of the applier.
     /// </summary>
     void Unregister();
 
     /// <summary>
-    /// Applies committed entries. Then <see cref="PeerMessage.Applied"/> or <see cref="PeerMessage.ApplyFailed"/>.
+    /// Applies committed entries. Completes with <see cref="PeerMessage.Applied"/> or
+    /// <see cref="PeerMessage.ApplyFailed"/>.
     /// </summary>
     /// <param name="isAwaited">True if a request waits for these entries or for earlier ones.</param>
     void Apply(IReadOnlyList<Entry> entries, bool isAwaited);
 
     /// <summary>
-    /// Asks the applier which locks stand, in order to advance the region's safe timestamp. The answer goes to the
-    /// store: <see cref="SafeTimestamps.Resolved"/>.
+    /// Asks the applier which locks exist, to advance the region's safe timestamp. The response goes to the store:
+    /// <see cref="SafeTimestamps.Resolved"/>.
     /// </summary>
     void Resolve(SafeTsQuestion question);
 }

@@ -10,30 +10,30 @@ internal interface IPeerWorkers
 {
     /// <summary>
     /// Takes a snapshot of the data engine now. Answers the reads from it, and lets the latched requests decide on it.
-    /// Then <see cref="PeerMessage.Decided"/>.
+    /// Completes with <see cref="PeerMessage.Decided"/>.
     /// </summary>
     void Read(IReadOnlyList<ReadTask> reads, IReadOnlyList<DecisionTask> decisions);
 
     /// <summary>
-    /// Runs an ingestion, an installation or a destruction. The store runs one such job at a time. Then the result of
-    /// the work, or <see cref="JobFailed"/>.
+    /// Runs an ingestion, an installation or a destruction. The store runs one such job at a time. Completes with the
+    /// result of the work, or <see cref="JobFailed"/>.
     /// </summary>
     void RunSlow(string what, Func<object> work);
 
     /// <summary>
-    /// Runs a sync of the data engine, without waiting for slow jobs. Then the result of the work, or
+    /// Runs a sync of the data engine, without waiting for slow jobs. Completes with the result of the work, or
     /// <see cref="JobFailed"/>.
     /// </summary>
     void RunSync(string what, Func<object> work);
 
     /// <summary>
-    /// Runs a step of an upload, after the region's earlier ones. Then the result of the work, or
+    /// Runs a step of an upload, after the region's earlier ones. Completes with the result of the work, or
     /// <see cref="JobFailed"/>.
     /// </summary>
     void RunUpload(string what, Func<object> work);
 
     /// <summary>
-    /// Measures the region's data, without making slow jobs wait. Then <see cref="RegionMeasured"/>,
+    /// Measures the region's data, without making slow jobs wait. Completes with <see cref="RegionMeasured"/>,
     /// <see cref="PeerMessage.DamageFound"/> or <see cref="JobFailed"/>.
     /// </summary>
     /// <param name="isSearch">
@@ -42,7 +42,7 @@ internal interface IPeerWorkers
     void Measure(Region region, bool isSearch);
 
     /// <summary>
-    /// Makes a snapshot of the region for a follower. Then <see cref="PeerMessage.SnapshotMade"/>, and
+    /// Creates a snapshot of the region for a follower. Completes with <see cref="PeerMessage.SnapshotMade"/>, and
     /// <see cref="PeerMessage.SnapshotDelivered"/> when the snapshot is dropped.
     /// </summary>
     void MakeSnapshot(SnapshotRequest request);

@@ -9,7 +9,7 @@ using TiKvActors.Storage.Tables;
 namespace TiKvActors.Regions.Peers.Shell;
 
 /// <summary>
-/// Passes committed entries to the applier, and has their files ingested first (docs/internals/table-files.md). That
+/// Passes committed entries to the applier, and ingests their SST files first (docs/internals/table-files.md). That
 /// reads every byte, so a worker does it: only this region waits, not the applier's other regions.
 /// </summary>
 internal sealed class Ingestions(PeerContext context, Replica replica, IPeerApplier applier, IPeerWorkers workers)
@@ -23,7 +23,7 @@ internal sealed class Ingestions(PeerContext context, Replica replica, IPeerAppl
 
     public bool HoldsEntries => _held.Count > 0;
 
-    /// <summary>Checks and ingests the files of a region's next entry. Blocks on the disk.</summary>
+    /// <summary>Checks and ingests the files of a region's next entry. Blocks on disk I/O.</summary>
     /// <exception cref="DamagedFileException">A file is damaged or missing. Nothing was ingested.</exception>
     public static void Ingest(IDataEngine engine, StagingId folder)
     {
@@ -50,7 +50,7 @@ internal sealed class Ingestions(PeerContext context, Replica replica, IPeerAppl
         }
     }
 
-    /// <summary>Begins the next ingestion if the applier has written all entries before it.</summary>
+    /// <summary>Starts the next ingestion if the applier has written all entries before it.</summary>
     public void BeginIfDue()
     {
         if (!HoldsEntries || _isIngesting || replica.State is PeerState.Applying or PeerState.Tombstone)
@@ -88,14 +88,14 @@ internal sealed class Ingestions(PeerContext context, Replica replica, IPeerAppl
         Release(settled: 1);
     }
 
-    /// <summary>Forgets the entries, because a snapshot replaces them.</summary>
+    /// <summary>Discards the entries, because a snapshot replaces them.</summary>
     public void Clear()
     {
         _held.Clear();
         _isIngesting = false;
     }
 
-    /// <summary>Passes on the entries up to the next one that has to wait for its files.</summary>
+    /// <summary>Forwards the entries up to the next one that has to wait for its files.</summary>
     /// <param name="settled">The number of entries at the front whose files are ingested or refused.</param>
     private void Release(int settled)
     {

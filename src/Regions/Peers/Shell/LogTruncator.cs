@@ -1,14 +1,14 @@
 namespace TiKvActors.Regions.Peers.Shell;
 
 /// <summary>
-/// Carries out the truncations that <see cref="PeerStorage"/> asks for: the data engine is synced → the journal's
-/// snapshot is saved → the events that it covers are deleted.
+/// Executes the truncations that <see cref="PeerStorage"/> asks for: the data engine is synced → the journal's snapshot
+/// is saved → the events that it covers are deleted.
 /// </summary>
 internal sealed class LogTruncator(PeerContext context, PeerStorage storage, IPeerJournal journal, IPeerWorkers workers)
 {
     public sealed record DataSynced(long Number);
 
-    /// <summary>The last event that is being deleted; null unless the journal is being truncated.</summary>
+    /// <summary>The last event being deleted; null unless the journal is being truncated.</summary>
     public long? SequenceNr { get; private set; }
 
     public void SyncData(long number)
@@ -54,7 +54,7 @@ internal sealed class LogTruncator(PeerContext context, PeerStorage storage, IPe
     }
 
     /// <param name="failure">
-    /// The error, if the truncation failed. It does no harm: the log keeps the events, and the next truncation deletes
+    /// The error, if the truncation failed. It is harmless: the log keeps the events, and the next truncation deletes
     /// them.
     /// </param>
     /// <param name="isRunning">False if the peer is installing a snapshot, or being destroyed.</param>

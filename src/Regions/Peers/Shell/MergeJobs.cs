@@ -60,7 +60,7 @@ internal sealed class MergeJobs(PeerContext context, PeerMerge peerMerge, IPeerW
         peerMerge.Stored(stored.Index);
     }
 
-    /// <summary>Reads the states of the source and the target of a merge, unless that is already under way.</summary>
+    /// <summary>Reads the states of the source and the target of a merge, unless that is already in progress.</summary>
     private void CompareMerge(MergeState merge)
     {
         if (_isComparingMerge)

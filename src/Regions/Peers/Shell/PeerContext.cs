@@ -49,8 +49,8 @@ internal sealed record PeerContext : StoreContext
     public string Name => $"{MetaRegion.Describe(RegionId)}, peer {PeerId}";
 
     /// <summary>
-    /// Returns the report that has the replica replaced, if the error comes from a damaged file. Other errors of the
-    /// disk may pass.
+    /// Returns the report that triggers the replica's replacement, if the error comes from a damaged file. Other disk
+    /// errors may be transient.
     /// </summary>
     public StoreMessage.ReplicaDamaged? DamageOf(Exception? cause) =>
         DiskErrors.IsLocalDamage(cause) ? new(RegionId, PeerId, cause!.GetBaseException().Message) : null;

@@ -174,7 +174,7 @@ internal sealed class PeerDriver
 
     // ---- output
 
-    /// <summary>Takes the output that has accumulated in the peer and has it carried out.</summary>
+    /// <summary>Collects the peer's pending output and executes it.</summary>
     /// <returns>The output, of which installation and destruction are left to the caller.</returns>
     public PeerOutput Pump()
     {
@@ -421,14 +421,16 @@ internal sealed class PeerDriver
             case PeerMessage.SnapshotMade or PeerMessage.SnapshotDelivered or PeerMessage.SnapshotPullFailed:
             case LogTruncator.DataSynced or MergeJobs.MergeStored or RegionMeasured or RegionToVerify:
             case Ingestions.Ingested or PeerMessage.SubmitInternal or PeerMessage.Tick or RaftMessage:
-                // Answers that the installation has made obsolete, and messages that Raft repeats.
+                // Responses that the installation has made obsolete, and messages that Raft resends.
                 return true;
             default:
                 return ReceiveFromPd(message);
         }
     }
 
-    /// <summary>Finishes the work that was under way when the destruction began. Ignores all other messages.</summary>
+    /// <summary>
+    /// Finishes the work that was in progress when the destruction began. Ignores all other messages.
+    /// </summary>
     public void ReceiveWhileDestroying(object message)
     {
         if (message is PeerMessage.Applied last)
@@ -468,7 +470,7 @@ internal sealed class PeerDriver
     }
 
     /// <summary>
-    /// Carries out a step that PD wants. A step that is refused or lost is not repeated here: PD decides again.
+    /// Executes a step that PD wants. A step that is refused or lost is not repeated here: PD decides again.
     /// </summary>
     private void RunPdStep(RegionHeartbeatResponse response)
     {
@@ -490,7 +492,7 @@ internal sealed class PeerDriver
             _peer.Submit(new PdMergeRequest(context, target, _context.Events), _context.Now);
     }
 
-    /// <summary>Does what is due after a tick, which the shell has passed to the peer.</summary>
+    /// <summary>Runs the periodic work that is due after the shell has ticked the peer.</summary>
     private void OnTick()
     {
         _context.Counters.Ticks.Add(1);
@@ -507,7 +509,7 @@ internal sealed class PeerDriver
         _peer.Applied(applied.AppliedIndex, applied.Effects, applied.Locks, _context.Now);
         if (_replica.Region.RegionEpoch.Version != version)
         {
-            // The region was split or merged, or the answer to a measurement that is under way will be ignored.
+            // The region was split or merged, or the response to a measurement that is in progress will be ignored.
             _size.Reset();
             _context.Ranges.UpdateVersion(_replica.Region);
         }

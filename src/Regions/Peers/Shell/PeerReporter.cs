@@ -49,7 +49,7 @@ internal sealed class PeerReporter(
         _leadership = null;
     }
 
-    /// <summary>Shows a leader's present range and size to other threads.</summary>
+    /// <summary>Publishes a leader's current range and size to other threads.</summary>
     public void UpdateLeadership()
     {
         if (_leadership is null)
@@ -59,7 +59,7 @@ internal sealed class PeerReporter(
         _leadership.SetSize(size.IsKnown ? size.Size : null);
     }
 
-    /// <summary>Removes what only a running peer counts for.</summary>
+    /// <summary>Removes a stopped peer's contribution to the gauges.</summary>
     public void Stop()
     {
         _leaderless.Set(0);
@@ -88,8 +88,8 @@ internal sealed class PeerReporter(
     }
 
     /// <summary>
-    /// Updates the list of pending replicas. Reports to PD at once when a replica has caught up, because the next step
-    /// of an operator may depend on it.
+    /// Updates the list of pending replicas. Reports to PD immediately when a replica has caught up, because the next
+    /// step of an operator may depend on it.
     /// </summary>
     public void FollowReplicas()
     {

@@ -9,7 +9,7 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 namespace TiKvActors.Regions.Peers.Shell;
 
 /// <summary>
-/// The life cycle of one peer: starts it, and routes each message by phase to the <see cref="PeerDriver"/>, the
+/// The lifecycle of one peer: starts it, and routes each message by phase to the <see cref="PeerDriver"/>, the
 /// <see cref="SnapshotInstaller"/> or the <see cref="PeerDestroyer"/>. Single-threaded, deterministic.
 /// <code>
 ///   Recovering ──► Running ◄──► Installing (a snapshot)
@@ -68,7 +68,6 @@ internal sealed class PeerShell(
 
     private bool IsTruncating => _truncator?.SequenceNr is not null;
 
-    /// <summary>Returns the persistence id of a peer's journal.</summary>
     public static string PersistenceIdOf(ulong regionId, ulong peerId) => $"region/{regionId}/{peerId}";
 
     /// <inheritdoc cref="Peer.Report"/>
@@ -135,8 +134,8 @@ internal sealed class PeerShell(
     public void Stopped() => _driver?.Stopped();
 
     /// <summary>
-    /// Begins to hand over the leadership. Only a running peer can lead, or one that will campaign as soon as it runs;
-    /// every other peer reports at once that it is done.
+    /// Starts transferring leadership. Only a running peer can lead, or one that will campaign as soon as it runs;
+    /// every other peer reports immediately that it is done.
     /// </summary>
     private void BeginHandOver()
     {
@@ -292,7 +291,7 @@ internal sealed class PeerShell(
         actor.PumpLater();
     }
 
-    /// <summary>Takes the output that has accumulated in the peer and has it carried out.</summary>
+    /// <summary>Collects the peer's pending output and executes it.</summary>
     public void Pump()
     {
         _pumping = false;
@@ -321,7 +320,7 @@ internal sealed class PeerShell(
     // ---- answers of the journal
 
     /// <summary>
-    /// Notes that the event of the last <see cref="IPeerJournal.Persist"/> is durable, under this sequence number.
+    /// Records that the event of the last <see cref="IPeerJournal.Persist"/> is durable, under this sequence number.
     /// May be called in every phase.
     /// </summary>
     public void Persisted(long sequenceNr)
@@ -402,8 +401,8 @@ internal sealed class PeerShell(
                 return true;
             case SnapshotInstaller.InstallRecorded:
                 _installer!.OnRecorded();
-                // Wait for a truncation that is under way. Its answers could be mistaken for those of the reset,
-                // because both may have the same sequence number.
+                // Wait for a truncation in progress. Its responses could be mistaken for those of the reset, because
+                // both may have the same sequence number.
                 if (!IsTruncating)
                     _installer.ResetJournal();
                 return true;
@@ -424,7 +423,7 @@ internal sealed class PeerShell(
         Driver.RegisterApplier(region, new RaftApplyState { AppliedIndex = at.Index, TruncatedState = at });
         context.Events.SnapshotInstalled(context.RegionId, context.PeerId, at.Index);
         context.Counters.SnapshotsInstalled.Add(1);
-        // The peer's acknowledgement has to leave, even if a pump was skipped during the installation.
+        // The peer's acknowledgement must be sent, even if a pump was skipped during the installation.
         _pumping = false;
         _phase = Phase.Running;
         PumpLater();
@@ -513,7 +512,7 @@ internal sealed class PeerShell(
     // ---- destruction
 
     /// <summary>
-    /// Begins to destroy a peer that was removed from the region. First the applier gives the region up, then the
+    /// Starts to destroy a peer that was removed from the region. First the applier unregisters the region, then the
     /// tombstone becomes durable, then everything else is deleted.
     /// </summary>
     private void BeginDestroy()
@@ -561,7 +560,7 @@ internal sealed class PeerShell(
 
     /// <summary>
     /// Deletes the journal, once no write of this peer to the journal or to the snapshot store is in flight. A later
-    /// write would stay there for ever.
+    /// write would stay there forever.
     /// </summary>
     private void PurgeJournal()
     {

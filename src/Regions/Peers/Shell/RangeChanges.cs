@@ -22,7 +22,7 @@ internal sealed class RangeChanges(PeerContext context, RaftNode raft, IPeerTran
     }
 
     /// <summary>
-    /// Carries out the splits and merges that were applied just before this peer stopped applying. They have happened,
+    /// Executes the splits and merges that were applied just before this peer stopped applying. They have happened,
     /// whatever happens to this peer.
     /// </summary>
     public void Finish(PeerMessage.Applied last)

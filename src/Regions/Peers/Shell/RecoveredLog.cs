@@ -18,7 +18,7 @@ internal sealed class RecoveredLog(ulong appliedIndex = 0)
 
     private bool NeverRan => _truncated is null && _hardState is null;
 
-    /// <summary>Takes the journal's snapshot, which comes before the events.</summary>
+    /// <summary>Replays the journal's snapshot, which comes before the events.</summary>
     public void Add(RaftTruncated truncated)
     {
         _truncated = truncated;
@@ -26,7 +26,7 @@ internal sealed class RecoveredLog(ulong appliedIndex = 0)
     }
 
     /// <summary>
-    /// Takes an event of the journal. Its entries replace everything in the log from its first entry's index on.
+    /// Replays an event of the journal. Its entries replace everything in the log from its first entry's index on.
     /// </summary>
     public void Add(RaftAdvanced advanced, long sequenceNr)
     {

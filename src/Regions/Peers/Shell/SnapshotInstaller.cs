@@ -6,8 +6,8 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 namespace TiKvActors.Regions.Peers.Shell;
 
 /// <summary>
-/// Installs one staged snapshot, after the applier has given the region up. It can be resumed after each step: state
-/// Applying is recorded and synced → the journal is reset → the rows are ingested and the state is Normal again.
+/// Installs one staged snapshot, after the applier has unregistered the region. It can be resumed after each step:
+/// state Applying is recorded and synced → the journal is reset → the rows are ingested and the state is Normal again.
 /// </summary>
 /// <param name="region">The region as of the snapshot; null if the installation was recorded before a crash.</param>
 internal sealed class SnapshotInstaller(
@@ -24,7 +24,7 @@ internal sealed class SnapshotInstaller(
 
     public sealed record InterruptedInstallFinished(RegionLocalState State, RaftApplyState Apply);
 
-    // The sequence number of the journal reset that is under way; negative if there is none.
+    // The sequence number of the journal reset in progress; negative if there is none.
     private long _resetTo = -1;
 
     public bool IsRecorded { get; private set; }

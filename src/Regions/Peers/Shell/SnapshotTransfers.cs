@@ -91,7 +91,7 @@ internal sealed class SnapshotTransfers(
 
     /// <summary>
     /// Pulls the rows of an announced snapshot from the sender's store. If the range overlaps with another region on
-    /// this store, nothing is pulled, and the leader tries again later.
+    /// this store, nothing is pulled, and the leader retries later.
     /// </summary>
     private void PullSnapshot(RaftMessage announcement)
     {

@@ -23,10 +23,10 @@ internal sealed class SplitChecker(
     private readonly LoadSplitter _loadSplitter = new(context.Config.Split);
     private Random? _random;
 
-    /// <summary>What the region's present applier has written so far.</summary>
+    /// <summary>What the region's current applier has written so far.</summary>
     private WrittenTotals _applierTotals;
 
-    /// <summary>True if a measurement or a split is due, and has to be tried again.</summary>
+    /// <summary>True if a measurement or a split is due, and has to be retried.</summary>
     public bool NeedsTicks => MaySplit && (size.IsSplitDue || size.IsEstimateDue);
 
     /// <summary>True if a new estimate becomes due even if nothing else happens.</summary>
@@ -44,7 +44,7 @@ internal sealed class SplitChecker(
             if (request is not ReadRequest)
                 continue;
             reads++;
-            // Only a leader ends the sampling of a second.
+            // Only a leader completes a one-second load sample.
             if (_loadSplitter.IsSampling && peer.IsLeader)
                 Sample(request);
         }
@@ -76,7 +76,7 @@ internal sealed class SplitChecker(
 
     public void MeasureIfDue()
     {
-        // A split that PD has not answered yet may make the region small enough.
+        // A split that still waits for PD may make the region small enough.
         if (!MaySplit || splitIds.Waiting.Count > 0)
             return;
         var next = size.Next(context.Now);

@@ -41,7 +41,7 @@ internal sealed class SplitIdRequests(
 
     public void OnResponse(AskBatchSplitResponse response)
     {
-        // The split was given up before this answer came.
+        // The split was abandoned before this response came.
         if (
             !_splitsAtPd.TryPeek(out var split)
             || response.Ids.Count != 0 && response.Ids.Count != split.SplitKeys.Count
@@ -58,8 +58,8 @@ internal sealed class SplitIdRequests(
     }
 
     /// <summary>
-    /// Gives up a split for which PD has not sent ids in time. Ids that PD may have assigned stay unused, which does no
-    /// harm.
+    /// Abandons a split for which PD has not sent ids in time. Ids that PD may have assigned stay unused, which is
+    /// harmless.
     /// </summary>
     public void Expire(TimeSpan now)
     {

@@ -17,10 +17,12 @@ internal abstract record StoreMessage
 
     public sealed record PeerDestroyed(ulong RegionId, ulong PeerId, Region Region) : StoreMessage;
 
-    /// <summary>Sent by a peer that has met a damaged file, or whose log and data contradict each other.</summary>
+    /// <summary>
+    /// Sent by a peer that has encountered a damaged file, or whose log and data contradict each other.
+    /// </summary>
     public sealed record ReplicaDamaged(ulong RegionId, ulong PeerId, string Damage) : StoreMessage;
 
-    /// <summary>Sent when another region was merged into the sender's, to end its peer on this store.</summary>
+    /// <summary>Sent when another region was merged into the sender's, to stop its peer on this store.</summary>
     /// <param name="PreparedAt">The index of PrepareMerge in the region's log.</param>
     public sealed record RegionMerged(Region Source, ulong PreparedAt) : StoreMessage;
 
@@ -28,8 +30,8 @@ internal abstract record StoreMessage
     public sealed record Deliver(RaftMessage Message) : StoreMessage;
 
     /// <summary>
-    /// Sent by a peer that needs the rows of an announced snapshot. Then <see cref="PeerMessage.SnapshotStaged"/> or
-    /// <see cref="PeerMessage.SnapshotPullFailed"/>.
+    /// Sent by a peer that needs the rows of an announced snapshot. Completes with
+    /// <see cref="PeerMessage.SnapshotStaged"/> or <see cref="PeerMessage.SnapshotPullFailed"/>.
     /// </summary>
     public sealed record PullSnapshot(RaftMessage Announcement) : StoreMessage;
 

@@ -21,8 +21,8 @@ internal sealed class TxnPdRequests(
 {
     private static readonly TimeSpan TimestampTimeout = TimeSpan.FromSeconds(1);
 
-    // PD's answer repeats how many timestamps were requested. Successive requests ask for different numbers, so that a
-    // late answer is not mistaken for the expected one.
+    // PD's response echoes how many timestamps were requested. Successive requests ask for different numbers, so that a
+    // late response is not mistaken for the expected one.
     private const uint DistinctCounts = 1000;
 
     private TimeSpan? _timestampAskedAt;
@@ -39,11 +39,11 @@ internal sealed class TxnPdRequests(
             ReportLockWaits(output);
     }
 
-    /// <summary>Ignores a timestamp that is still under way: see <see cref="TxnScheduler.Merged"/>.</summary>
+    /// <summary>Ignores a timestamp that is still in progress: see <see cref="TxnScheduler.Merged"/>.</summary>
     public void OnMerged() => _timestampAskedAt = null;
 
     /// <summary>
-    /// Asks PD for a timestamp, unless a request is already under way. If no answer comes within
+    /// Asks PD for a timestamp, unless a request is already in progress. If no response comes within
     /// <see cref="TimestampTimeout"/>, the next call asks again.
     /// </summary>
     private void AskForTimestamp()

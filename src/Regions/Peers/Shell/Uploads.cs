@@ -11,8 +11,8 @@ using State = TiKvActors.Protocol.RaftServerpb.StagingMessage.Types.State;
 namespace TiKvActors.Regions.Peers.Shell;
 
 /// <summary>
-/// Takes the uploads of an import on a region's leader: has table files built from their parts → asks the followers
-/// to pull them → proposes to ingest them. If anything changes meanwhile, the client has to begin again.
+/// Handles the uploads of an import on a region's leader: builds SST files from their parts → asks the followers to
+/// pull them → proposes to ingest them. If anything changes meanwhile, the client has to start over.
 /// </summary>
 internal sealed class Uploads(
     PeerContext context,
@@ -61,7 +61,7 @@ internal sealed class Uploads(
         workers.RunUpload("building table files", () => WritePart(upload, request));
     }
 
-    /// <summary>Notes a follower's answer.</summary>
+    /// <summary>Records a follower's response.</summary>
     public void Step(MetaPeer from, StagingMessage answer)
     {
         if (answer.State == State.Wanted || _uploads.Find(known => answer.Files.Equals(known.Files)) is not { } upload)
@@ -100,7 +100,9 @@ internal sealed class Uploads(
             Abort(upload, RegionErrors.NotLeader(context.RegionId, null));
     }
 
-    /// <summary>Our own client sends fewer rows after a timeout. TiDB would send the same ones, so it gets longer.</summary>
+    /// <summary>
+    /// Our own client sends fewer rows after a timeout. TiDB would send the same ones, so it gets longer.
+    /// </summary>
     private static long TimeoutsOf(Upload upload) =>
         upload is { Files: { } files, Request.IsToOpenRegion: true }
             ? MaxTimeouts + EntryFiles.TimeoutsToPull(files)
@@ -178,8 +180,8 @@ internal sealed class Uploads(
     }
 
     /// <summary>
-    /// Asks the followers that keep up with the log for the files, and proposes when they have answered. So the entry
-    /// holds up no later ones, and the import goes at the pace of its replicas.
+    /// Asks the followers that keep up with the log for the files, and proposes when they have responded. So the entry
+    /// delays no later ones, and the import is throttled by its replicas.
     /// </summary>
     private void Distribute(Upload upload)
     {
@@ -214,7 +216,7 @@ internal sealed class Uploads(
         Erasure? ingestion = null;
         if (upload.Request!.IsToOpenRegion)
         {
-            // Without a timestamp from PD, the next tick tries again.
+            // Without a timestamp from PD, the next tick retries.
             if (requests.TakeTimestampAbove(upload.CommitTs, context.Clock.Now) is not { } timestamp)
                 return;
             ingestion = Erasures.OfIngestion(upload.Keys, upload.CommitTs, timestamp);

@@ -12,7 +12,7 @@ using TiKvActors.Storage.Raw;
 namespace TiKvActors.Regions.Transactions.Bulk;
 
 /// <summary>
-/// Packs the rows from the beginning of a range of region keys, until the page is full. Reads one page only.
+/// Packs the rows from the start of a range of region keys, until the page is full. Reads one page only.
 /// </summary>
 internal sealed class ExportPage(ExportRowsRequest request, APIVersion mode, ByteString start, ByteString end)
 {

@@ -14,7 +14,7 @@ using TiKvActors.Storage.Mvcc;
 namespace TiKvActors.Regions.Transactions.Bulk;
 
 /// <summary>
-/// Reads a page of rows for a backup, or their checksum. It leaves the block cache alone, and makes no region split.
+/// Reads a page of rows for a backup, or their checksum. It doesn't fill the block cache or trigger load-based splits.
 /// </summary>
 /// <param name="pins">Null if the store cannot pin snapshots.</param>
 internal sealed class ExportRows(

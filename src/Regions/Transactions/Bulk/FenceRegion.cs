@@ -4,7 +4,7 @@ using TiKvActors.Protocol.Kvrpcpb;
 
 namespace TiKvActors.Regions.Transactions.Bulk;
 
-/// <summary>A client's request to close a region for an import, or to open it again.</summary>
+/// <summary>A client's request to fence or unfence a region for an import.</summary>
 internal sealed class FenceRegion(FenceRegionRequest request, TimeSpan deadline, RequestScope scope)
     : FenceRequest(request.Context, deadline, request.Fence)
 {

@@ -12,7 +12,7 @@ using TiKvActors.Storage;
 
 namespace TiKvActors.Regions.Transactions.Bulk;
 
-/// <summary>Writes a few rows to a region that an import has closed, through the Raft log.</summary>
+/// <summary>Writes a few rows to a region that an import has fenced, through the Raft log.</summary>
 internal sealed class ImportRows(ImportRowsRequest request, TimeSpan deadline, RequestScope scope)
     : WriteRequest(request.Context, deadline)
 {

@@ -18,7 +18,7 @@ internal sealed class UploadRows(ImportRowsRequest request, TimeSpan deadline, R
     public override void WriteTo(FileBuilder files, Region region, UploadedKeys keys)
     {
         var onlyEnds = Part is { IsLast: true, Number: > 0 };
-        // An applier has to see each row of column family lock.
+        // An applier has to see each row of the lock CF.
         if ((request.Rows.IsEmpty && !onlyEnds) || RawKeys.Family(request.Space.Cf) != ColumnFamily.Default)
             throw new InvalidDataException("each part of an upload needs rows, and only of column family default");
         var encoder = new ImportEncoder(request, scope, files.Put);

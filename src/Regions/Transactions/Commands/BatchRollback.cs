@@ -7,6 +7,7 @@ namespace TiKvActors.Regions.Transactions.Commands;
 
 /// <summary>
 /// Rolls back the client's own transaction on the given keys. A key on which it is already committed fails the request.
+/// Compare TiKV's src/storage/txn/commands/rollback.rs.
 /// </summary>
 internal sealed class BatchRollback(BatchRollbackRequest request) : TxnCommand
 {

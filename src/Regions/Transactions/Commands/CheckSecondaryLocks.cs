@@ -8,7 +8,7 @@ namespace TiKvActors.Regions.Transactions.Commands;
 /// <summary>
 /// Checks the locks of an async commit, which is committed once all of them are set. If a lock is missing, the
 /// transaction isn't committed and must never be: the command leaves a protected rollback record, which no later write
-/// may replace.
+/// may replace. Compare TiKV's src/storage/txn/commands/check_secondary_locks.rs.
 /// </summary>
 internal sealed class CheckSecondaryLocks(CheckSecondaryLocksRequest request) : TxnCommand
 {
@@ -31,7 +31,7 @@ internal sealed class CheckSecondaryLocks(CheckSecondaryLocksRequest request) : 
                 continue;
             }
 
-            // One key without a lock decides for the whole transaction.
+            // One missing lock determines the outcome of the whole transaction.
             var writes = new TxnWrites();
             if (isOwn)
                 writes.DeleteLock(key);

@@ -8,9 +8,10 @@ using Action = TiKvActors.Protocol.Kvrpcpb.Action;
 namespace TiKvActors.Regions.Transactions.Commands;
 
 /// <summary>
-/// Finds out what became of a transaction, for a client that has met one of its locks. The transaction's primary key
-/// decides: it is committed, rolled back, or alive. A transaction that is alive has to commit above the reader's
-/// timestamp from then on; one whose lock has expired is rolled back here.
+/// Returns the status of a transaction, for a client that has encountered one of its locks. The transaction's primary
+/// key decides: it is committed, rolled back, or alive. A transaction that is alive has to commit above the reader's
+/// timestamp from then on; one whose lock has expired is rolled back here. Compare TiKV's
+/// src/storage/txn/commands/check_txn_status.rs.
 /// </summary>
 internal sealed class CheckTxnStatus(CheckTxnStatusRequest request) : TxnCommand
 {
@@ -18,7 +19,7 @@ internal sealed class CheckTxnStatus(CheckTxnStatusRequest request) : TxnCommand
 
     /// <summary>
     /// Covers the rollback that may be left at the transaction's start, and the caller, which goes on to read at its
-    /// own timestamp (2^64-1 stands for the latest version). CurrentTs doesn't count: it may be an estimate, good
+    /// own timestamp (2^64-1 represents the latest version). CurrentTs doesn't count: it may be an estimate, good
     /// enough only for the age of a lock. If commits had to be above it, they could be above everything that PD has
     /// issued, and the next snapshots would miss them.
     /// </summary>
@@ -42,7 +43,7 @@ internal sealed class CheckTxnStatus(CheckTxnStatusRequest request) : TxnCommand
     {
         if (request.VerifyIsPrimary && !KeyRollbacks.IsPrimary(Key, found))
             return DecideMismatch(reader, writes, found);
-        // An async commit is decided by all of its locks, not by the age of the primary's.
+        // An async commit is decided by all its locks, not by the age of the primary's.
         if (found.UseAsyncCommit && !request.ForceSyncCommit)
             return StillLocked(found, isPushed: false);
         if (
@@ -65,8 +66,8 @@ internal sealed class CheckTxnStatus(CheckTxnStatusRequest request) : TxnCommand
     {
         if (request.ResolvingPessimisticLock || found.Kind != LockKind.Pessimistic)
             return new CheckTxnStatusResponse { Error = KeyErrors.PrimaryMismatch(Key, found) };
-        // The caller has met a prewritten lock, so this key is the final primary. The pessimistic lock on it names an
-        // earlier one: it is a leftover.
+        // The caller has encountered a prewritten lock, so this key is the final primary. The pessimistic lock on it
+        // names an earlier one: it is a leftover.
         var response = DecideMissing(reader, writes, other: null);
         if (response.Error is null)
             writes.DeleteLock(Key);
@@ -77,7 +78,7 @@ internal sealed class CheckTxnStatus(CheckTxnStatusRequest request) : TxnCommand
     {
         if (found.Kind == LockKind.Pessimistic && request.ResolvingPessimisticLock)
         {
-            // Leave no rollback record: the transaction may go on with another primary.
+            // Leave no rollback record: the transaction may continue with another primary.
             writes.DeleteLock(Key);
             return new CheckTxnStatusResponse { Action = Action.TtlexpirePessimisticRollback };
         }
@@ -91,10 +92,11 @@ internal sealed class CheckTxnStatus(CheckTxnStatusRequest request) : TxnCommand
     private CheckTxnStatusResponse PushMinCommitTs(TxnWrites writes, LockRecord found)
     {
         var caller = request.CallerStartTs;
-        // A read of the latest version passes a primary lock anyway.
+        // A read of the latest version bypasses a primary lock anyway.
         if (caller == ulong.MaxValue)
             return StillLocked(found, isPushed: true);
-        // 0 marks a transaction that wants no pushes, or whose old client doesn't know the error that they lead to.
+        // 0 marks a transaction whose min_commit_ts must not be pushed, or whose old client doesn't know the error that
+        // a push causes.
         if (found.MinCommitTs != 0 && !found.RefusesPushes && caller >= found.MinCommitTs)
         {
             found = found with { MinCommitTs = caller + 1 };

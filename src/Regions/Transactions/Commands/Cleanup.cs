@@ -7,7 +7,7 @@ using TiKvActors.Storage.Mvcc;
 namespace TiKvActors.Regions.Transactions.Commands;
 
 /// <summary>
-/// Rolls back another client's transaction by its primary key, or tells that it is committed. Only old clients send
+/// Rolls back another client's transaction by its primary key, or reports that it is committed. Only old clients send
 /// this.
 /// </summary>
 internal sealed class Cleanup(CleanupRequest request) : TxnCommand

@@ -10,13 +10,13 @@ namespace TiKvActors.Regions.Transactions.Commands;
 /// Removes versions that no read at or above the safe point can see. It works in steps: one step finds keys with such
 /// versions, the next latches these keys and removes the versions. All locks of transactions that began before the safe
 /// point have to be resolved already. Records exactly at the safe point stay: a transaction that began there may still
-/// write, and one of them may be its rollback record.
+/// write, and one of them may be its rollback record. Compare TiKV's src/storage/txn/actions/gc.rs.
 /// </summary>
 /// <param name="from">The region key at which the search begins.</param>
 /// <param name="pageRecords">The number of records after which a search ends its page.</param>
 internal sealed class CollectGarbage(GCRequest request, ByteString from, int pageRecords) : TxnCommand
 {
-    /// <summary>The records of a page that clients hardly notice, although they wait for its latches.</summary>
+    /// <summary>A page size, in records, that barely delays the clients that wait for its latches.</summary>
     public const int SmallPage = 512;
 
     private const int KeysScannedPerStep = 10_000;

@@ -6,7 +6,8 @@ using TiKvActors.Storage.Mvcc;
 namespace TiKvActors.Regions.Transactions.Commands;
 
 /// <summary>
-/// The second phase of a two-phase commit. If one key cannot be committed, the request commits none.
+/// The second phase of a two-phase commit (Percolator paper, section 2.2). If one key cannot be committed, the request
+/// commits none. Compare TiKV's src/storage/txn/actions/commit.rs.
 /// </summary>
 internal sealed class Commit(CommitRequest request) : TxnCommand
 {
@@ -26,7 +27,10 @@ internal sealed class Commit(CommitRequest request) : TxnCommand
         return new TxnDecision.Answer(new CommitResponse { CommitVersion = request.CommitVersion }, writes);
     }
 
-    /// <summary>A serializable transaction checks its reads again after each push, so readers could starve it.</summary>
+    /// <summary>
+    /// A serializable transaction checks its reads again after each push of its min_commit_ts, so readers could starve
+    /// it.
+    /// </summary>
     private TxnWrites? StopPushes(MvccReader reader, ByteString key, KeyError error)
     {
         if (!request.StopsPushes || error.CommitTsExpired is null)

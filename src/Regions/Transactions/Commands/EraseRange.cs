@@ -44,7 +44,7 @@ internal sealed class EraseRange(
             )
                 continue;
             range.CommitTs = timestamp;
-            // A destroyed range is never read again, so it doesn't spoil a backup.
+            // A destroyed range is never read again, so it doesn't invalidate a backup.
             range.ErasedAt = request is UnsafeDestroyRangeRequest ? 0 : timestamp;
         }
     }

@@ -7,9 +7,9 @@ using TiKvActors.Storage.Mvcc;
 namespace TiKvActors.Regions.Transactions.Commands;
 
 /// <summary>
-/// The second half of a flashback. Every key of the range that has changed since the given version gets its old value
+/// The second phase of a flashback. Every key of the range that has changed since the given version gets its old value
 /// back, as a new version at the commit timestamp. Then the region accepts other requests again. It works in steps, and
-/// a client may repeat the request after any of them.
+/// a client may retry the request after any of them. Compare TiKV's src/storage/txn/actions/flashback_to_version.rs.
 /// </summary>
 /// <param name="after">The region key that was searched last; null in the first step.</param>
 internal sealed class Flashback(FlashbackToVersionRequest request, ByteString? after = null) : TxnCommand
@@ -27,7 +27,7 @@ internal sealed class Flashback(FlashbackToVersionRequest request, ByteString? a
         // The flashback has finished, and other transactions may have written since.
         if (!region.IsInFlashback)
             return new TxnDecision.Answer(new FlashbackToVersionResponse());
-        // Garbage collection may have removed the values of that version.
+        // GC may have removed the values of that version.
         if (request.Version < region.GcSafePoint)
             return new TxnDecision.Answer(
                 new FlashbackToVersionResponse
@@ -77,7 +77,7 @@ internal sealed class Flashback(FlashbackToVersionRequest request, ByteString? a
             return new TxnDecision.Next(next is null ? new End() : next, writes);
         }
 
-        /// <returns>False if the step is full. A value that exceeds the limit gets a step of its own.</returns>
+        /// <returns>False if the step is full. A value that exceeds the limit gets its own step.</returns>
         private bool Restore(MvccReader reader, TxnWrites writes, ByteString key)
         {
             var was = reader.FindPut(key.Span, request.Version, request.Version)?.Write;
@@ -85,7 +85,7 @@ internal sealed class Flashback(FlashbackToVersionRequest request, ByteString? a
             if (!writes.IsEmpty && writes.Bytes + (longValue?.Length ?? 0) >= BytesPerStep)
                 return false;
             // An earlier attempt with another commit timestamp may have left a record that refers to the same value.
-            // Remove it, or garbage collection would delete the value with it.
+            // Remove it, or GC would delete the value with it.
             if (
                 reader.SeekWrite(key.Span, ulong.MaxValue) is (var commitTs, { } newest)
                 && newest.StartTs == request.StartTs

@@ -98,7 +98,7 @@ internal static class KeyErrors
             },
         };
 
-    /// <param name="existing">The key's last put or delete; null if there is none.</param>
+    /// <param name="existing">The key's last put or delete; null if none.</param>
     public static KeyError AssertionFailed(
         ByteString key,
         ulong startTs,

@@ -6,7 +6,7 @@ using TiKvActors.Storage.Mvcc;
 
 namespace TiKvActors.Regions.Transactions.Commands;
 
-/// <summary>Chooses the locks of a region that a <see cref="LockSweep"/> ends, and ends each.</summary>
+/// <summary>Selects and resolves the locks for a <see cref="LockSweep"/>.</summary>
 internal interface ILockSweep
 {
     /// <summary>The range to search, in region keys. Only its part inside the region counts.</summary>
@@ -21,8 +21,8 @@ internal interface ILockSweep
 }
 
 /// <summary>
-/// Ends a region's locks in steps: one step finds up to 256 locks, the next latches their keys and ends those that
-/// still exist.
+/// Resolves a region's locks in steps: one step finds up to 256 locks, the next latches their keys and resolves those
+/// that still exist.
 /// </summary>
 /// <param name="after">The last region key of the previous step.</param>
 internal sealed class LockSweep(ILockSweep sweep, ByteString? after = null) : TxnCommand

@@ -13,13 +13,13 @@ namespace TiKvActors.Regions.Transactions.Commands;
 /// a lock, the request waits. When that lock is released, or if the key has a newer version than the client knows, the
 /// client has to send the request again with a newer timestamp. With
 /// <see cref="PessimisticLockWakeUpMode.WakeUpModeForceLock"/> it gets the lock in both cases, and is told of the newer
-/// version.
+/// version. Compare TiKV's src/storage/txn/actions/acquire_pessimistic_lock.rs.
 /// </summary>
 internal sealed class PessimisticLock : TxnCommand
 {
     private readonly PessimisticLockRequest _request;
 
-    /// <summary>The keys in the order of the request, which is also the order of the answer.</summary>
+    /// <summary>The keys in the order of the request, which is also the order of the response.</summary>
     private readonly ByteString[] _requestKeys;
     private readonly ByteString[] _keys;
 
@@ -150,7 +150,7 @@ internal sealed class PessimisticLock : TxnCommand
     }
 
     /// <summary>
-    /// Handles a key that the transaction has already locked: the request was repeated, or another statement locks the
+    /// Handles a key that the transaction has already locked: the request was retried, or another statement locks the
     /// key at a later timestamp.
     /// </summary>
     private Result LockAgain(MvccReader reader, TxnWrites writes, ByteString key, LockRecord found, bool mustNotExist)
@@ -244,9 +244,7 @@ internal sealed class PessimisticLock : TxnCommand
 
         public ByteString Value { get; init; } = ByteString.Empty;
 
-        /// <summary>
-        /// The commit timestamp of a newer version in spite of which the key was locked; 0 if there is none.
-        /// </summary>
+        /// <summary>The commit timestamp of a newer version in spite of which the key was locked; 0 if none.</summary>
         public ulong ConflictTs { get; init; }
 
         public static Result Fail(KeyError error) => new() { Error = error };

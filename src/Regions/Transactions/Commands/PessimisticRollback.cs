@@ -6,8 +6,9 @@ using TiKvActors.Storage.Mvcc;
 namespace TiKvActors.Regions.Transactions.Commands;
 
 /// <summary>
-/// Releases pessimistic locks of a statement. The transaction itself goes on, so no rollback record is left. A request
-/// without keys releases all pessimistic locks of the transaction in the region.
+/// Releases pessimistic locks of a statement. The transaction itself continues, so no rollback record is left. A
+/// request without keys releases all pessimistic locks of the transaction in the region. Compare TiKV's
+/// src/storage/txn/commands/pessimistic_rollback.rs.
 /// </summary>
 internal sealed class PessimisticRollback(PessimisticRollbackRequest request) : TxnCommand, ILockSweep
 {

@@ -6,7 +6,7 @@ using TiKvActors.Storage.Mvcc;
 namespace TiKvActors.Regions.Transactions.Commands;
 
 /// <summary>
-/// The first half of a flashback. The region stops accepting other requests, then every transaction that has a lock in
+/// The first phase of a flashback. The region stops accepting other requests, then every transaction that has a lock in
 /// the range is rolled back.
 /// </summary>
 internal sealed class PrepareFlashback(PrepareFlashbackToVersionRequest request) : TxnCommand, ILockSweep

@@ -7,10 +7,11 @@ using TiKvActors.Storage.Mvcc;
 namespace TiKvActors.Regions.Transactions.Commands;
 
 /// <summary>
-/// The first phase of a two-phase commit: writes locks that carry the new values. Two faster ways need no second phase.
-/// An async commit is committed as soon as all of its locks are set, at the highest of their minimal commit timestamps.
-/// A one-phase commit, whose keys are all in this request, writes no locks at all. If neither is possible, the command
-/// falls back to two phases and answers with timestamps of 0.
+/// The first phase of a two-phase commit (Percolator paper, section 2.2): writes locks that carry the new values. Two
+/// faster protocols need no second phase. An async commit is committed as soon as all its locks are set, at the highest
+/// of their minimum commit timestamps. A one-phase commit, whose keys are all in this request, writes no locks at all.
+/// If neither is possible, the command falls back to two phases and responds with timestamps of 0. Compare TiKV's
+/// src/storage/txn/commands/prewrite.rs.
 /// </summary>
 internal sealed class Prewrite : TxnCommand
 {
@@ -85,8 +86,7 @@ internal sealed class Prewrite : TxnCommand
     private readonly record struct PlannedLock(ByteString Key, Mutation Mutation, LockRecord Lock, bool ReplacesLock);
 
     /// <summary>
-    /// Decides what to write when no key is in the way: a one-phase commit, an async commit, or the first of two
-    /// phases.
+    /// Decides what to write when no key conflicts: a one-phase commit, an async commit, or the first of two phases.
     /// </summary>
     private sealed class Plan(PrewriteRequest request)
     {

@@ -21,8 +21,8 @@ internal enum PrewriteOutcome
     Committed,
 
     /// <summary>
-    /// Another transaction has locked the key. The remaining keys are checked all the same, so that the client learns
-    /// of all locks at once.
+    /// Another transaction has locked the key. The remaining keys are checked anyway, so that the client learns of all
+    /// locks in one response.
     /// </summary>
     Locked,
 
@@ -46,13 +46,13 @@ internal readonly record struct PrewriteFinding(
 /// <summary>
 /// Checks whether a transaction may write a key. An optimistic transaction may if the key has no record since its
 /// start. A pessimistic transaction has locked its keys before, and they were checked then; keys that it did not lock
-/// are protected by its locks on other keys.
+/// are protected by its locks on other keys. Compare TiKV's src/storage/txn/actions/prewrite.rs.
 /// </summary>
 internal sealed class PrewriteChecks(PrewriteRequest request, MvccReader reader, ByteString[] sortedKeys)
 {
     /// <summary>
-    /// The number of keys from which on one search first finds out whether the range between them has any write
-    /// records. When data is loaded in bulk it has none, which saves a search for each key.
+    /// With at least this many keys, one seek first checks whether the range between them has any write records. When
+    /// data is loaded in bulk it has none, which saves a search for each key.
     /// </summary>
     private const int ManyKeys = 12;
 
@@ -185,14 +185,14 @@ internal sealed class PrewriteChecks(PrewriteRequest request, MvccReader reader,
                 found,
                 Reason.LazyUniquenessCheck
             ),
-            // Only a first attempt can be sure that the locks that protect this key still stand.
+            // Only a first attempt can be sure that the locks that protect this key still exist.
             _ when request.Context?.IsRetryRequest == true => CheckUnlocked(key, found),
             _ => null,
         };
     }
 
     /// <summary>
-    /// Returns a finding if the key's records show that the transaction is committed or rolled back, else null.
+    /// Returns a result if the key's records show that the transaction is committed or rolled back, else null.
     /// </summary>
     private PrewriteFinding? CheckDecided(ByteString key)
     {
@@ -275,7 +275,7 @@ internal sealed class PrewriteChecks(PrewriteRequest request, MvccReader reader,
             : PessimisticAction.SkipPessimisticCheck;
 
     /// <summary>
-    /// Replaces the finding if the transaction is already committed: the lock or record in the way may be newer than
+    /// Replaces the result if the transaction is already committed: the conflicting lock or record may be newer than
     /// its commit.
     /// </summary>
     private PrewriteFinding UnlessCommitted(ByteString key, PrewriteFinding finding)
@@ -290,7 +290,7 @@ internal sealed class PrewriteChecks(PrewriteRequest request, MvccReader reader,
     {
         var error = KeyErrors.Locked(key, found);
         // A pessimistic transaction already holds the locks that matter, so another one without them has no claim to
-        // this key. A TTL of 0 makes the client resolve its lock at once.
+        // this key. A TTL of 0 makes the client resolve its lock immediately.
         if (_isPessimistic)
             error.Locked.LockTtl = 0;
         return new PrewriteFinding(PrewriteOutcome.Locked, error);

@@ -62,7 +62,7 @@ internal readonly struct RequestChecks(Func<ByteString, long, string?> checkEntr
                     + $"but the number of mutations is {request.Mutations.Count}";
         }
 
-        // A resolver must be able to ask for each secondary, or the lock would stop garbage collection for good.
+        // A resolver must be able to ask for each secondary, or the lock would stop GC permanently.
         foreach (var key in request.Secondaries)
         {
             if (checkEntry(key, 0) is { } invalid)

@@ -6,8 +6,8 @@ using TiKvActors.Storage.Mvcc;
 namespace TiKvActors.Regions.Transactions.Commands;
 
 /// <summary>
-/// Ends the locks of transactions whose outcome the client knows: on the listed keys, or, if the request lists none, in
-/// the whole region.
+/// Resolves the locks of transactions whose outcome the client knows: on the listed keys, or, if the request lists
+/// none, in the whole region. Compare TiKV's src/storage/txn/commands/resolve_lock.rs.
 /// </summary>
 internal sealed class ResolveLock : TxnCommand, ILockSweep
 {

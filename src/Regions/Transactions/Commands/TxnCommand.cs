@@ -5,10 +5,10 @@ using TiKvActors.Storage.Mvcc;
 namespace TiKvActors.Regions.Transactions.Commands;
 
 /// <summary>
-/// One step of a Percolator command in one region. From what a snapshot says about some keys it decides what to write
-/// and what to answer. It is pure: it uses no clock and no random numbers. The caller latches <see cref="Keys"/> before
-/// it takes the snapshot, and releases them when the writes are committed in the log. It proposes the writes in the
-/// term of the snapshot, else they are refused (see "Invariants" in docs/internals/architecture.md).
+/// One step of a Percolator command in one region. It reads keys from a snapshot, and decides what to write and what to
+/// respond. It is pure: it uses no clock and no random numbers. The caller latches <see cref="Keys"/> before it takes
+/// the snapshot, and releases them when the writes are committed in the log. It proposes the writes in the term of the
+/// snapshot, else they are refused (see "Invariants" in docs/internals/architecture.md).
 /// </summary>
 internal abstract class TxnCommand
 {
@@ -23,7 +23,7 @@ internal abstract class TxnCommand
     /// </summary>
     public virtual ulong ReadTs => 0;
 
-    /// <summary>Decides from nothing but the command and what it reads, so it may be called more than once.</summary>
+    /// <summary>Depends only on the command and what it reads, so it may be called more than once.</summary>
     /// <param name="region">The region as it was when the snapshot was taken; its range bounds scans.</param>
     /// <exception cref="Storage.CorruptionException">A record cannot be read.</exception>
     public abstract TxnDecision Decide(MvccReader reader, Region region);
@@ -32,7 +32,7 @@ internal abstract class TxnCommand
 internal abstract record TxnDecision
 {
     /// <summary>
-    /// Answers once <paramref name="Writes"/> are committed in the log, or at once if there are none.
+    /// Responds once <paramref name="Writes"/> are committed in the log, or immediately if there are none.
     /// </summary>
     /// <param name="AsyncCommitTs">
     /// If not 0, the timestamp at which the transaction commits, or from which on it can. A read at or above it that
@@ -41,14 +41,14 @@ internal abstract record TxnDecision
     internal sealed record Answer(IMessage Response, TxnWrites? Writes = null, ulong AsyncCommitTs = 0) : TxnDecision;
 
     /// <summary>
-    /// Goes on with another step, which latches its own keys, once <paramref name="Writes"/> are committed in the log.
-    /// The request's epoch has to be checked again then: if the region was split, the command would miss the keys that
-    /// it lost.
+    /// Continues with another step, which latches its own keys, once <paramref name="Writes"/> are committed in the
+    /// log. The request's epoch has to be checked again then: if the region was split, the command would miss the keys
+    /// that it lost.
     /// </summary>
     internal sealed record Next(TxnCommand Command, TxnWrites? Writes = null) : TxnDecision;
 
     /// <summary>
-    /// Closes the region to all requests but those of a flashback, or opens it again. Then goes on, or answers.
+    /// Closes the region to all requests but those of a flashback, or opens it again. Then continues, or answers.
     /// </summary>
     /// <param name="StartTs">The start timestamp of the flashback; 0 opens the region.</param>
     /// <param name="Then">What follows. It must not write anything.</param>
@@ -67,7 +67,7 @@ internal abstract record TxnDecision
     /// <summary>Waits until another transaction has released its lock on the key, then decides again.</summary>
     /// <param name="Key">Region key.</param>
     /// <param name="StartTs">The start timestamp of the transaction that waits.</param>
-    /// <param name="Refusal">The answer if the request does not wait, or has waited too long.</param>
+    /// <param name="Refusal">The response if the request does not wait, or has waited too long.</param>
     /// <param name="Timeout">
     /// How long the caller is willing to wait; null for the longest time that the server allows.
     /// </param>

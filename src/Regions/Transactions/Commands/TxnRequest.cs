@@ -23,7 +23,7 @@ internal sealed class TxnRequest(IRegionRequest message, TxnCommand command, Tim
 
     public override ulong ReadTs => _command.ReadTs;
 
-    // Garbage collection isn't quick even for a few keys: each can have any number of versions.
+    // GC isn't quick even for a few keys: each can have any number of versions.
     public override bool IsQuick => base.IsQuick && message is not GCRequest;
 
     public override bool IsScan => base.IsScan || message is GCRequest;
@@ -62,7 +62,7 @@ internal sealed class TxnRequest(IRegionRequest message, TxnCommand command, Tim
             // A new flashback may replace one that was abandoned.
             (PrepareFlashbackToVersionRequest, PrepareFlashback) => null,
             (PrepareFlashbackToVersionRequest m, _) => CheckFlashback(region, m.StartTs),
-            // The flashback may have finished already, and its client repeats the request.
+            // The flashback may have finished already, and its client retries the request.
             (FlashbackToVersionRequest m, Flashback { IsFirst: true }) when m.StartTs == region.FlashbackStartTs =>
                 null,
             (FlashbackToVersionRequest m, _) => CheckFlashback(region, m.StartTs),

@@ -23,7 +23,7 @@ internal sealed class TxnWrites
             ? _locked
             : [];
 
-    /// <summary>Keys whose locks are deleted: requests that wait for them can go on.</summary>
+    /// <summary>Keys whose locks are deleted: requests that wait for them can continue.</summary>
     public IReadOnlyList<ByteString> Unlocked => _unlocked;
 
     /// <summary>The total length of keys and values.</summary>

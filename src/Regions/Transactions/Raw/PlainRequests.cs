@@ -9,16 +9,18 @@ using KeyRange = TiKvActors.Protocol.Kvrpcpb.KeyRange;
 namespace TiKvActors.Regions.Transactions.Raw;
 
 /// <summary>
-/// Translates <i>plain</i> requests: those of raw clients without a keyspace, in a cluster of API mode v2. They are
-/// served from the keyspace DEFAULT. Such a client compares its keys with the bounds of regions as plain bytes, so the
-/// region that it names is rarely the one that has them. That region only says which keys the client expects in the
-/// answer, and its leader routes the translated request.
+/// Translates API V1 requests: those of raw clients without a keyspace, in an API v2 cluster. They are served from the
+/// keyspace DEFAULT. Such a client compares its keys with the region boundaries as plain bytes, so the region that it
+/// names is rarely the one that has them. That region only says which keys the client expects in the response, and its
+/// leader routes the translated request.
 /// </summary>
 internal static class PlainRequests
 {
     private static readonly RawKeySpace _keys = new(APIVersion.V2, KeyspaceId.Default);
 
-    /// <summary>Returns whether a request is plain. One without a context has the cluster's API mode.</summary>
+    /// <summary>
+    /// Returns whether a request is a raw API V1 request. One without a context has the cluster's API mode.
+    /// </summary>
     public static bool IsPlain(IRegionRequest request, APIVersion cluster) =>
         cluster == APIVersion.V2
         && request.Context is { ApiVersion: APIVersion.V1 or APIVersion.V1Ttl }
@@ -56,7 +58,7 @@ internal static class PlainRequests
 
     /// <summary>Returns the request for the keyspace DEFAULT. It names no region.</summary>
     /// <param name="request">A plain request. It is not changed.</param>
-    /// <param name="region">The region that it names, to whose bounds ranges are cut. Null: it names none.</param>
+    /// <param name="region">The region that it names, to whose bounds ranges are clamped. Null: it names none.</param>
     public static IRegionRequest Translate(IRegionRequest request, Leadership? region)
     {
         var translated = WithPrefixes(request, region);

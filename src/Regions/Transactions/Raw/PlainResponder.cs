@@ -25,8 +25,8 @@ internal sealed class PlainResponder(IResponder inner, bool isWrite) : IResponde
 
     private void TranslateError(IRegionResponse response, Protocol.Errorpb.Error error)
     {
-        // Clients repeat a request after any region error, but a write may have had an effect. The node has already
-        // tried again as long as that was safe. A split may be repeated, and client-java sees no other error of it.
+        // Clients retry a request after any region error, but a write may have had an effect. The node has already
+        // retried as long as that was safe. A split may be retried, and client-java sees no other error of it.
         if (isWrite && response is not SplitRegionResponse)
         {
             response.RegionError = null!;
@@ -41,7 +41,7 @@ internal sealed class PlainResponder(IResponder inner, bool isWrite) : IResponde
 
     private static void TranslatePairs(IPairsResponse response)
     {
-        // Clients take a pair with an error for a row.
+        // Clients mistake a pair with an error for a row.
         if (response.Rows.FirstOrDefault(pair => pair.Error is { Abort.Length: > 0 }) is { } refused)
         {
             response.Rows.Clear();

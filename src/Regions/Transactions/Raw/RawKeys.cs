@@ -108,7 +108,7 @@ internal readonly struct RawKeys(APIVersion mode)
             ? family
             : throw new ArgumentException($"unknown column family \"{cf}\"", nameof(cf));
 
-    /// <param name="ttlSeconds">The time to live; 0 if the key does not expire.</param>
+    /// <param name="ttlSeconds">The TTL; 0 if the key does not expire.</param>
     public string? CheckTtl(ulong ttlSeconds)
     {
         if (ttlSeconds == 0)

@@ -27,7 +27,7 @@ internal abstract class RawRead(IRegionRequest request, TimeSpan deadline, Reque
 
     /// <summary>
     /// Uses a region error if the response has no other field for it. TiKV's clients ignore an error in a raw pair, and
-    /// would take the response for complete.
+    /// would consider the response complete.
     /// </summary>
     public override void FailRead(string why)
     {
@@ -218,7 +218,7 @@ internal sealed class RawScan(RawScanRequest request, TimeSpan deadline, Request
 }
 
 /// <summary>
-/// Scans several ranges. Each range is limited to the region. It is an error if a range begins outside of the region.
+/// Scans several ranges. Each range is limited to the region. It is an error if a range begins outside the region.
 /// </summary>
 internal sealed class RawBatchScan(RawBatchScanRequest request, TimeSpan deadline, RequestScope scope)
     : RawRead(request, deadline, scope)

@@ -51,10 +51,10 @@ internal sealed class RawWrite : WriteRequest
     public override void Fail(Error error) => _scope.Responder.Respond(RequestScope.Fail(_request, error));
 
     /// <param name="ttl">
-    /// The time to live in seconds; 0 if the key does not expire. It is converted to an absolute expiry time here,
-    /// before the proposal, so that all replicas store the same time.
+    /// The TTL in seconds; 0 if the key does not expire. It is converted to an absolute expiry time here, before the
+    /// proposal, so that all replicas store the same time.
     /// </param>
-    /// <param name="now">Milliseconds since 1970 UTC.</param>
+    /// <param name="now">Unix milliseconds.</param>
     public static Request Put(APIVersion mode, string cf, ByteString key, ByteString value, ulong ttl, long now) =>
         new()
         {

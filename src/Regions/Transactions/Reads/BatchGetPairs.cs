@@ -5,8 +5,8 @@ namespace TiKvActors.Regions.Transactions.Reads;
 
 /// <summary>
 /// Collects the pairs of a batch get, up to the maximum size of the response. A value that does not fit is replaced by
-/// an error for its key: if the key were left out, the client would take it for absent. If even the errors do not fit,
-/// the last values are replaced by errors, too, to make room.
+/// an error for its key: if the key were omitted, the client would consider it absent. If even the errors do not fit,
+/// the last values are replaced by errors, too, to make space.
 /// </summary>
 internal sealed class BatchGetPairs(RepeatedField<KvPair> pairs, int maxBytes)
 {
@@ -16,7 +16,7 @@ internal sealed class BatchGetPairs(RepeatedField<KvPair> pairs, int maxBytes)
     private int _left = maxBytes;
     private bool _isFull;
 
-    // Only pairs before this index may still have values that can be removed to make room.
+    // Only pairs before this index may still have values that can be removed to make space.
     private int _lastValue;
 
     /// <param name="pair">

@@ -11,11 +11,11 @@ namespace TiKvActors.Regions.Transactions.Reads;
 
 /// <summary>
 /// Checks that what a serializable transaction has read is unchanged at its commit timestamp. The check is a read at
-/// that timestamp: it waits for the async and one-phase commits under way, and later ones get higher timestamps.
+/// that timestamp: it waits for the async and one-phase commits in progress, and later ones get higher timestamps.
 /// </summary>
 internal sealed class CheckReads : TxnRead
 {
-    /// <summary>The number of keys after which the client has to ask again, so that other scans get a turn.</summary>
+    /// <summary>The number of keys after which the client has to ask again, so that other scans can run.</summary>
     public const int MaxKeys = 16_384;
 
     /// <summary>A request with more single keys than this counts as a scan.</summary>

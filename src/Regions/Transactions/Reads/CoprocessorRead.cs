@@ -18,7 +18,7 @@ namespace TiKvActors.Regions.Transactions.Reads;
 /// </summary>
 internal sealed class CoprocessorRead : SnapshotRead
 {
-    /// <summary>A page ends when its job keeps this much.</summary>
+    /// <summary>A page ends when its job uses this much memory.</summary>
     private const int PageBytes = 4 << 20;
 
     /// <summary>
@@ -43,7 +43,7 @@ internal sealed class CoprocessorRead : SnapshotRead
     private readonly long _nonce;
     private readonly int _keyspaceBytes;
 
-    /// <summary>The smallest range around all ranges, in region keys; null if there are none.</summary>
+    /// <summary>The smallest range around all ranges, in region keys; null if none.</summary>
     private readonly (ByteString Start, ByteString End)? _bounds;
 
     /// <summary>
@@ -274,7 +274,7 @@ internal sealed class CoprocessorRead : SnapshotRead
 
         if (row.Error is { } error)
         {
-            // TiDB recognizes a conflict by these two words, and repeats the statement with a new timestamp.
+            // TiDB recognizes a conflict by these two words, and retries the statement with a new timestamp.
             _response.Locked = error.Locked;
             _response.OtherError = error.Locked is null ? $"write conflict: {error.Retryable}" : "";
             return Outcome.Failed;

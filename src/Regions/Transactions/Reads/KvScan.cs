@@ -10,7 +10,7 @@ using TiKvActors.Storage.Mvcc;
 namespace TiKvActors.Regions.Transactions.Reads;
 
 /// <summary>
-/// Scans transactional rows. A locked key becomes a pair with an error, and the scan goes on behind it. A write
+/// Scans transactional rows. A locked key becomes a pair with an error, and the scan continues behind it. A write
 /// conflict (isolation level RCCheckTS) ends the scan.
 /// </summary>
 internal sealed class KvScan(ScanRequest request, TimeSpan deadline, RequestScope scope)

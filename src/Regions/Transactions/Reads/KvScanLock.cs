@@ -39,9 +39,7 @@ internal sealed class KvScanLock(ScanLockRequest request, TimeSpan deadline, Req
     public override Error? CheckKeys(Region region) =>
         request.AllKeyspaces && _start.IsEmpty ? null : RowScan.CheckStart(region, _start, isReverse: false);
 
-    /// <summary>
-    /// Also accepts the scan during an import, which looks for locks itself, and must not hold up garbage collection.
-    /// </summary>
+    /// <summary>Also accepts the scan during an import, which looks for locks itself, and must not delay GC.</summary>
     public override Error? CheckOpen(Region region) => region.IsImporting ? null : base.CheckOpen(region);
 
     public override void Execute(IDataSnapshot snapshot, Region region, MonotonicClock clock)

@@ -13,8 +13,7 @@ using TiKvActors.Storage.Raw;
 namespace TiKvActors.Regions.Transactions.Reads;
 
 /// <summary>
-/// Scans the raw rows of [lower, upper) within a region. It skips expired rows, and checks the deadline from time to
-/// time.
+/// Scans the raw rows of [lower, upper) within a region. It skips expired rows, and checks the deadline periodically.
 /// </summary>
 internal sealed class RowScan(
     IDataSnapshot snapshot,
@@ -54,7 +53,7 @@ internal sealed class RowScan(
     /// <param name="leftBytes">
     /// The remaining size of the response. It is reduced by the size of the added pairs.
     /// </param>
-    /// <param name="scope">Reserves memory for the pairs. The scan ends if there is none.</param>
+    /// <param name="scope">Reserves memory for the pairs. The scan ends if memory runs out.</param>
     public void Run(int limit, RepeatedField<KvPair> pairs, ref int leftBytes, RequestScope scope)
     {
         using var cursor = Open();
@@ -93,7 +92,7 @@ internal sealed class RowScan(
     }
 
     /// <summary>
-    /// Removes the last rows until there is room for the resume key. If all rows are removed, nothing fits into the
+    /// Removes the last rows until there is space for the resume key. If all rows are removed, nothing fits into the
     /// response.
     /// </summary>
     private void MakeRoomForResumeKey(RepeatedField<KvPair> pairs, int added, ref int leftBytes)

@@ -5,7 +5,9 @@ using TiKvActors.Protocol.Kvrpcpb;
 
 namespace TiKvActors.Regions.Transactions.Reads;
 
-/// <summary>Collects the pairs of a scan that fit one response, and the key from which the next scan goes on.</summary>
+/// <summary>
+/// Collects the pairs of a scan that fit one response, and the key from which the next scan continues.
+/// </summary>
 internal sealed class ScanPage(RepeatedField<KvPair> pairs, int maxBytes, bool isReverse)
 {
     // The tag and the length of a pair in the response.

@@ -7,13 +7,12 @@ namespace TiKvActors.Regions.Transactions.Reads;
 
 /// <summary>
 /// Checks which keys a transactional request may use. A request of API V2 may use the keys that begin with 'x' and its
-/// keyspace. A request of V1 may use all keys; in a cluster of mode v2, only those outside of
-/// <see cref="KeyspaceKeys"/>. Each check returns null if the request is valid. Otherwise it returns a sentence that
-/// names the input and the limit.
+/// keyspace. A request of V1 may use all keys; in an API v2 cluster, only those outside <see cref="KeyspaceKeys"/>.
+/// Each check returns null if the request is valid. Otherwise it returns a sentence that names the input and the limit.
 /// </summary>
 internal readonly struct TxnKeys
 {
-    // The ranges that requests of V1 may use in a cluster of mode v2, in region keys.
+    // The ranges that requests of V1 may use in an API v2 cluster, in region keys.
     private static readonly (ByteString Start, ByteString End)[] _outsideOfKeyspaces =
     [
         RegionRangeOf(ByteString.Empty, KeyspaceKeys.Raw.Start),
@@ -84,7 +83,7 @@ internal readonly struct TxnKeys
                 + "in API mode v2 both bounds must begin with 'x' and the keyspace's three bytes, "
                 + "or the range must end where the next keyspace begins";
 
-    /// <summary>Checks that a range of a request of V1 has no transactional keys of keyspaces.</summary>
+    /// <summary>Checks that a range of a request of V1 has no transactional keyspace keys.</summary>
     public string? CheckOutsideOfKeyspaces(ByteString start, ByteString end)
     {
         var reserved = KeyspaceKeys.Transactional;
@@ -126,7 +125,7 @@ internal readonly struct TxnKeys
         return IsV1InV2Cluster ? CheckUnreserved(key.Span) : null;
     }
 
-    /// <summary>Checks that a transaction without a keyspace may use a key in a cluster of mode v2.</summary>
+    /// <summary>Checks that a transaction without a keyspace may use a key in an API v2 cluster.</summary>
     public static string? CheckUnreserved(ReadOnlySpan<byte> key)
     {
         if (!KeyspaceKeys.Contains(key))

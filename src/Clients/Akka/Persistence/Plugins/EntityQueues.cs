@@ -1,8 +1,8 @@
 namespace TiKvActors.Persistence.Plugins;
 
 /// <summary>
-/// Runs the calls for each persistence id in the order of their arrival. So an actor that restarts recovers the writes
-/// that it had begun. Thread-safe.
+/// Runs the calls for each persistence id in arrival order. So an actor that restarts recovers the writes that it had
+/// started. Thread-safe.
 /// </summary>
 internal sealed class EntityQueues
 {

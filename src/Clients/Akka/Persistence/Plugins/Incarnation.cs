@@ -7,8 +7,8 @@ namespace TiKvActors.Persistence.Plugins;
 
 /// <summary>
 /// What one actor has seen of the stored state of a persistence id. Akka's requests for snapshots and deletions don't
-/// say that, so the plugins remember it for their senders. Each plugin changes that state only in a turn of its
-/// <see cref="EntityQueues"/>.
+/// say that, so the plugins remember it for their senders. Each plugin changes that state only in calls serialized by
+/// its <see cref="EntityQueues"/>.
 /// </summary>
 internal sealed class Incarnation
 {

@@ -8,7 +8,7 @@ namespace TiKvActors.Persistence.Plugins;
 
 /// <summary>Produces the results of queries, page by page. Thread-safe.</summary>
 /// <param name="refreshInterval">
-/// The shortest time between two looks for new events. Null: a query ends when it has caught up.
+/// The shortest time between two polls for new events. Null: a query ends when it has caught up.
 /// </param>
 internal sealed class JournalQueries(PluginStore store, EventAdapters adapters, TimeSpan? refreshInterval)
 {
@@ -58,7 +58,7 @@ internal sealed class JournalQueries(PluginStore store, EventAdapters adapters, 
                 throw SetBack(delivered.Pointer);
             while (from <= last)
             {
-                // Each page has a snapshot of its own, because the consumer may take longer than a snapshot lasts.
+                // Each page has its own snapshot, because the consumer may take longer than a snapshot lasts.
                 var page = await store
                     .ReadEventsAsync(id, from, last, cancellationToken)
                     .FirstOrDefaultAsync(cancellationToken)

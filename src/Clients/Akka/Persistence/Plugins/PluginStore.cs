@@ -74,7 +74,7 @@ internal sealed class PluginStore
     public static Lazy<PluginStore> Defer(ActorSystem system, Config plugin) =>
         new(() => new PluginStore(system, plugin));
 
-    /// <summary>Repeats an idempotent call until the cluster answers, or the actor system has ended.</summary>
+    /// <summary>Retries an idempotent call until the cluster responds, or the actor system has terminated.</summary>
     public async Task<T> RetryAsync<T>(Func<Task<T>> call, CancellationToken cancellationToken)
     {
         while (true)

@@ -2,7 +2,7 @@ namespace TiKvActors.Persistence.Plugins;
 
 /// <summary>
 /// An offset as applications store it. Its decimal digits are a 1, twelve for the position, and six for the stamp. In a
-/// journal that was set back, the position may belong to another event, which has another stamp.
+/// journal that was reverted to an older state, the position may belong to another event, which has another stamp.
 /// </summary>
 /// <param name="Position">The offset within the index, from 1.</param>
 /// <param name="Stamp">Null for a plain position, such as one that is counted from the end.</param>

@@ -38,7 +38,7 @@ internal sealed class TikvJournal(Config config) : AsyncWriteJournal
         });
     }
 
-    /// <summary>Returns the entity's highest sequence number after the writes that have begun. Thread-safe.</summary>
+    /// <summary>Returns the entity's highest sequence number after the writes that have started. Thread-safe.</summary>
     /// <exception cref="WriterFencedException">The incarnation knows another number.</exception>
     public Task<long> CheckFenceAsync(string id, Incarnation? incarnation, CancellationToken cancellationToken) =>
         _queues.RunAsync(id, async () =>
@@ -96,7 +96,7 @@ internal sealed class TikvJournal(Config config) : AsyncWriteJournal
     )
     {
         var sender = Incarnation.Of(Sender, persistenceId);
-        // Only this read takes a turn, so that a long deletion delays no write.
+        // Only this read is serialized with writes, so that a long deletion delays no write.
         var highest = await CheckFenceAsync(persistenceId, sender, cancellationToken).ConfigureAwait(false);
         // Otherwise one incarnation could delete the events and another the snapshot, each relying on what the other
         // deletes.
@@ -110,7 +110,8 @@ internal sealed class TikvJournal(Config config) : AsyncWriteJournal
     }
 
     /// <summary>
-    /// Writes in several transactions if necessary: Akka hands over the whole backlog of <c>PersistAsync</c> at once.
+    /// Writes in several transactions if necessary: Akka hands over the whole backlog of <c>PersistAsync</c> in one
+    /// call.
     /// </summary>
     private async Task WriteAsync(string id, IActorRef sender, IEnumerable<Converted> writes)
     {

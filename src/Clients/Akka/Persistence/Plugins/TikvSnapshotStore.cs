@@ -83,8 +83,8 @@ internal sealed class TikvSnapshotStore(Config config) : SnapshotStore
 
     protected override Task DeleteAsync(SnapshotMetadata metadata, CancellationToken cancellationToken)
     {
-        // Akka cleans up after a failed save. But saves are atomic, and one whose answer was lost may have replaced the
-        // only snapshot.
+        // Akka cleans up after a failed save. But saves are atomic, and one whose response was lost may have replaced
+        // the only snapshot.
         if (ReferenceEquals(metadata, _failedSave))
             return Task.CompletedTask;
         var number = metadata.SequenceNr;

@@ -7,8 +7,8 @@ namespace TiKvActors.Persistence.Rows;
 
 /// <summary>
 /// Orders the events of each index so that a reader never skips one. Writers leave pointers in the index's outbox. Any
-/// reader moves them to numbered pages, and two that try at once conflict on the head. So a late commit gets a later
-/// offset, and every snapshot shows the offsets without gaps. Thread-safe.
+/// reader moves them to numbered pages, and two that try concurrently conflict on the head. So a late commit gets a
+/// later offset, and every snapshot shows the offsets without gaps. Thread-safe.
 /// </summary>
 internal sealed class EventIndexes(ITransactionClient transactions, KeyLayout keys)
 {
@@ -23,8 +23,8 @@ internal sealed class EventIndexes(ITransactionClient transactions, KeyLayout ke
     private static readonly long _commitWindow = TimestampLayout.Compose(10_000, 0);
 
     /// <summary>
-    /// The start timestamp below which each outbox is empty for good. Scans begin there. Otherwise each one would pass
-    /// over all the rows that were deleted since the last garbage collection.
+    /// The start timestamp below which each outbox is empty permanently. Scans begin there. Otherwise each one would
+    /// pass over all the rows that were deleted since the last GC.
     /// </summary>
     private readonly ConcurrentDictionary<IndexName, Watermark> _watermarks = new();
 
@@ -42,7 +42,7 @@ internal sealed class EventIndexes(ITransactionClient transactions, KeyLayout ke
     }
 
     /// <summary>
-    /// Gives an offset to every event that was committed before the call. May be repeated after any failure.
+    /// Gives an offset to every event that was committed before the call. May be retried after any failure.
     /// </summary>
     /// <returns>The highest offset.</returns>
     public async Task<long> NumberAsync(IndexName index, CancellationToken cancellationToken)
@@ -115,7 +115,7 @@ internal sealed class EventIndexes(ITransactionClient transactions, KeyLayout ke
     )
     {
         var head = Head.Decode(await transaction.GetAsync(keys.Head(index), cancellationToken).ConfigureAwait(false));
-        // In a journal that was set back, rows that had their offsets are in the outbox again.
+        // In a journal that was reverted to an older state, rows that had their offsets are in the outbox again.
         var from = head < watermark.Head ? 0 : watermark.StartTs;
         var outbox = transaction.ScanAsync(
             keys.Outbox(index, from, 0),

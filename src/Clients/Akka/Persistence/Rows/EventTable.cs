@@ -8,7 +8,7 @@ internal readonly record struct StoredEvent(long SequenceNr, EventRow Row)
 }
 
 /// <summary>
-/// Reads and deletes the events of entities. Ranges include both ends. Every call may be repeated. Thread-safe.
+/// Reads and deletes the events of entities. Ranges are inclusive. Every call may be retried. Thread-safe.
 /// </summary>
 internal sealed class EventTable(ITransactionClient transactions, KeyLayout keys)
 {

@@ -4,8 +4,8 @@ using TiKvActors.Client;
 namespace TiKvActors.Persistence.Rows;
 
 /// <summary>
-/// Appends events. Entities that write at the same time share a transaction. No write waits for a timer: batches form
-/// while earlier ones commit. Thread-safe.
+/// Appends events. Entities that write concurrently share a transaction. No write waits for a timer: batches form while
+/// earlier ones commit. Thread-safe.
 /// </summary>
 /// <param name="listsAllEvents">Whether events are added to <see cref="IndexName.AllEvents"/>.</param>
 internal sealed class EventWriter(
@@ -85,7 +85,7 @@ internal sealed class EventWriter(
         }
     }
 
-    /// <summary>Commits a batch, and then those that have waited for its place.</summary>
+    /// <summary>Commits a batch, and then those that have waited for its slot.</summary>
     private async Task RunBatchesAsync(Batch first)
     {
         for (var batch = first; batch is not null; batch = TakeBatch())

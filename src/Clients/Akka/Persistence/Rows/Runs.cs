@@ -6,7 +6,7 @@ internal static class Runs
     private const int MaxBytes = 2 << 20;
 
     /// <summary>
-    /// Splits items into runs that suit one call of the cluster. An item above the limit is a run of its own.
+    /// Splits items into runs that suit one call of the cluster. An item above the limit is its own run.
     /// </summary>
     public static IEnumerable<T[]> Of<T>(IEnumerable<T> items, Func<T, long> bytesOf)
     {

@@ -52,7 +52,7 @@ internal sealed class SnapshotTable(ITransactionClient transactions, KeyLayout k
             cancellationToken
         );
 
-    /// <returns>The snapshot with the highest sequence number in the range; null if there is none.</returns>
+    /// <returns>The snapshot with the highest sequence number in the range; null if none.</returns>
     public async Task<StoredSnapshot?> LoadAsync(
         string id,
         SnapshotRange range,
