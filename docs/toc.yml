@@ -58,7 +58,7 @@
     - href: internals/wire.md
     - href: internals/leases.md
     - href: internals/serializable.md
-    - href: internals/table-files.md
+    - href: internals/sst-files.md
     - href: internals/backup.md
     - href: internals/feeds.md
     - href: internals/timeline.md

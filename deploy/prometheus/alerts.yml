@@ -11,7 +11,7 @@ groups:
           summary: "Prometheus cannot reach {{ $labels.instance }}."
           action: "Start the process if it has ended; its log says why it did. Otherwise check the network, and the certificate of Prometheus."
 
-      - alert: TikvPdAway
+      - alert: TikvPdUnavailable
         expr: absent(pd_tso_role == 1)
         for: 1m
         labels:
@@ -38,14 +38,14 @@ groups:
           summary: "{{ $value }} replicas on {{ $labels.node }} know no leader."
           action: "Check that the node reaches the other stores, and that a majority of them runs."
 
-      - alert: TikvStoreAway
+      - alert: TikvStoreUnavailable
         expr: pd_cluster_status{type=~"store_disconnected_count|store_down_count"} > 0
         for: 2m
         labels:
           severity: warning
         annotations:
           summary: "{{ $value }} stores send no heartbeats to PD ({{ $labels.type }})."
-          action: "`tkv ctl store list` names them. Start them, or remove those that are lost for good with `tkv ctl store remove`."
+          action: "`tkv ctl store list` names them. Start them, or remove those that are permanently lost with `tkv ctl store remove`."
 
       - alert: TikvMembersUnreachable
         expr: akka_cluster_unreachable_members > 0
@@ -98,7 +98,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "A table file of {{ $labels.node }} is damaged."
+          summary: "An SST file of {{ $labels.node }} is damaged."
           action: "Check the disk, start a new store, and remove this one with `tkv ctl store remove`."
 
       - alert: TikvReplicasDiffer
@@ -188,22 +188,22 @@ groups:
           summary: "The schedule {{ $labels.schedule }} has made no good backup for {{ $value | humanizeDuration }}."
           action: "`tkv backup schedule list` says whether its backups fail or take too long."
 
-      - alert: TikvFeedLags
-        expr: max by (feed) (pd_feed_lag_seconds) > 300
+      - alert: TikvLogBackupLags
+        expr: max by (task) (pd_log_backup_lag_seconds) > 300
         for: 1m
         labels:
           severity: critical
         annotations:
-          summary: "The log backup of feed {{ $labels.feed }} is {{ $value | humanizeDuration }} behind."
+          summary: "The log backup task {{ $labels.task }} is {{ $value | humanizeDuration }} behind."
           action: "`tkv backup log status` says whether it is paused, fails, or what it waits for. Meanwhile old versions pile up."
 
-      - alert: TikvFeedFails
-        expr: max by (feed) (pd_feed_failing) == 1
+      - alert: TikvLogBackupFails
+        expr: max by (task) (pd_log_backup_failing) == 1
         for: 15m
         labels:
           severity: warning
         annotations:
-          summary: "Feed {{ $labels.feed }} cannot write its log or its full backup."
+          summary: "Log backup task {{ $labels.task }} cannot write its log or its full backup."
           action: "`tkv backup log status` says why. Remove the cause on all PD nodes."
 
       - alert: TikvCertificateExpires

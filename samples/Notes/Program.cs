@@ -11,7 +11,7 @@ using TiKvActors.Hosting;
 var builder = WebApplication.CreateBuilder(args);
 builder.Logging.AddFilter("Microsoft.AspNetCore", LogLevel.Warning);
 builder.Configuration["Tikv:DataDirectory"] ??= "data/notes";
-builder.Services.AddTiKvActors(builder.Configuration.GetSection("Tikv"));
+builder.Services.AddTikvNode(builder.Configuration.GetSection("Tikv"));
 builder
     .Services.AddAuthentication()
     .AddCookie(cookies =>

@@ -16,7 +16,7 @@ int[] nodes = [1, 2, 3];
 var self = builder.Configuration.GetValue("node", 1);
 var offset = builder.Configuration.GetValue("port-offset", 0);
 
-builder.Services.AddTiKvActors(node =>
+builder.Services.AddTikvNode(node =>
 {
     node.DataDirectory = $"data/bank-{self}";
     node.Join = [.. nodes.Select(n => $"127.0.0.1:{2550 + offset + n}")];

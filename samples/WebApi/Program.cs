@@ -116,7 +116,7 @@ class Packer(ITikvClient tikv, ILogger<Packer> log) : BackgroundService
             }
             catch (TikvException e)
             {
-                log.LogWarning(e, "Packing has failed, and will be tried again");
+                log.LogWarning(e, "Packing has failed, and will be retried");
             }
 
             await Task.Delay(TimeSpan.FromSeconds(1), stoppingToken);

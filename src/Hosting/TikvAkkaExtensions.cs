@@ -29,7 +29,7 @@ public static class TikvAkkaExtensions
     /// <returns><paramref name="builder"/>.</returns>
     /// <remarks>
     /// Akka.Hosting runs the builder when the application's services are complete, so this method can't add the client
-    /// to them. To inject the client, call <see cref="TikvServices">AddTiKvActors</see> instead.
+    /// to them. To inject the client, call <see cref="TikvServices">AddTikvNode</see> instead.
     /// </remarks>
     /// <exception cref="ConfigurationException">
     /// An option is invalid, or the application already has a node.

@@ -32,7 +32,7 @@ public static class TikvEndpoints
         ArgumentNullException.ThrowIfNull(path);
         var services = routes.ServiceProvider.GetRequiredService<IServiceProviderIsService>();
         if (!services.IsService(typeof(TikvService)) && !services.IsService(typeof(ActorSystem)))
-            throw new InvalidOperationException("the application has no node: call AddTiKvActors or WithTikv");
+            throw new InvalidOperationException("the application has no node: call AddTikvNode or WithTikv");
         var options = new TikvManagementOptions();
         configure?.Invoke(options);
 

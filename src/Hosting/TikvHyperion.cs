@@ -21,7 +21,7 @@ public static class TikvHyperion
     /// </summary>
     /// <remarks>
     /// Hyperion trusts the lengths in a message, so five bytes can allocate 2 GB. The actor system therefore fails to
-    /// start, with a <see cref="Akka.Configuration.ConfigurationException"/>, unless its port has mutual TLS or is on
+    /// start, with an <see cref="Akka.Configuration.ConfigurationException"/>, unless its port has mutual TLS or is on
     /// loopback. Don't persist these messages: their bytes can't be read once a type is renamed or its fields change.
     /// </remarks>
     /// <param name="types">
@@ -39,7 +39,7 @@ public static class TikvHyperion
         return SerializationSetup.Create(system =>
         {
             if (system.Provider is not LocalActorRefProvider)
-                PortSecurity.CheckNoStrangers(system.Settings, $"{nameof(TikvHyperion)}.{nameof(Allow)}");
+                PortSecurity.CheckPortIsTrusted(system.Settings, $"{nameof(TikvHyperion)}.{nameof(Allow)}");
             return
             [
                 SerializerDetails.Create(

@@ -152,7 +152,7 @@ public sealed record TikvNodeOptions : IBindableOptions
         {
             try
             {
-                StrictSettings.Bind(options, configuration);
+                StrictOptionsBinder.Bind(options, configuration);
             }
             catch (InvalidRequestException e)
             {

@@ -169,7 +169,7 @@ public sealed class TikvService
     }
 
     /// <inheritdoc cref="StopWait.WaitAsync"/>
-    internal Task WaitUntilSparedAsync() =>
+    internal Task WaitUntilSafeToStopAsync() =>
         _node is { } node && _stopWait is not null ? _stopWait.WaitAsync(node) : Task.CompletedTask;
 
     /// <inheritdoc cref="StopWait.End"/>
@@ -190,8 +190,8 @@ public sealed class TikvService
 
     private async Task StartNodeAsync()
     {
-        new ThreadPoolWatch(_config.GetBoolean("tikv.resources.add-threads"), _log).Start(_ended.Token);
-        await NodeNames.WaitAsync(_config, _log.NameAwaited, _stopping.Token).ConfigureAwait(false);
+        new ThreadPoolMonitor(_config.GetBoolean("tikv.resources.add-threads"), _log).Start(_ended.Token);
+        await HostNameResolver.WaitAsync(_config, _log.NameAwaited, _stopping.Token).ConfigureAwait(false);
         _node = await OpenNodeAsync().ConfigureAwait(false);
         _opened.SetResult();
         _watching = StopApplicationWithAsync(_node);
@@ -243,7 +243,7 @@ public sealed class TikvService
 
     private async Task StopNodeAsync(bool handsOver)
     {
-        await WaitUntilSparedAsync().ConfigureAwait(false);
+        await WaitUntilSafeToStopAsync().ConfigureAwait(false);
         await _stopping.CancelAsync().ConfigureAwait(false);
         // Task.WhenAny waits without throwing. A failed start is reported to the caller of StartAsync, and a later
         // failure is logged.

@@ -25,7 +25,7 @@ public static class TikvServices
     /// <returns><paramref name="services"/>.</returns>
     /// <remarks>Invalid options make the start of the host fail, with a message that names the option.</remarks>
     /// <exception cref="ConfigurationException">The application already has a node.</exception>
-    public static IServiceCollection AddTiKvActors(this IServiceCollection services, Action<TikvNodeOptions> configure)
+    public static IServiceCollection AddTikvNode(this IServiceCollection services, Action<TikvNodeOptions> configure)
     {
         ArgumentNullException.ThrowIfNull(services);
         ArgumentNullException.ThrowIfNull(configure);
@@ -57,14 +57,14 @@ public static class TikvServices
         return services.AddTikvClient(serviceKey: null, provider => provider.GetRequiredService<TikvService>().Client);
     }
 
-    /// <inheritdoc cref="AddTiKvActors(IServiceCollection, Action{TikvNodeOptions})"/>
+    /// <inheritdoc cref="AddTikvNode(IServiceCollection, Action{TikvNodeOptions})"/>
     /// <param name="configuration">
     /// A section whose keys are the properties of <see cref="TikvNodeOptions"/>. An unknown key is an error. A list
     /// replaces the default. <paramref name="configure"/> runs after the section has been read.
     /// </param>
-    public static IServiceCollection AddTiKvActors(
+    public static IServiceCollection AddTikvNode(
         this IServiceCollection services,
         IConfiguration configuration,
         Action<TikvNodeOptions>? configure = null
-    ) => services.AddTiKvActors(TikvNodeOptions.Reading(configuration, configure));
+    ) => services.AddTikvNode(TikvNodeOptions.Reading(configuration, configure));
 }

@@ -96,7 +96,7 @@ public sealed class TikvTestCluster : IAsyncDisposable
     {
         var pd = Client.Cluster.Pd;
         var call = Client.Cluster.Start(
-            new Operation($"creation of keyspace {name}"),
+            new CallDescription($"creation of keyspace {name}"),
             CallKind.IdempotentWrite,
             cancellationToken
         );

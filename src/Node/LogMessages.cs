@@ -29,13 +29,13 @@ internal static partial class LogMessages
     public static partial void NodeLeft(this ILogger log);
 
     /// <remarks>Start the nodes that are missing, or let them catch up.</remarks>
-    [LoggerMessage(192, LogLevel.Warning, "TKA192 Waiting to stop until the cluster can spare this node: {Reason}")]
+    [LoggerMessage(192, LogLevel.Warning, "TKA192 Waiting until this node is safe to stop: {Reason}")]
     public static partial void StopAwaited(this ILogger log, string reason);
 
     /// <remarks>
     /// Normal if all nodes stop. Otherwise raise HostOptions.ShutdownTimeout, or stop nodes further apart.
     /// </remarks>
-    [LoggerMessage(193, LogLevel.Warning, "TKA193 The time to wait is over, so this node stops although {Reason}")]
+    [LoggerMessage(193, LogLevel.Warning, "TKA193 The wait has timed out, so this node stops although {Reason}")]
     public static partial void StoppingUnsafely(this ILogger log, string reason);
 
     /// <remarks>

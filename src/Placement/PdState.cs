@@ -52,9 +52,9 @@ internal sealed class PdState
     private readonly Dictionary<Type, Func<object, TimeSpan, long, PdDecision>> _handlers = [];
     private readonly PdConfig _config;
     private readonly ClusterInfo _cluster;
-    private readonly Incarnations _incarnations;
+    private readonly PdIncarnations _incarnations;
     private readonly IdAllocator _ids;
-    private readonly PdMembers _members;
+    private readonly PdMemberUrls _members;
     private readonly StoreTable _stores;
     private readonly KeyspaceTable _keyspaces = new();
     private readonly SafePointTable _safePoints = new();
@@ -66,10 +66,10 @@ internal sealed class PdState
     private readonly ReplicaCount _replicas;
     private readonly RuntimeSettings _settings;
     private readonly OperatorController _controller;
-    private readonly Patrol _patrol;
+    private readonly RegionPatrol _patrol;
     private readonly Coordinator _coordinator;
-    private readonly RegionVerifier _verifier;
-    private readonly VerificationPatrol _verifications;
+    private readonly ConsistencyChecker _verifier;
+    private readonly ConsistencyCheckScheduler _verifications;
     private readonly ReplicationMonitor _replication;
     private readonly StoreRemoval _removal;
     private readonly StoreRegistry _registry;
@@ -78,10 +78,10 @@ internal sealed class PdState
     private readonly AccessTable _access;
     private readonly GcPlanner _gc;
     private readonly UnsafeRecovery _recovery;
-    private readonly StateReset _reset;
+    private readonly PdStateRecovery _reset;
     private readonly BackupScheduler _backups;
     private readonly LocationMonitor _locations;
-    private readonly FeedTable _feeds;
+    private readonly LogBackupTable _logBackups;
 
     /// <param name="self">The id of this incarnation. Must be new.</param>
     /// <param name="metaMembers">Returns the current meta group members.</param>
@@ -96,15 +96,15 @@ internal sealed class PdState
         _config = config;
         _cluster = new ClusterInfo(
             config.InitialStores,
-            Founding.ModeOf(config),
+            ClusterInitialization.ModeOf(config),
             config.ClientUrl,
             config.SplitBytes,
             config.SplitRows
         );
-        _incarnations = new Incarnations(self, config.Address);
+        _incarnations = new PdIncarnations(self, config.Address);
         Timeline = new TimelineTable(_incarnations);
         _ids = new IdAllocator(config.IdWindow);
-        _members = new PdMembers(metaMembers ?? (() => []), config.Address, config.ClientUrl);
+        _members = new PdMemberUrls(metaMembers ?? (() => []), config.Address, config.ClientUrl);
         On<GetMembersRequest, GetMembersResponse>(Needs.Serving, _members.List);
         On<GetClusterIdentityRequest, GetClusterIdentityResponse>(Needs.Serving, _cluster.GetIdentity);
         On<IsBootstrappedRequest, IsBootstrappedResponse>(Needs.ClusterId, _cluster.GetBootstrapped);
@@ -125,12 +125,12 @@ internal sealed class PdState
         On<ListPlacementRulesRequest, ListPlacementRulesResponse>(Needs.Bootstrap, rules.List);
         On<ChangePlacementRuleRequest, ChangePlacementRuleResponse>(Needs.Bootstrap, rules.Change);
 
-        var borders = new RegionBorders(_cluster, _keyspaces, _placement, config.SplitsKeyspaces);
-        var views = new ClusterViews(_stores, Regions, _operators, _settings, _placement, borders, _health);
+        var boundaries = new RequiredSplitKeys(_cluster, _keyspaces, _placement, config.SplitsKeyspaces);
+        var views = new ClusterViewFactory(_stores, Regions, _operators, _settings, _placement, boundaries, _health);
         var merges = new MergeChecker(config.SplitBytes, config.SplitRows);
         _schedulers = new SchedulerTable(config.Schedulers);
-        _controller = new OperatorController(_cluster, _ids, _stores, Regions, _operators, views, borders, merges);
-        _patrol = new Patrol(views, _controller, merges, rules);
+        _controller = new OperatorController(_cluster, _ids, _stores, Regions, _operators, views, boundaries, merges);
+        _patrol = new RegionPatrol(views, _controller, merges, rules);
         _coordinator = new Coordinator(_stores, Regions, _operators, _schedulers, views, _controller, _patrol);
         _replication = new ReplicationMonitor(
             _cluster,
@@ -152,8 +152,8 @@ internal sealed class PdState
         On<ListSchedulersRequest, ListSchedulersResponse>(Needs.Bootstrap, schedulers.List);
         On<ChangeSchedulerRequest, ChangeSchedulerResponse>(Needs.Bootstrap, schedulers.Change);
 
-        _verifier = new RegionVerifier(_cluster, _stores, Regions, _health, _controller, Timeline);
-        _verifications = new VerificationPatrol(views, _verifier);
+        _verifier = new ConsistencyChecker(_cluster, _stores, Regions, _health, _controller, Timeline);
+        _verifications = new ConsistencyCheckScheduler(views, _verifier);
         var replacement = new ReplicaReplacement(_stores, Regions, _health, _controller);
         On<VerifyRegionRequest, VerifyRegionResponse>(Needs.Bootstrap, _verifier.Verify);
         On<ReportHashRequest, ReportHashResponse>(Needs.Bootstrap, _verifier.Report);
@@ -162,7 +162,7 @@ internal sealed class PdState
         _removal = new StoreRemoval(_cluster, _members, _stores, Regions, _replicas, rules, views, _controller);
         _registry = new StoreRegistry(_cluster, _ids, _stores, _removal, replacement);
         var inspector = new RegionInspector(_stores, Regions, _operators, rules, _health);
-        var restoration = new RestorationCheck(_stores, Regions, _replicas, rules, views, inspector);
+        var replicaRepair = new ReplicaRepairCheck(_stores, Regions, _replicas, rules, views, inspector);
         On<PutStoreRequest, PutStoreResponse>(Needs.ClusterId, _registry.Put);
         On<StoreHeartbeatRequest, StoreHeartbeatResponse>(Needs.ClusterId, _registry.Heartbeat);
         On<GetStoreRequest, GetStoreResponse>(Needs.ClusterId, _registry.Get);
@@ -171,7 +171,7 @@ internal sealed class PdState
         On<CancelStoreRemovalRequest, CancelStoreRemovalResponse>(Needs.ClusterId, _removal.Cancel);
         On<GetStoreStatusRequest, GetStoreStatusResponse>(
             Needs.ClusterId,
-            new StoreInspector(views, _removal, _replication, replacement, restoration).GetStatus
+            new StoreInspector(views, _removal, _replication, replacement, replicaRepair).GetStatus
         );
 
         _versions = new ClusterVersionTable(_cluster, _stores, metaMembers ?? (() => []), clusterMembers ?? (() => []));
@@ -195,7 +195,7 @@ internal sealed class PdState
         On<CheckRegionsRequest, CheckRegionsResponse>(Needs.Bootstrap, inspector.Check);
         On<ExplainRegionRequest, ExplainRegionResponse>(Needs.Bootstrap, explainer.Explain);
 
-        var keyspaces = new KeyspaceService(_cluster, _keyspaces);
+        var keyspaces = new KeyspaceManager(_cluster, _keyspaces);
         On<LoadKeyspaceRequest, LoadKeyspaceResponse>(Needs.Bootstrap, keyspaces.LoadByName);
         On<LoadKeyspaceByIDRequest, LoadKeyspaceResponse>(Needs.Bootstrap, keyspaces.LoadById);
         On<GetAllKeyspacesRequest, GetAllKeyspacesResponse>(Needs.Bootstrap, keyspaces.GetAll);
@@ -231,17 +231,17 @@ internal sealed class PdState
         On<AddBackupScheduleRequest, BackupScheduleResponse>(Needs.Bootstrap, _backups.Add);
         On<ChangeBackupScheduleRequest, BackupScheduleResponse>(Needs.Bootstrap, _backups.Update);
         On<ListBackupSchedulesRequest, ListBackupSchedulesResponse>(Needs.Bootstrap, _backups.List);
-        _feeds = new FeedTable(_cluster, _keyspaces, _safePoints);
-        On<CreateFeedRequest, FeedResponse>(Needs.Bootstrap, _feeds.Create);
-        On<ChangeFeedRequest, FeedResponse>(Needs.Bootstrap, _feeds.Update);
-        On<ListFeedsRequest, ListFeedsResponse>(Needs.Bootstrap, _feeds.List);
+        _logBackups = new LogBackupTable(_cluster, _keyspaces, _safePoints);
+        On<CreateLogBackupRequest, LogBackupResponse>(Needs.Bootstrap, _logBackups.Create);
+        On<ChangeLogBackupRequest, LogBackupResponse>(Needs.Bootstrap, _logBackups.Update);
+        On<ListLogBackupsRequest, ListLogBackupsResponse>(Needs.Bootstrap, _logBackups.List);
         On<BeginImportRequest, ImportResponse>(Needs.Bootstrap, _imports.Begin);
         On<AdvanceImportRequest, ImportResponse>(Needs.Bootstrap, _imports.Advance);
         On<EndImportRequest, ImportResponse>(Needs.Bootstrap, _imports.End);
         On<ListImportsRequest, ListImportsResponse>(Needs.Bootstrap, _imports.List);
         On<PauseRangesRequest, PauseRangesResponse>(Needs.Bootstrap, views.Pauses.Change);
 
-        _reset = new StateReset(_cluster, _incarnations, _ids, _stores, _replicas);
+        _reset = new PdStateRecovery(_cluster, _incarnations, _ids, _stores, _replicas);
 
         // Not persisted: regions resend their lock waits every second.
         var deadlocks = new DeadlockDetector(TimeSpan.FromSeconds(3));
@@ -252,11 +252,11 @@ internal sealed class PdState
         );
     }
 
-    public bool IsFounded => _cluster.Identity is not null;
+    public bool IsInitialized => _cluster.Identity is not null;
 
     /// <exception cref="InvalidOperationException">The cluster is not bootstrapped.</exception>
     public ClusterIdentityDecided Cluster =>
-        _cluster.Identity ?? throw new InvalidOperationException("the cluster is not founded");
+        _cluster.Identity ?? throw new InvalidOperationException("the cluster is not initialized");
 
     public ulong ClusterId => _cluster.Id;
 
@@ -294,17 +294,17 @@ internal sealed class PdState
     // ---- Start and end
 
     /// <summary>Returns the first events of this incarnation. PD serves once they are applied.</summary>
-    /// <param name="founding">
-    /// The events that bootstrap the cluster, see <see cref="Founding"/>; empty if it already exists.
+    /// <param name="initialEvents">
+    /// The events that bootstrap the cluster, see <see cref="ClusterInitialization"/>; empty if it already exists.
     /// </param>
     /// <exception cref="InvalidOperationException">The cluster was bootstrapped with another API mode.</exception>
-    public IReadOnlyList<IMessage> Start(IReadOnlyList<IMessage> founding) =>
-        _cluster.Identity is { } identity && Founding.WhyOtherMode(identity, _config) is { } why
-            ? throw new InvalidOperationException(why)
-            : [.. founding, _incarnations.Start()];
+    public IReadOnlyList<IMessage> Start(IReadOnlyList<IMessage> initialEvents) =>
+        _cluster.Identity is { } identity && ClusterInitialization.CheckApiMode(identity, _config) is { } reason
+            ? throw new InvalidOperationException(reason)
+            : [.. initialEvents, _incarnations.Start()];
 
     /// <summary>Makes PD refuse requests with this reason until it serves. Callers retry.</summary>
-    public void RefuseRequests(string why) => _incarnations.WhyNotServing = why;
+    public void RefuseRequests(string reason) => _incarnations.NotServingReason = reason;
 
     /// <summary>Makes PD refuse all further requests, and returns the incarnation's last event.</summary>
     public IMessage Release() => _incarnations.Release();
@@ -327,10 +327,12 @@ internal sealed class PdState
             BackupProgressed progressed => _backups.NoteProgress(progressed),
             LocationChecked report => _locations.Note(report, wall),
             // No event may follow the release. The next incarnation resumes the backup, or finds it complete.
-            BackupEnded or FeedProgressed or FeedEnded when !IsServing => PdDecision.Reply(_cluster.OkHeader()),
+            BackupEnded or LogBackupProgressed or LogBackupEnded when !IsServing => PdDecision.Reply(
+                _cluster.OkHeader()
+            ),
             BackupEnded ended => _backups.EndAttempt(ended, wall),
-            FeedProgressed progressed => _feeds.NoteProgress(progressed, wall),
-            FeedEnded ended => _feeds.NoteEnd(ended, wall),
+            LogBackupProgressed progressed => _logBackups.NoteProgress(progressed, wall),
+            LogBackupEnded ended => _logBackups.NoteEnd(ended, wall),
             _ => _handlers.GetValueOrDefault(command.GetType())?.Invoke(command, now, wall),
         };
     }
@@ -352,8 +354,8 @@ internal sealed class PdState
     /// </returns>
     private ResponseHeader? CheckHeader(RequestHeader? header, Needs needs)
     {
-        if (_incarnations.WhyNotServing is { } why)
-            return _cluster.ErrorHeader(ErrorType.NotBootstrapped, why);
+        if (_incarnations.NotServingReason is { } reason)
+            return _cluster.ErrorHeader(ErrorType.NotBootstrapped, reason);
         var claimed = header?.ClusterId ?? 0;
         if (needs >= Needs.ClusterId && claimed != ClusterId)
             return _cluster.ErrorHeader(
@@ -375,14 +377,14 @@ internal sealed class PdState
     /// <inheritdoc cref="RegionTracker.ApplyPendingHeartbeats"/>
     public void ApplyPendingHeartbeats() => _tracker.ApplyPendingHeartbeats();
 
-    /// <inheritdoc cref="StoreRegistry.StoreAnswered"/>
-    public void StoreAnswered(ulong storeId, string address, TimeSpan now) =>
-        _registry.StoreAnswered(storeId, address, now);
+    /// <inheritdoc cref="StoreRegistry.StoreResponded"/>
+    public void StoreResponded(ulong storeId, string address, TimeSpan now) =>
+        _registry.StoreResponded(storeId, address, now);
 
     public bool IsGcLeftToTidb => _gc.IsLeftToTidb;
 
     /// <summary>Leaves GC to TiDB, or else keeps the versions that its transactions read.</summary>
-    public void NoteTidb(TidbPresence tidb)
+    public void NoteTidb(TidbGcState tidb)
     {
         _gc.IsLeftToTidb = tidb.MovesSafePoints;
         _safePoints.OldestTidbTs = tidb.MovesSafePoints ? null : tidb.OldestStartTs;
@@ -434,16 +436,16 @@ internal sealed class PdState
             Header = new RequestHeader { ClusterId = ClusterId },
             ExcludeGcBarriers = true,
         };
-        var answer = _handlers[typeof(GetGCStateRequest)](request, now, wall).Answer;
+        var response = _handlers[typeof(GetGCStateRequest)](request, now, wall).Response;
         return
         [
-            .. _stores.All.Where(s => s.State != StoreState.Tombstone).Select(s => new StoreCall(s.Address, answer)),
+            .. _stores.All.Where(s => s.State != StoreState.Tombstone).Select(s => new StoreCall(s.Address, response)),
         ];
     }
 
     /// <summary>Returns an error after which clients retry.</summary>
-    public TsoResponse NoTimestamp(string why) =>
-        new() { Header = _cluster.ErrorHeader(ErrorType.NotBootstrapped, why) };
+    public TsoResponse NoTimestamp(string reason) =>
+        new() { Header = _cluster.ErrorHeader(ErrorType.NotBootstrapped, reason) };
 
     public TsoResponse Timestamps(uint count, long highest) =>
         new()
@@ -473,7 +475,7 @@ internal sealed class PdState
         if (!IsServing || !_cluster.IsBootstrapped)
             return [];
         _removal.Watch(now);
-        var events = new List<IMessage>(_coordinator.Run(now, wall, _recovery.IsUnderWay(now), random));
+        var events = new List<IMessage>(_coordinator.Run(now, wall, _recovery.IsInProgress(now), random));
         _replicas.Grow(events, now);
         _verifications.Run(events, now, wall);
         _backups.BeginDue(events, wall);
@@ -484,20 +486,20 @@ internal sealed class PdState
     public ulong? FindMemberToRetire() => IsServing ? _removal.FindMemberToRetire() : null;
 
     /// <inheritdoc cref="OperatorController.TakePushes"/>
-    public IReadOnlyList<PdPush> TakePushes() => [.. _controller.TakePushes(), .. _verifier.TakePushes()];
+    public IReadOnlyList<OperatorStepBatch> TakePushes() => [.. _controller.TakePushes(), .. _verifier.TakePushes()];
 
     /// <summary>Returns the work on backups, log backups and imports that PD's node has to start or stop now.</summary>
-    public IReadOnlyList<BackupOrder> TakeBackupOrders(long wall) =>
-        IsServing ? [.. _backups.TakeOrders(wall), .. _feeds.TakeOrders(wall), .. _imports.TakeOrders(wall)] : [];
+    public IReadOnlyList<BackupDirective> TakeBackupOrders(long wall) =>
+        IsServing ? [.. _backups.TakeOrders(wall), .. _logBackups.TakeOrders(wall), .. _imports.TakeOrders(wall)] : [];
 
     /// <summary>Returns the locations of backups that PD's node has to check now.</summary>
     public IReadOnlyList<CheckLocation> TakeLocationChecks(long wall) =>
-        IsServing ? _locations.TakeOrders(_backups.All, _feeds.All, wall) : [];
+        IsServing ? _locations.TakeOrders(_backups.All, _logBackups.All, wall) : [];
 
     /// <inheritdoc cref="ReplicaHealth.DifferentRegions"/>
     public int InconsistentRegions => _health.DifferentRegions;
 
-    /// <inheritdoc cref="RegionVerifier.Completed"/>
+    /// <inheritdoc cref="ConsistencyChecker.Completed"/>
     public long CompletedVerifications => _verifier.Completed;
 
     public int RunningOperators => _operators.Running.Count;
@@ -573,7 +575,7 @@ internal sealed class PdState
                 break;
             case KeyspaceChanged changed:
                 _keyspaces.Put(changed.Keyspace);
-                _patrol.Hurry();
+                _patrol.Expedite();
                 break;
             case AccessPolicy policy:
                 _access.Saved = policy;
@@ -595,8 +597,8 @@ internal sealed class PdState
             case ImportChanged changed:
                 _imports.Apply(changed);
                 break;
-            case FeedChanged changed:
-                _feeds.Apply(changed);
+            case LogBackupChanged changed:
+                _logBackups.Apply(changed);
                 break;
             case BackupScheduleChanged changed:
                 _backups.Apply(changed);
@@ -623,7 +625,7 @@ internal sealed class PdState
     {
         _ids.SkipWindow();
         _gc.Start();
-        _incarnations.WhyNotServing = null;
+        _incarnations.NotServingReason = null;
     }
 
     public PlacementSnapshot ToSnapshot() =>
@@ -653,7 +655,7 @@ internal sealed class PdState
             Verdicts = { _health.Findings },
             Imports = { _imports.All },
             BackupSchedules = { _backups.All },
-            Feeds = { _feeds.All },
+            LogBackups = { _logBackups.All },
         };
 
     public void Restore(PlacementSnapshot snapshot)
@@ -689,8 +691,8 @@ internal sealed class PdState
             _imports.Apply(new ImportChanged { Id = import.Id, Import = import });
         foreach (var schedule in snapshot.BackupSchedules)
             _backups.Apply(new BackupScheduleChanged { Name = schedule.Spec.Name, Record = schedule });
-        foreach (var feed in snapshot.Feeds)
-            _feeds.Apply(new FeedChanged { Name = feed.Spec.Name, Record = feed });
+        foreach (var task in snapshot.LogBackups)
+            _logBackups.Apply(new LogBackupChanged { Name = task.Spec.Name, Record = task });
         _settings.Refresh();
         _patrol.Restart();
     }

@@ -24,8 +24,8 @@ internal sealed record TimestampOracleConfig(
 /// (docs/internals/adr/0004-timestamps.md). Timestamps are issued only from a window that is already durable, so no two
 /// incarnations issue the same ones. The event that extends the window also renews a lease, which expires before a
 /// successor starts to issue. The caller passes in its clocks and the cluster's wall-clock time (Unix milliseconds,
-/// which may jump). After every input it calls <see cref="Prepare"/>, then <see cref="TakeAnswers"/> with the time read
-/// again, then <see cref="ExtendWindow"/>. See the Percolator paper, section 2.3. Compare PD's pkg/tso/tso.go.
+/// which may jump). After every input it calls <see cref="Prepare"/>, then <see cref="TakeResponses"/> with the time
+/// read again, then <see cref="ExtendWindow"/>. See the Percolator paper, section 2.3. Compare PD's pkg/tso/tso.go.
 /// </summary>
 internal sealed class TimestampOracle<TCaller>(TimestampOracleConfig config)
 {
@@ -37,7 +37,7 @@ internal sealed class TimestampOracle<TCaller>(TimestampOracleConfig config)
 
     private readonly long _window = (long)config.Window.TotalMilliseconds;
     private readonly Queue<(TCaller Caller, uint Count)> _waiting = [];
-    private List<Answer> _prepared = [];
+    private List<TimestampBatch> _prepared = [];
 
     /// <summary>
     /// The lowest timestamp that may be issued next. Invariant: it is above every timestamp that any incarnation has
@@ -64,7 +64,7 @@ internal sealed class TimestampOracle<TCaller>(TimestampOracleConfig config)
     private bool _inUse;
 
     /// <param name="Last">The highest of <paramref name="Count"/> consecutive timestamps.</param>
-    public readonly record struct Answer(TCaller Caller, uint Count, long Last);
+    public readonly record struct TimestampBatch(TCaller Caller, uint Count, long Last);
 
     /// <inheritdoc cref="_next"/>
     public long Next => _next;
@@ -147,7 +147,7 @@ internal sealed class TimestampOracle<TCaller>(TimestampOracleConfig config)
         {
             _waiting.Dequeue();
             _next = first + request.Count;
-            _prepared.Add(new Answer(request.Caller, request.Count, _next - 1));
+            _prepared.Add(new TimestampBatch(request.Caller, request.Count, _next - 1));
         }
     }
 
@@ -155,7 +155,7 @@ internal sealed class TimestampOracle<TCaller>(TimestampOracleConfig config)
     /// Read after <see cref="Prepare"/>. If the lease has expired by then, the prepared timestamps are discarded and
     /// the requests are queued again.
     /// </param>
-    public IReadOnlyList<Answer> TakeAnswers(LeaseTime now)
+    public IReadOnlyList<TimestampBatch> TakeResponses(LeaseTime now)
     {
         if (_prepared.Count == 0)
             return [];
@@ -164,8 +164,8 @@ internal sealed class TimestampOracle<TCaller>(TimestampOracleConfig config)
         _inUse = true;
         if (MayIssue(now))
             return prepared;
-        foreach (var answer in prepared)
-            _waiting.Enqueue((answer.Caller, answer.Count));
+        foreach (var response in prepared)
+            _waiting.Enqueue((response.Caller, response.Count));
         return [];
     }
 

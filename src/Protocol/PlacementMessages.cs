@@ -148,15 +148,15 @@ internal sealed partial class ListBackupSchedulesRequest : IPdRequest;
 
 internal sealed partial class ListBackupSchedulesResponse : IPdResponse;
 
-internal sealed partial class CreateFeedRequest : IPdRequest;
+internal sealed partial class CreateLogBackupRequest : IPdRequest;
 
-internal sealed partial class FeedResponse : IPdResponse;
+internal sealed partial class LogBackupResponse : IPdResponse;
 
-internal sealed partial class ChangeFeedRequest : IPdRequest;
+internal sealed partial class ChangeLogBackupRequest : IPdRequest;
 
-internal sealed partial class ListFeedsRequest : IPdRequest;
+internal sealed partial class ListLogBackupsRequest : IPdRequest;
 
-internal sealed partial class ListFeedsResponse : IPdResponse;
+internal sealed partial class ListLogBackupsResponse : IPdResponse;
 
 internal sealed partial class GetAccessRequest : IPdRequest;
 

@@ -30,7 +30,7 @@ internal sealed record ProgramVersion(string Release, uint Oldest, uint Newest)
 
     /// <param name="subject">What has the cluster version, such as "the cluster".</param>
     /// <returns>The reason and the remedy; null if the program supports the cluster version.</returns>
-    public string? WhyUnsupported(uint clusterVersion, string subject)
+    public string? CheckSupports(uint clusterVersion, string subject)
     {
         if (clusterVersion > Newest)
             return $"this program ({Release}) is too old: {subject} has cluster version {clusterVersion}, "

@@ -14,11 +14,11 @@ internal readonly record struct TimelineMark(ulong Era, ulong Number);
 internal sealed partial class Timeline
 {
     /// <summary>The reason that errors give for a position from another history.</summary>
-    public const string SetBack = "the cluster was set back to an earlier state";
+    public const string Reverted = "the cluster was reverted to an older state";
 
     public const int MaxEras = 256;
 
-    private const string Recovered = "an unsafe recovery has given up committed writes";
+    private const string Recovered = "an unsafe recovery has discarded committed writes";
 
     /// <summary>The mark that was made last.</summary>
     public TimelineMark LastMark => new(Eras[^1].Id, Eras[^1].Marks);
@@ -44,20 +44,21 @@ internal sealed partial class Timeline
     /// <summary>
     /// Returns why the cluster may lack what was read at a timestamp before a mark was made; null if it has it.
     /// </summary>
-    public string? WhyLost(TimelineMark mark, ulong timestamp) => Has(mark) ? WhyLost(mark.Era, timestamp) : SetBack;
+    public string? CheckInHistory(TimelineMark mark, ulong timestamp) =>
+        Has(mark) ? CheckInHistory(mark.Era, timestamp) : Reverted;
 
     /// <summary>Returns why the cluster may lack what was read up to a timestamp; null if nothing says so.</summary>
     /// <param name="eraId">The era in which it was read; 0 if unknown.</param>
-    public string? WhyLost(ulong eraId, ulong timestamp)
+    public string? CheckInHistory(ulong eraId, ulong timestamp)
     {
         if (Skips(timestamp))
-            return SetBack;
+            return Reverted;
         if (eraId == 0)
             return timestamp != 0 && Eras.Any(era => era.FollowsLoss && timestamp < era.PreviousEnd) ? Recovered : null;
         var since = Eras.SkipWhile(era => era.Id != eraId).ToList();
         if (since.Skip(1).Any(era => era.FollowsLoss))
             return Recovered;
-        return since.Count == 0 || (since.Count > 1 && timestamp > since[1].PreviousEnd) ? SetBack : null;
+        return since.Count == 0 || (since.Count > 1 && timestamp > since[1].PreviousEnd) ? Reverted : null;
     }
 
     /// <summary>
@@ -65,7 +66,7 @@ internal sealed partial class Timeline
     /// node.
     /// </summary>
     public bool IsInDoubt(ulong eraId, ulong commitTs) =>
-        commitTs != 0 && Eras.SkipLast(1).Any(era => era.Id == eraId && commitTs >= era.SureUntil);
+        commitTs != 0 && Eras.SkipLast(1).Any(era => era.Id == eraId && commitTs >= era.ConfirmedUntil);
 
     /// <summary>Returns how far a timestamp was ahead of the wall-clock time, in milliseconds.</summary>
     public long LeadAt(ulong timestamp) => Spans.LastOrDefault(span => span.First <= timestamp)?.Lead ?? 0;
@@ -101,7 +102,8 @@ internal sealed partial class Timeline
         return stoodStill
             ? (
                 span.First - 1,
-                $"timestamps stood still from {TextOf(span.Time)} to {TextOf(TimeOf(span.First))}, as when PD starts"
+                $"timestamps did not advance from {TextOf(span.Time)} to {TextOf(TimeOf(span.First))}, "
+                    + "as when PD starts"
             )
             : (timestamp, null);
     }

@@ -16,7 +16,7 @@ internal sealed class GroupConfig
     /// <summary>
     /// The learner that decides alone, because all voters were lost; 0 if none, or once it is a voter.
     /// </summary>
-    private readonly ulong _heir;
+    private readonly ulong _successor;
 
     private GroupConfig(
         IEnumerable<ulong> voters,
@@ -25,7 +25,7 @@ internal sealed class GroupConfig
         IEnumerable<ulong> learnersNext,
         bool autoLeave,
         IReadOnlyList<ulong> ignored,
-        ulong heir
+        ulong successor
     )
     {
         Voters = Sorted(voters);
@@ -35,10 +35,10 @@ internal sealed class GroupConfig
         AutoLeave = autoLeave;
         Members = Sorted(Voters.Concat(Outgoing).Concat(Learners).Concat(LearnersNext));
         Ignored = ignored.Count == 0 ? [] : Sorted(ignored.Intersect(Members));
-        _heir = Learners.Contains(heir) ? heir : 0;
-        if (_heir != 0)
+        _successor = Learners.Contains(successor) ? successor : 0;
+        if (_successor != 0)
         {
-            _counted = [_heir];
+            _counted = [_successor];
             _countedOutgoing = [];
         }
         else
@@ -73,8 +73,8 @@ internal sealed class GroupConfig
     /// Returns the same configuration in which these members don't count. Later configurations ignore them until they
     /// are removed.
     /// </summary>
-    public GroupConfig Ignoring(IEnumerable<ulong> members, ulong heir = 0) =>
-        new(Voters, Outgoing, Learners, LearnersNext, AutoLeave, [.. members], heir);
+    public GroupConfig Ignoring(IEnumerable<ulong> members, ulong successor = 0) =>
+        new(Voters, Outgoing, Learners, LearnersNext, AutoLeave, [.. members], successor);
 
     public ConfState ToConfState() =>
         new()
@@ -86,7 +86,8 @@ internal sealed class GroupConfig
             AutoLeave = AutoLeave,
         };
 
-    public bool IsVoter(ulong id) => Voters.Contains(id) || Outgoing.Contains(id) || (_heir != 0 && id == _heir);
+    public bool IsVoter(ulong id) =>
+        Voters.Contains(id) || Outgoing.Contains(id) || (_successor != 0 && id == _successor);
 
     /// <summary>Returns the largest value that a quorum of the group has reached.</summary>
     public ulong Reached(Func<ulong, ulong> value) =>
@@ -141,8 +142,8 @@ internal sealed class GroupConfig
         if (!IsJoint)
             return null;
         return keepsOutgoing
-            ? new GroupConfig(Outgoing, [], Learners.Concat(Voters.Except(Outgoing)), [], false, Ignored, _heir)
-            : new GroupConfig(Voters, [], Learners.Concat(LearnersNext), [], false, Ignored, _heir);
+            ? new GroupConfig(Outgoing, [], Learners.Concat(Voters.Except(Outgoing)), [], false, Ignored, _successor)
+            : new GroupConfig(Voters, [], Learners.Concat(LearnersNext), [], false, Ignored, _successor);
     }
 
     private GroupConfig? Changed(
@@ -173,7 +174,7 @@ internal sealed class GroupConfig
                 (outgoing.Contains(id) ? learnersNext : learners).Add(id);
         }
         problem = "";
-        return new GroupConfig(voters, outgoing, learners, learnersNext, autoLeave, Ignored, _heir);
+        return new GroupConfig(voters, outgoing, learners, learnersNext, autoLeave, Ignored, _successor);
     }
 
     private static ulong[] Sorted(IEnumerable<ulong> ids) => [.. ids.Distinct().Order()];

@@ -88,10 +88,10 @@ internal sealed class Progress(ulong id, ulong next, Inflights inflights)
     /// </summary>
     public bool Acknowledge(ulong index)
     {
-        var isNews = index > Match || (index == Match && State == ReplicationState.Probe);
+        var isUpdate = index > Match || (index == Match && State == ReplicationState.Probe);
         Match = Math.Max(Match, index);
         Next = Math.Max(Next, Match + 1);
-        if (!isNews)
+        if (!isUpdate)
             return false;
         _probeSent = false;
         if (State == ReplicationState.Replicate)

@@ -36,10 +36,10 @@ internal static class Quorum
             refused = 0;
         foreach (var voter in voters)
         {
-            var answer = vote(voter);
-            if (answer == true)
+            var response = vote(voter);
+            if (response == true)
                 granted++;
-            else if (answer == false)
+            else if (response == false)
                 refused++;
         }
         var majority = voters.Count / 2 + 1;

@@ -79,7 +79,7 @@ internal sealed record RaftConfig
     /// <summary>
     /// A second limit for the same entries, which depends on the other groups of the store; null if none.
     /// </summary>
-    public CachedLogShare? CachedLogShare { get; init; }
+    public EntryCacheBudget? EntryCacheBudget { get; init; }
 
     /// <summary>
     /// Bytes of committed entries in one <see cref="Ready"/>, and in all that are handed out and not yet applied.

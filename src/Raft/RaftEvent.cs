@@ -38,5 +38,5 @@ internal enum RaftEventKind
     SteppedDown,
 
     /// <summary>The leader gave up transferring its leadership to another peer.</summary>
-    TransferGivenUp,
+    TransferAborted,
 }

@@ -35,9 +35,9 @@ internal sealed partial class RaftNode
     private ulong _promisedEpoch;
 
     /// <summary>
-    /// The time from which <see cref="HurryElection"/> may campaign; null unless this term's leader is lost.
+    /// The time from which <see cref="ExpediteElection"/> may campaign; null unless this term's leader is lost.
     /// </summary>
-    private TimeSpan? _mayHurryAt;
+    private TimeSpan? _mayExpediteAt;
 
     /// <summary>The progress of each member of the group, including this peer; empty unless this peer leads.</summary>
     private readonly SortedList<ulong, Progress> _progress = [];
@@ -105,12 +105,12 @@ internal sealed partial class RaftNode
     /// <summary>
     /// Campaigns without waiting for the timeout if the leader is lost, because a request needs the next one.
     /// </summary>
-    public void HurryElection(TimeSpan now)
+    public void ExpediteElection(TimeSpan now)
     {
         NoteLostLeader(now);
-        if (_mayHurryAt is not { } due || now < due)
+        if (_mayExpediteAt is not { } due || now < due)
             return;
-        _mayHurryAt = now + _config.TickInterval;
+        _mayExpediteAt = now + _config.TickInterval;
         var hasBegun = Campaign(now, reportsRefusal: false);
         if (hasBegun)
             ResetElectionTimer();
@@ -129,7 +129,7 @@ internal sealed partial class RaftNode
         AskForHeartbeat(LeaderId);
         LeaderId = 0;
         _promisedEpoch = 0;
-        _mayHurryAt = now;
+        _mayExpediteAt = now;
         ResetElectionTimer();
         _electionElapsed = _config.TimeoutTicks - FirstCampaignTicks;
     }
@@ -137,7 +137,7 @@ internal sealed partial class RaftNode
     /// <summary>Delays the first campaign, unless this peer has voted for itself, and so has probably led.</summary>
     private void YieldToLastLeader(int ticks)
     {
-        _mayHurryAt = _silentUntil;
+        _mayExpediteAt = _silentUntil;
         if (_vote != Id)
             _electionElapsed = -_random.Next(ticks / 2, ticks);
     }
@@ -262,7 +262,7 @@ internal sealed partial class RaftNode
         if (reason is not null)
         {
             // The candidate may have requests that wait, and this peer may be the only one that can win.
-            HurryElection(now);
+            ExpediteElection(now);
         }
         else if (!IsPreVote(request))
         {
@@ -282,7 +282,7 @@ internal sealed partial class RaftNode
         var isFree =
             _vote == request.From || (_vote == 0 && LeaderId == 0) || (IsPreVote(request) && request.Term > Term);
         if (!isFree)
-            return _vote == 0 ? "the term has a leader already" : "it has voted for another peer in this term";
+            return _vote == 0 ? "the term already has a leader" : "it has voted for another peer in this term";
         if (!_log.IsUpToDate(request.Index, request.LogTerm))
             return "the candidate's log is behind";
         return IsPreferred(request) ? null : "the candidate has a lower priority";
@@ -394,7 +394,7 @@ internal sealed partial class RaftNode
             return;
         Term = term;
         _vote = 0;
-        _mayHurryAt = null;
+        _mayExpediteAt = null;
         // Drop messages of the old term that wait for a write, because the log may change now. Drop acknowledgements as
         // well, because they might come to wait for a later write.
         _outbox.RemoveAll(m => DependsOnWrite(m) || m is { MsgType: MessageType.MsgAppendResponse, Reject: false });
@@ -448,7 +448,7 @@ internal sealed partial class RaftNode
         if (_electionElapsed >= _config.TimeoutTicks)
         {
             _electionElapsed = 0;
-            GiveUpTransfer("it took longer than an election timeout");
+            AbortTransfer("it took longer than an election timeout");
             // If a fast follower is unresponsive, the leader stops deferring. Otherwise its next write would wait for a
             // tick.
             if (AnyFollower(static (_, peer) => !peer.IsSpare && peer.SilentChecks > 0))
@@ -493,7 +493,7 @@ internal sealed partial class RaftNode
             if ((isStuck || IsInDoubt(peer)) && !IsUnresponsive(peer))
                 SendHeartbeat(peer);
             else if (LacksCommit(peer))
-                SendHeartbeat(peer, wantsAnswer: false);
+                SendHeartbeat(peer, wantsResponse: false);
         }
     }
 
@@ -509,7 +509,7 @@ internal sealed partial class RaftNode
     }
 
     /// <summary>Sends the commit index. A response echoes the number of the current round.</summary>
-    private void SendHeartbeat(Progress peer, bool wantsAnswer = true)
+    private void SendHeartbeat(Progress peer, bool wantsResponse = true)
     {
         // Tell the follower only of entries that it is known to have. Beyond them its log may differ.
         var commit = Math.Min(peer.Match, PublicCommit);
@@ -519,7 +519,7 @@ internal sealed partial class RaftNode
                 MsgType = MessageType.MsgHeartbeat,
                 To = peer.Id,
                 Commit = commit,
-                Context = wantsAnswer ? EncodeRound() : ByteString.Empty,
+                Context = wantsResponse ? EncodeRound() : ByteString.Empty,
             }
         );
         peer.SentCommit = Math.Max(peer.SentCommit, commit);
@@ -533,7 +533,7 @@ internal sealed partial class RaftNode
     {
         var outcome = _group.Count(id => id == Id || SilenceOf(_progress[id]) == 0);
         foreach (var peer in _progress.Values)
-            peer.SilentChecks = peer.Id != Id && IsReachable(peer) && OwesAnswer(peer) ? peer.SilentChecks + 1 : 0;
+            peer.SilentChecks = peer.Id != Id && IsReachable(peer) && OwesResponse(peer) ? peer.SilentChecks + 1 : 0;
         return outcome == VoteOutcome.Won;
     }
 
@@ -570,11 +570,11 @@ internal sealed partial class RaftNode
         _snapshotRequests.Clear();
     }
 
-    private void GiveUpTransfer(string reason)
+    private void AbortTransfer(string reason)
     {
         if (_transferee == 0)
             return;
-        Report(RaftEventKind.TransferGivenUp, reason, peerId: _transferee);
+        Report(RaftEventKind.TransferAborted, reason, peerId: _transferee);
         _transferee = 0;
     }
 
@@ -671,9 +671,9 @@ internal sealed partial class RaftNode
     private static ulong RoundOf(Message message) =>
         message.Context.Length == 8 ? BinaryPrimitives.ReadUInt64LittleEndian(message.Context.Span) : 0;
 
-    private void NoteRound(Progress peer, Message answer)
+    private void NoteRound(Progress peer, Message reply)
     {
-        var round = RoundOf(answer);
+        var round = RoundOf(reply);
         if (round <= peer.AckedRound)
             return;
         peer.AckedRound = round;
@@ -745,7 +745,7 @@ internal sealed partial class RaftNode
                 if (peer.Id == Id)
                     continue;
                 var isReachable = IsReachable(peer);
-                if (isReachable ? OwesAnswer(peer) || LacksCommit(peer) : HasDeferred(peer))
+                if (isReachable ? OwesResponse(peer) || LacksCommit(peer) : HasDeferred(peer))
                     return false;
                 reachesAll &= isReachable;
             }
@@ -770,7 +770,7 @@ internal sealed partial class RaftNode
     /// </summary>
     private static bool IsUnresponsive(Progress peer) => peer.SilentChecks >= AbsentChecks;
 
-    private bool OwesAnswer(Progress peer) => peer.Match < LastIndex || IsInDoubt(peer);
+    private bool OwesResponse(Progress peer) => peer.Match < LastIndex || IsInDoubt(peer);
 
     /// <summary>Returns whether this leader needs more from the follower than the acknowledgement of entries.</summary>
     private bool IsInDoubt(Progress peer) =>

@@ -192,11 +192,11 @@ internal sealed partial class RaftNode
     {
         if (peer.Id == Id || peer.State == ReplicationState.Snapshot)
             return SendStep.Nothing;
-        var hasNews =
+        var hasUpdate =
             (peer.Next <= LastIndex && !HasDeferred(peer))
             || peer.State == ReplicationState.Probe
             || peer.SentCommit < Math.Min(PublicCommit, _announceUpTo);
-        var idle = peer.IsPaused || !hasNews;
+        var idle = peer.IsPaused || !hasUpdate;
         if (idle && !peer.NeedsEmptyAppend)
             return SendStep.Nothing;
         // A peer that does not respond would not receive a snapshot either. When it responds to a heartbeat, this is
@@ -398,7 +398,7 @@ internal sealed partial class RaftNode
         if (Role != RaftRole.Follower || LeaderId != message.From)
             BecomeFollower(Term, message.From, "another peer leads this term", message);
         _electionElapsed = 0;
-        _mayHurryAt = null;
+        _mayExpediteAt = null;
         _promisedEpoch = _liveness.Promise(message.From, Term);
         if (message.MsgType == MessageType.MsgAppend)
             HandleAppend(message);
@@ -736,7 +736,7 @@ internal sealed partial class RaftNode
         _liveness.Lead(Term, _group.Members.Except([Id]));
         ForgetSpares();
         if (!_group.Voters.Contains(_transferee))
-            GiveUpTransfer("its target is no longer a voter");
+            AbortTransfer("its target is no longer a voter");
         if (!_group.IsVoter(Id))
         {
             // This leader may be the only peer that knows the change to be committed. It tells the remaining members
@@ -793,7 +793,7 @@ internal sealed partial class RaftNode
     {
         if (members.Contains(Id))
             throw new ArgumentException($"{_config.Name} cannot ignore itself", nameof(members));
-        _group = _group.Ignoring(members, heir: _group.Members.Except(members).SequenceEqual([Id]) ? Id : 0);
+        _group = _group.Ignoring(members, successor: _group.Members.Except(members).SequenceEqual([Id]) ? Id : 0);
         if (members.Contains(_liveness.PromisedLeader))
             _liveness.EndPromise();
         if (!IsLeader)

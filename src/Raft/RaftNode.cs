@@ -275,7 +275,7 @@ internal sealed partial class RaftNode
             return true;
         Report(
             IsVoteRequest(message) ? RaftEventKind.VoteRefused : RaftEventKind.MessageIgnored,
-            "the message is of an earlier term",
+            "the message is from an earlier term",
             message
         );
         // A deposed leader, or a candidate with an old term, learns the current term from the response. Other senders
@@ -556,7 +556,7 @@ internal sealed partial class RaftNode
     }
 
     private long CachedBytesForFollowers =>
-        Math.Min(_config.MaxCachedLogBytes, _config.CachedLogShare?.Bytes ?? long.MaxValue);
+        Math.Min(_config.MaxCachedLogBytes, _config.EntryCacheBudget?.Bytes ?? long.MaxValue);
 
     private void Evict()
     {

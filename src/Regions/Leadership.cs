@@ -9,7 +9,7 @@ namespace TiKvActors.Regions;
 /// The state that a leader publishes to other threads as long as it leads one range of keys. A split or a merge begins
 /// a new leadership, so the load is counted for the range that it had. Thread-safe.
 /// </summary>
-internal sealed class Leadership(Leaderships store, Region region, RegionLoad load, TimeSpan beganAt)
+internal sealed class Leadership(LeadershipTable store, Region region, RegionLoad load, TimeSpan beganAt)
 {
     private readonly Lock _gate = new();
     private LoadTotals _taken = load.Totals;

@@ -56,7 +56,7 @@ internal static class RegionFailPoints
     public const string SplitOwned = "split-owned";
 
     /// <summary>The store has been told to start the new peers.</summary>
-    public const string SplitTold = "split-told";
+    public const string SplitReported = "split-told";
 
     // ---- silence
 

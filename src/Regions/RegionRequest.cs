@@ -8,7 +8,7 @@ using TiKvActors.Protocol.Metapb;
 using TiKvActors.Regions.Monitoring;
 using TiKvActors.Storage.Data;
 using TiKvActors.Storage.Mvcc;
-using TiKvActors.Storage.Tables;
+using TiKvActors.Storage.Sst;
 using Request = TiKvActors.Protocol.RaftCmdpb.Request;
 
 namespace TiKvActors.Regions;
@@ -36,7 +36,7 @@ internal abstract class RegionRequest(Context context, TimeSpan deadline)
     /// Set by the peer: pessimistic locks that are only in the leader's memory, not in the snapshot that the request
     /// reads, by region key.
     /// </summary>
-    public IReadOnlyDictionary<ByteString, LockRecord>? MemoryLocks { get; set; }
+    public IReadOnlyDictionary<ByteString, LockRecord>? InMemoryPessimisticLocks { get; set; }
 
     /// <summary>
     /// The size of the data that the request may add. An overloaded store throttles it, unless this is 0.
@@ -79,7 +79,7 @@ internal abstract class ReadRequest(Context context, TimeSpan deadline) : Region
     /// True if the request reads one key, so that the peer may answer it on its own thread if the key is in memory.
     /// After an exception, such a request can be executed again.
     /// </summary>
-    public virtual bool IsQuick => false;
+    public virtual bool CanRunInline => false;
 
     /// <summary>
     /// True if the last <see cref="Execute"/> has done only a slice of a scan. The reader then calls it again with the
@@ -97,7 +97,7 @@ internal abstract class ReadRequest(Context context, TimeSpan deadline) : Region
     public virtual (int Bytes, int Rows) Sent => default;
 
     /// <summary>Set by the peer: ranges without values, which a scan skips.</summary>
-    public ClearedRanges? Cleared { get; set; }
+    public EmptyRangeCache? Cleared { get; set; }
 
     /// <summary>True if the request reads only data that was committed at or below <see cref="ReadTs"/>.</summary>
     public virtual bool IsOfSnapshot => false;
@@ -114,7 +114,7 @@ internal abstract class ReadRequest(Context context, TimeSpan deadline) : Region
     public virtual bool Covers(ByteString key) => false;
 
     /// <summary>
-    /// Reads and answers. On a reader's thread, an exception fails the request. See <see cref="IsQuick"/> for the
+    /// Reads and answers. On a reader's thread, an exception fails the request. See <see cref="CanRunInline"/> for the
     /// peer's thread.
     /// </summary>
     /// <param name="region">
@@ -126,7 +126,7 @@ internal abstract class ReadRequest(Context context, TimeSpan deadline) : Region
     /// Completes the request because no replica could answer it. The client should report this instead of retrying.
     /// Thread-safe.
     /// </summary>
-    public abstract void FailRead(string why);
+    public abstract void FailRead(string reason);
 }
 
 /// <summary>
@@ -203,7 +203,7 @@ internal abstract class WriteRequest(Context context, TimeSpan deadline) : Regio
 /// <summary>
 /// Deletes ranges of transactional keys with all their versions. It is proposed once it has a timestamp.
 /// </summary>
-internal abstract class EraseRequest(Context context, TimeSpan deadline) : WriteRequest(context, deadline)
+internal abstract class RangeDeletionRequest(Context context, TimeSpan deadline) : WriteRequest(context, deadline)
 {
     /// <summary>Writes the timestamp of the deletion into its mutations.</summary>
     public abstract void Stamp(ulong timestamp);
@@ -215,7 +215,7 @@ internal abstract class EraseRequest(Context context, TimeSpan deadline) : Write
 /// </summary>
 internal abstract class LatchedRequest(Context context, TimeSpan deadline) : RegionRequest(context, deadline)
 {
-    private const int QuickKeys = 8;
+    private const int InlineKeys = 8;
 
     /// <summary>The keys that the current step reads and writes, as the data engine stores them.</summary>
     public abstract IReadOnlyList<ByteString> Keys { get; }
@@ -224,7 +224,7 @@ internal abstract class LatchedRequest(Context context, TimeSpan deadline) : Reg
     /// Set by the peer: what it knows of write records without reading them. Null until PD has given a new leader its
     /// first timestamp.
     /// </summary>
-    public KnownWrites? KnownWrites { get; set; }
+    public RecentWriteFilter? RecentWriteFilter { get; set; }
 
     /// <summary>Set by the peer: the locks on <see cref="Keys"/>. Null if the request has to read them.</summary>
     public KnownLocks? KnownLocks { get; set; }
@@ -245,7 +245,7 @@ internal abstract class LatchedRequest(Context context, TimeSpan deadline) : Reg
     /// True if the current step looks up only a few keys. The peer then decides it on its own thread, if the keys are
     /// in memory.
     /// </summary>
-    public virtual bool IsQuick => Keys.Count is > 0 and <= QuickKeys;
+    public virtual bool CanRunInline => Keys.Count is > 0 and <= InlineKeys;
 
     /// <summary>
     /// True if the current step reads many rows, for example to find its keys. Such steps run on the readers for scans,
@@ -310,7 +310,7 @@ internal abstract class LatchedRequest(Context context, TimeSpan deadline) : Reg
     /// Completes the request because no replica could decide it. The client should report this instead of retrying.
     /// Thread-safe.
     /// </summary>
-    public abstract void FailRead(string why);
+    public abstract void FailRead(string reason);
 
     public override ByteString? PickKey(Random random) => Keys.Count == 0 ? null : Keys[random.Next(Keys.Count)];
 
@@ -499,12 +499,12 @@ internal abstract class UploadRequest(Context context, TimeSpan deadline, Upload
 
     /// <summary>Checks the rows, and adds them to the files and the keys. Runs on a worker's thread.</summary>
     /// <exception cref="InvalidDataException">A row is invalid, out of order, or not in the region.</exception>
-    public abstract void WriteTo(FileBuilder files, Region region, UploadedKeys keys);
+    public abstract void WriteTo(SstBuilder files, Region region, UploadedKeys keys);
 
     public abstract void Succeed();
 
     /// <summary>Responds with an error for invalid rows.</summary>
-    public abstract void Refuse(string why);
+    public abstract void Refuse(string reason);
 
     public override Error? CheckKeys(Region region) => null;
 }

@@ -27,7 +27,7 @@ internal static class RegionState
         {
             AppliedIndex = InitialLogIndex,
             TruncatedState = new RaftTruncatedState { Index = InitialLogIndex, Term = InitialLogTerm },
-            Tally = new RegionTally(),
+            MvccStats = new MvccStats(),
         };
 
     /// <summary>
@@ -56,7 +56,7 @@ internal static class RegionState
     {
         var next = region.Clone();
         next.GcSafePoint = safePoint;
-        return next.Erasures.Count == 0 ? next : Erasures.Add(next);
+        return next.RangeDeletions.Count == 0 ? next : RangeDeletions.Add(next);
     }
 
     /// <summary>Returns the Raft configuration that the roles of the region's peers describe.</summary>
@@ -326,10 +326,10 @@ internal static class RegionState
         next.GcSafePoint = Math.Max(source.GcSafePoint, target.GcSafePoint);
         next.FlashbackStartTs = Math.Max(source.FlashbackStartTs, target.FlashbackStartTs);
         next.ImportId = Math.Max(source.ImportId, target.ImportId);
-        next.ErasedAt = Math.Max(source.ErasedAt, target.ErasedAt);
+        next.RangeDeletedAt = Math.Max(source.RangeDeletedAt, target.RangeDeletedAt);
         next.MergeIndex = index;
         next.MergeIsUnsettled = true;
-        return Erasures.Add(next, source.Erasures);
+        return RangeDeletions.Add(next, source.RangeDeletions);
     }
 
     public static Region WithSettledMerge(Region region)
@@ -348,8 +348,8 @@ internal static class RegionState
             GcSafePoint = parent.GcSafePoint,
             ImportId = parent.ImportId,
             IsImporting = parent.IsImporting,
-            ErasedAt = parent.ErasedAt,
-            Erasures = { parent.Erasures },
+            RangeDeletedAt = parent.RangeDeletedAt,
+            RangeDeletions = { parent.RangeDeletions },
         };
         for (var i = 0; i < parent.Peers.Count; i++)
             part.Peers.Add(new MetaPeer(parent.Peers[i]) { Id = ids.NewPeerIds[i] });

@@ -83,15 +83,15 @@ internal sealed record RequestScope(IResponder Responder, APIVersion Mode, int M
         }
 
         Events.ResponseTooLarge(response.Descriptor.Name, bytes, MaxResponseBytes);
-        var why =
+        var reason =
             $"the response has {bytes} bytes, but the caller accepts only {MaxResponseBytes}: "
             + "raise max_response_bytes (and the caller's frame size), or request less data";
         Responder.Respond(
             response switch
             {
-                RawCASResponse cas => new RawCASResponse { Succeed = cas.Succeed, Error = why },
+                RawCASResponse cas => new RawCASResponse { Succeed = cas.Succeed, Error = reason },
                 IRegionResponse => ((IRegionResponse)response.Descriptor.Parser.ParseFrom(ByteString.Empty)).WithError(
-                    why
+                    reason
                 ),
                 _ => response,
             }
@@ -101,7 +101,7 @@ internal sealed record RequestScope(IResponder Responder, APIVersion Mode, int M
     /// <summary>
     /// Creates the response to an invalid request. The error is in the field that this kind of response has for it.
     /// </summary>
-    public IMessage Fail(IMessage request, string why) => TikvResponses.ResponseTo(request).WithError(why);
+    public IMessage Fail(IMessage request, string reason) => TikvResponses.ResponseTo(request).WithError(reason);
 
     /// <summary>Creates the response to a request that fails as a whole because of one key.</summary>
     public static IMessage Fail(IMessage request, KeyError error) => TikvResponses.ResponseTo(request).WithError(error);

@@ -16,7 +16,7 @@ internal sealed class StorePressure
     public StorePressure(long backlogBytes = long.MaxValue)
     {
         _backlogBytes = backlogBytes;
-        Pace = new WritePace(() => Level);
+        RateLimiter = new WriteRateLimiter(() => Level);
     }
 
     /// <summary>How far flushes and compactions are behind, from 0 to 1.</summary>
@@ -39,19 +39,19 @@ internal sealed class StorePressure
     public double Level => Math.Max(OfGarbage, Math.Max(OfEngines, OfLeaders));
 
     /// <summary>The bytes of the leaders' entries that wait for the journal or an applier.</summary>
-    internal Tally LeaderBacklog { get; } = new();
+    internal AtomicCounter LeaderBacklog { get; } = new();
 
     /// <summary>
     /// The same for all other peers. They are counted separately, so that neither kind can starve the other.
     /// </summary>
-    internal Tally FollowerBacklog { get; } = new();
+    internal AtomicCounter FollowerBacklog { get; } = new();
 
     public bool AreFollowersFull => FollowerBacklog.Value >= 2 * _backlogBytes;
 
     /// <summary>Whether the store refuses imports, to keep its remaining write rate for clients.</summary>
     internal bool RefusesImports => Math.Max(OfEngines, OfLeaders) >= 0.5;
 
-    internal WritePace Pace { get; }
+    internal WriteRateLimiter RateLimiter { get; }
 
     internal string Reason
     {

@@ -11,9 +11,9 @@ internal sealed record StoreResources(ProposedWrites ProposedWrites)
 
     public StorePressure Pressure { get; init; } = new();
 
-    public LogSpace LogSpace { get; init; } = new(() => long.MaxValue);
+    public RaftLogSpace RaftLogSpace { get; init; } = new(() => long.MaxValue);
 
-    public CachedLogShare CachedLog { get; init; } = new(long.MaxValue);
+    public EntryCacheBudget CachedLog { get; init; } = new(long.MaxValue);
 
     /// <summary>The memory for in-memory pessimistic locks.</summary>
     public MemoryQuota LockMemory { get; init; } = new(100L << 20);
@@ -23,6 +23,6 @@ internal sealed record StoreResources(ProposedWrites ProposedWrites)
         raft with
         {
             ExtraTicks = () => Topology.ExtraTicks,
-            CachedLogShare = CachedLog,
+            EntryCacheBudget = CachedLog,
         };
 }

@@ -14,7 +14,7 @@ namespace TiKvActors.Storage;
 ///   default              01 04 key of MetaRegion                       see MetaRegion                appliers, snapshot installation
 ///   raft                 01 02 region(8) 03                            RaftApplyState                appliers, with the data
 ///   raft                 01 02 region(8) 04                            ApplyingSnapshot              snapshot installation
-///   raft                 01 02 region(8) 05                            SavedSurvey                   reclaimer
+///   raft                 01 02 region(8) 05                            SavedSizeScan                   reclaimer
 ///   raft                 01 03 region(8) 01                            RegionLocalState              appliers, with the data
 ///
 /// raft/   (one column family, default)
@@ -45,7 +45,7 @@ internal static class Keys
     private const byte JournalIncarnation = 0x06;
     private const byte ApplyStateSuffix = 0x03;
     private const byte ApplyingSnapshotSuffix = 0x04;
-    private const byte SurveySuffix = 0x05;
+    private const byte SizeScanSuffix = 0x05;
     private const byte RegionStateSuffix = 0x01;
 
     private const byte EventPrefix = 0x02;
@@ -82,7 +82,7 @@ internal static class Keys
 
     public static byte[] ApplyingSnapshot(ulong regionId) => Region(RegionRaft, regionId, ApplyingSnapshotSuffix);
 
-    public static byte[] Survey(ulong regionId) => Region(RegionRaft, regionId, SurveySuffix);
+    public static byte[] SizeScan(ulong regionId) => Region(RegionRaft, regionId, SizeScanSuffix);
 
     public static byte[] RegionState(ulong regionId) => Region(RegionMeta, regionId, RegionStateSuffix);
 

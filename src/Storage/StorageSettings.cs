@@ -56,5 +56,5 @@ internal sealed record EngineSettings
 
     public required int MaxOpenFiles { get; init; }
 
-    public long TableFileBytes { get; init; } = 64 << 20;
+    public long SstFileBytes { get; init; } = 64 << 20;
 }

@@ -64,39 +64,40 @@ public sealed class ConsoleSite(ConsoleOptions options)
 
     private async Task RouteAsync(HttpContext http)
     {
-        var path = Visit.PathOf(http.Request);
+        var path = ConsoleRequest.PathOf(http.Request);
         if (path.StartsWith(EmbeddedFiles.Prefix, StringComparison.Ordinal))
         {
             RequireMethod(http, HttpMethods.Get);
             await EmbeddedFiles.ServeAsync(http, path[EmbeddedFiles.Prefix.Length..]);
         }
-        else if (path.StartsWith(ChangeCatalog.Prefix, StringComparison.Ordinal))
+        else if (path.StartsWith(ActionCatalog.Prefix, StringComparison.Ordinal))
         {
             RequireMethod(http, HttpMethods.Get, HttpMethods.Post);
-            await ActAsync(http, path[ChangeCatalog.Prefix.Length..]);
+            await ActAsync(http, path[ActionCatalog.Prefix.Length..]);
         }
         else
         {
-            var page = _pages.GetValueOrDefault(path) ?? throw RefusalException.NotFound($"There is no page /{path}.");
+            var page = _pages.GetValueOrDefault(path)
+                ?? throw HttpErrorException.NotFound($"There is no page /{path}.");
             RequireMethod(http, HttpMethods.Get);
-            await using var visit = NewVisit(http, _pageTimeout);
-            await RenderAsync(http, page, new() { [nameof(Visit)] = visit });
+            await using var consoleRequest = NewVisit(http, _pageTimeout);
+            await RenderAsync(http, page, new() { [nameof(ConsoleRequest)] = consoleRequest });
         }
     }
 
     private async Task ActAsync(HttpContext http, string name)
     {
         if (http.Request is { ContentLength: > 0 } or { Headers.TransferEncoding.Count: > 0 })
-            throw new RefusalException("An action takes its parameters from the URL, and no body.");
-        await using var visit = NewVisit(http, _actionTimeout);
-        var change = await ChangeCatalog.PrepareAsync(name, visit);
+            throw new HttpErrorException("An action takes its parameters from the URL, and no body.");
+        await using var consoleRequest = NewVisit(http, _actionTimeout);
+        var change = await ActionCatalog.PrepareAsync(name, consoleRequest);
         var outcome = HttpMethods.IsPost(http.Request.Method) ? await ApplyAsync(change, http) : null;
         await RenderAsync(
             http,
             typeof(ActionPage),
             new()
             {
-                [nameof(Visit)] = visit,
+                [nameof(ConsoleRequest)] = consoleRequest,
                 [nameof(ActionPage.Change)] = change,
                 [nameof(ActionPage.Outcome)] = outcome,
             }
@@ -104,7 +105,7 @@ public sealed class ConsoleSite(ConsoleOptions options)
     }
 
     /// <summary>Makes a change and records its outcome, even if the browser has gone meanwhile.</summary>
-    private async Task<string> ApplyAsync(Change change, HttpContext http)
+    private async Task<string> ApplyAsync(ConsoleAction change, HttpContext http)
     {
         try
         {
@@ -127,7 +128,7 @@ public sealed class ConsoleSite(ConsoleOptions options)
     /// <summary>
     /// A console request uses the node's certificate, so its options must not allow more than its user may do.
     /// </summary>
-    private Visit NewVisit(HttpContext http, TimeSpan timeout) =>
+    private ConsoleRequest NewVisit(HttpContext http, TimeSpan timeout) =>
         new(
             http,
             new Query(http.Request.Query),
@@ -148,14 +149,14 @@ public sealed class ConsoleSite(ConsoleOptions options)
     {
         http.Response.StatusCode = failure switch
         {
-            RefusalException refusal => refusal.Status,
+            HttpErrorException refusal => refusal.Status,
             InvalidRequestException => StatusCodes.Status400BadRequest,
             ServerErrorException or TxnRetryableException => StatusCodes.Status409Conflict,
             TikvException => StatusCodes.Status503ServiceUnavailable,
             _ => StatusCodes.Status500InternalServerError,
         };
         var reason = Format.Sentence(failure.Message);
-        if (failure is not (RefusalException or TikvException))
+        if (failure is not (HttpErrorException or TikvException))
         {
             options.ReportBug(failure);
             reason = "The console has failed. This is a bug, and the node's log has the details.";
@@ -181,7 +182,10 @@ public sealed class ConsoleSite(ConsoleOptions options)
         if (allowed.Contains(http.Request.Method))
             return;
         http.Response.Headers.Allow = string.Join(", ", allowed);
-        throw new RefusalException($"Use {string.Join(" or ", allowed)} here.", StatusCodes.Status405MethodNotAllowed);
+        throw new HttpErrorException(
+            $"Use {string.Join(" or ", allowed)} here.",
+            StatusCodes.Status405MethodNotAllowed
+        );
     }
 
     private static async Task RenderAsync(HttpContext http, Type page, Dictionary<string, object?> parameters)

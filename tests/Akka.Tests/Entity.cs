@@ -67,7 +67,7 @@ internal sealed class Entity(ActorSystem system, string id, string? plugin)
             Command<DeleteSnapshotFailure>(failure => Caller.Tell(new Status.Failure(failure.Cause)));
             Command<DeleteSnapshotsFailure>(failure => Caller.Tell(new Status.Failure(failure.Cause)));
             Command<DeleteMessagesFailure>(failure => Caller.Tell(new Status.Failure(failure.Cause)));
-            CommandAny(answer => Caller.Tell(answer));
+            CommandAny(response => Caller.Tell(response));
         }
 
         public override string PersistenceId { get; }

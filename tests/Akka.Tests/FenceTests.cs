@@ -72,7 +72,7 @@ public sealed class FenceTests(SharedCluster shared)
     }
 
     [Fact]
-    public async Task Incarnation_is_fenced_off_after_its_journal_was_set_back()
+    public async Task Incarnation_is_fenced_off_after_its_journal_was_reverted()
     {
         var options = shared.NewJournal();
         await using var app = await Application.StartAsync(akka => akka.WithTikvPersistence(options));
@@ -89,7 +89,7 @@ public sealed class FenceTests(SharedCluster shared)
     }
 
     [Fact]
-    public async Task Snapshot_whose_answer_was_lost_is_kept()
+    public async Task Snapshot_whose_response_was_lost_is_kept()
     {
         var client = Intercepted.Wrap(shared.Cluster.Client);
         await using var app = await Application.StartAsync(akka =>

@@ -112,7 +112,7 @@ public sealed class QueryTests(SharedCluster shared)
         foreach (var queue in queues)
         {
             var error = await Assert.ThrowsAnyAsync<Exception>(() => queue.PullAsync().WaitAsync(Application.Timeout));
-            Assert.Contains("set back", error.GetBaseException().Message);
+            Assert.Contains("reverted", error.GetBaseException().Message);
         }
     }
 

@@ -23,7 +23,7 @@ public sealed class ReadmeTests(SharedCluster shared)
         var builder = Microsoft.Extensions.Hosting.Host.CreateEmptyApplicationBuilder(null);
         var endpoint = shared.Cluster.ConnectionString;
         // begin
-        builder.Services.AddTikvClient(endpoint); // or AddTiKvActors, for a node in this process
+        builder.Services.AddTikvClient(endpoint); // or AddTikvNode, for a node in this process
         builder.Services.AddAkka("shop", akka => akka.WithTikvPersistence());
         builder.Services.AddTikvLocks();
         builder.Services.AddTikvCache();

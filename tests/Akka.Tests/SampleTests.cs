@@ -73,7 +73,7 @@ public sealed class SampleTests(ITestOutputHelper output) : IAsyncLifetime
     /// </summary>
     private static Task ForEachAccountAsync(Func<int, Task<bool>> call) =>
         Parallel.ForAsync(0, Accounts, new ParallelOptions { MaxDegreeOfParallelism = 100 }, async (account, _) =>
-            await Eventually.TrueAsync(() => call(account), $"an answer of account {account}")
+            await Eventually.TrueAsync(() => call(account), $"a response of account {account}")
         );
 
     /// <summary>Checks that the account's response begins with its previous one.</summary>

@@ -44,7 +44,7 @@ public sealed class RangeTests
         Assert.Equal(
             expected,
             string.Concat(
-                RegionSpreader
+                RegionPreSplitter
                     .ChooseSplitKeys(Range("b", "h"), samples, new(1_100_000, 110 << 20))
                     .Select(key => key.ToStringUtf8())
             )
@@ -57,7 +57,7 @@ public sealed class RangeTests
         string[] keys = ["a", new('b', RequestLimits.MaxKeyBytes + 1), "c"];
         Assert.Equal(
             [Bytes("c")],
-            RegionSpreader.ChooseSplitKeys(
+            RegionPreSplitter.ChooseSplitKeys(
                 Range("", ""),
                 keys.Select(k => new SizeSample(Bytes(k), 1, 1 << 30)),
                 new(1, 1)

@@ -35,7 +35,7 @@ internal static class Samples
     public static async Task<Content> WriteRowsAsync(BackupFiles files)
     {
         var rows = new ArrayBufferWriter<byte>();
-        PackedRow.Write(rows, "secret key"u8, "secret value"u8, livesUntil: 0);
+        PackedRow.Write(rows, "secret key"u8, "secret value"u8, validUntil: 0);
         var file = await files.WriteRowsAsync(rows.WrittenMemory, RowSum.Of(rows.WrittenSpan), default);
         var range = Range("secret", "");
         return new Content(

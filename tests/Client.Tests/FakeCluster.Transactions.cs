@@ -135,13 +135,13 @@ internal sealed partial class FakeCluster
 
     private IRegionResponse Read(Region region, Func<RequestScope, ReadRequest> create)
     {
-        var answer = new Answer();
-        var read = create(new RequestScope(answer, ApiVersion, int.MaxValue, IRegionEvents.None));
+        var reply = new Reply();
+        var read = create(new RequestScope(reply, ApiVersion, int.MaxValue, IRegionEvents.None));
         Assert.Null(read.CheckKeys(region));
         if (read.ReadTs != ulong.MaxValue)
             _maxTs = Math.Max(_maxTs, read.ReadTs);
         read.Execute(new DataStateSnapshot(_rows.State), region, new MonotonicClock(TimeProvider.System));
-        return (IRegionResponse)answer.Response!;
+        return (IRegionResponse)reply.Response!;
     }
 
     private GetResponse Get(GetRequest r) =>
@@ -200,11 +200,11 @@ internal sealed partial class FakeCluster
         Assert.Null(refusal);
         _maxTs = _rows.HighestReadTs ?? _maxTs;
         return (IRegionResponse)(
-            decision is TxnDecision.WaitForLock wait ? wait.Refusal : ((TxnDecision.Answer)decision!).Response
+            decision is TxnDecision.WaitForLock wait ? wait.Refusal : ((TxnDecision.Respond)decision!).Response
         );
     }
 
-    private sealed class Answer : IResponder
+    private sealed class Reply : IResponder
     {
         public IMessage? Response { get; private set; }
 

@@ -48,14 +48,14 @@ internal sealed partial class FakeCluster : ITransport
         _leaderStores[1] = 1;
     }
 
-    public ICallerQueue Callers { get; set; } = new InlineCallerQueue();
+    public IContinuationQueue Callers { get; set; } = new InlineCallerQueue();
 
     public FeedConnections Feeds => throw new ServerErrorException("this transport has no streams");
 
     public delegate Task<IRegionResponse?> KvHandler(
         string address,
         IRegionRequest request,
-        Delivery delivery,
+        DeliveryState delivery,
         CancellationToken attempt
     );
 
@@ -190,20 +190,20 @@ internal sealed partial class FakeCluster : ITransport
     public Task<IRegionResponse> SendAsync(
         string address,
         IRegionRequest request,
-        Delivery delivery,
+        DeliveryState delivery,
         CallAttempt attempt
     ) => SendAsync(address, request, delivery, attempt.Token);
 
     public async Task<IRegionResponse> SendAsync(
         string address,
         IRegionRequest request,
-        Delivery delivery,
+        DeliveryState delivery,
         CancellationToken attempt
     )
     {
         KvRequests.Enqueue((address, request));
-        if (OnKv is { } handler && await handler(address, request, delivery, attempt) is { } answer)
-            return answer;
+        if (OnKv is { } handler && await handler(address, request, delivery, attempt) is { } response)
+            return response;
         Assert.True(delivery.TryMarkSent());
         return Handle(address, request);
     }
@@ -230,13 +230,13 @@ internal sealed partial class FakeCluster : ITransport
     public async Task<IPdResponse> AskPdAsync(string address, IPdRequest request, CancellationToken attempt)
     {
         PdRequests.Enqueue((address, request));
-        if (OnPd is { } handler && await handler(address, request, attempt) is { } answer)
-            return answer;
+        if (OnPd is { } handler && await handler(address, request, attempt) is { } response)
+            return response;
         lock (_lock)
             return Serve(request);
     }
 
-    public async Task<IMessage> AskAsync(string address, IMessage request, Delivery delivery, CallAttempt attempt)
+    public async Task<IMessage> AskAsync(string address, IMessage request, DeliveryState delivery, CallAttempt attempt)
     {
         if (request is IPdRequest toPd)
             return await AskPdAsync(address, toPd, attempt.Token);

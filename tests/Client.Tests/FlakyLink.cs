@@ -10,7 +10,7 @@ namespace TiKvActors.Client.Tests;
 /// </summary>
 internal sealed class FlakyLink(FakeCluster cluster) : ITransport
 {
-    public ICallerQueue Callers => cluster.Callers;
+    public IContinuationQueue Callers => cluster.Callers;
 
     public FeedConnections Feeds => throw new ServerErrorException("this transport has no streams");
 
@@ -54,7 +54,7 @@ internal sealed class FlakyLink(FakeCluster cluster) : ITransport
     public async Task<IRegionResponse> SendAsync(
         string address,
         IRegionRequest request,
-        Delivery delivery,
+        DeliveryState delivery,
         CallAttempt attempt
     )
     {
@@ -65,7 +65,7 @@ internal sealed class FlakyLink(FakeCluster cluster) : ITransport
         return LosesAnswer(request) ? throw new NodeUnreachableException(address, "lost") : response;
     }
 
-    public Task<IMessage> AskAsync(string address, IMessage request, Delivery delivery, CallAttempt attempt) =>
+    public Task<IMessage> AskAsync(string address, IMessage request, DeliveryState delivery, CallAttempt attempt) =>
         cluster.AskAsync(address, request, delivery, attempt);
 
     public ValueTask DisposeAsync() => default;

@@ -66,15 +66,15 @@ public sealed class LazyConnectionTests
     [Fact]
     public async Task Callers_share_an_attempt_that_outlasts_the_one_who_began_it()
     {
-        var answer = new TaskCompletionSource<IPdResponse?>();
-        _cluster.OnPd = (_, _, _) => answer.Task;
+        var response = new TaskCompletionSource<IPdResponse?>();
+        _cluster.OnPd = (_, _, _) => response.Task;
         await using var client = _cluster.NewClient(new TikvClientOptions());
         using var first = new CancellationTokenSource();
         var cancelled = client.Raw.GetAsync("k", first.Token);
         var patient = client.Raw.GetAsync("k");
         await first.CancelAsync();
         await Assert.ThrowsAnyAsync<OperationCanceledException>(() => cancelled);
-        answer.SetResult(null);
+        response.SetResult(null);
         Assert.Null(await patient);
         Assert.Equal(1, Identifications);
     }

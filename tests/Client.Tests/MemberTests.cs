@@ -11,7 +11,7 @@ public class MemberTests
     private readonly List<string> _asked = [];
 
     [Fact]
-    public async Task Member_request_tries_each_endpoint_until_one_has_the_answer()
+    public async Task Member_request_tries_each_endpoint_until_one_has_the_response()
     {
         _cluster.OnMembers = address =>
         {
@@ -19,7 +19,7 @@ public class MemberTests
             return address switch
             {
                 "n1:1" => throw new NodeUnreachableException(address, "refused"),
-                "n2:2" => Task.FromResult(new MetaMembersResponse { Verdict = Verdict.Unknown, Why = "no leader" }),
+                "n2:2" => Task.FromResult(new MetaMembersResponse { Verdict = Verdict.Unknown, Reason = "no leader" }),
                 _ => Task.FromResult(
                     new MetaMembersResponse { Members = { new MetaMembersResponse.Types.Member { Id = 7 } } }
                 ),
@@ -41,7 +41,7 @@ public class MemberTests
             address == "n1:1"
                 ? throw new NodeUnreachableException(address, "broke")
                 : Task.FromResult(
-                    new MetaMembersResponse { Verdict = Verdict.Refused, Why = "no majority would be left" }
+                    new MetaMembersResponse { Verdict = Verdict.Refused, Reason = "no majority would be left" }
                 );
         await using var client = Connect();
         Assert.Contains(
@@ -49,14 +49,14 @@ public class MemberTests
             (await Assert.ThrowsAsync<ServerErrorException>(() => client.Admin.Members.RemoveAsync(2))).Message
         );
         _cluster.OnMembers = _ =>
-            Task.FromResult(new MetaMembersResponse { Verdict = Verdict.NotFound, Why = "member 9" });
+            Task.FromResult(new MetaMembersResponse { Verdict = Verdict.NotFound, Reason = "member 9" });
         await Assert.ThrowsAsync<NoSuchMemberException>(() => client.Admin.Members.RemoveAsync(9));
     }
 
     [Fact]
-    public async Task Member_change_without_an_answer_is_undetermined_but_a_member_list_times_out()
+    public async Task Member_change_without_a_response_is_undetermined_but_a_member_list_times_out()
     {
-        var unknown = new MetaMembersResponse { Verdict = Verdict.Unknown, Why = "no majority answers" };
+        var unknown = new MetaMembersResponse { Verdict = Verdict.Unknown, Reason = "no majority answers" };
         _cluster.OnMembers = _ => Task.FromResult(unknown);
         await using var client = Connect(TimeSpan.FromMilliseconds(300));
         Assert.Contains(

@@ -48,7 +48,7 @@ public class RawApiFailureTests
     [InlineData("raft_entry_too_large", typeof(InvalidRequestException))]
     [InlineData("FlashbackInProgress", typeof(ServerErrorException))]
     [InlineData("FlashbackNotPrepared", typeof(ServerErrorException))]
-    public async Task Call_fails_at_once_on_a_permanent_region_error(string field, Type exception)
+    public async Task Call_fails_immediately_on_a_permanent_region_error(string field, Type exception)
     {
         await using var tikv = await _cluster.ConnectAsync();
         var client = tikv.Raw;
@@ -63,19 +63,19 @@ public class RawApiFailureTests
     {
         await using var tikv = await _cluster.ConnectAsync();
         var requests = 0;
-        var answer = new TaskCompletionSource();
+        var response = new TaskCompletionSource();
         _cluster.OnPd = async (_, request, _) =>
         {
             if (request is Protocol.Pdpb.GetAllStoresRequest)
             {
                 Interlocked.Increment(ref requests);
-                await answer.Task;
+                await response.Task;
             }
 
             return null;
         };
         var puts = Enumerable.Range(0, 100).Select(_ => tikv.Raw.PutAsync(K, K)).ToList();
-        answer.SetResult();
+        response.SetResult();
         await Task.WhenAll(puts);
         Assert.Equal(1, requests);
     }
@@ -276,7 +276,7 @@ public class RawApiFailureTests
     }
 
     [Fact]
-    public async Task Region_without_a_quorum_is_reported_with_the_answer_of_each_store()
+    public async Task Region_without_a_quorum_is_reported_with_the_response_of_each_store()
     {
         await using var tikv = await _cluster.ConnectAsync(callTimeout: TimeSpan.FromSeconds(1));
         var client = tikv.Raw;
@@ -286,8 +286,8 @@ public class RawApiFailureTests
                 : throw new NodeUnreachableException(address, "connection refused");
         var e = await Assert.ThrowsAsync<DeadlineExceededException>(() => client.GetAsync(K));
         Assert.Contains(
-            "region 1 has no quorum (of its 3 voters, store 1 did not answer: store 1 at n1:1: "
-                + "connection refused; store 2 answered: region 1 has no known leader; store 3 did not answer: "
+            "region 1 has no quorum (of its 3 voters, store 1 did not respond: store 1 at n1:1: "
+                + "connection refused; store 2 responded: region 1 has no known leader; store 3 did not respond: "
                 + "store 3 at n3:3: connection refused)",
             e.Message
         );
@@ -310,7 +310,7 @@ public class RawApiFailureTests
         };
         var e = await Assert.ThrowsAsync<DeadlineExceededException>(() => client.GetAsync(K));
         Assert.Equal(2, asked);
-        Assert.Contains("store 2 answered: region 1 has no known leader", e.Message);
+        Assert.Contains("store 2 responded: region 1 has no known leader", e.Message);
     }
 
     [Fact]
@@ -508,13 +508,13 @@ public class RawApiFailureTests
     }
 
     [Fact]
-    public async Task Connection_error_names_the_endpoints_that_did_not_answer()
+    public async Task Connection_error_names_the_endpoints_that_did_not_respond()
     {
         _cluster.OnPd = (address, _, _) => throw new NodeUnreachableException(address, "connection refused");
         var e = await Assert.ThrowsAsync<ConnectionFailedException>(() =>
             _cluster.ConnectAsync(o => o with { ConnectTimeout = TimeSpan.FromMilliseconds(200) }, "localhost:2379")
         );
-        Assert.Contains("no answer from localhost:2379", e.Message);
+        Assert.Contains("no response from localhost:2379", e.Message);
         Assert.Contains("connection refused", e.Message);
         Assert.True(_cluster.IsDisposed);
     }
@@ -567,7 +567,7 @@ public class RawApiFailureTests
     }
 
     [Fact]
-    public async Task Known_regions_are_served_while_PD_is_away()
+    public async Task Known_regions_are_served_while_PD_is_unavailable()
     {
         await using var tikv = await _cluster.ConnectAsync(Impatient);
         var client = tikv.Raw;

@@ -20,13 +20,13 @@ public sealed class ServicesTests
             CallTimeout = TimeSpan.FromMilliseconds(1500),
             LockTtl = TimeSpan.FromMinutes(1),
             ApiVersion = TikvApiVersion.V2,
-            Tls = new TikvTlsOptions { AuthorityFile = "ca.pem" },
+            Tls = new TikvTlsOptions { CaFile = "ca.pem" },
         };
         Assert.Equal(
             expected,
             TikvClientOptions.Parse(
                 "pd1:2379, [::1]:2380, KEYSPACE=shop, callTimeout=1.5s, lockTtl=00:01:00, apiVersion=v2, "
-                    + "tls.authorityFile=ca.pem"
+                    + "tls.caFile=ca.pem"
             )
         );
         Assert.NotNull(TikvClientOptions.Parse("pd1,tls=true").Tls);
@@ -38,12 +38,12 @@ public sealed class ServicesTests
     [InlineData("host:2379;tls=true", "separated by commas")]
     [InlineData("host:2379,keyspace=shop;tls=true", "separated by commas")]
     [InlineData("host,callTimeout=99999h", "at most 24 days")]
-    [InlineData("host,tls.authorityFile=", "AuthorityFile is empty")]
+    [InlineData("host,tls.caFile=", "CaFile is empty")]
     [InlineData("host:2379 other", "malformed endpoint")]
     [InlineData("host,tls", "write tls=true")]
     [InlineData("host,tls=yes", "true or false")]
     [InlineData("host,tls=false,tls.keyFile=a", "Tls is false, but keyFile is set")]
-    [InlineData("host,callTimeout=5", "a time such as")]
+    [InlineData("host,callTimeout=5", "a duration such as")]
     [InlineData("host,callTimeout=0s", "must be positive")]
     [InlineData("host,apiVersion=2", "one of V1, V1Ttl, V2")]
     [InlineData("host,keyspace=a,keyspace=b", "given twice")]
@@ -71,7 +71,7 @@ public sealed class ServicesTests
     [InlineData("unknown setting Tikv:Keyspaces", "Tikv:Endpoints=pd1", "Tikv:Keyspaces=7")]
     [InlineData("Tikv:MaxBatchBytes = \"1MB\"", "Tikv:Endpoints=pd1", "Tikv:MaxBatchBytes=1MB")]
     [InlineData("Tikv:Endpoints must be a single value", "Tikv:Endpoints:0=pd1")]
-    [InlineData("absent.pem cannot be used", "Tikv:Endpoints=pd1", "Tikv:Tls:AuthorityFile=absent.pem")]
+    [InlineData("absent.pem cannot be used", "Tikv:Endpoints=pd1", "Tikv:Tls:CaFile=absent.pem")]
     [InlineData("no section Tikv", "Other=1")]
     public async Task Bad_configuration_stops_the_application_when_it_starts(string expected, params string[] settings)
     {
@@ -85,10 +85,10 @@ public sealed class ServicesTests
     public void Empty_TLS_section_is_refused_but_a_null_value_keeps_its_default(string empty)
     {
         var options = new TikvClientOptions();
-        StrictSettings.Bind(options, Json("""{ "Keyspace": null, "CallTimeout": null }"""));
+        StrictOptionsBinder.Bind(options, Json("""{ "Keyspace": null, "CallTimeout": null }"""));
         Assert.Equal(new TikvClientOptions(), options);
         var refusal = Assert.Throws<InvalidRequestException>(() =>
-            StrictSettings.Bind(options, Json($$"""{ "Tls": {{empty}} }"""))
+            StrictOptionsBinder.Bind(options, Json($$"""{ "Tls": {{empty}} }"""))
         );
         Assert.StartsWith("Tls is empty", refusal.Message, StringComparison.Ordinal);
 

@@ -37,11 +37,11 @@ public class SitePlanTests
         string sites,
         SurvivalGoal goal,
         int voters,
-        string why
+        string reason
     ) =>
         Assert.StartsWith(
-            why,
-            new SitePlan(sites.Split(' '), "a", goal, voters).WhyImpossible(
+            reason,
+            new SitePlan(sites.Split(' '), "a", goal, voters).CheckFeasible(
                 new Dictionary<string, int>
                 {
                     ["a"] = 2,

@@ -201,7 +201,7 @@ public class TimestampClientTests
         return (await _cluster.ConnectAsync(options)).Admin;
     }
 
-    private sealed class ManualCallerQueue : Queue<Action>, ICallerQueue
+    private sealed class ManualCallerQueue : Queue<Action>, IContinuationQueue
     {
         public void AddCaller(Action resume) => Enqueue(resume);
 

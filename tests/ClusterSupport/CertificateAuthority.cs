@@ -20,7 +20,7 @@ internal sealed class CertificateAuthority
     public static CertificateAuthority Create(string name)
     {
         using var key = NewKey();
-        var request = RequestOf(name, key, isAuthority: true);
+        var request = RequestOf(name, key, isCa: true);
         return new CertificateAuthority(
             request.CreateSelfSigned(DateTimeOffset.UtcNow.AddDays(-10), DateTimeOffset.UtcNow.AddDays(10))
         );
@@ -30,7 +30,7 @@ internal sealed class CertificateAuthority
     public CertificateAuthority Intermediate(string name)
     {
         using var key = NewKey();
-        return new CertificateAuthority(Sign(RequestOf(name, key, isAuthority: true), key, -5, 5));
+        return new CertificateAuthority(Sign(RequestOf(name, key, isCa: true), key, -5, 5));
     }
 
     /// <summary>Issues a certificate for servers and clients.</summary>
@@ -46,7 +46,7 @@ internal sealed class CertificateAuthority
     )
     {
         using var key = NewKey();
-        var request = RequestOf(name, key, isAuthority: false);
+        var request = RequestOf(name, key, isCa: false);
         var usages = new OidCollection { new Oid(ForServers) };
         if (!onlyForServers)
             usages.Add(new Oid(ForClients));
@@ -74,10 +74,10 @@ internal sealed class CertificateAuthority
 
     private static ECDsa NewKey() => ECDsa.Create(ECCurve.NamedCurves.nistP256);
 
-    private static CertificateRequest RequestOf(string name, ECDsa key, bool isAuthority)
+    private static CertificateRequest RequestOf(string name, ECDsa key, bool isCa)
     {
         var request = new CertificateRequest("CN=" + name, key, HashAlgorithmName.SHA256);
-        request.CertificateExtensions.Add(new X509BasicConstraintsExtension(isAuthority, false, 0, critical: true));
+        request.CertificateExtensions.Add(new X509BasicConstraintsExtension(isCa, false, 0, critical: true));
         return request;
     }
 }

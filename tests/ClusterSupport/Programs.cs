@@ -82,19 +82,20 @@ internal static class Programs
             .Select(folder => Path.Combine(folder, program))
             .FirstOrDefault(File.Exists);
 
-    public static string? WhyMissing(string program) => Find(program) is null ? $"{program} is not on the PATH" : null;
+    public static string? MissingReason(string program) =>
+        Find(program) is null ? $"{program} is not on the PATH" : null;
 }
 
 /// <summary>A test that is skipped without a program.</summary>
 [AttributeUsage(AttributeTargets.Method)]
 internal sealed class ProgramFactAttribute : FactAttribute
 {
-    public ProgramFactAttribute(string program) => Skip = Programs.WhyMissing(program);
+    public ProgramFactAttribute(string program) => Skip = Programs.MissingReason(program);
 }
 
 /// <summary>A test that is skipped without a program, and on machines without network namespaces.</summary>
 [AttributeUsage(AttributeTargets.Method)]
 internal sealed class ContainerFactAttribute : FactAttribute
 {
-    public ContainerFactAttribute(string program) => Skip = Programs.WhyMissing(program) ?? TapNetwork.Unavailable;
+    public ContainerFactAttribute(string program) => Skip = Programs.MissingReason(program) ?? TapNetwork.Unavailable;
 }

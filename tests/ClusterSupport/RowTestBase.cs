@@ -85,7 +85,7 @@ public abstract class RowTestBase
         );
 
     /// <summary>Deletes transactional keys of one region with all their versions.</summary>
-    protected static async Task EraseAsync(TikvClient client, string keyspace, string start, string end)
+    protected static async Task DestroyRangeAsync(TikvClient client, string keyspace, string start, string end)
     {
         var first = await KeyInAsync(client, keyspace, start);
         await SendAsync(

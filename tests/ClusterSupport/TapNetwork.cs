@@ -234,9 +234,9 @@ internal sealed class TapNetwork : IAsyncDisposable
             BitConverter.TryWriteBytes(request.AsSpan(16), TapWithoutHeader);
             if (ioctl(_file, TunSetIff, request) >= 0)
                 return;
-            var why = Marshal.GetLastPInvokeErrorMessage();
+            var reason = Marshal.GetLastPInvokeErrorMessage();
             _ = close(_file);
-            throw new InvalidOperationException($"a tap device cannot be made: {why}");
+            throw new InvalidOperationException($"a tap device cannot be made: {reason}");
         }
 
         /// <returns>The frame's length; 0 if no frame arrived in time.</returns>

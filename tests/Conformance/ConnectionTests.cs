@@ -169,7 +169,7 @@ public sealed class ConnectionTests : IAsyncLifetime
             .ToList();
         await Eventually.TrueAsync(
             () => _server.Echo.Running == Calls,
-            () => $"{_server.Echo.Running} calls are under way"
+            () => $"{_server.Echo.Running} calls are in progress"
         );
         await cancellation.CancelAsync();
         foreach (var call in calls)
@@ -217,7 +217,7 @@ public sealed class ConnectionTests : IAsyncLifetime
     public async Task Client_that_does_not_read_blocks_only_its_own_stream()
     {
         using var client = new Http2Client(_server.Port);
-        var endless = new EchoRequest { Payload = ByteString.CopyFrom(new byte[100_000]), Answers = -1 };
+        var endless = new EchoRequest { Payload = ByteString.CopyFrom(new byte[100_000]), Responds = -1 };
         using (
             var response = await client.SendAsync(
                 Http2Client.Request("ServerStream", new ByteArrayContent(Http2Client.Frame(endless)))
@@ -239,7 +239,7 @@ public sealed class ConnectionTests : IAsyncLifetime
                 Assert.NotEqual(0, await stream.ReadAsync(buffer));
         }
 
-        await Eventually.TrueAsync(() => _server.Echo.Running == 0, "the stream goes on without its client");
+        await Eventually.TrueAsync(() => _server.Echo.Running == 0, "the stream continues without its client");
         Assert.Empty(_server.Reports);
     }
 

@@ -47,7 +47,7 @@ internal sealed class EchoService : Echo.EchoBase
         ServerCallContext context
     ) => RunAsync(context, async () =>
         {
-            for (var i = 0; request.Answers < 0 || i < request.Answers; i++)
+            for (var i = 0; request.Responds < 0 || i < request.Responds; i++)
             {
                 context.CancellationToken.ThrowIfCancellationRequested();
                 Interlocked.Exchange(ref _waitsSince, Stopwatch.GetTimestamp());
@@ -128,7 +128,7 @@ internal sealed class EchoService : Echo.EchoBase
         return new EchoResponse
         {
             Payload = request.Payload,
-            TimeLeft = (long?)CallTime.Of(context).Left?.TotalMilliseconds ?? 0,
+            TimeLeft = (long?)CallDeadline.Of(context).Left?.TotalMilliseconds ?? 0,
         };
     }
 }

@@ -19,7 +19,7 @@ public sealed class SilenceTests(SilenceTests.Node node) : IClassFixture<Silence
     [InlineData("tikvpb.Tikv/RawGet")]
     [InlineData("tikvpb.Tikv/BatchCommands")]
     [InlineData("pdpb.PD/Tso")]
-    public async Task Calls_fail_as_unavailable_when_the_store_and_PD_do_not_answer(string method)
+    public async Task Calls_fail_as_unavailable_when_the_store_and_PD_do_not_respond(string method)
     {
         IMessage message = method == "pdpb.PD/Tso" ? new TsoRequest { Count = 1 } : new RawGetRequest();
         // The client sends one message, keeps the stream open and waits.
@@ -78,8 +78,8 @@ public sealed class SilenceTests(SilenceTests.Node node) : IClassFixture<Silence
                             binder,
                             new KvService(
                                 actors,
-                                new StoreCallRules(0, new Redirections(TimeProvider.System)),
-                                new LargeMessages(1 << 20, TimeProvider.System)
+                                new StoreCallLimits(0, new LeaderRedirectTracker(TimeProvider.System)),
+                                new LargeMessageLimiter(1 << 20, TimeProvider.System)
                             )
                         )
                     ),

@@ -10,11 +10,11 @@ internal static class TlsFilesWriter
         this CertificateAuthority authority,
         X509Certificate2 certificate,
         string path,
-        string? clientAuthorityFile
+        string? clientCaFile
     )
     {
         File.WriteAllText(path + ".pem", certificate.ExportCertificatePem() + "\n" + authority.Pem);
         File.WriteAllText(path + ".key", certificate.GetECDsaPrivateKey()!.ExportPkcs8PrivateKeyPem());
-        return new TlsSettings(path + ".pem", path + ".key", clientAuthorityFile);
+        return new TlsSettings(path + ".pem", path + ".key", clientCaFile);
     }
 }

@@ -20,7 +20,7 @@ public sealed class TlsTests : IDisposable
     [InlineData("2.0", "page by HTTP/2\n")]
     public async Task The_version_of_HTTP_is_negotiated(string version, string page)
     {
-        await using var server = await StartAsync(clientAuthorityFile: null);
+        await using var server = await StartAsync(clientCaFile: null);
         Assert.Equal(page, await PageAsync(server, _authority, null, version));
     }
 
@@ -28,7 +28,7 @@ public sealed class TlsTests : IDisposable
     public async Task Client_that_offers_both_versions_gets_HTTP_1_and_may_still_speak_HTTP_2()
     {
         const byte SettingsFrame = 4;
-        await using var server = await StartAsync(clientAuthorityFile: null);
+        await using var server = await StartAsync(clientCaFile: null);
         using var client = new TcpClient("127.0.0.1", server.Port);
         await using var tls = new SslStream(client.GetStream());
         var options = new SslClientAuthenticationOptions
@@ -47,9 +47,9 @@ public sealed class TlsTests : IDisposable
     }
 
     [Fact]
-    public async Task Clients_without_a_certificate_of_the_authority_are_refused()
+    public async Task Clients_without_a_certificate_of_the_CA_are_refused()
     {
-        await using var server = await StartAsync(AuthorityFile(_authority));
+        await using var server = await StartAsync(CaFile(_authority));
         Assert.Equal("page by HTTP/2\n", await PageAsync(server, _authority, _authority.Certificate("client", [])));
         await RefusedAsync(server, null);
         await RefusedAsync(server, CertificateAuthority.Create("Elsewhere").Certificate("stranger", []));
@@ -62,7 +62,7 @@ public sealed class TlsTests : IDisposable
     public async Task Changed_certificate_files_apply_to_new_connections()
     {
         var second = CertificateAuthority.Create("Second");
-        var file = AuthorityFile(_authority);
+        var file = CaFile(_authority);
         await using var server = await StartAsync(file);
         var first = _authority.Certificate("client", []);
         var client = second.Certificate("client", []);
@@ -75,7 +75,7 @@ public sealed class TlsTests : IDisposable
             "nothing is reported"
         );
         Assert.EndsWith(
-            "the former certificates stay in use: the authority file contains no certificate",
+            "the former certificates stay in use: the CA file contains no certificate",
             Assert.Single(server.Reports)
         );
 
@@ -94,7 +94,7 @@ public sealed class TlsTests : IDisposable
     [InlineData("Authority.pem")]
     public async Task Certificate_file_that_cannot_be_read_is_named(string file)
     {
-        var settings = Settings(AuthorityFile(_authority));
+        var settings = Settings(CaFile(_authority));
         File.Delete(_directory.File(file));
         var missing = await Assert.ThrowsAsync<IOException>(() => StartAsync(settings));
         Assert.Contains(_directory.File(file), missing.Message);
@@ -156,20 +156,16 @@ public sealed class TlsTests : IDisposable
         return await http.GetStringAsync(new Uri($"https://127.0.0.1:{server.Port}/page"));
     }
 
-    private string AuthorityFile(CertificateAuthority authority)
+    private string CaFile(CertificateAuthority authority)
     {
         File.WriteAllText(_directory.File("Authority.pem"), authority.Pem);
         return _directory.File("Authority.pem");
     }
 
-    private TlsSettings Settings(string? clientAuthorityFile) =>
-        _authority.WritePem(
-            _authority.Certificate("server", ["127.0.0.1"]),
-            _directory.File("server"),
-            clientAuthorityFile
-        );
+    private TlsSettings Settings(string? clientCaFile) =>
+        _authority.WritePem(_authority.Certificate("server", ["127.0.0.1"]), _directory.File("server"), clientCaFile);
 
-    private Task<TestServer> StartAsync(string? clientAuthorityFile) => StartAsync(Settings(clientAuthorityFile));
+    private Task<TestServer> StartAsync(string? clientCaFile) => StartAsync(Settings(clientCaFile));
 
     private static Task<TestServer> StartAsync(TlsSettings settings) =>
         TestServer.StartAsync(s => s with { Tls = settings });

@@ -118,7 +118,7 @@ public sealed class CollationTests
     {
         var random = new Random(Fuzz.Seed);
         var collation = Collation.Of(-id);
-        string[] pieces = ["s", "S", "ß", "é", "è", " ", "\0", "\t", "~", "\u007F", "\u0301", "平", "㍻", "🍎", "🍐"];
+        string[] chunks = ["s", "S", "ß", "é", "è", " ", "\0", "\t", "~", "\u007F", "\u0301", "平", "㍻", "🍎", "🍐"];
         for (var i = 0; i < 20_000; i++)
         {
             var prefix = RandomText();
@@ -131,7 +131,7 @@ public sealed class CollationTests
 
         byte[] RandomText()
         {
-            var text = Encoding.UTF8.GetBytes(string.Concat(random.GetItems(pieces, random.Next(4))));
+            var text = Encoding.UTF8.GetBytes(string.Concat(random.GetItems(chunks, random.Next(4))));
             if (text.Length == 0 || random.Next(4) > 0)
                 return text;
             return random.Next(2) == 0 ? text[1..] : text[..^1];
@@ -190,7 +190,7 @@ public sealed class CollationTests
         var request = new AnalyzeReq { Tp = AnalyzeType.TypeFullSampling, ColReq = columns };
         byte[][] rows = [RowOf("Ann"u8), RowOf("ann"u8), RowOf("ann "u8), RowOf("Ann\0"u8)];
 
-        var response = new RecordedRequest("", request.ToByteArray(), rows, []).Run(Job.AnalyzeType);
+        var response = new RecordedRequest("", request.ToByteArray(), rows, []).Run(CoprocessorHandler.AnalyzeType);
 
         Assert.Equal(distinct, AnalyzeColumnsResp.Parser.ParseFrom(response).RowCollector.FmSketch[0].Hashset.Count);
     }
@@ -199,7 +199,7 @@ public sealed class CollationTests
     public void Unknown_collation_is_refused_with_the_names_of_the_others() =>
         Assert.Matches(
             "collation 278: .*utf8mb4_0900_ai_ci",
-            Assert.Throws<RefusalException>(() => Collation.Of(-278)).Message
+            Assert.Throws<UnsupportedRequestException>(() => Collation.Of(-278)).Message
         );
 
     private static long Evaluate(ScalarFuncSig signature, int id, params string[] texts)

@@ -34,7 +34,7 @@ public sealed class ConversionTests
     [Fact]
     public void Invalid_bytes_are_null_with_a_warning_in_a_cast_and_fail_other_functions()
     {
-        var session = new Session(new DAGRequest { Flags = SqlCall.SelectFlags });
+        var context = new EvalContext(new DAGRequest { Flags = SqlCall.SelectFlags });
         var type = new FieldType
         {
             Tp = (int)ColumnType.VarChar,
@@ -50,7 +50,7 @@ public sealed class ConversionTests
         var text = Apply(FromBinary, bytes);
 
         Assert.True(Evaluate(Apply(CastStringAsString, text)).IsNull);
-        Assert.Equal(@"Cannot convert string 'a\xFF' from binary to utf8mb4", Assert.Single(session.Warnings).Msg);
+        Assert.Equal(@"Cannot convert string 'a\xFF' from binary to utf8mb4", Assert.Single(context.Warnings).Msg);
         Assert.Throws<SqlException>(() => Evaluate(Apply(CastStringAsString, Apply(Concat, text))));
 
         Expr Apply(ScalarFuncSig function, Expr argument) =>
@@ -62,7 +62,7 @@ public sealed class ConversionTests
                 Children = { argument },
             };
 
-        Datum Evaluate(Expr expr) => Expression.Compile(expr, columns: 0, session).Evaluate([]);
+        Datum Evaluate(Expr expr) => Expression.Compile(expr, columns: 0, context).Evaluate([]);
     }
 
     [Theory]
@@ -75,8 +75,8 @@ public sealed class ConversionTests
         string second
     )
     {
-        var session = new Session(new DAGRequest()) { StartedAt = DateTimeOffset.UnixEpoch, Nonce = nonce };
-        var call = new SqlCall(function, "varchar") { Session = session };
+        var context = new EvalContext(new DAGRequest()) { StartedAt = DateTimeOffset.UnixEpoch, Nonce = nonce };
+        var call = new SqlCall(function, "varchar") { EvalContext = context };
         Assert.Equal([first, second], [call.Outcome(), call.Outcome()]);
     }
 

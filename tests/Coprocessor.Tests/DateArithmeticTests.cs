@@ -139,7 +139,7 @@ public sealed class DateArithmeticTests
     private static string Outcome(ScalarFuncSig signature, string type, string operand, string interval, string unit) =>
         new SqlCall(signature, type, operand, interval, $"varchar:{unit}")
         {
-            Session = TimeCastTests.InBerlin(),
+            EvalContext = TimeCastTests.InBerlin(),
             HasConstants = true,
         }.Outcome();
 }

@@ -72,23 +72,23 @@ public sealed class HostilePatternTests
     [Fact]
     public void Pattern_is_compiled_only_when_it_changes_and_only_the_last_one_is_kept()
     {
-        var session = new Session(new DAGRequest());
+        var context = new EvalContext(new DAGRequest());
         var text = new SqlType(ColumnType.VarChar);
         Expression[] arguments = [new(text, _ => "b"), new(text, row => row[0])];
-        var call = new Call(new SqlType(ColumnType.BigInt), arguments, session, ByteString.Empty);
+        var call = new FunctionCall(new SqlType(ColumnType.BigInt), arguments, context, ByteString.Empty);
         var like = Functions.Find(ScalarFuncSig.RegexpLikeSig)(call);
         var large = Repeat("a{1000}", 20);
 
         Assert.Equal(0, like([large]).Bits);
-        Assert.True(session.IsRowCostly);
-        Assert.InRange(session.KeptBytes, 1 << 20, 4 << 20);
+        Assert.True(context.IsRowCostly);
+        Assert.InRange(context.KeptBytes, 1 << 20, 4 << 20);
 
-        session.BeginRow();
+        context.BeginRow();
         Assert.Equal(0, like([large]).Bits);
-        Assert.False(session.IsRowCostly);
+        Assert.False(context.IsRowCostly);
 
         Assert.Equal(1, like(["b"]).Bits);
-        Assert.InRange(session.KeptBytes, 1, 1000);
+        Assert.InRange(context.KeptBytes, 1, 1000);
     }
 
     private static string Repeat(string part, int count) => string.Concat(Enumerable.Repeat(part, count));
@@ -103,5 +103,5 @@ public sealed class HostilePatternTests
     }
 
     private static void AssertRefused(string message, Func<string> evaluate) =>
-        Assert.Contains(message, Assert.Throws<RefusalException>(evaluate).Message);
+        Assert.Contains(message, Assert.Throws<UnsupportedRequestException>(evaluate).Message);
 }

@@ -107,7 +107,7 @@ public sealed class JsonBuilderTests
     {
         var changes = Enumerable.Repeat<string[]>(["$[1]", "2"], 100).SelectMany(change => change);
         string[] arguments = [$"['{new string('a', 1 << 20)}', 1]", .. changes];
-        Assert.Throws<RefusalException>(() => Outcome(JsonSetSig, arguments));
+        Assert.Throws<UnsupportedRequestException>(() => Outcome(JsonSetSig, arguments));
     }
 
     private static string Outcome(ScalarFuncSig function, params string?[] arguments)

@@ -18,7 +18,7 @@ public sealed class MySqlResultTests
     private static readonly SqlType _text = new(ColumnType.VarChar);
     private static readonly SqlType _json = new(ColumnType.Json);
 
-    private readonly Session _session = new(new DAGRequest { Flags = WarnOfTruncation });
+    private readonly EvalContext _context = new(new DAGRequest { Flags = WarnOfTruncation });
 
     [Fact]
     public void Invalid_byte_does_not_match_other_texts() =>
@@ -93,8 +93,8 @@ public sealed class MySqlResultTests
     [Fact]
     public void Empty_string_is_false_without_a_warning()
     {
-        Assert.False(ControlFlow.IsTrue("", _session));
-        Assert.Empty(_session.Warnings);
+        Assert.False(ControlFlow.IsTrue("", _context));
+        Assert.Empty(_context.Warnings);
     }
 
     [Theory]
@@ -158,13 +158,13 @@ public sealed class MySqlResultTests
 
     private static SqlDecimal DecimalOf(string text) => NumberText.ParseDecimal(text, out _);
 
-    private Json JsonOf(Datum text) => JsonText.Parse(text.Memory, _session);
+    private Json JsonOf(Datum text) => JsonText.Parse(text.Memory, _context);
 
     private Datum Evaluate(ScalarFuncSig function, SqlType result, params Datum[] arguments)
     {
         // These functions go by the kinds of their arguments' values, not by declared types.
         var expressions = Array.ConvertAll(arguments, value => new Expression(new(ColumnType.Null), _ => value));
-        return Functions.Find(function)(new Call(result, expressions, _session, ByteString.Empty))([]);
+        return Functions.Find(function)(new FunctionCall(result, expressions, _context, ByteString.Empty))([]);
     }
 
     /// <summary>Returns the value as text with the codes of its warnings, or the code of the error.</summary>
@@ -173,7 +173,7 @@ public sealed class MySqlResultTests
         try
         {
             var value = Casts.ToText(Evaluate(function, result, arguments), result);
-            return $"{value}{string.Concat(_session.Warnings.Select(warning => $", warning {warning.Code}"))}";
+            return $"{value}{string.Concat(_context.Warnings.Select(warning => $", warning {warning.Code}"))}";
         }
         catch (SqlException e)
         {

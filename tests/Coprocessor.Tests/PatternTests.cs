@@ -84,7 +84,7 @@ public sealed class PatternTests
 
     [Fact]
     public void Script_that_is_not_implemented_is_refused_by_name() =>
-        Assert.Contains(@"\p{Ogham}", Assert.Throws<RefusalException>(() => Compile(@"\p{Ogham}")).Message);
+        Assert.Contains(@"\p{Ogham}", Assert.Throws<UnsupportedRequestException>(() => Compile(@"\p{Ogham}")).Message);
 
     /// <summary>
     /// If this fails after an upgrade of .NET, <see cref="UnicodeClasses"/> must list the new characters.
@@ -103,8 +103,8 @@ public sealed class PatternTests
 
     private static PatternMatcher Compile(string pattern)
     {
-        var session = new Session(new DAGRequest());
-        var program = new PatternProgram(Encoding.UTF8.GetBytes(pattern), PatternFlags.None, groups: 2, session);
-        return new PatternMatcher(program, session);
+        var context = new EvalContext(new DAGRequest());
+        var program = new PatternProgram(Encoding.UTF8.GetBytes(pattern), PatternFlags.None, groups: 2, context);
+        return new PatternMatcher(program, context);
     }
 }

@@ -55,7 +55,7 @@ public sealed class ReplayTests
                 {
                     Plan = Scramble(AnalysisOf(plan.Executors[0]), random).ToByteArray(),
                 },
-                Job.AnalyzeType
+                CoprocessorHandler.AnalyzeType
             );
             Survive(request with { Plan = Scramble(plan, random).ToByteArray() });
         }
@@ -114,9 +114,9 @@ public sealed class ReplayTests
         return message;
     }
 
-    private static void Survive(RecordedRequest request, long type = Job.DagType)
+    private static void Survive(RecordedRequest request, long type = CoprocessorHandler.DagType)
     {
-        if (Record.Exception(() => request.Run(type)) is not (null or RefusalException) and var e)
+        if (Record.Exception(() => request.Run(type)) is not (null or UnsupportedRequestException) and var e)
             Assert.Fail($"seed {Fuzz.Seed}, {request.Sql}: {e}");
     }
 }

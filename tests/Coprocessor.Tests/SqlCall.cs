@@ -29,7 +29,7 @@ internal sealed partial record SqlCall(ScalarFuncSig Signature, string ResultTyp
     private const int BinaryCollation = 63;
     private const int DefaultCollation = 46;
 
-    public Session Session { get; init; } = new(new DAGRequest { Flags = SelectFlags });
+    public EvalContext EvalContext { get; init; } = new(new DAGRequest { Flags = SelectFlags });
 
     /// <summary>True if the arguments are constants of the plan, and false if they come from a row.</summary>
     public bool HasConstants { get; init; }
@@ -37,7 +37,7 @@ internal sealed partial record SqlCall(ScalarFuncSig Signature, string ResultTyp
     public Datum Evaluate()
     {
         var type = ParseType(ResultType);
-        var call = new Call(type, Array.ConvertAll(Arguments, ParseArgument), Session, ByteString.Empty);
+        var call = new FunctionCall(type, Array.ConvertAll(Arguments, ParseArgument), EvalContext, ByteString.Empty);
         var evaluate = Functions.Find(Signature)(call);
         return evaluate([]).WithSign(type.IsUnsigned);
     }
@@ -51,7 +51,7 @@ internal sealed partial record SqlCall(ScalarFuncSig Signature, string ResultTyp
         try
         {
             var value = Format(Evaluate(), ParseType(ResultType));
-            return value + string.Concat(Session.Warnings.Select(warning => $", warning {warning.Code}"));
+            return value + string.Concat(EvalContext.Warnings.Select(warning => $", warning {warning.Code}"));
         }
         catch (SqlException e)
         {
@@ -62,10 +62,10 @@ internal sealed partial record SqlCall(ScalarFuncSig Signature, string ResultTyp
     private static string Format(Datum value, SqlType type) =>
         value.Kind switch
         {
-            Kind.Null => "NULL",
-            Kind.String when type.IsBinary => Convert.ToHexString(value.Bytes),
-            Kind.Duration => value.Duration.Format(type.Fsp),
-            Kind.Vector => VectorFunctions.Format(value, new Session(new DAGRequest())),
+            DatumKind.Null => "NULL",
+            DatumKind.String when type.IsBinary => Convert.ToHexString(value.Bytes),
+            DatumKind.Duration => value.Duration.Format(type.Fsp),
+            DatumKind.Vector => VectorFunctions.Format(value, new EvalContext(new DAGRequest())),
             _ => value.ToString(),
         };
 
@@ -143,15 +143,15 @@ internal sealed partial record SqlCall(ScalarFuncSig Signature, string ResultTyp
     private Datum ParseValue(string text, SqlType type) =>
         type.Kind switch
         {
-            Kind.Int => Datum.OfInteger((long)Int128.Parse(text, CultureInfo.InvariantCulture), type.IsUnsigned),
-            Kind.Real => (Datum)double.Parse(text, CultureInfo.InvariantCulture),
-            Kind.Decimal => (Datum)NumberText.ParseDecimal(text, out _),
-            Kind.String when type.IsBinary => (Datum)Convert.FromHexString(text),
-            Kind.String => (Datum)text,
-            Kind.Time => (Datum)ParseTime(text, type),
-            Kind.Duration => (Datum)ParseDuration(text),
-            Kind.Json => (Datum)JsonText.Parse(((Datum)text).Memory, Session),
-            Kind.Vector => ParseVector(text),
+            DatumKind.Int => Datum.OfInteger((long)Int128.Parse(text, CultureInfo.InvariantCulture), type.IsUnsigned),
+            DatumKind.Real => (Datum)double.Parse(text, CultureInfo.InvariantCulture),
+            DatumKind.Decimal => (Datum)NumberText.ParseDecimal(text, out _),
+            DatumKind.String when type.IsBinary => (Datum)Convert.FromHexString(text),
+            DatumKind.String => (Datum)text,
+            DatumKind.Time => (Datum)ParseTime(text, type),
+            DatumKind.Duration => (Datum)ParseDuration(text),
+            DatumKind.Json => (Datum)JsonText.Parse(((Datum)text).Memory, EvalContext),
+            DatumKind.Vector => ParseVector(text),
             _ => throw new FormatException($"a value of kind {type.Kind} can't be written as text"),
         };
 }

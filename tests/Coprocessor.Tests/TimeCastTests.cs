@@ -167,7 +167,9 @@ public sealed class TimeCastTests
         Assert.Equal(duration, Convert(CastJsonAsDuration, ColumnType.Time).Duration.Format(fsp: 1));
 
         Datum Convert(ScalarFuncSig cast, ColumnType type) =>
-            Functions.Find(cast)(new Call(new SqlType(type, Scale: 1), argument, InBerlin(), ByteString.Empty))([]);
+            Functions.Find(cast)(
+                new FunctionCall(new SqlType(type, Scale: 1), argument, InBerlin(), ByteString.Empty)
+            )([]);
     }
 
     [Theory]
@@ -176,16 +178,16 @@ public sealed class TimeCastTests
     [InlineData("soon", "error 1292")]
     public void Strict_statement_fails_for_an_invalid_or_incomplete_date(string text, string expected)
     {
-        var call = new SqlCall(CastStringAsTime, "date", $"varchar:{text}") { Session = new(new DAGRequest()) };
+        var call = new SqlCall(CastStringAsTime, "date", $"varchar:{text}") { EvalContext = new(new DAGRequest()) };
         Assert.Equal(expected, call.Outcome());
     }
 
-    internal static Session InBerlin() =>
+    internal static EvalContext InBerlin() =>
         new(new DAGRequest { Flags = SqlCall.SelectFlags, TimeZoneName = "Europe/Berlin" })
         {
             StartedAt = RecordedRequest.Now,
         };
 
     private static string Cast(ScalarFuncSig cast, string value, string type) =>
-        new SqlCall(cast, type, value) { Session = InBerlin() }.Outcome();
+        new SqlCall(cast, type, value) { EvalContext = InBerlin() }.Outcome();
 }

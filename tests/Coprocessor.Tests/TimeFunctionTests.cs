@@ -40,7 +40,7 @@ public sealed class TimeFunctionTests
     [InlineData(SysDateWithoutFsp, "datetime", "2026-01-01 00:30:15")]
     [InlineData(SysDateWithFsp, "datetime(2)", "2026-01-01 00:30:15.98", "bigint:2")]
     internal void Function_has_its_result(ScalarFuncSig function, string type, string expected, params string[] args) =>
-        Assert.Equal(expected, new SqlCall(function, type, args) { Session = TimeCastTests.InBerlin() }.Outcome());
+        Assert.Equal(expected, new SqlCall(function, type, args) { EvalContext = TimeCastTests.InBerlin() }.Outcome());
 
     [Theory]
     [InlineData(Date, "date", "0000-00-00")]
@@ -52,11 +52,11 @@ public sealed class TimeFunctionTests
     )
     {
         const string Zero = "datetime:0000-00-00";
-        var strict = new Session(new DAGRequest());
+        var strict = new EvalContext(new DAGRequest());
 
         Assert.Equal(expected, new SqlCall(function, type, Zero).Outcome());
         Assert.Equal(Invalid, new SqlCall(function, type, Zero) { HasConstants = true }.Outcome());
-        Assert.Equal("error 1292", new SqlCall(function, type, Zero) { Session = strict }.Outcome());
+        Assert.Equal("error 1292", new SqlCall(function, type, Zero) { EvalContext = strict }.Outcome());
     }
 
     [Theory]

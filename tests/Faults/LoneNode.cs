@@ -75,7 +75,8 @@ internal sealed class LoneNode : IAsyncDisposable
         var now = await client.Admin.GetTimestampAsync();
         await Eventually.TrueAsync(
             async () =>
-                await client.Admin.Feeds.GetAsync("log") is { State: FeedState.Running } feed && feed.Checkpoint >= now,
+                await client.Admin.LogBackups.GetAsync("log") is { State: LogBackupState.Running } task
+                && task.Checkpoint >= now,
             "the log catches up"
         );
     }

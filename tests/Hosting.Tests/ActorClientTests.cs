@@ -95,9 +95,9 @@ public sealed class ActorClientTests(SharedPlayground cluster) : IAsyncLifetime
             StringComparison.Ordinal
         );
 
-        void Refuses(Config config, string why) =>
+        void Refuses(Config config, string reason) =>
             Assert.Contains(
-                why,
+                reason,
                 Assert.Throws<ConfigurationException>(() => TikvActorProtocol.Get(Start(config))).Message,
                 StringComparison.Ordinal
             );

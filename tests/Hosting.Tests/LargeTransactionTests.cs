@@ -24,18 +24,18 @@ public class LargeTransactionTests
             Enumerable.Range(0, Keys).Select(i => $"put {Encoding.ASCII.GetString(Key(i))} new")
         );
         // The writer has to wait for this lock, so it can't commit before it is killed.
-        await using var obstacle = await client.BeginAsync(new TransactionOptions { Pessimistic = true });
-        await obstacle.LockAsync(Key(Keys - 1));
+        await using var blocker = await client.BeginAsync(new TransactionOptions { Pessimistic = true });
+        await blocker.LockAsync(Key(Keys - 1));
         await using (var writer = new TkvProcess($"txn run {script} --endpoint {playground.Endpoint}"))
         {
             var admin = tikv.Admin;
             await Eventually.TrueAsync(
                 async () =>
-                    (await admin.Mvcc.ListOldestLocksAsync(2)).Any(held => held.Transaction != obstacle.StartTimestamp),
+                    (await admin.Mvcc.ListOldestLocksAsync(2)).Any(held => held.Transaction != blocker.StartTimestamp),
                 () => $"the writer locks its keys, but said: {writer.Output}"
             );
             await writer.KillAsync();
-            obstacle.RollBack();
+            blocker.RollBack();
 
             using var snapshot = await client.SnapshotAsync();
             var seen = new List<string>();

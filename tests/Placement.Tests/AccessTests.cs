@@ -31,8 +31,8 @@ public sealed class AccessTests
     [InlineData("ada", Privilege.Write, "", "needs a keyspace")]
     [InlineData("ada", Privilege.Read, "absent", "no keyspace named absent")]
     [InlineData("ada", Privilege.Unknown, "", "the grants are")]
-    internal void Invalid_grant_is_refused(string user, Privilege privilege, string keyspace, string why) =>
-        Assert.Contains(why, Change(new() { Grant = GrantOf(user, privilege, keyspace) }));
+    internal void Invalid_grant_is_refused(string user, Privilege privilege, string keyspace, string reason) =>
+        Assert.Contains(reason, Change(new() { Grant = GrantOf(user, privilege, keyspace) }));
 
     [Fact]
     public void Revocation_of_a_grant_that_the_user_lacks_names_those_that_stay()

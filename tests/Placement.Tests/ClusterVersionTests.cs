@@ -25,7 +25,7 @@ public sealed class ClusterVersionTests
     public ClusterVersionTests()
     {
         _pd = NewPd();
-        Persist(_pd.Start(Founding.New(_config, 42)));
+        Persist(_pd.Start(ClusterInitialization.New(_config, 42)));
         Ask<PutStoreResponse>(
             new PutStoreRequest
             {
@@ -143,10 +143,10 @@ public sealed class ClusterVersionTests
     }
 
     [Fact]
-    public void New_cluster_keeps_the_version_of_its_founder_until_it_is_bootstrapped()
+    public void New_cluster_keeps_the_version_of_its_initiator_until_it_is_bootstrapped()
     {
         _pd = NewPd();
-        Persist(_pd.Start(Founding.New(_config, 42, version: 2)));
+        Persist(_pd.Start(ClusterInitialization.New(_config, 42, version: 2)));
         Assert.Equal(2u, StartAll(3).Version);
         Ask<PutStoreResponse>(
             new PutStoreRequest
@@ -218,7 +218,7 @@ public sealed class ClusterVersionTests
         request.Header = new RequestHeader { ClusterId = 42 };
         var decision = _pd.Process(request, TimeSpan.Zero, 0)!.Value;
         Persist(decision.Events);
-        var response = Assert.IsType<T>(decision.Answer);
+        var response = Assert.IsType<T>(decision.Response);
         Assert.Null(response.Header.Error);
         return response;
     }

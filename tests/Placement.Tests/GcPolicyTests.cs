@@ -26,7 +26,7 @@ public sealed class GcPolicyTests
 
     public GcPolicyTests()
     {
-        Persist(_pd.Start(Founding.New(_config, Cluster)));
+        Persist(_pd.Start(ClusterInitialization.New(_config, Cluster)));
         Ask<PutStoreResponse>(
             new PutStoreRequest
             {
@@ -57,10 +57,10 @@ public sealed class GcPolicyTests
     public void Safe_point_stays_while_TiDB_uses_the_cluster()
     {
         Issue();
-        _pd.NoteTidb(new TidbPresence(MovesSafePoints: true));
+        _pd.NoteTidb(new TidbGcState(MovesSafePoints: true));
         Assert.Equal(0ul, Begin());
         Assert.Equal(0ul, Ask<GetGCStateResponse>(new GetGCStateRequest()).LifeTimeMillis);
-        _pd.NoteTidb(new TidbPresence(MovesSafePoints: false));
+        _pd.NoteTidb(new TidbGcState(MovesSafePoints: false));
         Assert.Equal(At(_wall - 10 * Minute), Run());
     }
 
@@ -69,7 +69,7 @@ public sealed class GcPolicyTests
     {
         Issue();
         var oldest = At(_wall - 60 * Minute);
-        var keys = new KeyTable();
+        var keys = new EtcdKeyTable();
         Report("a", $"{oldest + 7}");
         Report("b", $"{oldest}");
         Report("c", "nonsense");
@@ -94,7 +94,7 @@ public sealed class GcPolicyTests
                 Version = 1,
             };
             keys.Write(pair);
-            _pd.NoteTidb(TidbPresence.In(keys));
+            _pd.NoteTidb(TidbGcState.In(keys));
         }
     }
 
@@ -102,7 +102,7 @@ public sealed class GcPolicyTests
     public void GC_safe_point_of_TiDB_waits_until_PD_has_resolved_the_locks_in_keyspaces()
     {
         Issue();
-        _pd.NoteTidb(new TidbPresence(MovesSafePoints: true));
+        _pd.NoteTidb(new TidbGcState(MovesSafePoints: true));
         var update = new UpdateGCSafePointRequest { SafePoint = At(_wall - 60 * Minute) };
         Assert.Equal(0ul, Ask<UpdateGCSafePointResponse>(update).NewSafePoint);
         Assert.Equal(update.SafePoint, Run());
@@ -113,7 +113,7 @@ public sealed class GcPolicyTests
     [Fact]
     public void Barrier_holds_the_safe_point_of_TiDB_back()
     {
-        _pd.NoteTidb(new TidbPresence(MovesSafePoints: true));
+        _pd.NoteTidb(new TidbGcState(MovesSafePoints: true));
         var barrier = At(_wall - 60 * Minute);
         Ask<SetGCBarrierResponse>(
             new SetGCBarrierRequest
@@ -243,7 +243,7 @@ public sealed class GcPolicyTests
     {
         var decision = _pd.Process(BeginGc.Instance, Now, _wall)!.Value;
         Persist(decision.Events);
-        return Assert.IsType<AdvanceTxnSafePointResponse>(decision.Answer).NewTxnSafePoint;
+        return Assert.IsType<AdvanceTxnSafePointResponse>(decision.Response).NewTxnSafePoint;
     }
 
     /// <summary>Runs a GC to its end.</summary>
@@ -263,9 +263,9 @@ public sealed class GcPolicyTests
         request.Header = new RequestHeader { ClusterId = Cluster };
         var decision = _pd.Process(request, Now, _wall)!.Value;
         Persist(decision.Events);
-        var answer = Assert.IsType<T>(decision.Answer);
-        Assert.Null(answer.Header.Error);
-        return answer;
+        var response = Assert.IsType<T>(decision.Response);
+        Assert.Null(response.Header.Error);
+        return response;
     }
 
     private void Persist(IEnumerable<IMessage> events)

@@ -14,7 +14,7 @@ internal sealed class JournaledPd
     public JournaledPd()
     {
         State = NewState();
-        Persist(State.Start(Founding.New(_config, Header.ClusterId)));
+        Persist(State.Start(ClusterInitialization.New(_config, Header.ClusterId)));
         Ask<PutStoreResponse>(
             new PutStoreRequest
             {
@@ -43,7 +43,7 @@ internal sealed class JournaledPd
     {
         var decision = State.Process(command, default, Wall)!.Value;
         Persist(decision.Events);
-        return Assert.IsType<T>(decision.Answer);
+        return Assert.IsType<T>(decision.Response);
     }
 
     public void Restart(bool fromSnapshot)

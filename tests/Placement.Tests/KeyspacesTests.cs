@@ -24,7 +24,7 @@ public sealed class KeyspacesTests
     {
         _journal.Clear();
         _pd = New(1, mode);
-        Persist(_pd.Start(Founding.New(Config(mode), Cluster)));
+        Persist(_pd.Start(ClusterInitialization.New(Config(mode), Cluster)));
         Ask<PutStoreResponse>(
             new PutStoreRequest
             {
@@ -49,7 +49,7 @@ public sealed class KeyspacesTests
         request.Header = new RequestHeader { ClusterId = Cluster };
         var decision = _pd.Process(request, default, Wall)!.Value;
         Persist(decision.Events);
-        return Assert.IsType<T>(decision.Answer);
+        return Assert.IsType<T>(decision.Response);
     }
 
     private void Persist(IEnumerable<IMessage> events)
@@ -168,7 +168,7 @@ public sealed class KeyspacesTests
 
         var finding = Ask<ExplainRegionResponse>(new ExplainRegionRequest { RegionId = 5 })
             .Findings.Single(f => f.Kind == "merge-region");
-        Assert.Equal("the region merges into region 7, if no other regions come first", finding.Conclusion);
+        Assert.Equal("the region merges into region 7, if no other regions have priority", finding.Conclusion);
         finding = Ask<ExplainRegionResponse>(new ExplainRegionRequest { RegionId = 3 })
             .Findings.Single(f => f.Kind == "merge-region");
         Assert.Contains("the keys of region 5 belong to another keyspace", finding.Conclusion);
@@ -212,7 +212,7 @@ public sealed class KeyspacesTests
     }
 
     [Fact]
-    public void Random_merge_does_not_cross_the_border_between_raw_and_transactional_keys()
+    public void Random_merge_does_not_cross_the_boundary_between_raw_and_transactional_keys()
     {
         ReportRegionsBetweenKeyKinds(size: 90 << 20);
         Ask<ChangeSchedulerResponse>(
@@ -266,7 +266,7 @@ public sealed class KeyspacesTests
     private string[] SplitKeys(Region region)
     {
         region.RegionEpoch.Version++;
-        var answer = Ask<RegionHeartbeatResponse>(
+        var response = Ask<RegionHeartbeatResponse>(
             new RegionHeartbeatRequest
             {
                 Region = region.Clone(),
@@ -274,7 +274,7 @@ public sealed class KeyspacesTests
                 Term = 6,
             }
         );
-        return [.. (answer.SplitRegion?.Keys ?? []).Select(k => Text(RegionKeys.ToTxnKey(k)))];
+        return [.. (response.SplitRegion?.Keys ?? []).Select(k => Text(RegionKeys.ToTxnKey(k)))];
 
         static string Text(ByteString key) => $"{(char)key[0]}{Convert.ToHexStringLower(key.Span[1..])}";
     }

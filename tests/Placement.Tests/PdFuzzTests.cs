@@ -94,7 +94,7 @@ public sealed class PdFuzzTests
 
         public void Run()
         {
-            Persist(_pd.Start(Founding.New(_config, Cluster)));
+            Persist(_pd.Start(ClusterInitialization.New(_config, Cluster)));
             SendRandomRequests(10);
             foreach (var id in _alive)
                 Send(
@@ -159,15 +159,15 @@ public sealed class PdFuzzTests
             Persist(decision.Events);
             _pd.ApplyPendingHeartbeats();
             _pd.TakePushes();
-            Assert.InRange(decision.Answer.CalculateSize(), 0, 4 << 20);
+            Assert.InRange(decision.Response.CalculateSize(), 0, 4 << 20);
             if (decision.Events.Count > 0)
                 AssertRegionsAreInOrder();
             foreach (var call in decision.Calls)
-                Answer(call);
+                Respond(call);
         }
 
         /// <summary>Answers PD's request for a store's peers with random regions.</summary>
-        private void Answer(StoreCall call)
+        private void Respond(StoreCall call)
         {
             var requests = new RandomRequests(_random, _pd.Regions);
             var regions = Enumerable

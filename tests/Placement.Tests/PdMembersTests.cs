@@ -12,7 +12,8 @@ public sealed class PdMembersTests
     private readonly List<MetaMember> _group = [new() { Id = 3, Address = "a:1" }, new() { Id = 5, Address = "b:1" }];
     private PdState _pd;
 
-    public PdMembersTests() => _pd = Start("a:1", "http://a:2379", Founding.New(new PdConfig(1, APIVersion.V2), 42));
+    public PdMembersTests() =>
+        _pd = Start("a:1", "http://a:2379", ClusterInitialization.New(new PdConfig(1, APIVersion.V2), 42));
 
     [Theory]
     [InlineData(false)]
@@ -62,12 +63,12 @@ public sealed class PdMembersTests
     {
         var decision = _pd.Process(new GetMembersRequest { From = from }, default, wall: 0)!.Value;
         Persist(decision.Events);
-        var answer = Assert.IsType<GetMembersResponse>(decision.Answer);
+        var response = Assert.IsType<GetMembersResponse>(decision.Response);
         return string.Join(
             ", ",
-            answer.Members.Select(m =>
+            response.Members.Select(m =>
                 $"{m.MemberId} {m.PeerUrls.Single()["tcp://".Length..]} "
-                + $"{string.Join(' ', m.ClientUrls)}{(m.Equals(answer.Leader) ? "*" : "")}"
+                + $"{string.Join(' ', m.ClientUrls)}{(m.Equals(response.Leader) ? "*" : "")}"
             )
         );
     }
@@ -84,12 +85,17 @@ public sealed class PdMembersTests
         });
     }
 
-    private PdState Start(string address, string url, IReadOnlyList<IMessage> founding, Action<PdState>? recover = null)
+    private PdState Start(
+        string address,
+        string url,
+        IReadOnlyList<IMessage> initialEvents,
+        Action<PdState>? recover = null
+    )
     {
         var config = new PdConfig(1, APIVersion.V2, Address: address) { ClientUrl = url };
         _pd = new PdState(config, ByteString.CopyFromUtf8(address), () => _group);
         recover?.Invoke(_pd);
-        Persist(_pd.Start(founding));
+        Persist(_pd.Start(initialEvents));
         return _pd;
     }
 

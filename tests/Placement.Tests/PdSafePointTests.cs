@@ -17,7 +17,7 @@ public sealed class PdSafePointTests
 
     public PdSafePointTests()
     {
-        Persist(_pd.Start(Founding.New(_config, Cluster)));
+        Persist(_pd.Start(ClusterInitialization.New(_config, Cluster)));
         Ask<PutStoreResponse>(
             new PutStoreRequest
             {
@@ -40,15 +40,15 @@ public sealed class PdSafePointTests
         request.Header = _header;
         var decision = _pd.Process(request, default, _wall)!.Value;
         Persist(decision.Events);
-        return Assert.IsType<T>(decision.Answer);
+        return Assert.IsType<T>(decision.Response);
     }
 
     private T Granted<T>(IPdRequest request)
         where T : IPdResponse
     {
-        var answer = Ask<T>(request);
-        Assert.Equal(new ResponseHeader { ClusterId = Cluster }, answer.Header);
-        return answer;
+        var response = Ask<T>(request);
+        Assert.Equal(new ResponseHeader { ClusterId = Cluster }, response.Header);
+        return response;
     }
 
     private void Persist(IEnumerable<IMessage> events)
@@ -70,8 +70,8 @@ public sealed class PdSafePointTests
             SafePoint = safePoint,
             TTL = ttl,
         };
-        var answer = Granted<UpdateServiceGCSafePointResponse>(request);
-        return (answer.ServiceId.ToStringUtf8(), answer.MinSafePoint, answer.TTL);
+        var response = Granted<UpdateServiceGCSafePointResponse>(request);
+        return (response.ServiceId.ToStringUtf8(), response.MinSafePoint, response.TTL);
     }
 
     [Fact]
@@ -191,7 +191,7 @@ public sealed class PdSafePointTests
         var now = (ulong)TimestampLayout.Compose(_wall, 0);
         foreach (var beyond in new[] { now + 1, ulong.MaxValue })
         {
-            IPdResponse[] answers =
+            IPdResponse[] responses =
             [
                 Ask<UpdateGCSafePointResponse>(new UpdateGCSafePointRequest { SafePoint = beyond }),
                 Ask<AdvanceTxnSafePointResponse>(new AdvanceTxnSafePointRequest { Target = beyond }),
@@ -204,7 +204,7 @@ public sealed class PdSafePointTests
                     }
                 ),
             ];
-            Assert.All(answers, a =>
+            Assert.All(responses, a =>
                 Assert.Contains("beyond every timestamp", a.Header.Error.Message, StringComparison.Ordinal)
             );
         }
@@ -237,7 +237,7 @@ public sealed class PdSafePointTests
     public void GC_state_is_not_available_before_bootstrap()
     {
         _pd = New(2);
-        Persist(_pd.Start(Founding.New(_config, Cluster)));
+        Persist(_pd.Start(ClusterInitialization.New(_config, Cluster)));
         Assert.Equal(ErrorType.NotBootstrapped, Ask<GetGCStateResponse>(new GetGCStateRequest()).Header.Error.Type);
     }
 

@@ -18,7 +18,7 @@ public sealed class PdStateTests
     public PdStateTests()
     {
         _pd = New();
-        Persist(_pd.Start(Founding.New(Config(), Cluster)));
+        Persist(_pd.Start(ClusterInitialization.New(Config(), Cluster)));
     }
 
     private static RequestHeader Header => new() { ClusterId = Cluster };
@@ -32,7 +32,7 @@ public sealed class PdStateTests
         var decision = _pd.Process(request, default, wall: 0)!.Value;
         Persist(decision.Events);
         _pd.ApplyPendingHeartbeats();
-        return Assert.IsType<T>(decision.Answer);
+        return Assert.IsType<T>(decision.Response);
     }
 
     private void Persist(IEnumerable<IMessage> events)
@@ -152,7 +152,7 @@ public sealed class PdStateTests
         {
             var decision = next.Process(request, default, wall: 0)!.Value;
             Assert.Empty(decision.Events);
-            Assert.Equal(ErrorType.NotBootstrapped, ((IPdResponse)decision.Answer).Header.Error.Type);
+            Assert.Equal(ErrorType.NotBootstrapped, ((IPdResponse)decision.Response).Header.Error.Type);
         }
 
         foreach (var e in next.Start([]))
@@ -226,7 +226,7 @@ public sealed class PdStateTests
     }
 
     [Fact]
-    public void Answer_to_an_id_batch_holds_its_last_id()
+    public void Response_to_an_id_batch_holds_its_last_id()
     {
         var one = Ask<AllocIDResponse>(new AllocIDRequest { Header = Header, Count = 1 }).Id;
         var batch = Ask<AllocIDResponse>(new AllocIDRequest { Header = Header, Count = 25 });
@@ -237,14 +237,14 @@ public sealed class PdStateTests
     [Fact]
     public void Request_for_another_cluster_is_refused_with_both_cluster_ids()
     {
-        var answer = Ask<AllocIDResponse>(
+        var response = Ask<AllocIDResponse>(
             new AllocIDRequest
             {
                 Header = new RequestHeader { ClusterId = 7 },
                 Count = 1,
             }
         );
-        Assert.Equal("mismatch cluster id, need 42 but got 7", answer.Header.Error.Message);
+        Assert.Equal("mismatch cluster id, need 42 but got 7", response.Header.Error.Message);
         Assert.Equal(
             Cluster,
             Ask<GetClusterIdentityResponse>(
@@ -267,9 +267,9 @@ public sealed class PdStateTests
     public void New_store_at_the_address_of_an_existing_store_is_refused()
     {
         Register(1, "host:1");
-        var answer = Register(9, "host:1");
-        Assert.Equal(ErrorType.DuplicatedEntry, answer.Header.Error.Type);
-        Assert.Contains("store 1", answer.Header.Error.Message);
+        var response = Register(9, "host:1");
+        Assert.Equal(ErrorType.DuplicatedEntry, response.Header.Error.Type);
+        Assert.Contains("store 1", response.Header.Error.Message);
     }
 
     [Fact]
@@ -314,7 +314,7 @@ public sealed class PdStateTests
     }
 
     [Fact]
-    public void Reported_split_is_visible_at_once_without_gaps()
+    public void Reported_split_is_visible_immediately_without_gaps()
     {
         Bootstrap();
         Heartbeat(Part(4, "", "", 2));
@@ -369,7 +369,7 @@ public sealed class PdStateTests
         // No store has reported a region between m and t.
         Heartbeat(Part(30, "g", "m", 3));
         Heartbeat(Part(32, "t", "", 3));
-        var answer = Ask<QueryRegionResponse>(
+        var response = Ask<QueryRegionResponse>(
             new QueryRegionRequest
             {
                 Header = Header,
@@ -378,12 +378,12 @@ public sealed class PdStateTests
                 Ids = { 32, 77, 4 },
             }
         );
-        Assert.Null(answer.Header.Error);
-        Assert.Equal([4ul, 30, 4, 0, 4], answer.KeyIdMap);
-        Assert.Equal([4ul, 0, 0], answer.PrevKeyIdMap);
-        Assert.Equal(new ulong[] { 4, 30, 32, 77 }, answer.RegionsById.Keys.Order());
-        Assert.Equal((Part(4, "", "g", 3), 41ul), (answer.RegionsById[4].Region, answer.RegionsById[4].Leader.Id));
-        Assert.Null(answer.RegionsById[77].Region);
+        Assert.Null(response.Header.Error);
+        Assert.Equal([4ul, 30, 4, 0, 4], response.KeyIdMap);
+        Assert.Equal([4ul, 0, 0], response.PrevKeyIdMap);
+        Assert.Equal(new ulong[] { 4, 30, 32, 77 }, response.RegionsById.Keys.Order());
+        Assert.Equal((Part(4, "", "g", 3), 41ul), (response.RegionsById[4].Region, response.RegionsById[4].Leader.Id));
+        Assert.Null(response.RegionsById[77].Region);
 
         static IEnumerable<ByteString> Keys(params string[] keys) => keys.Select(ByteString.CopyFromUtf8);
     }
@@ -454,13 +454,13 @@ public sealed class PdStateTests
         };
         foreach (var range in ranges.Split(' ').Select(r => r.Split('-').Select(ByteString.CopyFromUtf8).ToList()))
             request.Ranges.Add(new Protocol.Pdpb.KeyRange { StartKey = range[0], EndKey = range[1] });
-        var answer = Ask<BatchScanRegionsResponse>(request);
+        var response = Ask<BatchScanRegionsResponse>(request);
         Assert.Equal(
             expected,
-            answer.Header.Error?.Type.ToString() ?? string.Join(' ', answer.Regions.Select(r => r.Region_.Id))
+            response.Header.Error?.Type.ToString() ?? string.Join(' ', response.Regions.Select(r => r.Region_.Id))
         );
         request.ContainAllKeyRange = false;
-        if (answer.Header.Error is { Type: ErrorType.RegionsNotContainAllKeyRange })
+        if (response.Header.Error is { Type: ErrorType.RegionsNotContainAllKeyRange })
             Assert.Null(Ask<BatchScanRegionsResponse>(request).Header.Error);
     }
 
@@ -475,10 +475,10 @@ public sealed class PdStateTests
         Heartbeat(region);
         var operatorOfRegion = new GetOperatorRequest { Header = Header, RegionId = 4 };
         Assert.Equal(ErrorType.RegionNotFound, Ask<GetOperatorResponse>(operatorOfRegion).Header.Error.Type);
-        var answer = Ask<ScatterRegionResponse>(new ScatterRegionRequest { Header = Header, RegionsId = { 4, 77 } });
+        var response = Ask<ScatterRegionResponse>(new ScatterRegionRequest { Header = Header, RegionsId = { 4, 77 } });
         Assert.Equal(
             (null, 50ul, 77ul),
-            (answer.Header.Error, answer.FinishedPercentage, answer.FailedRegionsId.Single())
+            (response.Header.Error, response.FinishedPercentage, response.FailedRegionsId.Single())
         );
         Assert.Equal(
             ErrorType.RegionNotFound,
@@ -499,7 +499,7 @@ public sealed class PdStateTests
     {
         Bootstrap();
         Heartbeat(Part(4, "", "", 2));
-        var answer = Ask<AskBatchSplitResponse>(
+        var response = Ask<AskBatchSplitResponse>(
             new AskBatchSplitRequest
             {
                 Header = Header,
@@ -507,8 +507,8 @@ public sealed class PdStateTests
                 SplitCount = 3,
             }
         );
-        var all = answer.Ids.SelectMany(i => i.NewPeerIds.Append(i.NewRegionId)).ToList();
-        Assert.Equal(3, answer.Ids.Count);
+        var all = response.Ids.SelectMany(i => i.NewPeerIds.Append(i.NewRegionId)).ToList();
+        Assert.Equal(3, response.Ids.Count);
         Assert.Equal(9, all.Distinct().Count());
         Assert.Equal(
             ErrorType.RegionNotFound,

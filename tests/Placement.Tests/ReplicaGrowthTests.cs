@@ -21,12 +21,12 @@ public sealed class ReplicaGrowthTests
 
     public ReplicaGrowthTests()
     {
-        Apply(_pd.Start(Founding.New(_config, Cluster)));
+        Apply(_pd.Start(ClusterInitialization.New(_config, Cluster)));
         AddStore(1);
     }
 
     [Fact]
-    public void Replicas_grow_by_odd_numbers_and_stay_when_stores_go_away()
+    public void Replicas_grow_by_odd_numbers_and_stay_when_stores_become_unavailable()
     {
         Assert.Equal([1u, 3u, 3u, 5u, 5u], Enumerable.Range(2, 5).Select(id => AddStore((ulong)id)).ToList());
 
@@ -36,7 +36,7 @@ public sealed class ReplicaGrowthTests
     }
 
     [Fact]
-    public void Growth_goes_on_after_a_restart()
+    public void Growth_continues_after_a_restart()
     {
         AddStore(2);
         AddStore(3);
@@ -83,7 +83,7 @@ public sealed class ReplicaGrowthTests
 
     [Theory]
     [InlineData(3, 60, null)]
-    [InlineData(3, 0, "has been silent for 20 s")]
+    [InlineData(3, 0, "has been unresponsive for 20 s")]
     [InlineData(1, 60, "would lose the majority")]
     public void New_store_replaces_the_one_at_its_address_if_that_is_silent_and_nothing_is_lost(
         ulong old,
@@ -106,11 +106,11 @@ public sealed class ReplicaGrowthTests
     public void Starting_node_waits_for_a_growing_region_and_for_the_voters_of_the_store_that_it_replaces()
     {
         AddStore(2);
-        Assert.Equal(new Restoration(), RestorationOf(2));
+        Assert.Equal(new ReplicaRepair(), RestorationOf(2));
         AddStore(3);
-        Assert.Equal(new Restoration { Pending = 1 }, RestorationOf(3));
+        Assert.Equal(new ReplicaRepair { Pending = 1 }, RestorationOf(3));
         ReportVoters(1, 2, 3);
-        Assert.Equal(new Restoration(), RestorationOf(3));
+        Assert.Equal(new ReplicaRepair(), RestorationOf(3));
 
         Wait(seconds: 60);
         AddStore(1);
@@ -120,18 +120,18 @@ public sealed class ReplicaGrowthTests
                 Store = new Store { Id = 9, Address = "host:3" },
             }
         );
-        Assert.Equal(new Restoration { Stuck = 1, Obstacles = { "region 1: it has no majority" } }, RestorationOf(3));
+        Assert.Equal(new ReplicaRepair { Stuck = 1, Blockers = { "region 1: it has no majority" } }, RestorationOf(3));
         AddStore(2);
-        Assert.Equal(new Restoration { Pending = 1 }, RestorationOf(3));
-        Assert.Equal(new Restoration(), RestorationOf(2));
+        Assert.Equal(new ReplicaRepair { Pending = 1 }, RestorationOf(3));
+        Assert.Equal(new ReplicaRepair(), RestorationOf(2));
 
         AddStore(4);
         ReportVoters(1, 2, 4);
-        Assert.Equal(new Restoration(), RestorationOf(3));
+        Assert.Equal(new ReplicaRepair(), RestorationOf(3));
     }
 
-    private Restoration RestorationOf(int host) =>
-        Ask<GetStoreStatusResponse>(new GetStoreStatusRequest { StartingNode = $"host:{host}" }).Restoration;
+    private ReplicaRepair RestorationOf(int host) =>
+        Ask<GetStoreStatusResponse>(new GetStoreStatusRequest { StartingNode = $"host:{host}" }).ReplicaRepair;
 
     private void ReportVoters(params ulong[] stores)
     {
@@ -177,7 +177,7 @@ public sealed class ReplicaGrowthTests
         request.Header = new RequestHeader { ClusterId = Cluster };
         var decision = _pd.Process(request, _now, wall: 0)!.Value;
         Apply(decision.Events);
-        return Assert.IsType<T>(decision.Answer);
+        return Assert.IsType<T>(decision.Response);
     }
 
     private void Apply(IEnumerable<IMessage> events) => events.ToList().ForEach(_pd.Apply);

@@ -63,7 +63,7 @@ public sealed class SafePointsTests
 
     /// <summary>If the barrier returned, it would be below the safe point, which has moved past it.</summary>
     [Fact]
-    public void Expired_barrier_does_not_return_when_the_clock_is_set_back()
+    public void Expired_barrier_does_not_return_when_the_clock_moves_backwards()
     {
         Take(_points.SetBarrier("b", 5, 10, Noon));
         Take(_points.AdvanceTxn(7, Noon + 20_000));

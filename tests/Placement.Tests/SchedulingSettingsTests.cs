@@ -26,7 +26,7 @@ public sealed class SchedulingSettingsTests
     [InlineData("1w")]
     [InlineData("99999999999999999999h")]
     public void Other_times_are_refused(string text) =>
-        Assert.Contains("a time such as", Assert.Throws<ArgumentException>(() => Read(text)).Message);
+        Assert.Contains("a duration such as", Assert.Throws<ArgumentException>(() => Read(text)).Message);
 
     private static TimeSpan Read(string text) =>
         SchedulingSettings.Change(new SchedulingConfig(), "split-merge-interval", text).SplitMergeInterval;

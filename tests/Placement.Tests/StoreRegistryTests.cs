@@ -24,7 +24,7 @@ public sealed class StoreRegistryTests
     public StoreRegistryTests()
     {
         _pd = New();
-        Persist(_pd.Start(Founding.New(Config, Cluster)));
+        Persist(_pd.Start(ClusterInitialization.New(Config, Cluster)));
     }
 
     private static RequestHeader Header => new() { ClusterId = Cluster };
@@ -129,7 +129,7 @@ public sealed class StoreRegistryTests
             Assert.Equal(ErrorType.NotBootstrapped, Register(1, "b:1", process: copy).Error.Type);
             Assert.Equal("a:1", _asked);
             _now += TimeSpan.FromSeconds(0.5);
-            _pd.StoreAnswered(1, "a:1", _now);
+            _pd.StoreResponded(1, "a:1", _now);
             var refused = Ask<PutStoreResponse>(Registration(1, "b:1", copy));
             Assert.Equal((ErrorType.DuplicatedEntry, "a:1"), (refused.Header.Error.Type, refused.ServedAt));
             Assert.Contains(
@@ -220,7 +220,7 @@ public sealed class StoreRegistryTests
         Assert.Contains("store 4 at host:4 has been removed from cluster 42", returned.Message);
         Assert.Equal(ErrorType.StoreTombstone, Heartbeat(4).Error.Type);
         Assert.Contains("cannot come back", Cancel(4).Error.Message);
-        Assert.Contains("removed already", Remove(4).Error.Message);
+        Assert.Contains("already been removed", Remove(4).Error.Message);
         Assert.Null(Register(9, "host:4").Error);
     }
 
@@ -243,7 +243,7 @@ public sealed class StoreRegistryTests
     }
 
     [Fact]
-    public void Address_of_a_destroyed_store_is_free_at_once()
+    public void Address_of_a_destroyed_store_is_free_immediately()
     {
         Bootstrap(3);
         _now += TimeSpan.FromSeconds(20);
@@ -484,9 +484,9 @@ public sealed class StoreRegistryTests
             }
         )
         {
-            var answer = Heartbeats(heartbeat, other);
-            Assert.Equal([other.RegionId], answer.Wanted);
-            Assert.Single(answer.Steps);
+            var response = Heartbeats(heartbeat, other);
+            Assert.Equal([other.RegionId], response.Wanted);
+            Assert.Single(response.Steps);
         }
 
         Restart(throughSnapshot: true);
@@ -532,7 +532,7 @@ public sealed class StoreRegistryTests
         _asked = decision.StoreToProbe ?? _asked;
         Persist(decision.Events);
         _pd.ApplyPendingHeartbeats();
-        return Assert.IsType<T>(decision.Answer);
+        return Assert.IsType<T>(decision.Response);
     }
 
     private ResponseHeader Register(ulong id, string? address = null, params IEnumerable<StoreLabel> labels)

@@ -55,7 +55,7 @@ internal sealed class StoreRemovalSimulation
         _random = new Random(seed);
         _firstReplicas = _replicas = 1 + _random.Next(3);
         _pd = New();
-        Persist(_pd.Start(Founding.New(Config, Cluster)));
+        Persist(_pd.Start(ClusterInitialization.New(Config, Cluster)));
         for (var i = _replicas + _random.Next(4); i > 0; i--)
             StartStore();
         _regions.Add(
@@ -328,16 +328,16 @@ internal sealed class StoreRemovalSimulation
         };
         Send(() =>
         {
-            var answer = Ask<RegionHeartbeatsResponse>(
+            var response = Ask<RegionHeartbeatsResponse>(
                 new RegionHeartbeatsRequest { Header = Header, Heartbeats = { heartbeat } }
             );
-            foreach (var step in answer.Steps)
+            foreach (var step in response.Steps)
             {
                 CheckTarget(step);
                 Send(() => Take(region, step));
             }
 
-            if (answer.Wanted.Count > 0)
+            if (response.Wanted.Count > 0)
                 Send(() => region.MustReport = true);
         });
     }
@@ -455,7 +455,7 @@ internal sealed class StoreRemovalSimulation
         var decision = _pd.Process(request, Now, wall: 0)!.Value;
         Persist(decision.Events);
         _pd.ApplyPendingHeartbeats();
-        return Assert.IsType<T>(decision.Answer);
+        return Assert.IsType<T>(decision.Response);
     }
 
     private void Persist(IEnumerable<IMessage> events)

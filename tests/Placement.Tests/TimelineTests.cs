@@ -20,7 +20,7 @@ public sealed class TimelineTests
         _pd.Restart(fromSnapshot);
         Issue(second: 1100);
 
-        Assert.Null(Timeline.WhyLost(mark, At(1002)));
+        Assert.Null(Timeline.CheckInHistory(mark, At(1002)));
         Assert.Equal((false, true), (Timeline.IsInDoubt(mark.Era, At(999)), Timeline.IsInDoubt(mark.Era, At(1002))));
         Assert.Equal((At(1001), null), Timeline.Find(1_001_000));
         Assert.Equal((At(1100) - 1, null), Timeline.Find(1_050_000));
@@ -41,10 +41,10 @@ public sealed class TimelineTests
         _pd.Restart(fromSnapshot: false);
         Issue(second: 1003);
 
-        Assert.Null(Timeline.WhyLost(kept, At(1001)));
-        Assert.Equal(Timeline.SetBack, Timeline.WhyLost(ofSameEra, At(1001)));
-        Assert.Equal(Timeline.SetBack, Timeline.WhyLost(kept.Era, At(1004)));
-        Assert.Equal(Timeline.SetBack, Timeline.WhyLost(ofLaterEra.Era, At(1004)));
+        Assert.Null(Timeline.CheckInHistory(kept, At(1001)));
+        Assert.Equal(Timeline.Reverted, Timeline.CheckInHistory(ofSameEra, At(1001)));
+        Assert.Equal(Timeline.Reverted, Timeline.CheckInHistory(kept.Era, At(1004)));
+        Assert.Equal(Timeline.Reverted, Timeline.CheckInHistory(ofLaterEra.Era, At(1004)));
     }
 
     [Theory]
@@ -67,7 +67,7 @@ public sealed class TimelineTests
         _pd.Restart(fromSnapshot: false);
         _pd.State.Timeline.NoteClock(default, 1_001_000, 1_001_000, next: At(1003));
 
-        Assert.Contains("stood still", Timeline.Find(1_002_000).Doubt);
+        Assert.Contains("did not advance", Timeline.Find(1_002_000).Doubt);
         Assert.Equal((At(1004), null), Timeline.Find(1_004_000));
     }
 

@@ -26,16 +26,16 @@ public sealed class TimestampOracleTests
     }
 
     /// <returns>Each caller with the highest of its timestamps.</returns>
-    private string Answers()
+    private string Responds()
     {
         _oracle.Prepare(Now, _wall);
-        return string.Join(" ", _oracle.TakeAnswers(Now).Select(a => $"{a.Caller}={Show(a.Last)}"));
+        return string.Join(" ", _oracle.TakeResponses(Now).Select(a => $"{a.Caller}={Show(a.Last)}"));
     }
 
     private string Ask(string caller, uint count = 1)
     {
         Assert.True(_oracle.TryEnqueue(caller, count));
-        return Answers();
+        return Responds();
     }
 
     private long? Extend() => _oracle.ExtendWindow(Now, _wall) - Epoch;
@@ -47,7 +47,7 @@ public sealed class TimestampOracleTests
         Assert.Equal("", Ask("first"));
         Assert.Equal(3000, Extend());
         _oracle.WindowExtended();
-        Assert.Equal("first=0.0", Answers());
+        Assert.Equal("first=0.0", Responds());
         Assert.Null(Extend());
     }
 
@@ -59,7 +59,7 @@ public sealed class TimestampOracleTests
         Assert.Equal("", Ask("a"));
         Assert.NotNull(Extend());
         _oracle.WindowExtended();
-        Assert.Equal("a=0.1", Answers());
+        Assert.Equal("a=0.1", Responds());
     }
 
     [Fact]
@@ -82,7 +82,7 @@ public sealed class TimestampOracleTests
         Assert.Equal("", Ask("b", 2));
         Assert.Null(Extend());
         _oracle.WindowExtended();
-        Assert.Equal("a=500.2 b=500.4", Answers());
+        Assert.Equal("a=500.2 b=500.4", Responds());
     }
 
     [Fact]
@@ -93,7 +93,7 @@ public sealed class TimestampOracleTests
         Extend();
         Pass(1.999);
         _oracle.WindowExtended();
-        Assert.Equal("a=1999.0", Answers());
+        Assert.Equal("a=1999.0", Responds());
         Pass(0.001);
         Assert.Equal("", Ask("b"));
         Assert.Equal(5000, Extend());
@@ -107,10 +107,10 @@ public sealed class TimestampOracleTests
         Assert.True(_oracle.TryEnqueue("a", 1));
         _oracle.Prepare(Now, _wall);
         Pass(0.001);
-        Assert.Empty(_oracle.TakeAnswers(Now));
+        Assert.Empty(_oracle.TakeResponses(Now));
         Assert.NotNull(Extend());
         _oracle.WindowExtended();
-        Assert.Equal("a=2000.0", Answers());
+        Assert.Equal("a=2000.0", Responds());
     }
 
     [Fact]
@@ -137,16 +137,16 @@ public sealed class TimestampOracleTests
         Assert.Equal("", Ask("a"));
         Assert.Null(Extend());
         Pass(0.001);
-        Assert.Equal("", Answers());
+        Assert.Equal("", Responds());
         Assert.Equal(5200, Extend());
         _oracle.WindowExtended();
-        Assert.Equal("a=3000.0", Answers());
+        Assert.Equal("a=3000.0", Responds());
         Pass(1);
         Assert.Equal("b=3200.0", Ask("b"));
     }
 
     [Fact]
-    public void Timestamps_keep_advancing_when_the_clock_is_set_back()
+    public void Timestamps_keep_advancing_when_the_clock_moves_backwards()
     {
         Serve();
         _wall -= 3_600_000;
@@ -169,7 +169,7 @@ public sealed class TimestampOracleTests
         Ask("a");
         Extend();
         _oracle.WindowExtended();
-        Assert.Equal("a=86400000.0", Answers());
+        Assert.Equal("a=86400000.0", Responds());
         Pass(1);
         Extend();
         for (var i = 0; i < 5; i++)
@@ -178,7 +178,7 @@ public sealed class TimestampOracleTests
             Ask("b");
             Extend();
             _oracle.WindowExtended();
-            Answers();
+            Responds();
         }
 
         // After the restart, the time was one window (3 s) behind the timestamps, so they advanced by only 3 s in 6 s.
@@ -215,7 +215,7 @@ public sealed class TimestampOracleTests
         Assert.Equal("", Ask("c"));
         Assert.Equal(3_600_100, Extend());
         _oracle.WindowExtended();
-        Assert.Equal("c=3600000.1", Answers());
+        Assert.Equal("c=3600000.1", Responds());
     }
 
     [Fact]
@@ -233,13 +233,13 @@ public sealed class TimestampOracleTests
         Ask("a");
         Extend();
         _oracle.WindowExtended();
-        Assert.Equal("a=10000.0", Answers());
+        Assert.Equal("a=10000.0", Responds());
         for (var i = 1; i < 100; i++)
             Assert.Equal($"b={10_000 + i}.262143", Ask("b", 262_144));
         Assert.Equal("", Ask("c", 262_144));
         Assert.Equal(10_200, Extend());
         _oracle.WindowExtended();
-        Assert.Equal("c=10100.262143", Answers());
+        Assert.Equal("c=10100.262143", Responds());
     }
 
     [Fact]

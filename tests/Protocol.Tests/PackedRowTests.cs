@@ -13,17 +13,17 @@ public sealed class PackedRowTests
     [InlineData(1, 0, 0)]
     [InlineData(127, 128, 128)]
     [InlineData(128, 127, long.MaxValue)]
-    public void Row_is_read_back_whole_or_not_at_all(int keyBytes, int valueBytes, long livesUntil)
+    public void Row_is_read_back_whole_or_not_at_all(int keyBytes, int valueBytes, long validUntil)
     {
         var key = Enumerable.Repeat((byte)0xFF, keyBytes).ToArray();
         var value = new byte[valueBytes];
-        var packed = Pack(key, value, livesUntil);
+        var packed = Pack(key, value, validUntil);
 
         var row = new PackedRow((byte[])[.. packed, 7]);
 
         Assert.Equal(key, row.Key.ToArray());
         Assert.Equal(value, row.Value.ToArray());
-        Assert.Equal((livesUntil, packed.Length), (row.LivesUntil, row.Bytes.Length));
+        Assert.Equal((validUntil, packed.Length), (row.ValidUntil, row.Bytes.Length));
         for (var length = 1; length < packed.Length; length++)
             Assert.Throws<InvalidDataException>(() => RowSum.Of(packed.AsSpan(0, length)));
     }
@@ -46,6 +46,6 @@ public sealed class PackedRowTests
         Assert.NotEqual(RowSum.Of(lasting), RowSum.Of(Pack("ab"u8, "c"u8, 0)));
     }
 
-    private static byte[] Pack(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value, long livesUntil) =>
-        PackedRow.Write(new ArrayBufferWriter<byte>(), key, value, livesUntil).Bytes.ToArray();
+    private static byte[] Pack(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value, long validUntil) =>
+        PackedRow.Write(new ArrayBufferWriter<byte>(), key, value, validUntil).Bytes.ToArray();
 }

@@ -35,7 +35,7 @@ public class UnsupportedCommandsTests
         string type
     )
     {
-        var (answered, body) = OnlyField(UnsupportedCommands.Answer(Request(number)).ToByteString());
+        var (answered, body) = OnlyField(UnsupportedCommands.Respond(Request(number)).ToByteString());
         Assert.Equal(number, answered);
         if (name == "BroadcastTxnStatus")
         {
@@ -53,8 +53,8 @@ public class UnsupportedCommandsTests
     [Fact]
     public void Command_of_a_newer_protocol_is_not_answered_as_if_it_had_succeeded()
     {
-        Assert.Empty(UnsupportedCommands.Answer(Request(99)).ToByteArray());
-        Assert.Empty(UnsupportedCommands.Answer(new BatchCommandsRequest.Types.Request()).ToByteArray());
+        Assert.Empty(UnsupportedCommands.Respond(Request(99)).ToByteArray());
+        Assert.Empty(UnsupportedCommands.Respond(new BatchCommandsRequest.Types.Request()).ToByteArray());
     }
 
     private static BatchCommandsRequest.Types.Request Request(int number)

@@ -13,7 +13,7 @@ public class DeferredAppendTests
     [InlineData(3, 2)]
     [InlineData(4, 3)]
     [InlineData(5, 3)]
-    public void Only_a_majority_gets_an_entry_at_once(int voters, int majority)
+    public void Only_a_majority_gets_an_entry_immediately(int voters, int majority)
     {
         var group = Elected(voters);
         var index = Write(group);

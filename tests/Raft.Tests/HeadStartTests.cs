@@ -39,7 +39,7 @@ public class HeadStartTests
         _group.CutOff(1);
         _group.TickAll(HeadStart / 4);
 
-        _group[3].Node.HurryElection(_group.Now);
+        _group[3].Node.ExpediteElection(_group.Now);
         _group.Stabilize();
 
         Assert.True(_group[3].Node.IsLeader);

@@ -75,8 +75,8 @@ public class PaperTests
 
         Step(group, Append(from: 3, to: 1, term: 7, previous: 5, previousTerm: 5, commit: 5, 7));
 
-        var answer = Assert.Single(group.InTransit);
-        Assert.Equal((8UL, 3UL, true), (answer.Term, answer.To, answer.Reject));
+        var response = Assert.Single(group.InTransit);
+        Assert.Equal((8UL, 3UL, true), (response.Term, response.To, response.Reject));
         Assert.Equal(5UL, group[1].Node.LastIndex);
     }
 
@@ -366,7 +366,7 @@ public class PaperTests
 
     // 5.3: a follower learns with the next message that an entry is committed.
     [Fact]
-    public void Followers_learn_at_once_of_commits_that_are_announced_or_requested()
+    public void Followers_learn_immediately_of_commits_that_are_announced_or_requested()
     {
         var group = new TestGroup(3);
         group.Elect(1);
@@ -551,7 +551,7 @@ public class PaperTests
     // Thesis 3.10: leadership is transferred by bringing the target's log up to date and telling it to campaign
     // immediately. The other peers vote for it although their leader lives.
     [Fact]
-    public void Leadership_is_transferred_at_once()
+    public void Leadership_is_transferred_immediately()
     {
         var group = new TestGroup(3);
         group.Elect(1);

@@ -26,7 +26,7 @@ public class PurityTests
         var members = ReferencedMembers().ToHashSet();
         // The compiler uses this property in iterators.
         members.Remove("System.Environment.get_CurrentManagedThreadId");
-        // The peers of a store share one CachedLogShare.
+        // The peers of a store share one EntryCacheBudget.
         members.ExceptWith(["System.Threading.Volatile.Read", "System.Threading.Volatile.Write"]);
         Assert.Contains("System.Math.Min", members);
         Assert.DoesNotContain(members, member => member.StartsWith(prefix, StringComparison.Ordinal));

@@ -42,7 +42,7 @@ public class QuorumTests
         );
 
     [Fact]
-    public void A_vote_is_decided_exactly_when_no_answer_can_change_it() =>
+    public void A_vote_is_decided_exactly_when_no_response_can_change_it() =>
         Check.One(
             _many,
             Prop.ForAll<bool?[]>(votes =>

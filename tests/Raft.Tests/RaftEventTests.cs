@@ -30,14 +30,14 @@ public class RaftEventTests
             group.Elect(1);
             Step(group, VoteRequest(from: 3, to: 2, term: 7));
         },
-        [(RaftEventKind.VoteRefused, "the message is of an earlier term")] = group =>
+        [(RaftEventKind.VoteRefused, "the message is from an earlier term")] = group =>
             Step(group, VoteRequest(from: 3, to: 2, term: 4)),
         [(RaftEventKind.VoteRefused, "it has voted for another peer in this term")] = group =>
         {
             Step(group, VoteRequest(from: 1, to: 2, term: 6));
             Step(group, VoteRequest(from: 3, to: 2, term: 6));
         },
-        [(RaftEventKind.VoteRefused, "the term has a leader already")] = group =>
+        [(RaftEventKind.VoteRefused, "the term already has a leader")] = group =>
         {
             Step(group, Append(from: 1, to: 2, term: 6, previous: 5, previousTerm: 5));
             group.PassElectionTimeout();
@@ -47,7 +47,7 @@ public class RaftEventTests
             Step(group, VoteRequest(from: 3, to: 2, term: 6, lastIndex: 4)),
         [(RaftEventKind.VoteRefused, "the candidate has a lower priority")] = group =>
             Step(group, VoteRequest(from: 3, to: 1, term: 6)),
-        [(RaftEventKind.MessageIgnored, "the message is of an earlier term")] = group =>
+        [(RaftEventKind.MessageIgnored, "the message is from an earlier term")] = group =>
             Step(group, Append(from: 3, to: 2, term: 4, previous: 5, previousTerm: 4)),
         [(RaftEventKind.CampaignRefused, "it is not a voter")] = group =>
             Assert.False(group[4].Node.Campaign(group.Now)),
@@ -167,7 +167,7 @@ public class RaftEventTests
             group[1].Node.TransferLeader(3);
             group.Tick(1, group[1].Config.ElectionTimeoutTicks);
         },
-        [(RaftEventKind.TransferGivenUp, "it took longer than an election timeout")] = group =>
+        [(RaftEventKind.TransferAborted, "it took longer than an election timeout")] = group =>
         {
             group.Elect(1);
             group.Cut(1, 3);
@@ -176,7 +176,7 @@ public class RaftEventTests
             group[1].Node.TransferLeader(3);
             group.Tick(1, group[1].Config.ElectionTimeoutTicks);
         },
-        [(RaftEventKind.TransferGivenUp, "its target is no longer a voter")] = group =>
+        [(RaftEventKind.TransferAborted, "its target is no longer a voter")] = group =>
         {
             group.Elect(1);
             group.CutOff(3);

@@ -307,7 +307,7 @@ internal sealed class Scenario
                 $"{head} {(m.Reject ? "refused" : "granted")}, committed {m.LogTerm}/{m.Commit}",
             MessageType.MsgSnapshot => $"{head} {m.Snapshot.Metadata.Term}/{m.Snapshot.Metadata.Index} "
                 + $"{Describe(m.Snapshot.Metadata.ConfState)}",
-            MessageType.MsgHeartbeat => $"{head} commit {m.Commit}{(m.Context.IsEmpty ? ", needs no answer" : "")}",
+            MessageType.MsgHeartbeat => $"{head} commit {m.Commit}{(m.Context.IsEmpty ? ", needs no response" : "")}",
             MessageType.MsgHeartbeatResponse when m.Reject => $"{head} asks for a heartbeat",
             _ => head,
         };

@@ -76,7 +76,7 @@ public sealed class PackageTests(PackageTests.Feed feed) : IClassFixture<Package
             """
             dynamic code: False
             options: V1Ttl 00:02:00 7 ca
-            unknown setting Tls:key; the settings are AuthorityFile, CertificateFile, KeyFile
+            unknown setting Tls:key; the settings are CaFile, CertificateFile, KeyFile
             keyspace: Enabled
             raw: Ada Lovelace
             the serializer has no JsonTypeInfo for System.Int64: list the type with [JsonSerializable] on a JsonSerializerContext, and set TikvClientOptions.Serializer = new JsonTikvSerializer(YourContext.Default)
@@ -105,7 +105,7 @@ public sealed class PackageTests(PackageTests.Feed feed) : IClassFixture<Package
     }
 
     [Fact]
-    public async Task Web_sample_takes_lists_books_and_packs_orders_and_prints_traces()
+    public async Task Web_sample_takes_lists_member_lists_and_packs_orders_and_prints_traces()
     {
         await using var web = await feed.StartAsync(
             feed.CopySample("WebApi"),
@@ -125,7 +125,7 @@ public sealed class PackageTests(PackageTests.Feed feed) : IClassFixture<Package
         Assert.Equal(numbers, listed.Select(order => order.GetProperty("number").GetInt64()));
 
         var bookings = await Task.WhenAll(numbers.Select(n => http.PutAsync($"/deliveries/2030-01-31/{n}", null)));
-        Assert.Equal(2, bookings.Count(answer => answer.IsSuccessStatusCode));
+        Assert.Equal(2, bookings.Count(response => response.IsSuccessStatusCode));
         Assert.Equal(HttpStatusCode.BadRequest, (await http.GetAsync("/customers/ada/orders?page=zzz")).StatusCode);
         var incomplete = await http.PostAsJsonAsync("/customers/ada/orders", new { item = "figs" });
         Assert.Equal(HttpStatusCode.BadRequest, incomplete.StatusCode);
@@ -135,8 +135,8 @@ public sealed class PackageTests(PackageTests.Feed feed) : IClassFixture<Package
 
         async Task<long> PlaceAsync(string reference)
         {
-            var answer = await http.PostAsJsonAsync("/customers/ada/orders", new { reference, item = "pears" });
-            var order = await answer.EnsureSuccessStatusCode().Content.ReadFromJsonAsync<JsonElement>();
+            var response = await http.PostAsJsonAsync("/customers/ada/orders", new { reference, item = "pears" });
+            var order = await response.EnsureSuccessStatusCode().Content.ReadFromJsonAsync<JsonElement>();
             return order.GetProperty("number").GetInt64();
         }
     }

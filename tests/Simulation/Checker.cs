@@ -180,10 +180,10 @@ internal sealed class Checker
     /// <summary>Checks that no other leader has been elected while the lease holds.</summary>
     public void ObserveLeaseRead(SimNode reader, IEnumerable<SimNode> all)
     {
-        var rival = all.FirstOrDefault(n => n.Raft is { IsLeader: true } raft && raft.Term > reader.Raft!.Term);
-        World.Check(rival is null, () =>
-            $"lease: peer {reader.Id} serves a read by its lease of term {reader.Raft!.Term} while peer {rival!.Id} "
-            + $"leads term {rival.Raft!.Term}"
+        var competitor = all.FirstOrDefault(n => n.Raft is { IsLeader: true } raft && raft.Term > reader.Raft!.Term);
+        World.Check(competitor is null, () =>
+            $"lease: peer {reader.Id} serves a read by its lease of term {reader.Raft!.Term} while peer "
+            + $"{competitor!.Id} leads term {competitor.Raft!.Term}"
         );
     }
 

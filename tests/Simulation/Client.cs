@@ -12,7 +12,7 @@ internal enum AnswerKind
 
 /// <param name="Position">The log position at which the operation took effect.</param>
 /// <param name="Value">For a read, the value of the register. For a compare-and-swap, 1 if it swapped.</param>
-internal readonly record struct Answer(AnswerKind Kind, ulong Position, long Value)
+internal readonly record struct Reply(AnswerKind Kind, ulong Position, long Value)
 {
     public ulong LeaderHint { get; init; }
 }
@@ -27,7 +27,7 @@ internal sealed record Operation(
 )
 {
     /// <summary>Receives the response. The first argument is the delay before the response leaves the node.</summary>
-    public required Action<TimeSpan, Answer> Answer { get; init; }
+    public required Action<TimeSpan, Reply> Reply { get; init; }
 
     public override string ToString() => $"operation {Id} ({Kind} of register {Register}, value {Value}, {ReadMode})";
 }
@@ -86,30 +86,30 @@ internal sealed class Client(Cluster cluster)
             _world.Chance(profile.LeaseReadShare) ? ReadMode.Lease : ReadMode.Quorum
         )
         {
-            Answer = (departsIn, answer) =>
-                _world.After(departsIn + cluster.Network.Latency(), () => Receive(operation!, floor, answer)),
+            Reply = (departsIn, response) =>
+                _world.After(departsIn + cluster.Network.Latency(), () => Receive(operation!, floor, response)),
         };
         return operation;
     }
 
-    private void Receive(Operation operation, ulong floor, Answer answer)
+    private void Receive(Operation operation, ulong floor, Reply response)
     {
         // A late response must be right, too, even though the client has given up.
-        if (answer.Kind == AnswerKind.Done)
-            cluster.Checker.ObserveCompletion(operation, floor, answer.Position, answer.Value);
+        if (response.Kind == AnswerKind.Done)
+            cluster.Checker.ObserveCompletion(operation, floor, response.Position, response.Value);
         if (_world.IsTracing)
-            _world.Trace($"client: {operation} -> {answer}");
+            _world.Trace($"client: {operation} -> {response}");
         if (_current != operation.Id)
             return;
         _current = 0;
-        if (answer.Kind == AnswerKind.Done)
+        if (response.Kind == AnswerKind.Done)
         {
             Completed++;
             _world.Coverage.Count("operations completed");
             Think(cluster.ThinkTime);
             return;
         }
-        _target = answer.LeaderHint;
+        _target = response.LeaderHint;
         Think(_target == 0 ? 1 : 0.2);
     }
 

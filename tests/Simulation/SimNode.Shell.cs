@@ -300,7 +300,7 @@ internal sealed partial class SimNode
 
     private void Accept(Operation operation)
     {
-        Raft!.HurryElection(LocalNow);
+        Raft!.ExpediteElection(LocalNow);
         if (operation.Kind == OperationKind.Read)
             AcceptRead(operation);
         else
@@ -365,7 +365,7 @@ internal sealed partial class SimNode
     }
 
     private void Complete(Operation operation, ulong position, long value) =>
-        operation.Answer(DepartsIn, new Answer(AnswerKind.Done, position, value));
+        operation.Reply(DepartsIn, new Reply(AnswerKind.Done, position, value));
 
     private void Refuse(Operation operation, Refusal refusal)
     {
@@ -377,6 +377,6 @@ internal sealed partial class SimNode
     {
         if (operation.Kind != OperationKind.Read)
             _cluster.Checker.ObserveFailure(operation.Id);
-        operation.Answer(DepartsIn, new Answer(AnswerKind.Failed, 0, 0) { LeaderHint = Raft?.LeaderId ?? 0 });
+        operation.Reply(DepartsIn, new Reply(AnswerKind.Failed, 0, 0) { LeaderHint = Raft?.LeaderId ?? 0 });
     }
 }

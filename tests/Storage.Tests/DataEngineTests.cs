@@ -58,7 +58,7 @@ public sealed class DataEngineTests : IDisposable
     [InlineData(500, 1, 0, false)]
     [InlineData(100_000, 50, 0.3, false)]
     [InlineData(100_000, 1, 0.05, true)]
-    public void Size_of_a_range_is_estimated_from_memory_and_table_files(
+    public void Size_of_a_range_is_estimated_from_memory_and_SST_files(
         int rows,
         int ranges,
         double tolerance,
@@ -240,15 +240,15 @@ public sealed class DataEngineTests : IDisposable
     }
 
     [Fact]
-    public void Table_files_of_all_column_families_are_counted()
+    public void SST_files_of_all_column_families_are_counted()
     {
         var data = _store.Engines.Data;
         data.Files.Flush();
-        var before = data.Counters.CountTableFiles();
+        var before = data.Counters.CountSstFiles();
         Write(batch => batch.Put(ColumnFamily.Lock, "a"u8, "1"u8));
         Write(batch => batch.Put(ColumnFamily.Write, "a"u8, "1"u8));
         data.Files.Flush();
-        Assert.Equal(before + 2, data.Counters.CountTableFiles());
+        Assert.Equal(before + 2, data.Counters.CountSstFiles());
     }
 
     [Fact]
@@ -285,7 +285,7 @@ public sealed class DataEngineTests : IDisposable
         _store.Options = _store.Options with { Time = time };
         var data = _store.Reopen().Data;
         var file = Path.Combine(_store.Directory, "rows.sst");
-        using (var writer = EngineOptions.NewTableWriter())
+        using (var writer = EngineOptions.NewSstWriter())
         {
             writer.Open(file);
             writer.Put(Keys.Data(ColumnFamily.Default, "a"u8), "1"u8.ToArray());

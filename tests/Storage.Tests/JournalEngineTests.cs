@@ -170,7 +170,7 @@ public sealed class JournalEngineTests : IDisposable
         await _store.Engines.Journal.AppendAsync("b", [(1, [1, 0xE8])]);
         Assert.Contains("is incomplete", Assert.Throws<CorruptionException>(() => Numbers("b")).Message);
         await _store.Engines.Journal.AppendAsync("c", [(1, [1, 0, 50, 0])]);
-        Assert.Contains("a text has 50 bytes", Assert.Throws<CorruptionException>(() => Numbers("c")).Message);
+        Assert.Contains("a string has 50 bytes", Assert.Throws<CorruptionException>(() => Numbers("c")).Message);
     }
 
     [Fact]

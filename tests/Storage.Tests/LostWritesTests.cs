@@ -75,7 +75,7 @@ public sealed class LostWritesTests : IDisposable
     {
         await WriteAsync();
         _store.Engines.Data.Files.Flush();
-        _store.Engines.SaveEvidence();
+        _store.Engines.SaveSyncPositions();
         _store.Close();
         var manifest = Directory.GetFiles(Path.Combine(_store.Directory, "data"), "MANIFEST-*").Single();
         var whole = await File.ReadAllBytesAsync(manifest);
@@ -172,36 +172,36 @@ public sealed class LostWritesTests : IDisposable
     }
 
     [Fact]
-    public async Task Older_copy_of_the_whole_directory_is_noticed_by_a_witness_that_has_restarted()
+    public async Task Older_copy_of_the_whole_directory_is_noticed_by_a_detector_that_has_restarted()
     {
-        using var witness = new TestStore();
+        using var detector = new TestStore();
         _store.CopyTo(_copy);
         await WriteAsync();
-        Assert.True(Exchange(witness, _store));
-        witness.Engines.SaveEvidence();
-        witness.Reopen();
+        Assert.True(Exchange(detector, _store));
+        detector.Engines.SaveSyncPositions();
+        detector.Reopen();
         _store.Reopen();
-        var report = witness.Engines.Witness.ReportFor("store");
-        Assert.True(_store.Engines.Witness.Accept("witness", report));
+        var report = detector.Engines.LostWriteDetector.ReportFor("store");
+        Assert.True(_store.Engines.LostWriteDetector.Accept("witness", report));
 
         // The copy has made more writes than the original by now.
         _copy.Reopen();
         for (var n = 1; n <= 5; n++)
             await _copy.Engines.Journal.AppendAsync("b", [(n, Event(n))]);
-        Assert.False(_copy.Engines.Witness.Accept("witness", report));
+        Assert.False(_copy.Engines.LostWriteDetector.Accept("witness", report));
     }
 
     [Fact]
-    public void Witness_whose_file_is_damaged_accuses_no_node()
+    public void Detector_whose_file_is_damaged_accuses_no_node()
     {
-        using var witness = new TestStore();
-        Assert.True(Exchange(witness, _store));
-        witness.Engines.SaveEvidence();
-        var file = Path.Combine(witness.Directory, "witness");
+        using var detector = new TestStore();
+        Assert.True(Exchange(detector, _store));
+        detector.Engines.SaveSyncPositions();
+        var file = Path.Combine(detector.Directory, "witness");
         var bytes = File.ReadAllBytes(file);
         bytes[^1] ^= 0x40;
         File.WriteAllBytes(file, bytes);
-        Assert.Null(witness.Reopen().Witness.ReportFor("store").Seen);
+        Assert.Null(detector.Reopen().LostWriteDetector.ReportFor("store").Seen);
     }
 
     [Fact]
@@ -222,9 +222,9 @@ public sealed class LostWritesTests : IDisposable
         Assert.Equal("store 7 knows better", Assert.Throws<StaleDirectoryException>(_store.Reopen).Message);
     }
 
-    private static bool Exchange(TestStore witness, TestStore store) =>
-        store.Engines.Witness.Accept("witness", witness.Engines.Witness.ReportFor("store"))
-        && witness.Engines.Witness.Accept("store", store.Engines.Witness.ReportFor("witness"));
+    private static bool Exchange(TestStore detector, TestStore store) =>
+        store.Engines.LostWriteDetector.Accept("witness", detector.Engines.LostWriteDetector.ReportFor("store"))
+        && detector.Engines.LostWriteDetector.Accept("store", store.Engines.LostWriteDetector.ReportFor("witness"));
 
     private static string[] LogsOf(TestStore store, string engine) =>
         Directory.GetFiles(Path.Combine(store.Directory, engine), "*.log");

@@ -92,7 +92,7 @@ public class RawValueTests
         for (var now = 100_400L; !original.IsExpiredAt(now); now++)
         {
             var copy = RawValue.Encode(APIVersion.V2, "v"u8, RawValue.ExpiryAfter(original.TtlAt(now), now));
-            Assert.InRange(RawValue.Decode(APIVersion.V2, "k"u8, copy).LivesUntil - original.LivesUntil, 0, 1_000);
+            Assert.InRange(RawValue.Decode(APIVersion.V2, "k"u8, copy).ValidUntil - original.ValidUntil, 0, 1_000);
         }
     }
 

@@ -5,7 +5,7 @@ using TiKvActors.Protocol.Eraftpb;
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Protocol.Rows;
 using TiKvActors.Storage.Data;
-using TiKvActors.Storage.Tables;
+using TiKvActors.Storage.Sst;
 
 namespace TiKvActors.Storage.Tests;
 
@@ -26,7 +26,7 @@ public sealed class RegionSnapshotTests : IDisposable
             Settings = StorageSettings.Default with
             {
                 SnapshotChunkBytes = 1_000,
-                Data = StorageSettings.Default.Data with { TableFileBytes = 2 << 20 },
+                Data = StorageSettings.Default.Data with { SstFileBytes = 2 << 20 },
             },
         };
         _sender.Reopen();
@@ -68,7 +68,7 @@ public sealed class RegionSnapshotTests : IDisposable
         }
 
         using var reader = new RegionSnapshotReader(_sender.Engines.Data, Region);
-        using var receiver = new FileReceiver(_receiver.Engines.Data.Staging, _folder);
+        using var receiver = new SstReceiver(_receiver.Engines.Data.Staging, _folder);
         var files = 0;
         while (!receiver.IsComplete)
         {
@@ -290,9 +290,9 @@ public sealed class RegionSnapshotTests : IDisposable
         Stage(reader, reader.ReadChunk());
     }
 
-    private void Stage(RegionSnapshotReader reader, FileChunk first)
+    private void Stage(RegionSnapshotReader reader, SstChunk first)
     {
-        using var receiver = new FileReceiver(_receiver.Engines.Data.Staging, _folder);
+        using var receiver = new SstReceiver(_receiver.Engines.Data.Staging, _folder);
         receiver.Add(first);
         while (!receiver.IsComplete)
             receiver.Add(reader.ReadChunk());

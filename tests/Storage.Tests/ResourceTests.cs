@@ -44,7 +44,7 @@ public sealed class ResourceTests
         var management = FileDescriptors.FirstRefused(ConnectionKind.Management, limit);
         var node = FileDescriptors.FirstRefused(ConnectionKind.Node, limit);
         Assert.True(limit / 2 < client && client < management && management < node);
-        Assert.True(limit - node >= FileDescriptors.ForTableFiles(limit) + 128);
+        Assert.True(limit - node >= FileDescriptors.ForSstFiles(limit) + 128);
     }
 
     [Fact]

@@ -5,8 +5,8 @@ using RocksDbSharp;
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Storage.Data;
 using TiKvActors.Storage.Engines;
+using TiKvActors.Storage.Sst;
 using TiKvActors.Storage.Stores;
-using TiKvActors.Storage.Tables;
 
 namespace TiKvActors.Storage.Tests;
 
@@ -234,13 +234,13 @@ public sealed class RocksDbTests : IDisposable
     }
 
     [Fact]
-    public void Table_files_are_ingested_in_a_directory_whose_name_is_not_ASCII()
+    public void SST_files_are_ingested_in_a_directory_whose_name_is_not_ASCII()
     {
         var directory = Path.Combine(_store.Directory, "größer 数据");
         StoreEngines.Open(directory).Dispose();
         using var engines = StoreEngines.Open(directory);
         var folder = StagingId.OfSnapshot(regionId: 1, index: 5, term: 5);
-        using var staged = new FileBuilder(engines.Data.Staging, folder);
+        using var staged = new SstBuilder(engines.Data.Staging, folder);
         staged.Put(ColumnFamily.Write, "a"u8, "1"u8);
         staged.Put(ColumnFamily.Write, "b"u8, []);
         var error = Assert.Throws<RocksDbException>(() => staged.Put(ColumnFamily.Write, "b"u8, "2"u8));
@@ -257,7 +257,7 @@ public sealed class RocksDbTests : IDisposable
     {
         var directory = Path.Combine(_store.Directory, "größer 数据");
         var text = Marshal.StringToCoTaskMemUTF8($"Corruption: block checksum mismatch in {directory}/000012.sst");
-        Assert.True(new DamageRecord(directory).IsAboutTable(new RocksDbException(text)));
+        Assert.True(new CorruptionMarker(directory).IsAboutTable(new RocksDbException(text)));
     }
 
     [Theory]

@@ -34,7 +34,7 @@ public sealed class StoreBacklogTests : IDisposable
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public async Task Stalled_write_times_out_only_when_no_table_file_is_written_any_more(bool isJournal)
+    public async Task Stalled_write_times_out_only_when_no_SST_file_is_written_any_more(bool isJournal)
     {
         var engines = _store.Engines;
         Task failed = isJournal ? engines.Journal.Failed : engines.Data.Failed;
@@ -69,7 +69,7 @@ public sealed class StoreBacklogTests : IDisposable
             for (var i = 0; i < seconds; i++)
             {
                 eachSecond();
-                _backlog.ExcuseStalledWrites();
+                _backlog.TolerateStalledWrites();
                 _time.PassSecond();
             }
         }

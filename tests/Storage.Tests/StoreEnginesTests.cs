@@ -23,11 +23,11 @@ public sealed class StoreEnginesTests : IDisposable
         _store.Options = new StoreEnginesOptions { Time = time, Support = longer };
         _store.Reopen();
         _store.Options = _store.Options with { Support = shorter };
-        _store.Reopen().SaveEvidence();
+        _store.Reopen().SaveSyncPositions();
         Assert.Equal(longer, _store.Reopen().FormerSupportLeft);
 
         time.Now += longer;
-        _store.Engines.SaveEvidence();
+        _store.Engines.SaveSyncPositions();
         Assert.Equal(shorter, _store.Reopen().FormerSupportLeft);
     }
 

@@ -24,8 +24,8 @@ public class IsolationCheckerTests
     )]
     [InlineData("two wrote without reading, in any order", "A x+1 y+2", "B x+3 y+4", "R x=3 y=4")]
     [InlineData("registers do not show what was there before", "A x= x+1", "B x=1 x+2", "R x=2")]
-    public void Serializable_history_is_accepted(string why, params string[] history) =>
-        Assert.True(Check(history) is null, $"{why}: {Check(history)}");
+    public void Serializable_history_is_accepted(string reason, params string[] history) =>
+        Assert.True(Check(history) is null, $"{reason}: {Check(history)}");
 
     [Theory]
     [InlineData("A x= y= x+1", "B x= y= y+2", "R x=1 y=2")]

@@ -10,10 +10,10 @@ namespace TiKvActors.Stress.Tests;
 /// </summary>
 public sealed class StoreRelayTests : IAsyncLifetime
 {
-    private static readonly Party _client = Party.Client(1),
-        _store = Party.Store(1);
+    private static readonly NetworkEndpoint _client = NetworkEndpoint.Client(1),
+        _store = NetworkEndpoint.Store(1);
 
-    private readonly Network _network = new();
+    private readonly SimulatedNetwork _network = new();
     private readonly TcpListener _target = new(IPAddress.Loopback, 0);
     private readonly StoreRelay _relay;
 
@@ -27,7 +27,7 @@ public sealed class StoreRelayTests : IAsyncLifetime
     public async Task Bytes_sent_during_a_one_way_cut_arrive_after_it()
     {
         var (dialling, accepted) = await ConnectAsync();
-        var cut = new NetworkCut((from, to) => from == _client && to == _store, Resets: false);
+        var cut = new NetworkPartition((from, to) => from == _client && to == _store, Resets: false);
         _network.Begin(cut);
         await dialling.SendAsync(new byte[] { 1 });
         await accepted.SendAsync(new byte[] { 2 });
@@ -45,7 +45,7 @@ public sealed class StoreRelayTests : IAsyncLifetime
         var (dialling, accepted) = await ConnectAsync();
         var cuts = Enumerable
             .Range(0, 2)
-            .Select(_ => new NetworkCut((from, to) => to == _store, Resets: false))
+            .Select(_ => new NetworkPartition((from, to) => to == _store, Resets: false))
             .ToArray();
         foreach (var cut in cuts)
             _network.Begin(cut);
@@ -62,7 +62,7 @@ public sealed class StoreRelayTests : IAsyncLifetime
     public async Task A_cut_with_resets_ends_connections_and_refuses_new_ones()
     {
         var (dialling, accepted) = await ConnectAsync();
-        var cut = new NetworkCut((from, to) => from == _store && to == _client, Resets: true);
+        var cut = new NetworkPartition((from, to) => from == _store && to == _client, Resets: true);
         _network.Begin(cut);
         Assert.Equal(-1, await ReadAsync(dialling));
         Assert.Equal(-1, await ReadAsync(accepted));
@@ -77,7 +77,7 @@ public sealed class StoreRelayTests : IAsyncLifetime
     public async Task Close_of_a_connection_is_forwarded_after_its_last_bytes()
     {
         var (dialling, accepted) = await ConnectAsync();
-        var cut = new NetworkCut((from, to) => to == _client, Resets: false);
+        var cut = new NetworkPartition((from, to) => to == _client, Resets: false);
         _network.Begin(cut);
         await accepted.SendAsync(new byte[] { 5 });
         accepted.Close();
@@ -107,11 +107,11 @@ public sealed class StoreRelayTests : IAsyncLifetime
     /// Returns the client, because only the client opens connections in these tests. Both ends of each connection
     /// belong to this process.
     /// </summary>
-    private Task<Party?> OwnerOf(Socket accepted)
+    private Task<NetworkEndpoint?> OwnerOf(Socket accepted)
     {
         if (SocketOwners.Problem is null)
             Assert.Equal(Environment.ProcessId, SocketOwners.Find(accepted, [Environment.ProcessId]));
-        return Task.FromResult<Party?>(_client);
+        return Task.FromResult<NetworkEndpoint?>(_client);
     }
 
     private async Task<(Socket Dialling, Socket Accepted)> ConnectAsync()

@@ -58,25 +58,25 @@ internal sealed record RecordedRequest(string Sql, byte[] Plan, byte[][] Pairs, 
             .Distinct();
 
     /// <summary>Returns whether the result is another one on another day, so that a replay can't check it.</summary>
-    public bool DependsOnClock() => Run() != Run(Job.DagType, Now.AddDays(400));
+    public bool DependsOnClock() => Run() != Run(CoprocessorHandler.DagType, Now.AddDays(400));
 
-    public ByteString Run(long type = Job.DagType) => Run(type, Now);
+    public ByteString Run(long type = CoprocessorHandler.DagType) => Run(type, Now);
 
     private ByteString Run(long type, DateTimeOffset now)
     {
         try
         {
-            var job = Job.Create(type, ByteString.CopyFrom(Plan), seed: 1, now, nonce: 1);
-            _ = (job.IsDescending ? Enumerable.Reverse(Pairs) : Pairs)
+            var handler = CoprocessorHandler.Create(type, ByteString.CopyFrom(Plan), seed: 1, now, nonce: 1);
+            _ = (handler.IsDescending ? Enumerable.Reverse(Pairs) : Pairs)
                 .Select(pair => KvPair.Parser.ParseFrom(pair))
-                .All(pair => job.Add(pair.Key.Memory, pair.Value.Memory));
-            while (job.Drain()) { }
+                .All(pair => handler.Add(pair.Key.Memory, pair.Value.Memory));
+            while (handler.Drain()) { }
 
-            return job.Finish(TimeSpan.Zero);
+            return handler.Finish(TimeSpan.Zero);
         }
         catch (SqlException e)
         {
-            return Job.ResultOf(e);
+            return CoprocessorHandler.ResultOf(e);
         }
     }
 

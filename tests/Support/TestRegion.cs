@@ -17,9 +17,9 @@ internal sealed class TestRegion
 
     private Region _region = new() { Id = 1 };
     private ProposedWrites _proposed = new(Places);
-    private KnownWrites? _known;
+    private RecentWriteFilter? _known;
 
-    private readonly ClearedRanges _cleared = new(minKeys: 1);
+    private readonly EmptyRangeCache _cleared = new(minKeys: 1);
     private ulong _applied;
 
     public DataState State { get; set; } = DataState.Empty;
@@ -31,14 +31,14 @@ internal sealed class TestRegion
     /// Changes the leader. The new one knows of earlier writes only that they are no newer than a timestamp.
     /// </summary>
     public void ChangeLeader(ulong issuedTs) =>
-        _known = new KnownWrites(_proposed = new ProposedWrites(Places), issuedTs);
+        _known = new RecentWriteFilter(_proposed = new ProposedWrites(Places), issuedTs);
 
     /// <summary>Limits the next commands to a region's range.</summary>
     public void SetRange(Region region) =>
         _region = new Region(_region) { StartKey = region.StartKey, EndKey = region.EndKey };
 
     public MvccReader Read(KnownLocks? locks = null) =>
-        new(new DataStateSnapshot(State)) { KnownWrites = _known, KnownLocks = locks };
+        new(new DataStateSnapshot(State)) { RecentWriteFilter = _known, KnownLocks = locks };
 
     /// <summary>Scans the whole region. The scan skips ranges in which earlier scans have found no values.</summary>
     public SnapshotScanner Scan(ReadView view) =>
@@ -102,7 +102,7 @@ internal sealed class TestRegion
     private static TxnWrites? WritesOf(TxnDecision decision) =>
         decision switch
         {
-            TxnDecision.Answer answer => answer.Writes,
+            TxnDecision.Respond response => response.Writes,
             TxnDecision.Next next => next.Writes,
             _ => null,
         };

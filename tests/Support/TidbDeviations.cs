@@ -16,17 +16,17 @@ internal static class TidbDeviations
     public static bool Affect(RecordedRequest request)
     {
         var plan = DAGRequest.Parser.ParseFrom(request.Plan);
-        var session = new Session(plan) { StartedAt = RecordedRequest.Now };
+        var context = new EvalContext(plan) { StartedAt = RecordedRequest.Now };
         var scan = plan.Executors[0];
         RowDecoder decoder = scan.TblScan is { } table
             ? new TableDecoder(table.Columns, table.PrimaryColumnIds)
             : new IndexDecoder(scan.IdxScan.Columns);
         return request
             .Pairs.Select(pair => KvPair.Parser.ParseFrom(pair))
-            .Any(pair => AffectRow(plan, decoder.Decode(pair.Key.Memory, pair.Value.Memory), session));
+            .Any(pair => AffectRow(plan, decoder.Decode(pair.Key.Memory, pair.Value.Memory), context));
     }
 
-    private static bool AffectRow(DAGRequest plan, Datum[] row, Session session)
+    private static bool AffectRow(DAGRequest plan, Datum[] row, EvalContext context)
     {
         foreach (var executor in plan.Executors)
         {
@@ -61,8 +61,8 @@ internal static class TidbDeviations
         {
             try
             {
-                session.BeginRow();
-                return Expression.Compile(expr, row.Length, session).Evaluate(row);
+                context.BeginRow();
+                return Expression.Compile(expr, row.Length, context).Evaluate(row);
             }
             catch (SqlException)
             {
@@ -73,33 +73,36 @@ internal static class TidbDeviations
     }
 
     private static bool DeviatesAsCondition(Datum value) =>
-        value.Kind == Kind.String ? value.Bytes.IsEmpty || HasNul(value) : IsAlmostInteger(value);
+        value.Kind == DatumKind.String ? value.Bytes.IsEmpty || HasNul(value) : IsAlmostInteger(value);
 
     private static bool Deviates(Expr call, Datum[] arguments, Func<Datum> result) =>
         (call.Sig, arguments) switch
         {
-            (ScalarFuncSig.MinusInt, [{ Kind: Kind.Int } a, { Kind: Kind.Int } b]) => a.Bits == 0
+            (ScalarFuncSig.MinusInt, [{ Kind: DatumKind.Int } a, { Kind: DatumKind.Int } b]) => a.Bits == 0
                 && b.Integer == long.MinValue,
-            (ScalarFuncSig.Substring3Args or ScalarFuncSig.Substring3ArgsUtf8, [_, _, { Kind: Kind.Int } length]) =>
-                length.Bits > long.MaxValue - int.MaxValue,
-            (ScalarFuncSig.MultiplyDecimal, [{ Kind: Kind.Decimal } a, { Kind: Kind.Decimal } b]) => Math.Abs(
+            (
+                ScalarFuncSig.Substring3Args
+                    or ScalarFuncSig.Substring3ArgsUtf8,
+                [_, _, { Kind: DatumKind.Int } length]
+            ) => length.Bits > long.MaxValue - int.MaxValue,
+            (ScalarFuncSig.MultiplyDecimal, [{ Kind: DatumKind.Decimal } a, { Kind: DatumKind.Decimal } b]) => Math.Abs(
                 a.Decimal.ToDouble() * b.Decimal.ToDouble()
             )
                 is > 0
                     and < 1e-36,
-            (ScalarFuncSig.CastDecimalAsReal or ScalarFuncSig.CastDecimalAsJson, [{ Kind: Kind.Decimal } a]) =>
+            (ScalarFuncSig.CastDecimalAsReal or ScalarFuncSig.CastDecimalAsJson, [{ Kind: DatumKind.Decimal } a]) =>
                 a.Decimal.Round(a.Decimal.DisplayScale).CompareTo(a.Decimal) != 0,
             (ScalarFuncSig.CastStringAsReal or ScalarFuncSig.CastJsonAsReal, [var a]) => HasNul(a),
-            (ScalarFuncSig.CastDurationAsDuration, [{ Kind: Kind.Duration } a]) => a.Duration.Nanoseconds < 0
+            (ScalarFuncSig.CastDurationAsDuration, [{ Kind: DatumKind.Duration } a]) => a.Duration.Nanoseconds < 0
                 && $"{a.Duration.Microsecond}".TrimEnd('0').EndsWith('5'),
-            (ScalarFuncSig.DateDiff, _) => arguments.Any(a => a.Kind == Kind.Time && a.Time.LacksMonthOrDay),
-            (ScalarFuncSig.CastJsonAsString, [{ Kind: Kind.Json } a]) => HasOtherText(a.Json),
-            (ScalarFuncSig.RegexpInStrSig, [{ Kind: Kind.String } text, ..]) when text.Bytes.IsEmpty => true,
+            (ScalarFuncSig.DateDiff, _) => arguments.Any(a => a.Kind == DatumKind.Time && a.Time.LacksMonthOrDay),
+            (ScalarFuncSig.CastJsonAsString, [{ Kind: DatumKind.Json } a]) => HasOtherText(a.Json),
+            (ScalarFuncSig.RegexpInStrSig, [{ Kind: DatumKind.String } text, ..]) when text.Bytes.IsEmpty => true,
             // A cast of invalid text depends on the SQL mode, which TiDB doesn't send.
             (ScalarFuncSig.CastStringAsString, [{ IsNull: true }]) => call.Children[0].Sig == ScalarFuncSig.FromBinary,
-            (ScalarFuncSig.Degrees or ScalarFuncSig.Cot, [{ Kind: Kind.Real } a]) => a.Real != 0,
+            (ScalarFuncSig.Degrees or ScalarFuncSig.Cot, [{ Kind: DatumKind.Real } a]) => a.Real != 0,
             // Only digits may differ, so NULL and errors have no excuse.
-            _ when DependsOnLibrary(call.Sig) => arguments.Any(a => a.Kind == Kind.Real && a.Real != 0)
+            _ when DependsOnLibrary(call.Sig) => arguments.Any(a => a.Kind == DatumKind.Real && a.Real != 0)
                 && !result().IsNull,
             (ScalarFuncSig.JsonLengthSig, [_, var path]) => $"{path}".Contains('*') || $"{path}".Contains(" to "),
             (ScalarFuncSig.JsonValidStringSig, [var text]) => double.TryParse($"{text}", out var number)
@@ -112,7 +115,7 @@ internal static class TidbDeviations
         };
 
     private static bool HasReplacementCharacter(Datum value) =>
-        value.Kind == Kind.String && System.Text.Encoding.UTF8.GetString(value.Bytes).Contains('\uFFFD');
+        value.Kind == DatumKind.String && System.Text.Encoding.UTF8.GetString(value.Bytes).Contains('\uFFFD');
 
     /// <summary>Returns whether Go computes a function in another way than C, with other last digits.</summary>
     private static bool DependsOnLibrary(ScalarFuncSig function) =>
@@ -131,12 +134,12 @@ internal static class TidbDeviations
                 or ScalarFuncSig.Atan2Args;
 
     private static bool HasNul(Datum value) =>
-        value.Kind == Kind.Json
+        value.Kind == DatumKind.Json
             ? value.Json.Type == JsonType.String && HasNul(value.Json.Bytes)
-            : value.Kind == Kind.String && value.Bytes.Contains((byte)0);
+            : value.Kind == DatumKind.String && value.Bytes.Contains((byte)0);
 
     private static bool IsAlmostInteger(Datum value) =>
-        value.Kind == Kind.Json
+        value.Kind == DatumKind.Json
         && value.Json.Type == JsonType.Double
         && Math.Abs(value.Json.Real - Math.Round(value.Json.Real)) is > 0 and < 1e-8;
 

@@ -16,7 +16,7 @@ internal static partial class TidbTimeDeviations
         {
             (_, [{ IsNull: true }, ..]) => false,
             (ScalarFuncSig.Date or ScalarFuncSig.MonthName, [var a]) => a.Time.IsZero,
-            (ScalarFuncSig.MakeTime, [_, _, { Kind: Kind.Real } seconds]) => seconds.Real is > 0 and < 1e-4,
+            (ScalarFuncSig.MakeTime, [_, _, { Kind: DatumKind.Real } seconds]) => seconds.Real is > 0 and < 1e-4,
             (ScalarFuncSig.CastTimeAsTime, [var a]) => !SqlCalendar.Contains(a.Time)
                 || (a.Time.Year == SqlCalendar.MaxYear && result().IsNull),
             (ScalarFuncSig.CastDurationAsTime, _) => call.FieldType.Tp == (int)ColumnType.Date,
@@ -27,19 +27,19 @@ internal static partial class TidbTimeDeviations
             (>= ScalarFuncSig.CastIntAsInt and <= ScalarFuncSig.CastJsonAsJson, [var a]) => IsTime(call)
                 && IsDoubtfulDate(a),
             (_, [var operand, var interval, _]) when DateArithmetic().IsMatch($"{call.Sig}") => IsDoubtfulDate(operand)
-                || (operand.Kind == Kind.Real && RoundsUpToMicrosecond(operand.Real) && !result().IsNull)
-                || (operand.Kind == Kind.Decimal && operand.Decimal.IntegerDigits > 18)
-                || (operand.Kind == Kind.Duration && !IsTime(call) && !interval.IsNull && result().IsNull)
+                || (operand.Kind == DatumKind.Real && RoundsUpToMicrosecond(operand.Real) && !result().IsNull)
+                || (operand.Kind == DatumKind.Decimal && operand.Decimal.IntegerDigits > 18)
+                || (operand.Kind == DatumKind.Duration && !IsTime(call) && !interval.IsNull && result().IsNull)
                 || HugeNumber().IsMatch($"{interval}"),
             _ => false,
         };
 
-    private static bool IsTime(Expr call) => SqlType.Of(call.FieldType).Kind == Kind.Time;
+    private static bool IsTime(Expr call) => SqlType.Of(call.FieldType).Kind == DatumKind.Time;
 
     private static bool RoundsUpToMicrosecond(double number) => number % 1 * 1e6 % 1 >= 0.5;
 
     private static bool IsDoubtfulDate(Datum value) =>
-        value.Kind != Kind.Time && DoubtfulDate().IsMatch($"{value}") && !LeapDay().IsMatch($"{value}");
+        value.Kind != DatumKind.Time && DoubtfulDate().IsMatch($"{value}") && !LeapDay().IsMatch($"{value}");
 
     /// <summary>Matches the year 0, a year of one digit, and days that only ALLOW_INVALID_DATES accepts.</summary>
     [GeneratedRegex(@"^(0000|00:00:00|\d\D\d+\D\d|(\d\d){0,2}\d?\D?(0?2\D?(29|30|31)|(0?[469]|11)\D?31))")]

@@ -106,7 +106,8 @@ public sealed class ConsoleBrowserTests
         using (var process = Process.GetProcessById((int)victim.Resources.ProcessId))
             process.Kill();
         await Expect(browser.Page.Locator("#findings")).ToContainTextAsync(victim.Address);
-        await Expect(browser.Rows("Nodes").Filter(new() { HasText = victim.Address })).ToContainTextAsync("No answer");
+        await Expect(browser.Rows("Nodes").Filter(new() { HasText = victim.Address }))
+            .ToContainTextAsync("No response");
         await browser.GoToAsync("Stores");
         await Expect(store.Locator("td.num").First).ToHaveTextAsync("0");
         await Expect(browser.Page.Locator(".cell.silent").First).ToBeVisibleAsync();

@@ -95,10 +95,10 @@ public sealed class ConsoleHttpTests(SharedPlayground cluster) : IDisposable
         ];
         foreach (var (request, status, reason) in calls)
         {
-            var answer = await SendAsync(request);
+            var reply = await SendAsync(request);
             Assert.True(
-                answer.Status == status && answer.Text.Contains(reason, StringComparison.Ordinal),
-                $"{request}: {answer}"
+                reply.Status == status && reply.Text.Contains(reason, StringComparison.Ordinal),
+                $"{request}: {reply}"
             );
         }
 

@@ -34,7 +34,7 @@ public sealed class NotesSampleTests : IAsyncLifetime
         await second.Process.KillAsync();
         await ProgressAsync();
         await Task.WhenAll(second.StartAsync(_all), third.StartAsync(_all));
-        await AllCanBeSparedAsync();
+        await AllAreSafeToStopAsync();
 
         foreach (var instance in _all)
         {
@@ -53,7 +53,7 @@ public sealed class NotesSampleTests : IAsyncLifetime
         await first.StartAsync(_all);
         Assert.Equal(0, await second.Process.ExitAsync());
         await second.StartAsync(_all);
-        await AllCanBeSparedAsync();
+        await AllAreSafeToStopAsync();
 
         await RunAsync("ctl", "config", "set", "max-replicas", "1");
         foreach (
@@ -117,7 +117,7 @@ public sealed class NotesSampleTests : IAsyncLifetime
     private async Task<string> RunAsync(params string[] arguments) =>
         (await Programs.RunTkvAsync(0, [.. arguments, "--endpoint", _all[0].Endpoint])).Output;
 
-    private async Task AllCanBeSparedAsync()
+    private async Task AllAreSafeToStopAsync()
     {
         foreach (var instance in _all)
         {

@@ -10,14 +10,14 @@ internal static class ManyRegionsCommand
 {
     public static Command Create()
     {
-        var regions = Numbers.Option(
+        var regions = NumberOptions.Option(
             "--regions",
             "Number of regions, each with a replica on every store",
             10_000,
             2,
             100_000
         );
-        var idle = Numbers.Option(
+        var idle = NumberOptions.Option(
             "--idle",
             "Seconds without requests in which the CPU time of an idle cluster is measured",
             30,

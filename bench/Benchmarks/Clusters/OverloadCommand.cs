@@ -16,15 +16,21 @@ internal static class OverloadCommand
             Description = $"Loads to run (default: all): {string.Join(", ", ids)}",
             HelpName = "KIND",
         }.AcceptOnlyFromAmong(ids);
-        var seconds = Numbers.Option("--seconds", "Duration of a step in seconds", 15, 1, 3600);
-        var warmup = Numbers.Option("--warmup", "Seconds of load before the first step of a kind", 20, 0, 600);
-        var stores = Numbers.Option("--stores", "Number of nodes", 3, 1, 9);
-        var connections = Numbers.Option("--connections", "Number of separate clients that share the load", 1, 1, 256);
+        var seconds = NumberOptions.Option("--seconds", "Duration of a step in seconds", 15, 1, 3600);
+        var warmup = NumberOptions.Option("--warmup", "Seconds of load before the first step of a kind", 20, 0, 600);
+        var stores = NumberOptions.Option("--stores", "Number of nodes", 3, 1, 9);
+        var connections = NumberOptions.Option(
+            "--connections",
+            "Number of separate clients that share the load",
+            1,
+            1,
+            256
+        );
         var chart = SvgChart.Option("the rates");
         var command = new Command(
             "overload",
             """
-            Measure how much a cluster completes when it is offered too much
+            Measure how much a cluster completes under overload
 
             For each kind of load, starts nodes with 1.5 GiB each in a temporary directory, and finds the rate that
             saturates them. Then it offers half of that rate, and one, two and four times as much, from up to 16 times

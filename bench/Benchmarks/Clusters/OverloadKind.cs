@@ -19,7 +19,7 @@ internal sealed record OverloadKind(
     [
         new("small", "puts of 100 B", Clients: 256, Keys: 100_000, ValueBytes: 100, PreparePutsAsync),
         new("large", "puts of 4 MB", Clients: 4, Keys: 64, ValueBytes: 4_000_000, PreparePutsAsync),
-        new("hot", "increments of one key", Clients: 16, Keys: 1, TxnLoad.CounterBytes, PrepareIncrementsAsync),
+        new("hot", "increments of one key", Clients: 16, Keys: 1, TxnWorkload.CounterBytes, PrepareIncrementsAsync),
         new("scan", "scans of 10,000 keys", Clients: 8, Keys: 1, ValueBytes: 0, PrepareScansAsync),
     ];
 
@@ -31,7 +31,7 @@ internal sealed record OverloadKind(
         CancellationToken cancellation
     )
     {
-        var load = new TxnLoad(client.Transactions, writes: 1, pessimistic: true, increments: true, apart: false);
+        var load = new TxnWorkload(client.Transactions, writes: 1, pessimistic: true, increments: true, apart: false);
         return Task.FromResult<LoadGenerator.Operation>(load.RunAsync);
     }
 
@@ -40,7 +40,7 @@ internal sealed record OverloadKind(
         CancellationToken cancellation
     )
     {
-        var load = new ScanLoad(client.Transactions, keys: 10_000);
+        var load = new ScanWorkload(client.Transactions, keys: 10_000);
         await load.PrefillAsync(valueBytes: 100, _ => { }, cancellation);
         return load.RunAsync;
     }

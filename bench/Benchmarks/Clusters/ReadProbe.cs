@@ -63,9 +63,9 @@ internal sealed class ReadProbe : IDisposable
         await _process.StandardInput.WriteLineAsync("begin");
         await work;
         await _process.StandardInput.WriteLineAsync("end");
-        var answer = await _process.StandardOutput.ReadLineAsync(cancellation)
+        var response = await _process.StandardOutput.ReadLineAsync(cancellation)
             ?? throw new CommandException(ExitCode.Failed, "the process of the point reads has ended");
-        return JsonSerializer.Deserialize<Result>(answer)!;
+        return JsonSerializer.Deserialize<Result>(response)!;
     }
 
     public void Dispose()

@@ -9,8 +9,14 @@ internal static class ScaleCommand
 {
     public static Command Create()
     {
-        var megabytes = Numbers.Option("--megabytes", "Size of the data, which each store has", 1000, 1, 2_000_000);
-        var valueSize = Numbers.Option("--value-size", "Bytes in a value", 1000, 4, 100_000);
+        var megabytes = NumberOptions.Option(
+            "--megabytes",
+            "Size of the data, which each store has",
+            1000,
+            1,
+            2_000_000
+        );
+        var valueSize = NumberOptions.Option("--value-size", "Bytes in a value", 1000, 4, 100_000);
         var settings = new Option<string[]>("--set")
         {
             Description = "A setting for all nodes; may be repeated",

@@ -66,7 +66,7 @@ internal sealed class ScaleRun(
                 await BulkStepAsync(cluster, "scan and check", () => CheckAllAsync(client));
                 var regions = (await client.Admin.Regions.ListAsync(cancellation)).Count;
                 var files = Directory.GetFiles(Path.Combine(data, "store-1", "data"), "*.sst").Length;
-                messages($"store 1 has {regions} regions in {files} table files");
+                messages($"store 1 has {regions} regions in {files} SST files");
                 await StepAsync(cluster, "restart a node", regions, "region", () => RestartAsync(cluster.Nodes[1]));
                 await cluster.Nodes[2].KillAsync();
                 Directory.Delete(Path.Combine(data, "store-3"), recursive: true);

@@ -10,7 +10,7 @@ internal static class SitesCommand
     public static Command Create()
     {
         var parts = new Argument<SitesPart[]>("PART") { Description = "What to measure (default: all but jitter)" };
-        var minutes = Numbers.Option("--minutes", "Duration of the part jitter", 30, 1, 1440);
+        var minutes = NumberOptions.Option("--minutes", "Duration of the part jitter", 30, 1, 1440);
         var command = new Command(
             "sites",
             """

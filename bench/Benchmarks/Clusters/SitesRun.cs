@@ -58,7 +58,11 @@ internal sealed class SitesRun(
             )
         )
         await using (
-            var cluster = new Stress.Check.RelayedCluster(options, () => new Dictionary<int, Party>(), log.WriteLine)
+            var cluster = new Stress.Check.RelayedCluster(
+                options,
+                () => new Dictionary<int, NetworkEndpoint>(),
+                log.WriteLine
+            )
         )
         {
             await cluster.Processes.StartAsync(stop);
@@ -114,7 +118,7 @@ internal sealed class SitesRun(
         {
             // SnapshotAt would first ask PD about the timestamp, which a snapshot does only once for all its reads.
             using var snapshot = new Snapshot(
-                inC.TxnCluster,
+                inC.TxnContext,
                 await inA.Admin.GetTimestampAsync(stop),
                 new SnapshotOptions { ReplicaRead = ReplicaRead.Follower }
             );

@@ -18,15 +18,15 @@ internal static class StopsCommand
 
     public static Command Create()
     {
-        var stops = Numbers.Option("--stops", "Number of stops of each kind", 20, 1, 10_000);
-        var warmup = Numbers.Option(
+        var stops = NumberOptions.Option("--stops", "Number of stops of each kind", 20, 1, 10_000);
+        var warmup = NumberOptions.Option(
             "--warmup",
             "Number of stops of each kind before the measurement begins",
             0,
             0,
             1_000
         );
-        var clients = Numbers.Option(
+        var clients = NumberOptions.Option(
             "--clients",
             "Number of concurrent clients: half of them write, half read; "
                 + "one more per eight clients requests timestamps",
@@ -34,8 +34,14 @@ internal static class StopsCommand
             2,
             10_000
         );
-        var nodes = Numbers.Option("--nodes", "Number of nodes, each with a store and able to run PD", 3, 3, 9);
-        var together = Numbers.Option("--together", "Number of nodes to stop at the same time, a minority", 1, 1, 4);
+        var nodes = NumberOptions.Option("--nodes", "Number of nodes, each with a store and able to run PD", 3, 3, 9);
+        var together = NumberOptions.Option(
+            "--together",
+            "Number of nodes to stop at the same time, a minority",
+            1,
+            1,
+            4
+        );
         var kind = Choice(
             "--kind",
             "How to stop nodes: kill (SIGKILL), stop (orderly), pause (SIGSTOP), or both (kill, then stop). "

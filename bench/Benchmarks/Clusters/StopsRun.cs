@@ -389,13 +389,17 @@ internal sealed class StopsRun : IAsyncDisposable
         var longest = TimeSpan.Zero;
         var before = began;
         foreach (
-            var answer in workers.SelectMany(w => w.Answers()).Where(a => a > began && a <= ended).Append(ended).Order()
+            var response in workers
+                .SelectMany(w => w.Responds())
+                .Where(a => a > began && a <= ended)
+                .Append(ended)
+                .Order()
         )
         {
-            var gap = Stopwatch.GetElapsedTime(before, answer);
+            var gap = Stopwatch.GetElapsedTime(before, response);
             if (gap > longest)
                 longest = gap;
-            before = answer;
+            before = response;
         }
 
         return longest;
@@ -407,7 +411,7 @@ internal sealed class StopsRun : IAsyncDisposable
         private static readonly TimeSpan _thinkTime = TimeSpan.FromMilliseconds(5);
 
         private readonly Lock _gate = new();
-        private readonly List<long> _answers = [];
+        private readonly List<long> _responses = [];
         private int _count;
         private int _errors;
 
@@ -419,14 +423,14 @@ internal sealed class StopsRun : IAsyncDisposable
         public void Begin()
         {
             lock (_gate)
-                _answers.Clear();
+                _responses.Clear();
             Volatile.Write(ref _errors, 0);
         }
 
-        public long[] Answers()
+        public long[] Responds()
         {
             lock (_gate)
-                return [.. _answers];
+                return [.. _responses];
         }
 
         public async Task RunAsync(CancellationToken stop)
@@ -437,7 +441,7 @@ internal sealed class StopsRun : IAsyncDisposable
                 {
                     await CallAsync();
                     lock (_gate)
-                        _answers.Add(Stopwatch.GetTimestamp());
+                        _responses.Add(Stopwatch.GetTimestamp());
                     Volatile.Write(ref _count, _count + 1);
                 }
                 catch (TikvException)

@@ -22,9 +22,9 @@ internal static class EtcdCommand
             HelpName = "FILE",
             DefaultValueFactory = _ => "etcd",
         };
-        var rounds = Numbers.Option("--rounds", "Number of turns that each cluster gets for a row", 3, 1, 99);
-        var seconds = Numbers.Option("--seconds", "Duration of a turn in seconds", 5, 1, 60);
-        var warmup = Numbers.Option("--warmup", "Seconds of load before the first turn of a row", 25, 1, 600);
+        var rounds = NumberOptions.Option("--rounds", "Number of turns that each cluster gets for a row", 3, 1, 99);
+        var seconds = NumberOptions.Option("--seconds", "Duration of a turn in seconds", 5, 1, 60);
+        var warmup = NumberOptions.Option("--warmup", "Seconds of load before the first turn of a row", 25, 1, 600);
         var chart = SvgChart.Option("the ratios");
         var json = new Option<bool>("--json") { Description = "Print the result as one JSON document" };
         var command = new Command(

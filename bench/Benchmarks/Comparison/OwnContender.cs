@@ -40,11 +40,11 @@ internal sealed class OwnContender(ProcessCluster cluster, TikvClient client) : 
 
     public async Task PrepareAsync(Work work, CancellationToken cancellation)
     {
-        var borders = Enumerable
+        var boundaries = Enumerable
             .Range(1, work.Regions - 1)
             .Select(i => (TikvBytes)LoadGenerator.Key(work.Keys / work.Regions * i));
         if (work.Regions > 1)
-            await client.Admin.Regions.SplitAsync([.. borders], KeyKind.Raw, cancellation);
+            await client.Admin.Regions.SplitAsync([.. boundaries], KeyKind.Raw, cancellation);
         if (work.Request == Request.Transaction)
             await client.Admin.Regions.SplitAsync(["benchx"], KeyKind.Transactional, cancellation);
         if (work.Request == Request.Get)
@@ -57,7 +57,7 @@ internal sealed class OwnContender(ProcessCluster cluster, TikvClient client) : 
             {
                 Request.Put => (key, value, c) => client.Raw.PutAsync(key, value, null, c),
                 Request.Get => (key, _, c) => client.Raw.GetAsync(key, c),
-                _ => new TxnLoad(
+                _ => new TxnWorkload(
                     client.Transactions,
                     writes: 2,
                     pessimistic: false,

@@ -15,12 +15,12 @@ internal static class WatchBenchCommand
             HelpName = "FILE",
             DefaultValueFactory = _ => "etcd",
         };
-        var rounds = Numbers.Option("--rounds", "Number of turns for each figure", 3, 1, 99);
-        var seconds = Numbers.Option("--seconds", "Duration of a turn in seconds", 5, 1, 60);
+        var rounds = NumberOptions.Option("--rounds", "Number of turns for each figure", 3, 1, 99);
+        var seconds = NumberOptions.Option("--seconds", "Duration of a turn in seconds", 5, 1, 60);
         var command = new Command(
             "watch",
             """
-            Measure watches, beside those of etcd
+            Measure watches, compared with those of etcd
 
             Starts three nodes, and then three members of etcd. Takes about four minutes. Nothing else should run on the machine.
 

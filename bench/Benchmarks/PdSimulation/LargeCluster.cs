@@ -124,7 +124,7 @@ internal sealed class LargeCluster
             SplitsKeyspaces = true,
         };
         _pd = new PdState(config, ByteString.CopyFromUtf8("simulation"));
-        Persist(_pd.Start(Founding.New(config, Cluster)));
+        Persist(_pd.Start(ClusterInitialization.New(config, Cluster)));
         AddStores(options.Stores);
         _firstRegion = Ask<IsBootstrappedResponse>(
             PdWork.Changes,
@@ -248,11 +248,11 @@ internal sealed class LargeCluster
             for (var i = 0; i < requests.Count; i++)
                 requests[i] = requests[i].Descriptor.Parser.ParseFrom(encoded[i]);
             var decoded = _options.CpuTime();
-            var answers = requests.ConvertAll(r =>
-                _pd.Process(r, Now, wall: (long)Now.TotalMilliseconds)!.Value.Answer
+            var responses = requests.ConvertAll(r =>
+                _pd.Process(r, Now, wall: (long)Now.TotalMilliseconds)!.Value.Response
             );
             var decided = _options.CpuTime();
-            answers.ForEach(a => a.ToByteArray());
+            responses.ForEach(a => a.ToByteArray());
             _cpu[(int)PdWork.Queries] += decided - decoded;
             _cpu[(int)PdWork.Encoding] += _options.CpuTime() - decided + (decoded - began);
         }
@@ -320,10 +320,10 @@ internal sealed class LargeCluster
         }
 
         Heartbeats += regions.Length;
-        var answer = Ask<RegionHeartbeatsResponse>(PdWork.Heartbeats, request);
-        foreach (var step in answer.Steps)
+        var response = Ask<RegionHeartbeatsResponse>(PdWork.Heartbeats, request);
+        foreach (var step in response.Steps)
             In(1, () => CarryOut(step));
-        foreach (var id in answer.Wanted)
+        foreach (var id in response.Wanted)
             In(1, () => ReportRegion(IndexOf(id)));
     }
 
@@ -540,7 +540,7 @@ internal sealed class LargeCluster
             _pd.ApplyPendingHeartbeats();
         var pushes = _pd.TakePushes();
         var decided = _options.CpuTime();
-        _ = decision.Answer.ToByteArray();
+        _ = decision.Response.ToByteArray();
         Events = (
             Events.Count + decision.Events.Count,
             Events.Bytes + decision.Events.Sum(e => e.ToByteArray().Length)
@@ -549,10 +549,10 @@ internal sealed class LargeCluster
         _cpu[(int)PdWork.Encoding] += _options.CpuTime() - decided + (decoded - began);
         foreach (var step in pushes.SelectMany(p => p.Steps.Steps))
             CarryOutLater(step);
-        var answer = (T)decision.Answer;
-        return answer.Header.Error is null
-            ? answer
-            : throw new InvalidOperationException($"PD refuses {request}: {answer.Header.Error.Message}");
+        var response = (T)decision.Response;
+        return response.Header.Error is null
+            ? response
+            : throw new InvalidOperationException($"PD refuses {request}: {response.Header.Error.Message}");
     }
 
     private void Persist(IReadOnlyList<IMessage> events)

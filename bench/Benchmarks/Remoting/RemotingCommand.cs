@@ -15,7 +15,7 @@ internal static class RemotingCommand
 
     public static Command Create()
     {
-        var messages = Numbers.Option("--messages", "Number of messages in a run", 1_000_000, 1000, int.MaxValue);
+        var messages = NumberOptions.Option("--messages", "Number of messages in a run", 1_000_000, 1000, int.MaxValue);
         var command = new Command("remoting", "Measure Akka.Remote between two processes on this machine") { messages };
         command.SetAction((parsed, cancellation) => SendAsync(parsed.GetValue(messages)).WaitAsync(cancellation));
         return command;

@@ -22,7 +22,7 @@ internal static class ScansCommand
 
     public static Command Create()
     {
-        var keys = Numbers.Option("--keys", "Number of keys or rows", 1_000_000, 1, int.MaxValue);
+        var keys = NumberOptions.Option("--keys", "Number of keys or rows", 1_000_000, 1, int.MaxValue);
         var sql = new Option<bool>("--sql") { Description = "Run TiDB's requests for the queries of 'measure sql'" };
         var command = new Command(
             "scans",
@@ -68,7 +68,7 @@ Example: ./tkv measure scans --keys 200000
             using var after = engines.Data.NewSnapshot();
             FindFirst(after, null, "reading every deleted key");
             FindFirst(after, null, "reading every deleted key");
-            var cleared = new ClearedRanges();
+            var cleared = new EmptyRangeCache();
             FindFirst(after, cleared, "recording the range of deleted keys");
             FindFirst(after, cleared, "skipping that range");
         }
@@ -121,7 +121,7 @@ Example: ./tkv measure scans --keys 200000
         data.Write(batch);
     }
 
-    private static void FindFirst(DataSnapshot snapshot, ClearedRanges? cleared, string how)
+    private static void FindFirst(DataSnapshot snapshot, EmptyRangeCache? cleared, string how)
     {
         var cpu = Process.GetCurrentProcess().TotalProcessorTime;
         using var scanner = new SnapshotScanner(

@@ -65,7 +65,7 @@ internal sealed class SqlScans(DataEngine data, int rows) : IResponder
         var request = new Request
         {
             Context = new Context(),
-            Tp = Job.DagType,
+            Tp = CoprocessorHandler.DagType,
             StartTs = 100,
             Data = plan.ToByteString(),
         };
@@ -82,7 +82,7 @@ internal sealed class SqlScans(DataEngine data, int rows) : IResponder
         using var snapshot = data.NewSnapshot();
         do
         {
-            ReadExecutor.Answer(task, snapshot, _clock);
+            ReadExecutor.Execute(task, snapshot, _clock);
         } while (task.Request.HasNextSlice);
         return ThreadTime.Now() - began;
     }

@@ -9,7 +9,7 @@ internal static class SqlCommand
 {
     public static Command Create()
     {
-        var port = Numbers.Option("--port", "TiDB's port", 4000, 1, ushort.MaxValue);
+        var port = NumberOptions.Option("--port", "TiDB's port", 4000, 1, ushort.MaxValue);
         var command = new Command(
             "sql",
             """

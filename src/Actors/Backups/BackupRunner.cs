@@ -8,24 +8,23 @@ using TiKvActors.Protocol.Pdpb;
 namespace TiKvActors.Actors.Backups;
 
 /// <summary>
-/// Executes the <see cref="BackupOrder"/>s of its parent, PD, on the thread pool. It stops with PD's incarnation, and
-/// cancels its work.
+/// Executes the <see cref="BackupDirective"/>s of its parent, PD, on the thread pool. It stops with PD's incarnation,
+/// and cancels its work.
 /// </summary>
 internal sealed class BackupRunner : UntypedActor
 {
     private sealed record ImportFinished(Import Import, Exception? Failure);
 
     private readonly IBackupClient? _client = NodeBackups.Get(Context.System).Client;
-    private readonly ILoggingAdapter _log = LiveLog.Of(Context);
+    private readonly ILoggingAdapter _log = DynamicLevelLog.Of(Context);
     private readonly Dictionary<string, CancellationTokenSource> _backups = [];
-    private readonly Dictionary<string, CancellationTokenSource> _feeds = [];
+    private readonly Dictionary<string, CancellationTokenSource> _logBackups = [];
     private readonly Dictionary<ulong, CancellationTokenSource> _imports = [];
     private readonly CancellationTokenSource _checks = new();
     private readonly HashSet<string> _divergedLocations = [];
 
     private IBackupClient Client =>
-        _client
-        ?? throw new InvalidOperationException("the node that runs PD has no ports for clients (tikv.grpc.enabled)");
+        _client ?? throw new InvalidOperationException("the node that runs PD has no client ports (tikv.grpc.enabled)");
 
     public static Props Props() => Akka.Actor.Props.Create(() => new BackupRunner());
 
@@ -48,14 +47,14 @@ internal sealed class BackupRunner : UntypedActor
             case LocationChecked report:
                 End(report);
                 break;
-            case StartFeed order:
-                Start(order.Feed);
+            case StartLogBackup order:
+                Start(order.LogBackupTask);
                 break;
-            case StopFeed order:
-                _ = _feeds.GetValueOrDefault(order.Name)?.CancelAsync();
+            case StopLogBackup order:
+                _ = _logBackups.GetValueOrDefault(order.Name)?.CancelAsync();
                 break;
-            case FeedEnded ended:
-                _feeds.Remove(ended.Name);
+            case LogBackupEnded ended:
+                _logBackups.Remove(ended.Name);
                 Context.Parent.Tell(ended);
                 break;
             case FinishImport { Import: var import }:
@@ -81,7 +80,7 @@ internal sealed class BackupRunner : UntypedActor
     // Cancel would run the work's continuations on this actor's thread.
     protected override void PostStop()
     {
-        foreach (var work in _backups.Values.Concat(_feeds.Values).Concat(_imports.Values).Append(_checks))
+        foreach (var work in _backups.Values.Concat(_logBackups.Values).Concat(_imports.Values).Append(_checks))
             _ = work.CancelAsync();
     }
 
@@ -101,30 +100,33 @@ internal sealed class BackupRunner : UntypedActor
         void Report(BackupRunProgress progress) => pd.Tell(new BackupProgressed(order.Name, progress), self);
     }
 
-    private void Start(FeedRecord feed)
+    private void Start(LogBackupRecord task)
     {
-        var name = feed.Spec.Name;
-        var last = feed.Progress;
+        var name = task.Spec.Name;
+        var last = task.Progress;
         var pd = Context.Parent;
         var self = Self;
-        var stop = _feeds[name] = new CancellationTokenSource();
+        var stop = _logBackups[name] = new CancellationTokenSource();
         if (last.Error.Length == 0)
-            _log.FeedStarted(name, feed.Spec.Location);
-        Task.Run(() => Client.RunFeedAsync(feed, Report, stop.Token))
-            .PipeTo(Self, failure: e => new FeedEnded(name, stop.IsCancellationRequested ? null : LogFirst(e.Message)));
+            _log.LogBackupStarted(name, task.Spec.Location);
+        Task.Run(() => Client.RunLogBackupAsync(task, Report, stop.Token))
+            .PipeTo(Self, failure: e => new LogBackupEnded(
+                name,
+                stop.IsCancellationRequested ? null : LogFirst(e.Message)
+            ));
 
-        void Report(FeedProgress progress)
+        void Report(LogBackupProgress progress)
         {
             if (progress.GapEnd > last.GapEnd)
-                _log.FeedHasGap(name, progress.GapReason);
+                _log.LogBackupHasGap(name, progress.GapReason);
             LogFirst(progress.Error);
-            pd.Tell(new FeedProgressed(name, last = progress), self);
+            pd.Tell(new LogBackupProgressed(name, last = progress), self);
         }
 
         string LogFirst(string error)
         {
             if (error.Length > 0 && last.Error.Length == 0)
-                _log.FeedFailed(name, error);
+                _log.LogBackupFailed(name, error);
             return error;
         }
     }

@@ -38,7 +38,7 @@ internal interface IBackupClient
     Task DeleteAsync(string location, string name, CancellationToken cancellationToken);
 
     /// <summary>Runs a log backup task until it is cancelled or fails.</summary>
-    Task RunFeedAsync(FeedRecord feed, Action<FeedProgress> report, CancellationToken cancellationToken);
+    Task RunLogBackupAsync(LogBackupRecord task, Action<LogBackupProgress> report, CancellationToken cancellationToken);
 
     /// <summary>Aborts an import unless it is committed, unfences its ranges, and removes it.</summary>
     Task FinishImportAsync(Import import, CancellationToken cancellationToken);

@@ -34,7 +34,9 @@ internal static class JoinConfig
             HasStore = keepsData && config.Switch("store.enabled"),
         };
         if (settings is { Service: not null, Addresses.Count: > 0 })
-            throw new ConfigurationException($"{JoinSettings.Option} and JoinService exclude each other: set only one");
+            throw new ConfigurationException(
+                $"{JoinSettings.Option} and JoinService are mutually exclusive: set only one"
+            );
         if (settings.Service is not null && !system.HasPath("akka.discovery.method"))
             throw new ConfigurationException($"JoinService ({ServicePath}) needs the setting akka.discovery.method");
         return settings;

@@ -44,7 +44,7 @@ internal static class LogMessages
 
     public static void BudgetChosen(this ILoggingAdapter log, TikvSettings settings) =>
         log.Info(
-            "TKA174 This node plans with {MemoryMiB} MiB of memory: {BlockCacheMiB} MiB for the block cache, "
+            "TKA174 This node has a memory budget of {MemoryMiB} MiB: {BlockCacheMiB} MiB for the block cache, "
                 + "and {HeapMiB} MiB of heap with {RequestsMiB} MiB for requests and {ResponsesMiB} MiB for responses",
             settings.Budget.MemoryBytes >> 20,
             settings.Storage.BlockCacheBytes >> 20,
@@ -159,10 +159,10 @@ internal static class LogMessages
         );
 
     /// <remarks>See docs/operating/configuration.md#file-descriptors.</remarks>
-    public static void TooManyTableFiles(this ILoggingAdapter log, int files, int limit) =>
+    public static void TooManySstFiles(this ILoggingAdapter log, int files, int limit) =>
         log.Warning(
-            "TKA123 Reads are slow, because the store has {Files} table files and may keep only {Limit} open. "
-                + "Raise the limit of open files (ulimit -n), and check tikv.storage.data.max-open-files",
+            "TKA123 Reads are slow, because the store has {Files} SST files and may keep only {Limit} open. "
+                + "Raise the open file limit (ulimit -n), and check tikv.storage.data.max-open-files",
             files,
             limit
         );
@@ -196,7 +196,7 @@ internal static class LogMessages
     /// id: see docs/operating/nodes.md#replace-a-dead-node.
     /// </remarks>
     public static void StoreRemoved(this ILoggingAdapter log, ulong storeId, string reason) =>
-        log.Error("TKA117 Store {StoreId} stops for good: {Reason}", storeId, reason);
+        log.Error("TKA117 Store {StoreId} stops permanently: {Reason}", storeId, reason);
 
     public static void OldVersionsNotRemoved(this ILoggingAdapter log, ulong regionId, string reason) =>
         log.Error("TKA118 Region {RegionId}: cannot remove old versions: {Reason}", regionId, reason);
@@ -220,7 +220,7 @@ internal static class LogMessages
             safePoint
         );
 
-    public static void EvidenceNotSaved(this ILoggingAdapter log, string directory, Exception cause) =>
+    public static void SyncPositionsNotSaved(this ILoggingAdapter log, string directory, Exception cause) =>
         log.Warning(
             "TKA188 Cannot write to {Directory}, "
                 + "so after a restart this node may not notice that it or another node has lost writes: {Reason}",
@@ -249,11 +249,11 @@ internal static class LogMessages
 
     /// <remarks>Check the disk, or see docs/operating/troubleshooting.md#free-a-full-disk.</remarks>
     public static void SpaceNotReturned(this ILoggingAdapter log, string directory, string reason) =>
-        log.Warning("TKA159 Cannot return the disk space of deleted data in {Directory}: {Reason}", directory, reason);
+        log.Warning("TKA159 Cannot reclaim the disk space of deleted data in {Directory}: {Reason}", directory, reason);
 
-    public static void TableDamaged(this ILoggingAdapter log, string directory, string damage) =>
+    public static void SstDamaged(this ILoggingAdapter log, string directory, string damage) =>
         log.Error(
-            "TKA150 A table file in {Directory} is damaged. The node no longer compacts its data, and must be replaced "
+            "TKA150 An SST file in {Directory} is damaged. The node no longer compacts its data, and must be replaced "
                 + "(docs/operating/recovery.md#replace-a-damaged-store): {Damage}",
             directory,
             damage
@@ -299,7 +299,7 @@ internal static class LogMessages
     public static void StoreSilent(this ILoggingAdapter log, string store) =>
         log.Info("TKA309 Heartbeats with {Store} have stopped; leaders there will be replaced", store);
 
-    public static void StoreAnswersAgain(this ILoggingAdapter log, string store) =>
+    public static void StoreRespondsAgain(this ILoggingAdapter log, string store) =>
         log.Info("TKA310 Heartbeats with {Store} have resumed", store);
 
     /// <remarks>Check whether the machine is overloaded or swaps. Otherwise report it as a bug.</remarks>
@@ -328,7 +328,7 @@ internal static class LogMessages
     /// This is expected if a site has failed, or you have moved the primary one. See docs/operating/sites.md.
     /// </remarks>
     public static void PdSiteChosen(this ILoggingAdapter log, string site) =>
-        log.Info("TKA480 PD is to serve in {Place}", site.Length == 0 ? "any site" : $"site {site}");
+        log.Info("TKA480 PD will serve in {Place}", site.Length == 0 ? "any site" : $"site {site}");
 
     public static void PdServes(this ILoggingAdapter log, ulong clusterId, int storeCount, int regionCount) =>
         log.Info(
@@ -384,7 +384,7 @@ internal static class LogMessages
     public static void PdClockBehind(this ILoggingAdapter log, string address, TimeSpan behind) =>
         log.Warning(
             "TKA414 The clock of PD's node {Address} is {BehindSeconds} s behind PD's timestamps: "
-                + "it was ahead earlier, or is wrong now. Timestamps continue at the usual pace. "
+                + "it was ahead earlier, or is wrong now. Timestamps continue at the usual rate. "
                 + "Correct the clock, and keep it synchronized (NTP)",
             address,
             (long)behind.TotalSeconds
@@ -433,7 +433,7 @@ internal static class LogMessages
         );
 
     public static void BackupStarted(this ILoggingAdapter log, string name, string location) =>
-        log.Info("TKA460 Making the scheduled backup {Backup} in {Location}", name, location);
+        log.Info("TKA460 Taking the scheduled backup {Backup} in {Location}", name, location);
 
     public static void BackupCompleted(this ILoggingAdapter log, string name, long keys, long bytes) =>
         log.Info(
@@ -457,17 +457,17 @@ internal static class LogMessages
     public static void ImportNotFinished(this ILoggingAdapter log, ulong id, string reason) =>
         log.Warning("TKA465 Cannot open the keys of import {ImportId} yet: {Reason}", id, reason);
 
-    public static void FeedStarted(this ILoggingAdapter log, string name, string location) =>
-        log.Info("TKA466 Writing the log of feed {Feed} to {Location}", name, location);
+    public static void LogBackupStarted(this ILoggingAdapter log, string name, string location) =>
+        log.Info("TKA466 Writing the log of task {Task} to {Location}", name, location);
 
     /// <remarks>See docs/operating/log-backup.md#when-something-goes-wrong.</remarks>
-    public static void FeedFailed(this ILoggingAdapter log, string name, string reason) =>
-        log.Warning("TKA467 Feed {Feed} fails, and keeps trying: {Reason}", name, reason);
+    public static void LogBackupFailed(this ILoggingAdapter log, string name, string reason) =>
+        log.Warning("TKA467 Log backup task {Task} failed and will be retried: {Reason}", name, reason);
 
     /// <remarks>See docs/operating/log-backup.md#when-something-goes-wrong.</remarks>
-    public static void FeedHasGap(this ILoggingAdapter log, string name, string reason) =>
+    public static void LogBackupHasGap(this ILoggingAdapter log, string name, string reason) =>
         log.Warning(
-            "TKA468 The log of feed {Feed} has a gap, and begins again with a full backup: {Reason}",
+            "TKA468 The log of task {Task} has a gap, and begins again with a full backup: {Reason}",
             name,
             reason
         );
@@ -475,7 +475,7 @@ internal static class LogMessages
     /// <remarks>See docs/operating/backup.md#copies-of-a-cluster.</remarks>
     public static void HistoriesDiverged(this ILoggingAdapter log, string location, string name) =>
         log.Warning(
-            "TKA469 Nothing expires in {Location}, because {Backup} is of another history of this cluster",
+            "TKA469 Nothing expires in {Location}, because {Backup} belongs to another history of this cluster",
             location,
             name
         );
@@ -498,7 +498,7 @@ internal static class LogMessages
 
     public static void MetaMembersNotChanged(this ILoggingAdapter log, string step, string reason) =>
         log.Info(
-            "TKA424 A change of the meta group's members failed and will be tried again: {Step}: {Reason}",
+            "TKA424 A change of the meta group's members failed and will be retried: {Step}: {Reason}",
             step,
             reason
         );
@@ -519,7 +519,7 @@ internal static class LogMessages
     public static void JoiningCluster(this ILoggingAdapter log, string address) =>
         log.Info("TKA601 Joining the cluster through its member {Address}", address);
 
-    public static void ClusterFounded(this ILoggingAdapter log, ulong incarnation, ulong incarnationId) =>
+    public static void ClusterFormed(this ILoggingAdapter log, ulong incarnation, ulong incarnationId) =>
         log.Info(
             "TKA602 Created Akka cluster incarnation {Incarnation} ({IncarnationId:x16}), "
                 + "because no PD node that responded is in a cluster",
@@ -536,7 +536,7 @@ internal static class LogMessages
 
     /// <remarks>Start a majority of the PD nodes.</remarks>
     public static void MetaGroupSilent(this ILoggingAdapter log, string action, Exception cause) =>
-        log.Warning("TKA605 Cannot {Action} without an answer from the meta group: {Reason}", action, cause.Message);
+        log.Warning("TKA605 Cannot {Action} without a response from the meta group: {Reason}", action, cause.Message);
 
     public static void ClientRemoved(this ILoggingAdapter log, string address) =>
         log.Info(

@@ -4,7 +4,7 @@ using System.Diagnostics.Metrics;
 namespace TiKvActors.Actors.Diagnostics;
 
 /// <summary>One value of a metric, with the labels that distinguish it from the node's other values.</summary>
-internal readonly record struct Sample(double Value, params (string Name, string Value)[] Labels);
+internal readonly record struct MetricSample(double Value, params (string Name, string Value)[] Labels);
 
 /// <summary>
 /// Publishes metrics of one node in the meter <c>TiKvActors</c>, until it is disposed. Values are read only when they
@@ -13,7 +13,7 @@ internal readonly record struct Sample(double Value, params (string Name, string
 /// <param name="address">host:port of the node's actor protocol.</param>
 internal sealed class NodeInstruments(string address) : IDisposable
 {
-    private sealed class Readers : ConcurrentDictionary<NodeInstruments, Func<IEnumerable<Sample>>>;
+    private sealed class Readers : ConcurrentDictionary<NodeInstruments, Func<IEnumerable<MetricSample>>>;
 
     /// <summary>
     /// The nodes of a process share one meter and its instruments. OpenTelemetry joins instruments of the same name,
@@ -27,25 +27,25 @@ internal sealed class NodeInstruments(string address) : IDisposable
     private readonly KeyValuePair<string, object?> _node = new("node", address);
 
     public void Gauge(string name, string description, Func<double> read) =>
-        Gauge(name, description, () => [new Sample(read())]);
+        Gauge(name, description, () => [new MetricSample(read())]);
 
-    public void Gauge(string name, string description, Func<IEnumerable<Sample>> read) =>
+    public void Gauge(string name, string description, Func<IEnumerable<MetricSample>> read) =>
         Add(name, description, read, isCounter: false);
 
     /// <summary>
     /// Publishes a value that only grows, apart from restarts. Prometheus' exporter appends <c>_total</c> to its name.
     /// </summary>
     public void Counter(string name, string description, Func<double> read) =>
-        Counter(name, description, () => [new Sample(read())]);
+        Counter(name, description, () => [new MetricSample(read())]);
 
     /// <inheritdoc cref="Counter(string,string,Func{double})"/>
-    public void Counter(string name, string description, Func<IEnumerable<Sample>> read) =>
+    public void Counter(string name, string description, Func<IEnumerable<MetricSample>> read) =>
         Add(name, description, read, isCounter: true);
 
     /// <summary>
     /// Publishes a counter whose name in TiKV or PD doesn't end in <c>_total</c>. Only a gauge keeps such a name.
     /// </summary>
-    public void CounterWithoutSuffix(string name, string description, Func<IEnumerable<Sample>> read) =>
+    public void CounterWithoutSuffix(string name, string description, Func<IEnumerable<MetricSample>> read) =>
         Gauge(name, $"{description}. Use it as a counter", read);
 
     public void Dispose()
@@ -57,7 +57,7 @@ internal sealed class NodeInstruments(string address) : IDisposable
         }
     }
 
-    private void Add(string name, string description, Func<IEnumerable<Sample>> read, bool isCounter)
+    private void Add(string name, string description, Func<IEnumerable<MetricSample>> read, bool isCounter)
     {
         lock (_gate)
         {

@@ -227,9 +227,9 @@ internal sealed class RegionLog(ILoggingAdapter log, EventLog? events = null, ul
                     reason
                 );
                 break;
-            case RaftEventKind.TransferGivenUp:
+            case RaftEventKind.TransferAborted:
                 log.RegionDebug(
-                    "TKA219 Region {RegionId}: peer {PeerId} gave up the leader transfer to peer {OtherPeerId} in "
+                    "TKA219 Region {RegionId}: peer {PeerId} aborted the leader transfer to peer {OtherPeerId} in "
                         + "term {Term}: {Reason}",
                     regionId,
                     peerId,

@@ -9,9 +9,10 @@ namespace TiKvActors.Actors.Dispatchers;
 /// <summary>
 /// The threads that several dispatchers of an actor system share, for actors that don't block. A write passes through
 /// about twenty actors, and waking a thread for each of them would cost more than their work. So a running thread also
-/// does the work that comes up meanwhile, and another one wakes only if too much is waiting (<see cref="SharedWork"/>).
-/// To use them, set this type as <c>executor</c> in the dispatchers' settings. With <c>gathers = on</c>, the
-/// dispatcher's actors let a few others run first, so that they find more messages to handle together.
+/// does the work that comes up meanwhile, and another one wakes only if too much is waiting
+/// (<see cref="SharedWorkQueue"/>). To use them, set this type as <c>executor</c> in the dispatchers' settings. With
+/// <c>gathers = on</c>, the dispatcher's actors let a few others run first, so that they find more messages to handle
+/// together.
 /// </summary>
 internal sealed class SharedThreads(Config config, IDispatcherPrerequisites prerequisites)
     : ExecutorServiceConfigurator(config, prerequisites)
@@ -52,7 +53,7 @@ internal sealed class SharedThreads(Config config, IDispatcherPrerequisites prer
     private sealed class Threads
     {
         private readonly Lock _lock = new();
-        private readonly SharedWork _work = new(Math.Max(2, Environment.ProcessorCount));
+        private readonly SharedWorkQueue _work = new(Math.Max(2, Environment.ProcessorCount));
 
         /// <summary>
         /// Released outside the lock: a woken thread often takes the core of the one that woke it, and would then wait

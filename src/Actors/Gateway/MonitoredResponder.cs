@@ -7,7 +7,8 @@ namespace TiKvActors.Actors.Gateway;
 /// <summary>
 /// Reports the end of a request to the <see cref="RequestMonitor"/>, before the client can have the response.
 /// </summary>
-internal sealed class MonitoredResponder(IResponder inner, RequestMonitor monitor, WatchedRequest request) : IResponder
+internal sealed class MonitoredResponder(IResponder inner, RequestMonitor monitor, MonitoredRequest request)
+    : IResponder
 {
     public void Respond(IMessage response)
     {

@@ -27,7 +27,7 @@ namespace TiKvActors.Actors.Gateway;
 /// gateway sends it to this store's peer of that region. Otherwise it routes the request to the regions of its keys, on
 /// any store. Requests for the same region that arrive concurrently are sent to the peer in one message, whether they
 /// came in a batch or not. Each request is answered as soon as it is done. A node with many cores has further gateways
-/// for its gRPC and in-process clients. <see cref="PlainRequests"/> are routed, although they name a region.
+/// for its gRPC and in-process clients. <see cref="ApiV1Requests"/> are routed, although they name a region.
 /// </summary>
 internal sealed class RequestGateway : UntypedActor
 {
@@ -42,18 +42,18 @@ internal sealed class RequestGateway : UntypedActor
     private readonly TikvSettings _settings;
     private readonly NodeState _node;
     private readonly RequestFactory _factory;
-    private readonly Admission _admission;
-    private readonly Admission _routed;
+    private readonly AdmissionControl _admission;
+    private readonly AdmissionControl _routed;
 
     /// <summary>The account for senders that don't release the memory of their responses themselves.</summary>
     private readonly MemoryAccount _responses;
-    private readonly RegionLog _events = new(LiveLog.Of(Context));
-    private readonly Dictionary<IActorRef, BatchReplies> _replies = [];
+    private readonly RegionLog _events = new(DynamicLevelLog.Of(Context));
+    private readonly Dictionary<IActorRef, BatchResponseCollector> _replies = [];
 
     // The requests that are not yet sent to their peers.
     private readonly Dictionary<IActorRef, List<RegionRequest>> _byPeer = [];
     private bool _isSendScheduled;
-    private readonly FirstWrites _firstWrites;
+    private readonly KeyKindGuard _firstWrites;
     private readonly ActorSelection _pd;
     private RequestRouter? _router;
 
@@ -65,7 +65,7 @@ internal sealed class RequestGateway : UntypedActor
         _admission = node.Requests;
         _routed = node.RoutedRequests;
         _responses = new MemoryAccount(node.ResponseMemory);
-        _firstWrites = new FirstWrites(Self, settings.Gateway);
+        _firstWrites = new KeyKindGuard(Self, settings.Gateway);
         _pd = Context.ActorSelection(NodePaths.LocalPd);
     }
 
@@ -99,7 +99,7 @@ internal sealed class RequestGateway : UntypedActor
             case BatchCommandsRequest batch:
                 OnBatch(batch, memory, arrivedAt);
                 break;
-            case BatchReplies replies:
+            case BatchResponseCollector replies:
                 replies.Flush(GatewaySettings.BatchResponseBytes);
                 if (replies.Outstanding == 0)
                     _replies.Remove(replies.Sender);
@@ -128,7 +128,7 @@ internal sealed class RequestGateway : UntypedActor
                 Accept(request, new DirectResponder(Sender, memory), arrivedAt);
                 ScheduleSendToPeers();
                 break;
-            case RoutedPart part:
+            case LocalSubrequest part:
                 var ofPart = part.Memory is { } account ? new ResponseMemory(account, IsMetered: true) : memory;
                 Accept(part.Request, new DirectResponder(Sender, ofPart), arrivedAt, isAdmitted: true);
                 ScheduleSendToPeers();
@@ -151,12 +151,12 @@ internal sealed class RequestGateway : UntypedActor
                 break;
             case DeadLetter:
                 break;
-            case KeyKindRecorder.Known or FirstWrites.KeyKindTimedOut:
+            case KeyKindRecorder.Known or KeyKindGuard.KeyKindTimedOut:
                 foreach (var request in _firstWrites.Take(message))
                     Submit(request);
                 ScheduleSendToPeers();
                 break;
-            case Routed routed:
+            case RoutedResponse routed:
                 routed.Scope.Respond(routed.Response);
                 break;
             default:
@@ -168,7 +168,7 @@ internal sealed class RequestGateway : UntypedActor
     private void OnBatch(BatchCommandsRequest batch, ResponseMemory memory, long arrivedAt)
     {
         if (!_replies.TryGetValue(Sender, out var replies))
-            _replies.Add(Sender, replies = new BatchReplies(Sender, Self, memory));
+            _replies.Add(Sender, replies = new BatchResponseCollector(Sender, Self, memory));
         replies.Outstanding += batch.RequestIds.Count;
         for (var i = 0; i < batch.RequestIds.Count; i++)
         {
@@ -186,7 +186,7 @@ internal sealed class RequestGateway : UntypedActor
                     responder.Respond(new BatchCommandsEmptyResponse { TestId = empty.TestId });
                     break;
                 default:
-                    replies.Add(batch.RequestIds[i], UnsupportedCommands.Answer(command));
+                    replies.Add(batch.RequestIds[i], UnsupportedCommands.Respond(command));
                     break;
             }
         }
@@ -217,14 +217,14 @@ internal sealed class RequestGateway : UntypedActor
 
         if (!isAdmitted)
         {
-            if (HeapWatch.OfProcess.IsNearlyFull() && !StoreRequest.FinishesTransaction(message))
+            if (HeapMonitor.OfProcess.IsNearlyFull() && !StoreRequest.FinishesTransaction(message))
             {
-                responder.Respond(Busy(message, HeapWatch.OfProcess.Description));
+                responder.Respond(Busy(message, HeapMonitor.OfProcess.Description));
                 return;
             }
 
             var bytes = message.CalculateSize();
-            if (!_admission.TryEnter(bytes, leavesRoom: PilesUp(message)))
+            if (!_admission.TryEnter(bytes, leavesRoom: IsBacklogged(message)))
             {
                 responder.Respond(Busy(message, $"this node already has {_admission.InFlight} requests in progress"));
                 return;
@@ -234,7 +234,7 @@ internal sealed class RequestGateway : UntypedActor
         }
 
         var context = message.Context;
-        var isPlain = PlainRequests.IsPlain(message, store.Keys.ApiVersion);
+        var isPlain = ApiV1Requests.IsApiV1(message, store.Keys.ApiVersion);
         if (isPlain || context is null or { RegionId: 0 })
         {
             if (!_routed.TryEnter())
@@ -260,7 +260,7 @@ internal sealed class RequestGateway : UntypedActor
 
         if (isPlain)
         {
-            RoutePlain(message, scope, store, watched?.Timeline);
+            RouteApiV1(message, scope, store, watched?.Timeline);
             return;
         }
 
@@ -293,7 +293,7 @@ internal sealed class RequestGateway : UntypedActor
     /// <summary>
     /// Returns whether an overloaded store has many such requests. They must not crowd out gets, commits and deletions.
     /// </summary>
-    private static bool PilesUp(IRegionRequest message) =>
+    private static bool IsBacklogged(IRegionRequest message) =>
         StoreRequest.AddsData(message)
         || message
             is PessimisticLockRequest
@@ -328,8 +328,8 @@ internal sealed class RequestGateway : UntypedActor
             : RegionErrors.Other("this node has no store (tikv.store.enabled = off): send the request to another node");
     }
 
-    private IMessage Busy(IRegionRequest message, string why) =>
-        RequestScope.Fail(message, RegionErrors.ServerIsBusy(why, PeerConfig.BusyBackoff));
+    private IMessage Busy(IRegionRequest message, string reason) =>
+        RequestScope.Fail(message, RegionErrors.ServerIsBusy(reason, PeerConfig.BusyBackoff));
 
     /// <summary>
     /// Sends the collected requests to their peers after the messages that are now in the mailbox. Collecting them
@@ -364,23 +364,23 @@ internal sealed class RequestGateway : UntypedActor
         );
 
     /// <summary>Routes the request of a raw client without a keyspace to the keyspace DEFAULT.</summary>
-    private void RoutePlain(IRegionRequest message, RequestScope scope, ServingStore store, RequestTimeline? timeline)
+    private void RouteApiV1(IRegionRequest message, RequestScope scope, ServingStore store, RequestTimeline? timeline)
     {
         var region = _node.Counters.Leaderships.Find(message.Context!.RegionId);
-        if (PlainRequests.CheckRegion(message.Context, region) is { } error)
+        if (ApiV1Requests.CheckRegion(message.Context, region) is { } error)
         {
             scope.Responder.Respond(RequestScope.Fail(message, error));
             return;
         }
 
-        var responder = new PlainResponder(scope.Responder, RequestRouter.IsWrite(message));
-        var translated = PlainRequests.Translate(message, region);
+        var responder = new ApiV1Responder(scope.Responder, RequestRouter.IsWrite(message));
+        var translated = ApiV1Requests.Translate(message, region);
         Route(translated, scope with { Responder = responder }, store, timeline, repeatsWrites: true);
     }
 
     /// <summary>
     /// Routes a request that names no region. Its parts are sent through this gateway, too, so it is awaited outside
-    /// the actor. The result comes back as a <see cref="Routed"/> message.
+    /// the actor. The result comes back as a <see cref="RoutedResponse"/> message.
     /// </summary>
     private void Route(
         IRegionRequest message,
@@ -408,8 +408,8 @@ internal sealed class RequestGateway : UntypedActor
             )
             .PipeTo(
                 Self,
-                success: response => new Routed(scope, response),
-                failure: e => new Routed(
+                success: response => new RoutedResponse(scope, response),
+                failure: e => new RoutedResponse(
                     scope,
                     RequestScope.Fail(message, RoutingError(message, $"the request could not be routed: {e.Message}"))
                 )
@@ -420,8 +420,8 @@ internal sealed class RequestGateway : UntypedActor
     /// Returns the error for a request that could not be routed. The outcome of a write is unknown, because a part of
     /// it may have reached its store.
     /// </summary>
-    private static Protocol.Errorpb.Error RoutingError(IRegionRequest message, string why) =>
-        RequestRouter.IsWrite(message) ? RegionErrors.UndeterminedResult(why) : RegionErrors.Other(why);
+    private static Protocol.Errorpb.Error RoutingError(IRegionRequest message, string reason) =>
+        RequestRouter.IsWrite(message) ? RegionErrors.UndeterminedResult(reason) : RegionErrors.Other(reason);
 
     private int MaxResponseBytes(Context? context) =>
         context is { MaxResponseBytes: > 0 }
@@ -447,4 +447,4 @@ internal sealed class RequestGateway : UntypedActor
 }
 
 /// <summary>The response to a routed request.</summary>
-internal sealed record Routed(RequestScope Scope, IMessage Response);
+internal sealed record RoutedResponse(RequestScope Scope, IMessage Response);

@@ -24,7 +24,7 @@ internal sealed class RequestRouter(ActorTransport transport, APIVersion mode, T
     /// <summary>
     /// A part of a request was refused. The response to that part is the response to the whole request.
     /// </summary>
-    private sealed class PartRefusedException(IRegionResponse response) : Exception
+    private sealed class SubrequestFailedException(IRegionResponse response) : Exception
     {
         public IRegionResponse Response => response;
     }
@@ -70,7 +70,7 @@ internal sealed class RequestRouter(ActorTransport transport, APIVersion mode, T
     {
         var asked = request.Context?.MaxExecutionDurationMs ?? 0;
         var call = new Call(
-            new Operation(request.Descriptor.Name),
+            new CallDescription(request.Descriptor.Name),
             KindOf(request, repeatsWrites),
             asked == 0 ? defaultDeadline : TimeSpan.FromMilliseconds(Math.Min(asked, uint.MaxValue)),
             transport.Environment,
@@ -88,12 +88,12 @@ internal sealed class RequestRouter(ActorTransport transport, APIVersion mode, T
         context.ReplicaRead = context.StaleRead = false;
         context.TraceParent = traceParent ?? context.TraceParent;
         if (context.Sender == RequestSender.Client)
-            context.Sender = RequestSender.RoutedPart;
+            context.Sender = RequestSender.LocalSubrequest;
         try
         {
             return await RouteAsync(new RoutedCall(call, regions, context, tryReserveRow), request, maxResponseBytes);
         }
-        catch (PartRefusedException e)
+        catch (SubrequestFailedException e)
         {
             return e.Response;
         }
@@ -250,9 +250,9 @@ internal sealed class RequestRouter(ActorTransport transport, APIVersion mode, T
             result.Kvs.AddRange(rows.Rows);
             if (!rows.ResumeKey.IsEmpty)
             {
-                const string Why =
+                const string Reason =
                     "the rows do not fit one response: scan fewer ranges or rows, or raise max_response_bytes";
-                return new RawBatchScanResponse { Kvs = { new KvPair { Error = new KeyError { Abort = Why } } } };
+                return new RawBatchScanResponse { Kvs = { new KvPair { Error = new KeyError { Abort = Reason } } } };
             }
         }
 
@@ -312,7 +312,7 @@ internal sealed class RequestRouter(ActorTransport transport, APIVersion mode, T
     {
         // A region that is split more than once keeps its id. Only its latest version is returned.
         var regions = new Dictionary<ulong, Protocol.Metapb.Region>();
-        foreach (var keys in RegionShares.GroupSplitKeys(request.AllKeys))
+        foreach (var keys in RegionBatcher.GroupSplitKeys(request.AllKeys))
         {
             await SendByRegionAsync<SplitRegionResponse>(
                 call,
@@ -388,17 +388,17 @@ internal sealed class RequestRouter(ActorTransport transport, APIVersion mode, T
     }
 
     /// <summary>Groups keys by region, and sends each region its batch, sequentially.</summary>
-    /// <exception cref="PartRefusedException"/>
+    /// <exception cref="SubrequestFailedException"/>
     private Task SendByRegionAsync<T>(
         RoutedCall routed,
         IEnumerable<ByteString> keys,
-        Func<IReadOnlyList<ShareItem>, IRegionRequest> build,
+        Func<IReadOnlyList<BatchItem>, IRegionRequest> build,
         Action<T>? take = null
     )
         where T : class, IRegionResponse =>
-        new RegionShares(routed.Regions, transport.Environment).RunAsync(
+        new RegionBatcher(routed.Regions, transport.Environment).RunAsync(
             routed.Call,
-            ShareItem.Of(keys),
+            BatchItem.Of(keys),
             async (call, region, share) =>
             {
                 if (
@@ -413,7 +413,7 @@ internal sealed class RequestRouter(ActorTransport transport, APIVersion mode, T
         );
 
     /// <summary>Sends a request to each region of a range, sequentially.</summary>
-    /// <exception cref="PartRefusedException"/>
+    /// <exception cref="SubrequestFailedException"/>
     private static Task ForEachRegionAsync<T>(
         RoutedCall call,
         ByteString start,
@@ -440,6 +440,6 @@ internal sealed class RequestRouter(ActorTransport transport, APIVersion mode, T
             part is IErrorTextResponse { Error.Length: > 0 } or SplitRegionResponse { Errors.Count: > 0 }
             || (part is IPairsResponse pairs && IsRefused(pairs))
         )
-            throw new PartRefusedException(part);
+            throw new SubrequestFailedException(part);
     }
 }

@@ -36,7 +36,7 @@ internal abstract class ReservingResponder(ResponseMemory memory) : IResponder
     public bool TryReserve(long bytes)
     {
         if (
-            HeapWatch.OfProcess.IsNearlyFull()
+            HeapMonitor.OfProcess.IsNearlyFull()
             || !memory.Account.TryTake(bytes, ReservedBytes + bytes > LargeBytes ? ForLargeResponses : 1)
         )
             return false;
@@ -68,7 +68,8 @@ internal sealed class DirectResponder(IActorRef sender, ResponseMemory memory) :
 }
 
 /// <summary>Responds to one request of a batch.</summary>
-internal sealed class BatchResponder(BatchReplies replies, ulong requestId) : ReservingResponder(replies.Memory)
+internal sealed class BatchResponder(BatchResponseCollector replies, ulong requestId)
+    : ReservingResponder(replies.Memory)
 {
     public override void Respond(IMessage response)
     {
@@ -78,8 +79,8 @@ internal sealed class BatchResponder(BatchReplies replies, ulong requestId) : Re
     }
 }
 
-/// <summary>Releases the request's slot in an <see cref="Admission"/> when the request is answered.</summary>
-internal sealed class AdmittedResponder(IResponder inner, Admission admission, int bytes = 0) : IResponder
+/// <summary>Releases the request's slot in an <see cref="AdmissionControl"/> when the request is answered.</summary>
+internal sealed class AdmittedResponder(IResponder inner, AdmissionControl admission, int bytes = 0) : IResponder
 {
     public void Respond(IMessage response)
     {
@@ -94,7 +95,7 @@ internal sealed class AdmittedResponder(IResponder inner, Admission admission, i
 /// Collects the responses for one sender of batches. A response is sent as soon as it is ready, together with all
 /// others that are ready at that time. The gateway is notified once, and again only after it has taken all responses.
 /// </summary>
-internal sealed class BatchReplies(IActorRef sender, IActorRef gateway, ResponseMemory memory)
+internal sealed class BatchResponseCollector(IActorRef sender, IActorRef gateway, ResponseMemory memory)
 {
     private readonly ConcurrentQueue<(
         ulong RequestId,

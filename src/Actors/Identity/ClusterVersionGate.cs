@@ -28,7 +28,7 @@ internal sealed class ClusterVersionGate : IExtension
     private ClusterVersionGate(ExtendedActorSystem system)
     {
         _events = system.EventStream;
-        _log = LiveLog.Of(system, typeof(ClusterVersionGate));
+        _log = DynamicLevelLog.Of(system, typeof(ClusterVersionGate));
         _current = _program.Assumed;
         KeepsData = system.Settings.Config.GetString("tikv.data-directory", "") is { Length: > 0 };
     }
@@ -85,10 +85,10 @@ internal sealed class ClusterVersionGate : IExtension
     /// </summary>
     internal bool Check(uint version)
     {
-        if (_program.WhyUnsupported(version, "the cluster") is not { } why)
+        if (_program.CheckSupports(version, "the cluster") is not { } reason)
             return true;
-        if (_refused.TrySetResult(why))
-            _log.VersionRefused(why);
+        if (_refused.TrySetResult(reason))
+            _log.VersionRefused(reason);
         return false;
     }
 

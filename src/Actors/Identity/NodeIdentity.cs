@@ -11,7 +11,7 @@ internal sealed class NodeIdentity
 {
     private readonly Lock _gate = new();
     private readonly TaskCompletionSource _known = new(TaskCreationOptions.RunContinuationsAsynchronously);
-    private volatile LocalNode _node = new(new ClusterIdentity(), new MetaMemberBook());
+    private volatile LocalNode _node = new(new ClusterIdentity(), new MetaMemberList());
 
     /// <summary>Completes when the directory has been read.</summary>
     public Task Known => _known.Task;

@@ -37,15 +37,15 @@ internal sealed class AppendBatch
     {
         try
         {
-            _ = storage.Engines.Journal.AppendAsync(_events, Answer);
+            _ = storage.Engines.Journal.AppendAsync(_events, Respond);
         }
         catch (StorageException e)
         {
-            Answer(e);
+            Respond(e);
         }
     }
 
-    private void Answer(Exception? failure)
+    private void Respond(Exception? failure)
     {
         for (var i = 0; i < _senders.Count; i++)
             _senders[i].Tell(new Appended(_events[i].SequenceNr, failure), ActorRefs.NoSender);

@@ -23,14 +23,14 @@ internal sealed class RocksDbJournal : AsyncWriteJournal
 
     private readonly StorageExtension _storage;
     private readonly PayloadCodec _codec;
-    private readonly ReplayReads _reads;
+    private readonly ReplayDispatcher _reads;
     private AppendBatch? _batch;
 
     public RocksDbJournal(Config config)
     {
         _storage = StorageExtension.Get(Context.System);
         _codec = new PayloadCodec((ExtendedActorSystem)Context.System);
-        _reads = new ReplayReads(Context.System, config.GetString("replay-dispatcher"));
+        _reads = new ReplayDispatcher(Context.System, config.GetString("replay-dispatcher"));
     }
 
     protected override bool AroundReceive(Receive receive, object message)

@@ -14,13 +14,13 @@ internal sealed class RocksDbSnapshotStore : SnapshotStore
 {
     private readonly StorageExtension _storage;
     private readonly PayloadCodec _codec;
-    private readonly ReplayReads _reads;
+    private readonly ReplayDispatcher _reads;
 
     public RocksDbSnapshotStore(Config config)
     {
         _storage = StorageExtension.Get(Context.System);
         _codec = new PayloadCodec((ExtendedActorSystem)Context.System);
-        _reads = new ReplayReads(Context.System, config.GetString("replay-dispatcher"));
+        _reads = new ReplayDispatcher(Context.System, config.GetString("replay-dispatcher"));
     }
 
     protected override async Task<SelectedSnapshot?> LoadAsync(

@@ -34,7 +34,7 @@ internal sealed class SettingsSection(Config root, string path)
     public int CountByCores(string key, int coresForEach, int min) =>
         IsAuto(key) ? Math.Max(min, Environment.ProcessorCount / coresForEach) : Count(key);
 
-    public TimeSpan Time(string key) => Read(key, "a time, such as 10s", () => _config.GetTimeSpan(key));
+    public TimeSpan Time(string key) => Read(key, "a duration, such as 10s", () => _config.GetTimeSpan(key));
 
     public TimeSpan PositiveTime(string key) => Time(key) > TimeSpan.Zero ? Time(key) : throw Invalid(key, "positive");
 

@@ -40,7 +40,7 @@ internal static class StorageSettingsReader
                     MaxBackgroundCompactions = data.CountByCores("max-background-compactions", coresForEach: 4, min: 2),
                     MaxBackgroundFlushes = Math.Max(1, Environment.ProcessorCount / 8),
                     MaxOpenFiles = data.IsAuto("max-open-files") ? budget.OpenDataFiles : FileCount(data),
-                    TableFileBytes = internals.Size("data.table-file-size"),
+                    SstFileBytes = internals.Size("data.sst-file-size"),
                 },
                 Raft = StorageSettings.Default.Raft with
                 {

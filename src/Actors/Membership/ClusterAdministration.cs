@@ -12,13 +12,13 @@ namespace TiKvActors.Actors.Membership;
 /// The actor <c>/user/tikv/cluster</c>. Tells administrators the state of the Akka cluster as this node sees it,
 /// says whether a member is safe to stop, and removes members on request.
 /// </summary>
-/// <param name="whyUnsafeToStop">Returns the reasons why this node should not stop now.</param>
-internal sealed class ClusterAdministration(Func<Task<IReadOnlyList<string>>> whyUnsafeToStop) : UntypedActor
+/// <param name="checkSafeToStop">Returns the reasons why this node should not stop now.</param>
+internal sealed class ClusterAdministration(Func<Task<IReadOnlyList<string>>> checkSafeToStop) : UntypedActor
 {
     private readonly AkkaCluster _cluster = AkkaCluster.Get(Context.System);
 
-    public static Props Props(Func<Task<IReadOnlyList<string>>> whyUnsafeToStop) =>
-        Akka.Actor.Props.Create(() => new ClusterAdministration(whyUnsafeToStop));
+    public static Props Props(Func<Task<IReadOnlyList<string>>> checkSafeToStop) =>
+        Akka.Actor.Props.Create(() => new ClusterAdministration(checkSafeToStop));
 
     protected override void OnReceive(object message)
     {
@@ -31,7 +31,7 @@ internal sealed class ClusterAdministration(Func<Task<IReadOnlyList<string>>> wh
                 Sender.Tell(new ClusterChangeResponse { Error = Change(_cluster, request) });
                 break;
             case SafeToStopRequest request when request.Address == _cluster.SelfAddress.HostAndPort():
-                whyUnsafeToStop().PipeTo(Sender, success: reasons => new SafeToStopResponse { Reasons = { reasons } });
+                checkSafeToStop().PipeTo(Sender, success: reasons => new SafeToStopResponse { Reasons = { reasons } });
                 break;
             case SafeToStopRequest request:
                 Forward(request);

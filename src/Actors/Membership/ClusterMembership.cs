@@ -33,9 +33,9 @@ internal sealed class ClusterMembership : IExtension
     private readonly AkkaCluster _cluster;
     private readonly MetaClient _group;
     private readonly IActorRef _actor;
-    private volatile string _obstacle = "";
+    private volatile string _blocker = "";
     private volatile IReadOnlyList<string> _joinWarnings = [];
-    private volatile Acceptance _claim;
+    private volatile AcceptanceStatus _claim;
 
     private ClusterMembership(ExtendedActorSystem system)
     {
@@ -47,7 +47,7 @@ internal sealed class ClusterMembership : IExtension
             throw new ConfigurationException(
                 $"the actor system \"{system.Name}\" cannot join the cluster, "
                     + $"whose members must all be named \"{SystemName}\". "
-                    + "Rename it, or keep it and run the node in a second actor system with AddTiKvActors or WithTikv"
+                    + "Rename it, or keep it and run the node in a second actor system with AddTikvNode or WithTikv"
             );
         Owner = system.Settings.Setup.Get<NodeOwnerSetup>().GetOrElse(new NodeOwnerSetup());
         var join = JoinConfig.Read(system.Settings.Config);
@@ -60,7 +60,7 @@ internal sealed class ClusterMembership : IExtension
             throw new ArgumentException(
                 $"{JoinSettings.Option} is empty: a node without the role pd needs the nodes of its cluster"
             );
-        _claim = Join.MayRunPd ? Acceptance.Awaited : Acceptance.Given;
+        _claim = Join.MayRunPd ? AcceptanceStatus.Awaited : AcceptanceStatus.Given;
         _cluster = AkkaCluster.Get(system);
         if (!_cluster.Settings.SeedNodes.IsEmpty)
             throw new ArgumentException(
@@ -111,10 +111,10 @@ internal sealed class ClusterMembership : IExtension
     public Task<string> Refused => _refused.Task;
 
     /// <summary>Why the node can't join or form a cluster at the moment; empty if it can.</summary>
-    public string Obstacle
+    public string Blocker
     {
-        get => _obstacle;
-        internal set => _obstacle = value;
+        get => _blocker;
+        internal set => _blocker = value;
     }
 
     /// <inheritdoc cref="ClusterJoin.Warnings"/>
@@ -125,7 +125,7 @@ internal sealed class ClusterMembership : IExtension
     }
 
     /// <inheritdoc cref="ClusterJoin.IsSettled"/>
-    internal Acceptance Claim
+    internal AcceptanceStatus Claim
     {
         get => _claim;
         set => _claim = value;
@@ -168,7 +168,7 @@ internal sealed class ClusterMembership : IExtension
     /// </summary>
     internal void NoteSingletonEnded() => _actor.Tell(new MembershipActor.SingletonEnded(), ActorRefs.NoSender);
 
-    internal void Refuse(string why) => _refused.TrySetResult(why);
+    internal void Refuse(string error) => _refused.TrySetResult(error);
 
     internal sealed class Provider : ExtensionIdProvider<ClusterMembership>
     {

@@ -34,19 +34,19 @@ internal sealed class JoinDriver(
 
     private sealed record Discovered(IEnumerable<string> Addresses, string? Error);
 
-    private sealed record GroupAnswered(MetaMembersResponse Response);
+    private sealed record GroupResponded(MetaMembersResponse Response);
 
     private readonly ClusterJoin _join = new(membership.Join, timing, membership.Owner.IsRestart);
     private readonly MetaClient _group = MetaClient.Get(context.System);
-    private readonly ILoggingAdapter _log = LiveLog.Of(context);
+    private readonly ILoggingAdapter _log = DynamicLevelLog.Of(context);
     private readonly bool _hasPdRole = AkkaCluster.Get(context.System).SelfRoles.Contains(PdSingleton.Role);
     private bool _changesRole;
-    private TimeSpan _logsObstacleAt;
+    private TimeSpan _logsBlockerAt;
 
     /// <inheritdoc cref="ClusterJoin.IsConfirmed"/>
     public bool IsConfirmed => _join.IsConfirmed;
 
-    public void Tick(ClusterView view, TimeSpan now)
+    public void Tick(AkkaClusterView view, TimeSpan now)
     {
         if (_changesRole || Describe(view) is not { } node)
             return;
@@ -58,23 +58,23 @@ internal sealed class JoinDriver(
         foreach (var warning in _join.Warnings.Except(membership.JoinWarnings))
             _log.JoinListWrong(warning);
         membership.JoinWarnings = _join.Warnings;
-        PublishObstacle(now);
-        membership.Claim = new Acceptance(_join.IsSettled && !_changesRole, _join.GroupError);
+        PublishBlocker(now);
+        membership.Claim = new AcceptanceStatus(_join.IsSettled && !_changesRole, _join.GroupError);
     }
 
     /// <summary>Completes the response to a probe, unless the node has not read its directory yet.</summary>
-    public void Answer(string caller, MembershipResponse response, ClusterView view, TimeSpan now)
+    public void Respond(string caller, MembershipResponse response, AkkaClusterView view, TimeSpan now)
     {
         var node = Describe(view);
         response.Identity = node?.Identity;
-        response.Join = node is null ? null : _join.Answer(caller, node, now);
+        response.Join = node is null ? null : _join.Respond(caller, node, now);
     }
 
     /// <summary>Handles the response to a probe.</summary>
     public void Receive(MembershipResponse response, TimeSpan now)
     {
         if (response.Identity is { } identity)
-            _join.Receive(new Contact(response.From.Address, identity, response.Join ?? new JoinState()), now);
+            _join.Receive(new ProbedNode(response.From.Address, identity, response.Join ?? new JoinState()), now);
     }
 
     /// <returns>False if the message is not the result of an action.</returns>
@@ -85,27 +85,27 @@ internal sealed class JoinDriver(
             case Discovered discovered:
                 _join.Discovered(discovered.Addresses, discovered.Error, now);
                 return true;
-            case GroupAnswered answered:
-                _join.GroupAnswered(answered.Response);
+            case GroupResponded answered:
+                _join.GroupResponded(answered.Response);
                 return true;
             default:
                 return false;
         }
     }
 
-    private void PublishObstacle(TimeSpan now)
+    private void PublishBlocker(TimeSpan now)
     {
-        if (_join.Obstacle != membership.Obstacle)
-            _logsObstacleAt = now + _logDelay;
-        membership.Obstacle = _join.Obstacle;
-        if (_join.Obstacle.Length == 0 || now < _logsObstacleAt)
+        if (_join.Blocker != membership.Blocker)
+            _logsBlockerAt = now + _logDelay;
+        membership.Blocker = _join.Blocker;
+        if (_join.Blocker.Length == 0 || now < _logsBlockerAt)
             return;
-        _logsObstacleAt = TimeSpan.MaxValue;
-        _log.JoinWaits(_join.Obstacle);
+        _logsBlockerAt = TimeSpan.MaxValue;
+        _log.JoinWaits(_join.Blocker);
     }
 
-    private LocalNode? Describe(ClusterView view) =>
-        _group.Identity.Describe() is { } node ? node with { Book = _group.Book, View = view } : null;
+    private LocalNode? Describe(AkkaClusterView view) =>
+        _group.Identity.Describe() is { } node ? node with { MemberList = _group.MemberList, View = view } : null;
 
     private void Perform(JoinAction action)
     {
@@ -126,7 +126,7 @@ internal sealed class JoinDriver(
                 break;
             case JoinAction.UseGroup use:
                 _group.Identity.UseGroup(use.GroupId);
-                _group.UpdateMembers(use.Book, use.ReplacesBook);
+                _group.UpdateMembers(use.MemberList, use.ReplacesMemberList);
                 break;
             case JoinAction.RecordAddress moved:
                 _group.RecordAddress(moved.MemberId, moved.Address);
@@ -134,7 +134,7 @@ internal sealed class JoinDriver(
             case JoinAction.AskGroup ask:
                 MembersProxy
                     .AskAsync(_group, ask.Request)
-                    .PipeTo(context.Self, success: response => new GroupAnswered(response));
+                    .PipeTo(context.Self, success: response => new GroupResponded(response));
                 break;
             case JoinAction.StartMember when !_hasPdRole:
                 ChangeRole(RestartCause.BecomesPdNode, "this node becomes a PD node");
@@ -164,8 +164,8 @@ internal sealed class JoinDriver(
         var (host, port) = NetworkAddress.Split(self.Address)!.Value;
         var found = await Discovery
             .Get(system)
-            .Default.Lookup(new Lookup(service, PortName, "tcp"), timing.AnswerTimeout)
-            .WaitAsync(2 * timing.AnswerTimeout)
+            .Default.Lookup(new Lookup(service, PortName, "tcp"), timing.ResponseTimeout)
+            .WaitAsync(2 * timing.ResponseTimeout)
             .ConfigureAwait(false);
         // Other nodes are probably named like this one: by an IP address, or else by a host name.
         var usesIp = IPAddress.TryParse(host, out _);

@@ -79,9 +79,9 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
     private readonly CrashedMembers _crashed = new();
     private readonly ClusterVersionGate _version = ClusterVersionGate.Get(Context.System);
     private readonly MonotonicClock _clock = new(TimeProvider.System);
-    private readonly ILoggingAdapter _log = LiveLog.Of(Context);
+    private readonly ILoggingAdapter _log = DynamicLevelLog.Of(Context);
     private ClusterEvent.CurrentClusterState? _viewSource;
-    private ClusterView _view = ClusterView.None;
+    private AkkaClusterView _view = AkkaClusterView.None;
     private MemberPhase? _end;
     private bool _isLeader;
 
@@ -180,7 +180,7 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
                 break;
             case CommitEnded ended:
                 if (ended.Committed)
-                    _log.ClusterFounded(ended.Number, ended.Id);
+                    _log.ClusterFormed(ended.Number, ended.Id);
                 _formation.CommitEnded(now);
                 break;
             case CommitUnknown unknown:
@@ -188,13 +188,13 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
                 _formation.CommitEnded(now);
                 break;
             case MembershipRequest request:
-                if (_formation.Answer(request, View()) is { } answer)
+                if (_formation.Respond(request, View()) is { } reply)
                 {
-                    answer.Identity = _group.Identity.Current;
-                    answer.ClusterVersion = _version.Current;
+                    reply.Identity = _group.Identity.Current;
+                    reply.ClusterVersion = _version.Current;
                     if (request.Round == 0 && Sender.Path.Address.HasGlobalScope)
-                        _join.Answer(Sender.Path.Address.HostAndPort(), answer, View(), now);
-                    Sender.Tell(answer);
+                        _join.Respond(Sender.Path.Address.HostAndPort(), reply, View(), now);
+                    Sender.Tell(reply);
                 }
 
                 break;
@@ -204,7 +204,7 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
             case MembershipResponse:
                 break;
             case SingletonEnded { IsSettled: false }:
-                Timers.StartSingleTimer("singleton", new SingletonEnded(IsSettled: true), _settings.AnswerTimeout);
+                Timers.StartSingleTimer("singleton", new SingletonEnded(IsSettled: true), _settings.ResponseTimeout);
                 break;
             case SingletonEnded:
                 _formation.SingletonEnded(View());
@@ -281,7 +281,7 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
     {
         // A node that is not Up may still have to learn the cluster's version, so a low one proves nothing.
         var isEvidence =
-            response.Standing == ClusterStanding.Up
+            response.MembershipStatus == MembershipStatus.Up
             || (isSame && response.ClusterVersion > ProgramVersion.Current.Newest);
         return View().Phase != MemberPhase.Outside
             || !isEvidence
@@ -335,7 +335,7 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
                 Join(join.Address);
                 break;
             case FormationAction.Restart restart:
-                _log.RestartNeeded(restart.Reason.Why);
+                _log.RestartNeeded(restart.Reason.Reason);
                 _membership.Restart(restart.Reason);
                 break;
         }
@@ -446,14 +446,14 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
     private static ClusterIncarnation? IncarnationOf(MetaRecord? record) =>
         record is null ? null : ClusterIncarnation.Parser.ParseFrom(record.Value);
 
-    private ClusterView View()
+    private AkkaClusterView View()
     {
         var state = _cluster.State;
         if (ReferenceEquals(state, _viewSource) && _end is null)
             return _view;
         _viewSource = state;
         var members = state.Members.Where(m => m.Status is not (MemberStatus.Down or MemberStatus.Removed)).ToList();
-        _view = new ClusterView(
+        _view = new AkkaClusterView(
             _end ?? PhaseOf(state.Members.FirstOrDefault(m => m.UniqueAddress == _cluster.SelfUniqueAddress)),
             members.Select(m => Convert(m.UniqueAddress)).ToHashSet(),
             members.Where(IsClient).Select(m => Convert(m.UniqueAddress)).ToHashSet()

@@ -21,7 +21,7 @@ internal sealed class VersionReporter(ClusterMembership membership) : UntypedAct
         public static readonly Report Instance = new();
     }
 
-    private sealed record Refused(string Why);
+    private sealed record Refused(string Reason);
 
     private static readonly TimeSpan _interval = TimeSpan.FromSeconds(2);
 
@@ -36,7 +36,7 @@ internal sealed class VersionReporter(ClusterMembership membership) : UntypedAct
     protected override void PreStart()
     {
         Timers.StartPeriodicTimer(nameof(Report), Report.Instance, _interval);
-        _version.Refused.PipeTo(Self, success: why => new Refused(why));
+        _version.Refused.PipeTo(Self, success: reason => new Refused(reason));
     }
 
     protected override void OnReceive(object message)
@@ -54,7 +54,7 @@ internal sealed class VersionReporter(ClusterMembership membership) : UntypedAct
                 // PD isn't serving yet, or the sender is not PD.
                 break;
             case Refused refused:
-                membership.Refuse(refused.Why);
+                membership.Refuse(refused.Reason);
                 break;
             default:
                 Unhandled(message);

@@ -16,9 +16,9 @@ namespace TiKvActors.Actors.Meta;
 internal sealed class MemberCache
 {
     /// <param name="Members">Empty until the node has found its cluster.</param>
-    public sealed record Contents(MetaMemberBook Book, IReadOnlyList<MetaMember> Members);
+    public sealed record Contents(MetaMemberList MemberList, IReadOnlyList<MetaMember> Members);
 
-    private static readonly Contents _empty = new(new MetaMemberBook(), []);
+    private static readonly Contents _empty = new(new MetaMemberList(), []);
 
     private readonly Lock _gate = new();
     private readonly string? _file;
@@ -32,30 +32,30 @@ internal sealed class MemberCache
     {
         _file = directory.Length == 0 ? null : FileIn(directory);
         _log = log;
-        _current = ContentsOf(Read(_file, log) ?? _empty.Book, _empty) ?? _empty;
+        _current = ContentsOf(Read(_file, log) ?? _empty.MemberList, _empty) ?? _empty;
     }
 
     public Contents Current => _current;
 
     /// <summary>Returns the table that a node has saved in its directory; null if it has saved none.</summary>
-    public static MetaMemberBook? Peek(string directory) =>
-        Read(FileIn(directory), NoLogger.Instance) is { Table: not null } book ? book : null;
+    public static MetaMemberList? Peek(string directory) =>
+        Read(FileIn(directory), NoLogger.Instance) is { Table: not null } memberList ? memberList : null;
 
     /// <param name="replaces">
     /// True if the known table may be of another group, so that its revision means nothing.
     /// </param>
     /// <returns>Whether this changed the member list.</returns>
-    public bool Update(MetaMemberBook book, bool replaces = false)
+    public bool Update(MetaMemberList memberList, bool replaces = false)
     {
         lock (_gate)
         {
             var known = replaces ? _empty : _current;
-            var isNewer = known.Book.Table is null || book.Revision > known.Book.Revision;
-            if (!isNewer || ContentsOf(book, known) is not { } contents)
+            var isNewer = known.MemberList.Table is null || memberList.Revision > known.MemberList.Revision;
+            if (!isNewer || ContentsOf(memberList, known) is not { } contents)
                 return false;
             _current = contents;
             // Write one version after the other, so that the newest remains.
-            _written = _written.ContinueWith(_ => Write(book), TaskScheduler.Default);
+            _written = _written.ContinueWith(_ => Write(memberList), TaskScheduler.Default);
             return true;
         }
     }
@@ -77,24 +77,24 @@ internal sealed class MemberCache
     }
 
     /// <returns>Null if the table has no current members.</returns>
-    private static Contents? ContentsOf(MetaMemberBook book, Contents known) =>
-        book.Table is { } table && MemberTable.Present(table) is { Count: > 0 } members
+    private static Contents? ContentsOf(MetaMemberList memberList, Contents known) =>
+        memberList.Table is { } table && MemberTable.Present(table) is { Count: > 0 } members
             ? new Contents(
-                book,
+                memberList,
                 [.. members.Select(m => IsNewEntry(m, known) ? m : known.Members.First(old => old.Id == m.Id))]
             )
             : null;
 
     private static bool IsNewEntry(MetaMember member, Contents known) =>
-        known.Book.Table is not { } table || !MemberTable.Present(table).Contains(member);
+        known.MemberList.Table is not { } table || !MemberTable.Present(table).Contains(member);
 
     private static string FileIn(string directory) => Path.Combine(directory, "members");
 
-    private static MetaMemberBook? Read(string? file, ILoggingAdapter log)
+    private static MetaMemberList? Read(string? file, ILoggingAdapter log)
     {
         try
         {
-            return file is null || !File.Exists(file) ? null : MetaMemberBook.Parser.Parse(File.ReadAllBytes(file));
+            return file is null || !File.Exists(file) ? null : MetaMemberList.Parser.Parse(File.ReadAllBytes(file));
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException or InvalidDataException)
         {
@@ -104,14 +104,14 @@ internal sealed class MemberCache
         }
     }
 
-    private void Write(MetaMemberBook book)
+    private void Write(MetaMemberList memberList)
     {
         // Don't create the directory here: the code that opens it has to know whether it is new.
         if (_file is null || !Directory.Exists(Path.GetDirectoryName(_file)))
             return;
         try
         {
-            File.WriteAllBytes(_file + ".tmp", book.ToByteArray());
+            File.WriteAllBytes(_file + ".tmp", memberList.ToByteArray());
             File.Move(_file + ".tmp", _file, overwrite: true);
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)

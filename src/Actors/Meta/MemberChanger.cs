@@ -28,7 +28,7 @@ internal sealed class MemberChanger(
     MemberTracker tracker
 )
 {
-    private sealed record MembersAnswered(MetaReply Reply, MetaMembersResponse Response);
+    private sealed record MembersResponded(MetaReply Reply, MetaMembersResponse Response);
 
     private sealed record StepEnded(long Number, MemberStep Step, string? Failure)
     {
@@ -74,7 +74,7 @@ internal sealed class MemberChanger(
                 return true;
             case StepEnded:
                 return true;
-            case MembersAnswered answered:
+            case MembersResponded answered:
                 answered.Reply.Send(new MetaResponse { Members = answered.Response });
                 return true;
             default:
@@ -98,15 +98,15 @@ internal sealed class MemberChanger(
     {
         if (_view is not { } view)
         {
-            reply.Send(new MetaResponse { Error = WhyNotLeader() });
+            reply.Send(new MetaResponse { Error = NotLeaderError() });
             return;
         }
 
         if (request.List is null && store.Now - _leaderSince < _livenessTimeout)
         {
             // Respond with an error after which the client retries. It would not retry a refusal.
-            var why = $"member {_self} has just become leader, and does not know yet which members are alive";
-            reply.Send(new MetaResponse { Error = RegionErrors.ServerIsBusy(why, TimeSpan.Zero) });
+            var reason = $"member {_self} has just become leader, and does not know yet which members are alive";
+            reply.Send(new MetaResponse { Error = RegionErrors.ServerIsBusy(reason, TimeSpan.Zero) });
             return;
         }
 
@@ -126,21 +126,21 @@ internal sealed class MemberChanger(
                     })
                     .ConfigureAwait(false);
                 response.Verdict = decided.Verdict;
-                response.Why = decided.Why;
+                response.Reason = decided.Reason;
                 if (decided.Verdict == Verdict.Accepted)
                     response.Members.Add(MemberPlan.Describe(table, view));
             }
             catch (Exception e) when (e is MetaGroupException or AskTimeoutException)
             {
                 response.Verdict = Verdict.Unknown;
-                response.Why = e.Message;
+                response.Reason = e.Message;
             }
 
-            return new MembersAnswered(reply, response);
+            return new MembersResponded(reply, response);
         }
     }
 
-    private Error WhyNotLeader()
+    private Error NotLeaderError()
     {
         if (_status is not { } status)
             return router.Find(MetaRegion.Id) is null
@@ -185,11 +185,11 @@ internal sealed class MemberChanger(
         // Plan only if the table and the configuration were read together and are still current. The epoch in the
         // request keeps the step from being applied to a later configuration.
         if (
-            _rows.Book is { Table: var table }
+            _rows.MemberList is { Table: var table }
             && region.Equals(status.Region)
             && MemberPlan.Next(table, _view) is { } step
         )
-            ExecuteStep(step, _rows.Book.Revision, status, now);
+            ExecuteStep(step, _rows.MemberList.Revision, status, now);
         else if (move is not null)
             ExecuteStep(move, revision: 0, status, now);
     }
@@ -233,7 +233,11 @@ internal sealed class MemberChanger(
                     .PipeTo(
                         self,
                         self,
-                        success: put => new StepEnded(number, step, put ? null : "another change was faster"),
+                        success: put => new StepEnded(
+                            number,
+                            step,
+                            put ? null : "a concurrent change was committed first"
+                        ),
                         failure: e => new StepEnded(number, step, e.GetBaseException().Message)
                     );
                 break;
@@ -242,11 +246,11 @@ internal sealed class MemberChanger(
 
     private void OnStepEnded(StepEnded ended)
     {
-        if (ended.Failure is { } why)
+        if (ended.Failure is { } reason)
         {
             // Retry at the next check, not immediately: the step could be refused again immediately.
             _stepDeadline = null;
-            host.Log.MetaMembersNotChanged(ended.What, why);
+            host.Log.MetaMembersNotChanged(ended.What, reason);
             return;
         }
 

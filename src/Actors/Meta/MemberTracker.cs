@@ -38,7 +38,7 @@ internal sealed class MemberTracker(
     /// <param name="PdSites">See <see cref="PdSiteRecord.Read"/>.</param>
     public sealed record RowsRead(
         Region? Region,
-        MetaMemberBook? Book,
+        MetaMemberList? MemberList,
         ulong ClusterId = 0,
         long LastPdEvent = 0,
         IReadOnlyList<string>? PdSites = null
@@ -46,7 +46,7 @@ internal sealed class MemberTracker(
 
     private sealed record CheckMembers;
 
-    private sealed record HelloAnswered(ulong MemberId, IActorRef Sender, MetaHelloResponse? Response);
+    private sealed record HelloResponded(ulong MemberId, IActorRef Sender, MetaHelloResponse? Response);
 
     private sealed record TableRequestEnded;
 
@@ -69,7 +69,8 @@ internal sealed class MemberTracker(
     private bool _isRequestingTable;
     private bool _hasReportedRemoval;
 
-    private bool IsRemoved => client.Book.Table is { } table && MemberTable.Find(table, _self) is { Removed: true };
+    private bool IsRemoved =>
+        client.MemberList.Table is { } table && MemberTable.Find(table, _self) is { Removed: true };
 
     public void Start(TimeSpan interval)
     {
@@ -84,7 +85,7 @@ internal sealed class MemberTracker(
             case CheckMembers:
                 CheckRows();
                 return true;
-            case HelloAnswered answered:
+            case HelloResponded answered:
                 _answering.Remove(answered.MemberId);
                 if (answered.Response is { } response)
                     answered.Sender.Tell(response);
@@ -121,11 +122,11 @@ internal sealed class MemberTracker(
             return new RowsRead(null, null);
         var view = new MetaSnapshotView(snapshot);
         var cluster = ClusterRecord.ReadId(view);
-        var lastPdEvent = MetaQueries.Answer(_lastPdEvent, view).HighestSequenceNr;
-        var book = MetaRecords.Read(view, MemberTable.Record) is { } record
-            ? new MetaMemberBook { Revision = record.Revision, Table = MetaMemberTable.Parser.ParseFrom(record.Value) }
+        var lastPdEvent = MetaQueries.Execute(_lastPdEvent, view).HighestSequenceNr;
+        var memberList = MetaRecords.Read(view, MemberTable.Record) is { } record
+            ? new MetaMemberList { Revision = record.Revision, Table = MetaMemberTable.Parser.ParseFrom(record.Value) }
             : null;
-        return new RowsRead(state.Region, book, cluster, lastPdEvent, PdSiteRecord.Read(view));
+        return new RowsRead(state.Region, memberList, cluster, lastPdEvent, PdSiteRecord.Read(view));
     }
 
     public void OnRows(RowsRead rows)
@@ -133,16 +134,16 @@ internal sealed class MemberTracker(
         _isReadingRows = false;
         client.Identity.SetCluster(rows.ClusterId);
         client.PdJournal.Saw(rows.LastPdEvent);
-        if (rows.Book is { } book)
-            client.UpdateMembers(book);
+        if (rows.MemberList is { } memberList)
+            client.UpdateMembers(memberList);
         FollowAddresses();
         if (rows.Region is null)
             // Without rows of its own, this member has to ask whether it still belongs to the group.
             RequestTable(() => client.ReadRecordAsync(MemberTable.Record));
-        else if (OldAddress(rows.Book?.Table) is { } old)
+        else if (OldAddress(rows.MemberList?.Table) is { } old)
             Move(old);
-        var hasItsRole = rows.Region is { } region && MemberPlan.HasItsRole(_self, region, rows.Book?.Table);
-        memberStatus.Acceptance = IsRemoved || hasItsRole ? Acceptance.Given : Acceptance.Awaited;
+        var hasItsRole = rows.Region is { } region && MemberPlan.HasItsRole(_self, region, rows.MemberList?.Table);
+        memberStatus.Acceptance = IsRemoved || hasItsRole ? AcceptanceStatus.Given : AcceptanceStatus.Awaited;
         if (IsRemoved && rows.Region is null && !_hasReportedRemoval)
         {
             _hasReportedRemoval = true;
@@ -248,7 +249,7 @@ internal sealed class MemberTracker(
                 first.Select(f => f.Id == _self ? f : client.Members.FirstOrDefault(m => m.Id == f.Id) ?? f)
             )
             : throw new MetaGroupException(
-                "the group has no table of members yet, and only a member of the first configuration can create it"
+                "the group has no member table yet, and only a member of the first configuration can create it"
             );
 
     public void AdmitAdded(MetaHello hello)
@@ -270,12 +271,12 @@ internal sealed class MemberTracker(
                         return decided.Table;
                     })
                     .ConfigureAwait(false);
-                return new HelloAnswered(id, sender, admission.Answer(hello, decided));
+                return new HelloResponded(id, sender, admission.Respond(hello, decided));
             }
             catch (Exception e) when (e is MetaGroupException or AskTimeoutException)
             {
                 // The member resends its hello.
-                return new HelloAnswered(id, sender, null);
+                return new HelloResponded(id, sender, null);
             }
         }
     }

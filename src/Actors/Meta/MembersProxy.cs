@@ -33,7 +33,7 @@ internal sealed class MembersProxy : UntypedActor
         }
         catch (Exception e) when (e is MetaGroupException or AskTimeoutException)
         {
-            return new MetaMembersResponse { Verdict = Verdict.Unknown, Why = e.Message };
+            return new MetaMembersResponse { Verdict = Verdict.Unknown, Reason = e.Message };
         }
     }
 }

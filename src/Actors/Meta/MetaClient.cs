@@ -28,9 +28,9 @@ internal sealed class MetaClient : IExtension
         var self = system.Provider.DefaultAddress.HostAndPort();
         // The Caller actor normally ends each call in time. This timeout applies if that actor has stopped.
         _askTimeout = MetaCallTimes.Deadline + MetaCallTimes.AttemptTimeout;
-        Clock = new MonotonicClock(NodeRecords.Get(system).Time);
-        PdJournal = new JournalWatch(() => Clock.Now);
-        _cache = new MemberCache(directory, LiveLog.Of(system, typeof(MemberCache)));
+        Clock = new MonotonicClock(NodeMonitoringData.Get(system).Time);
+        PdJournal = new JournalTailTracker(() => Clock.Now);
+        _cache = new MemberCache(directory, DynamicLevelLog.Of(system, typeof(MemberCache)));
         if (directory.Length == 0)
             Identity.SetMember(null, isRunning: false);
         _caller = system.SystemActorOf(Caller.Props(_cache, Identity, self), "tikv-meta-client");
@@ -43,7 +43,7 @@ internal sealed class MetaClient : IExtension
     public MonotonicClock Clock { get; }
 
     /// <summary>What this node's member of the group knows about PD's journal.</summary>
-    public JournalWatch PdJournal { get; }
+    public JournalTailTracker PdJournal { get; }
 
     /// <summary>The members of the group, as far as this node knows; empty until it has found its cluster.</summary>
     public IReadOnlyList<MetaMember> Members => _cache.Current.Members;
@@ -52,13 +52,13 @@ internal sealed class MetaClient : IExtension
     public ulong? MemberAt(string address) => Members.FirstOrDefault(m => m.Address == address)?.Id;
 
     /// <summary>The newest known member table. Its revision is 0 until the first change.</summary>
-    public MetaMemberBook Book => _cache.Current.Book;
+    public MetaMemberList MemberList => _cache.Current.MemberList;
 
     /// <summary>Updates the member table, unless the known one is at least as new.</summary>
     /// <inheritdoc cref="MemberCache.Update" path="/param"/>
-    public void UpdateMembers(MetaMemberBook book, bool replaces = false)
+    public void UpdateMembers(MetaMemberList memberList, bool replaces = false)
     {
-        if (_cache.Update(book, replaces))
+        if (_cache.Update(memberList, replaces))
             _caller.Tell(Caller.MembersChanged.Instance);
     }
 
@@ -122,8 +122,8 @@ internal sealed class MetaClient : IExtension
 
     /// <exception cref="MetaGroupException">There was no response in time.</exception>
     /// <exception cref="AskTimeoutException">The actor system terminates.</exception>
-    public async Task<MetaAnswer> QueryAsync(string persistenceId, MetaQuery query) =>
-        (await CallAsync(persistenceId, new MetaRequest { Query = query }).ConfigureAwait(false)).Answer;
+    public async Task<MetaQueryResult> QueryAsync(string persistenceId, MetaQuery query) =>
+        (await CallAsync(persistenceId, new MetaRequest { Query = query }).ConfigureAwait(false)).QueryResult;
 
     /// <summary>
     /// Sends an administrative request about the group's members to the leader, and returns its response.
@@ -144,7 +144,7 @@ internal sealed class MetaClient : IExtension
                     + (result.Fenced.Writer.Length == 0 ? "" : $" (writer {result.Fenced.Writer})")
             ),
             MetaResult.KindOneofCase.Invalid => new MetaGroupException(
-                $"the meta group refused a command of {key}: {result.Invalid.Why}"
+                $"the meta group refused a command of {key}: {result.Invalid.Reason}"
             ),
             var other => new MetaGroupException(
                 $"the meta group sent an unknown result, {other}, to {key}: it may be newer than this program"
@@ -227,7 +227,7 @@ internal sealed class MetaClient : IExtension
                 case MetaResponse response:
                     // Update the members first: the response may name a leader that only the newer table contains.
                     // Until the node names its group, a member of another one may answer.
-                    if (_identity.GroupId != 0 && response.Book is { } book && _cache.Update(book))
+                    if (_identity.GroupId != 0 && response.MemberList is { } memberList && _cache.Update(memberList))
                         _calls.SetMembers(_cache.Current.Members);
                     _calls.Receive(response, now);
                     break;
@@ -256,7 +256,7 @@ internal sealed class MetaClient : IExtension
 
             foreach (var attempt in _calls.Attempts)
             {
-                attempt.Request.BookRevision = _cache.Current.Book.Revision;
+                attempt.Request.MemberListRevision = _cache.Current.MemberList.Revision;
                 attempt.Request.GroupId = _identity.GroupId;
                 attempt.Request.ClusterVersion = _version.Current;
                 Context

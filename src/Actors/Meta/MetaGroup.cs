@@ -28,7 +28,7 @@ namespace TiKvActors.Actors.Meta;
 internal sealed class MetaMemberStatus
 {
     /// <summary>Whether the meta group has accepted the member.</summary>
-    public volatile Acceptance Acceptance = Acceptance.Awaited;
+    public volatile AcceptanceStatus Acceptance = AcceptanceStatus.Awaited;
 }
 
 /// <summary>
@@ -56,7 +56,7 @@ internal sealed class MetaGroup(
 
     private sealed record Recorded(IActorRef Sender, MetaHelloResponse Response);
 
-    private sealed record Founded(PeerStart? Start);
+    private sealed record Bootstrapped(PeerStart? Start);
 
     private sealed record Added;
 
@@ -165,7 +165,7 @@ internal sealed class MetaGroup(
             case Loaded loaded:
                 var first = loaded.IsAdmitted ? loaded.Membership.First : _firstMembers;
                 _admission = new MetaAdmission(first, loaded.Membership);
-                _client.UpdateMembers(new MetaMemberBook { Table = MemberTable.Of(first) });
+                _client.UpdateMembers(new MetaMemberList { Table = MemberTable.Of(first) });
                 _client.Identity.SetCluster(loaded.ClusterId);
                 Identify();
                 if (loaded.IsAdmitted)
@@ -210,7 +210,14 @@ internal sealed class MetaGroup(
     }
 
     private MetaReply Reply(MetaRequest request) =>
-        new(request.Id, _client.Book is { } book && book.Revision > request.BookRevision ? book : null, Sender, Self);
+        new(
+            request.Id,
+            _client.MemberList is { } memberList && memberList.Revision > request.MemberListRevision
+                ? memberList
+                : null,
+            Sender,
+            Self
+        );
 
     // ---- Admitting
 
@@ -230,15 +237,15 @@ internal sealed class MetaGroup(
                 FoundGroupIfAdmitted();
                 break;
             case MetaHelloResponse response:
-                if (_admission.Receive(response) is { } why)
-                    OnObstacle(why, response);
+                if (_admission.Receive(response) is { } reason)
+                    OnBlocker(reason, response);
                 if (_admission.Membership.Added)
                     JoinAsAddedMember();
                 else
                     FoundGroupIfAdmitted();
                 break;
-            case Founded founded:
-                Serve(null, founded.Start);
+            case Bootstrapped bootstrapped:
+                Serve(null, bootstrapped.Start);
                 break;
             case Added:
                 _host.Log.MetaMemberAdded(_self);
@@ -255,19 +262,19 @@ internal sealed class MetaGroup(
         }
     }
 
-    private void OnObstacle(string why, MetaHelloResponse response)
+    private void OnBlocker(string reason, MetaHelloResponse response)
     {
-        status.Acceptance = Acceptance.Refused(
+        status.Acceptance = AcceptanceStatus.Refused(
             response.Refused.Length > 0
-                ? $"member {_self} of the meta group is refused: {why}"
-                : $"member {_self} is not in the meta group yet: {why}"
+                ? $"member {_self} of the meta group is refused: {reason}"
+                : $"member {_self} is not in the meta group yet: {reason}"
         );
-        if (!_host.IsNewRefusal(why))
+        if (!_host.IsNewRefusal(reason))
             return;
         if (response.Refused.Length > 0)
-            _host.Log.MetaMemberRefused(_self, why);
+            _host.Log.MetaMemberRefused(_self, reason);
         else
-            _host.Log.MetaMemberWaits(_self, why);
+            _host.Log.MetaMemberWaits(_self, reason);
     }
 
     private void FoundGroupIfAdmitted()
@@ -282,7 +289,7 @@ internal sealed class MetaGroup(
         _host.RunSlow("writing the meta group's first configuration", () =>
         {
             engines.SetMetaMembership(membership);
-            return new Founded(PeerStates.WriteFirst(engines.Data, region, self));
+            return new Bootstrapped(PeerStates.WriteFirst(engines.Data, region, self));
         });
     }
 
@@ -311,14 +318,14 @@ internal sealed class MetaGroup(
                         new MetaHelloResponse { Header = _peers.Transport.HeaderTo(_self), Token = self.Token }
                     );
                 return true;
-            case MetaHelloResponse { Refused.Length: 0 } answer when _isAdmitted && IsOwn(answer.Header, answer.Token):
+            case MetaHelloResponse { Refused.Length: 0 } result when _isAdmitted && IsOwn(result.Header, result.Token):
                 StopAsDuplicate(Sender.Path.Address);
                 return true;
             case MetaHello hello:
-                if (_isAdmitted && _admission.WhyStray(hello) is null && !_admission.IsOfFounder(hello))
+                if (_isAdmitted && _admission.CheckRecipient(hello) is null && !_admission.IsFromInitialMember(hello))
                     _tracker.AdmitAdded(hello);
                 else
-                    AdmitFounder(hello);
+                    AdmitInitialMember(hello);
                 return true;
             case Recorded recorded:
                 recorded.Sender.Tell(recorded.Response);
@@ -337,15 +344,15 @@ internal sealed class MetaGroup(
     /// </summary>
     private void StopAsDuplicate(Address other)
     {
-        var why =
+        var reason =
             $"member {_self} of the meta group runs at {other.HostAndPort()}. The directory {node.Engines.Directory} "
             + $"of this node at {address} has the same identity, so it may be a copy. "
             + "For a new node, start it with an empty directory. To move the member, stop the other process first";
-        _host.Log.MetaMemberRefused(_self, why);
-        status.Acceptance = Acceptance.Refused(why);
+        _host.Log.MetaMemberRefused(_self, reason);
+        status.Acceptance = AcceptanceStatus.Refused(reason);
         Become(Ended);
         _host.StopTimersAndChildren();
-        node.ReportRemoval(new NodeRemoval(why));
+        node.ReportRemoval(new NodeRemoval(reason));
     }
 
     /// <summary>Ignores all messages until the node's owner stops the node.</summary>
@@ -355,9 +362,9 @@ internal sealed class MetaGroup(
             Sender.Tell(new LeaderHandOver.Ended());
     }
 
-    private void AdmitFounder(MetaHello hello)
+    private void AdmitInitialMember(MetaHello hello)
     {
-        var response = _admission.Receive(hello, _client.Book.Table);
+        var response = _admission.Receive(hello, _client.MemberList.Table);
         if (response.Refused.Length > 0 && _host.IsNewRefusal(response.Refused))
             _host.Log.MetaMemberRefused(hello.Header?.FromStoreId ?? 0, response.Refused);
         // Respond from the worker, after any earlier write for the same member.
@@ -428,7 +435,7 @@ internal sealed class MetaGroup(
                 {
                     ClusterId = ClusterId,
                     GroupId = GroupId,
-                    FounderId = _self,
+                    InitialMemberId = _self,
                 };
                 foreach (var lost in _admission.Membership.Superseded)
                     _host.At(lost.Address).Tell(news, Self);
@@ -436,15 +443,15 @@ internal sealed class MetaGroup(
             case MetaGroupSuperseded notice when _admission.IsSupersededBy(notice, ClusterId):
                 throw new StaleDirectoryException(
                     $"data directory {node.Engines.Directory} belongs to member {_self} of a meta group that was "
-                        + $"given up for lost. Member {notice.FounderId} at {Sender.Path.Address.HostAndPort()} has "
-                        + "founded a new one. To join the cluster, "
+                        + $"declared lost. Member {notice.InitialMemberId} at {Sender.Path.Address.HostAndPort()} "
+                        + "has bootstrapped a new one. To join the cluster, "
                         + "start this node with an empty directory, and list that node in --join"
                 );
             case MetaGroupSuperseded notice when _admission.GivesWayTo(notice):
                 node.ReportRemoval(
                     new NodeRemoval(
-                        $"PD was reset both on this node and on member {notice.FounderId} at "
-                            + $"{Sender.Path.Address.HostAndPort()}, which goes on. "
+                        $"PD was reset both on this node and on member {notice.InitialMemberId} at "
+                            + $"{Sender.Path.Address.HostAndPort()}, which continues. "
                             + $"Delete the files meta and members in {node.Engines.Directory}, "
                             + "and start this node with only the role store, and with that node in --join"
                     )

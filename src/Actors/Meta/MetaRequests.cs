@@ -13,15 +13,15 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 namespace TiKvActors.Actors.Meta;
 
 /// <summary>The caller that waits for the response to a request, and the data that is sent with the response.</summary>
-/// <param name="Book">The member table if the caller has an older one; otherwise null.</param>
-internal sealed record MetaReply(ulong Id, MetaMemberBook? Book, IActorRef Caller, IActorRef Responder)
+/// <param name="MemberList">The member table if the caller has an older one; otherwise null.</param>
+internal sealed record MetaReply(ulong Id, MetaMemberList? MemberList, IActorRef Caller, IActorRef Responder)
 {
     /// <summary>Sends the response. Thread-safe.</summary>
     public void Send(MetaResponse response)
     {
         response.Id = Id;
-        if (Book is not null)
-            response.Book = Book;
+        if (MemberList is not null)
+            response.MemberList = MemberList;
         Caller.Tell(response, Responder);
     }
 }
@@ -44,11 +44,11 @@ internal sealed class MetaRead(MetaReply reply, Context context, TimeSpan deadli
     public override Error? CheckKeys(Region region) => null;
 
     public override void Execute(IDataSnapshot snapshot, Region region, MonotonicClock clock) =>
-        reply.Send(new MetaResponse { Answer = MetaQueries.Answer(query, new MetaSnapshotView(snapshot)) });
+        reply.Send(new MetaResponse { QueryResult = MetaQueries.Execute(query, new MetaSnapshotView(snapshot)) });
 
     public override void Fail(Error error) => reply.Send(new MetaResponse { Error = error });
 
-    public override void FailRead(string why) => Fail(RegionErrors.Other(why));
+    public override void FailRead(string reason) => Fail(RegionErrors.Other(reason));
 }
 
 /// <summary>

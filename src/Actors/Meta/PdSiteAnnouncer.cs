@@ -17,7 +17,7 @@ namespace TiKvActors.Actors.Meta;
 internal sealed class PdSiteAnnouncer(ActorSystem system, MetaClient group)
 {
     /// <summary>A follower that has not answered a new leader within this time counts as failed.</summary>
-    private static readonly TimeSpan _firstAnswers = TimeSpan.FromMilliseconds(900);
+    private static readonly TimeSpan _firstResponses = TimeSpan.FromMilliseconds(900);
 
     private readonly PdSiteChooser _chooser = new();
     private TimeSpan? _leadsSince;
@@ -39,7 +39,7 @@ internal sealed class PdSiteAnnouncer(ActorSystem system, MetaClient group)
     {
         var cluster = AkkaCluster.Get(system);
         _leadsSince ??= now;
-        if (now - _leadsSince < _firstAnswers || cluster.SelfMember.Status != MemberStatus.Up)
+        if (now - _leadsSince < _firstResponses || cluster.SelfMember.Status != MemberStatus.Up)
             return null;
 
         var state = cluster.State;

@@ -42,7 +42,7 @@ internal class ReplicatedJournal : AsyncWriteJournal
         CancellationToken cancellationToken
     )
     {
-        var id = CoordinatorIds.Stored(_system, persistenceId);
+        var id = ShardCoordinatorIds.Stored(_system, persistenceId);
         var read = new Query.ReadHighestSequenceNr { PersistenceId = id };
         return (
             await _group.QueryAsync(id, new MetaQuery { ReadHighestSequenceNr = read }).ConfigureAwait(false)
@@ -62,7 +62,7 @@ internal class ReplicatedJournal : AsyncWriteJournal
         Action<IPersistentRepresentation> recoveryCallback
     )
     {
-        var id = CoordinatorIds.Stored(_system, persistenceId);
+        var id = ShardCoordinatorIds.Stored(_system, persistenceId);
         var first = Math.Max(1, fromSequenceNr);
         var next = first;
         var left = max;
@@ -76,22 +76,22 @@ internal class ReplicatedJournal : AsyncWriteJournal
                 MaxEvents = left,
                 MaxBytes = _chunkBytes,
             };
-            var answer = await _group.QueryAsync(id, new MetaQuery { ReadEvents = read }).ConfigureAwait(false);
+            var response = await _group.QueryAsync(id, new MetaQuery { ReadEvents = read }).ConfigureAwait(false);
             // If there is no newer snapshot, the missing events were deleted on purpose.
-            if (answer.DeletedTo >= next && (answer.NewestSnapshot >= next || next > first))
+            if (response.DeletedTo >= next && (response.NewestSnapshot >= next || next > first))
             {
                 throw new MetaGroupException(
-                    $"events {next} to {answer.DeletedTo} of {persistenceId} were deleted while it recovered: "
+                    $"events {next} to {response.DeletedTo} of {persistenceId} were deleted while it recovered: "
                         + "another incarnation has probably saved a newer snapshot than the one that was loaded"
                 );
             }
 
-            foreach (var e in answer.Events)
+            foreach (var e in response.Events)
                 recoveryCallback(Decode(persistenceId, e));
-            if (!answer.More)
+            if (!response.More)
                 return;
-            left -= answer.Events.Count;
-            next = answer.Events[^1].SequenceNr + 1;
+            left -= response.Events.Count;
+            next = response.Events[^1].SequenceNr + 1;
         }
     }
 
@@ -106,7 +106,7 @@ internal class ReplicatedJournal : AsyncWriteJournal
         foreach (var write in messages)
         {
             var events = ((IImmutableList<IPersistentRepresentation>)write.Payload).Select(Encode).ToList();
-            var id = CoordinatorIds.Stored(_system, write.PersistenceId);
+            var id = ShardCoordinatorIds.Stored(_system, write.PersistenceId);
             if (appends.Count == 0 || appends[^1].PersistenceId != id || bytes >= _chunkBytes)
             {
                 appends.Add(new Command.AppendEvents { PersistenceId = id });
@@ -132,7 +132,7 @@ internal class ReplicatedJournal : AsyncWriteJournal
         CancellationToken cancellationToken
     )
     {
-        var id = CoordinatorIds.Stored(_system, persistenceId);
+        var id = ShardCoordinatorIds.Stored(_system, persistenceId);
         var delete = new Command.DeleteEvents { PersistenceId = id, ToSequenceNr = toSequenceNr };
         return _group.ExecuteAsync(id, new MetaCommand { DeleteEvents = delete });
     }

@@ -49,7 +49,7 @@ internal sealed class ReplicatedSnapshotStore : SnapshotStore
         CancellationToken cancellationToken
     )
     {
-        var id = CoordinatorIds.Stored(_system, persistenceId);
+        var id = ShardCoordinatorIds.Stored(_system, persistenceId);
         if (await LoadAsync(id, BoundsOf(criteria)).ConfigureAwait(false) is not { } stored)
             return null;
         var payload = stored.MoreParts == 0 ? stored.Payload.Memory : await JoinAsync(id, stored).ConfigureAwait(false);
@@ -102,7 +102,7 @@ internal sealed class ReplicatedSnapshotStore : SnapshotStore
         CancellationToken cancellationToken
     )
     {
-        var id = CoordinatorIds.Stored(_system, metadata.PersistenceId);
+        var id = ShardCoordinatorIds.Stored(_system, metadata.PersistenceId);
         var (serializerId, manifest, payload) = _codec.Encode(snapshot);
         var more = Math.Max(0, (payload.Length - 1) / _partBytes);
         for (var i = 1; i <= more; i++)
@@ -157,7 +157,7 @@ internal sealed class ReplicatedSnapshotStore : SnapshotStore
 
     private async Task Delete(string persistenceId, SnapshotBounds bounds)
     {
-        var id = CoordinatorIds.Stored(_system, persistenceId);
+        var id = ShardCoordinatorIds.Stored(_system, persistenceId);
         await DeleteEntriesAsync(id, bounds).ConfigureAwait(false);
         var parts = bounds.Clone();
         parts.MinSequenceNr = Math.Min(bounds.MinSequenceNr, long.MaxValue / MaxParts) * MaxParts;

@@ -20,17 +20,17 @@ internal static class AkkaMetrics
 
     public static void Publish(NodeInstruments metrics, ExtendedActorSystem system, IActorRef root)
     {
-        var deadLetters = new Tally();
+        var deadLetters = new AtomicCounter();
         system.SystemActorOf(Props.Create(() => new DeadLetterCounter(deadLetters)), "tikv-dead-letters");
         metrics.Counter(
             "akka.dead_letters",
-            "Messages to actors that have stopped or can't be reached; normal while a node is away",
+            "Messages to actors that have stopped or can't be reached; normal while a node is unavailable",
             () => deadLetters.Value
         );
         metrics.Gauge("akka.mailbox.messages", "Messages that wait in the mailboxes of the node's actors", () =>
             Mailboxes(root)
                 .GroupBy(m => m.Actor, m => m.Messages)
-                .Select(actor => new Sample(actor.Sum(), ("actor", actor.Key)))
+                .Select(actor => new MetricSample(actor.Sum(), ("actor", actor.Key)))
         );
         metrics.Gauge("akka.actors", "Actors of the node, and Akka's own system actors", () =>
             ActorsBelow(root) + ActorsBelow(system.SystemGuardian)
@@ -38,12 +38,12 @@ internal static class AkkaMetrics
         metrics.Gauge("akka.cluster.members", "Members of the Akka cluster, as this node sees them", () =>
         {
             var members = AkkaCluster.Get(system).State.Members;
-            return _statuses.Select(status => new Sample(
+            return _statuses.Select(status => new MetricSample(
                 members.Count(m => m.Status == status),
                 ("status", $"{status}")
             ));
         });
-        metrics.Gauge("akka.cluster.unreachable_members", "Members that this node takes for unreachable", () =>
+        metrics.Gauge("akka.cluster.unreachable_members", "Members that this node considers unreachable", () =>
             AkkaCluster.Get(system).State.Unreachable.Count
         );
         metrics.Gauge("akka.cluster.leader", "1 if this node leads the Akka cluster, else 0", () =>
@@ -85,7 +85,7 @@ internal static class AkkaMetrics
     private static IEnumerable<ActorRefWithCell> ChildrenOf(IActorRef actor) =>
         ((ActorRefWithCell)actor).Children.OfType<ActorRefWithCell>();
 
-    private sealed class DeadLetterCounter(Tally count) : UntypedActor
+    private sealed class DeadLetterCounter(AtomicCounter count) : UntypedActor
     {
         protected override void PreStart() => Context.System.EventStream.Subscribe(Self, typeof(DeadLetter));
 

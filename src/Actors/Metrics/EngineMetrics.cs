@@ -19,10 +19,10 @@ internal sealed class EngineMetrics(Func<StoreEngines?> engines)
 
     public void Publish(NodeInstruments metrics)
     {
-        metrics.Gauge("tikv.engine.size_bytes", "Table files and write buffers; type is the column family", () =>
+        metrics.Gauge("tikv.engine.size_bytes", "SST files and write buffers; type is the column family", () =>
             from engine in Open
             from family in engine.Counters.ReadSizes()
-            select new Sample(family.Value, ("db", engine.Db), ("type", family.Name))
+            select new MetricSample(family.Value, ("db", engine.Db), ("type", family.Name))
         );
         metrics.Gauge(
             "tikv.engine.memory_bytes",
@@ -39,7 +39,7 @@ internal sealed class EngineMetrics(Func<StoreEngines?> engines)
         );
         metrics.Gauge(
             "tikv.engine.num_files_at_level",
-            "Table files. The store slows writes down above 18 files in level 0",
+            "SST files. The store slows writes down above 18 files in level 0",
             () =>
                 Enumerable
                     .Range(0, Levels)
@@ -51,7 +51,7 @@ internal sealed class EngineMetrics(Func<StoreEngines?> engines)
             "Memory in use in the block cache, which both engines share",
             () =>
                 from family in engines()?.Data.Counters.ReadProperty("rocksdb.block-cache-usage").Take(1) ?? []
-                select new Sample(family.Value, ("db", "kv"), ("cf", "all"))
+                select new MetricSample(family.Value, ("db", "kv"), ("cf", "all"))
         );
         metrics.CounterWithoutSuffix(
             "tikv.engine.cache_efficiency",
@@ -89,16 +89,16 @@ internal sealed class EngineMetrics(Func<StoreEngines?> engines)
         );
     }
 
-    private IEnumerable<Sample> Property(string property, params (string, string)[] labels) =>
+    private IEnumerable<MetricSample> Property(string property, params (string, string)[] labels) =>
         from engine in Open
         from family in engine.Counters.ReadProperty(property)
-        select new Sample(family.Value, [("db", engine.Db), ("cf", family.Name), .. labels]);
+        select new MetricSample(family.Value, [("db", engine.Db), ("cf", family.Name), .. labels]);
 
-    private IEnumerable<Sample> Ticker(string ticker) =>
-        Open.Select(engine => new Sample(engine.Counters.ReadTickers(ticker)[0], ("db", engine.Db)));
+    private IEnumerable<MetricSample> Ticker(string ticker) =>
+        Open.Select(engine => new MetricSample(engine.Counters.ReadTickers(ticker)[0], ("db", engine.Db)));
 
-    private IEnumerable<Sample> Tickers(params (string Type, string Name)[] tickers) =>
+    private IEnumerable<MetricSample> Tickers(params (string Type, string Name)[] tickers) =>
         from engine in Open
         from read in tickers.Zip(engine.Counters.ReadTickers([.. tickers.Select(ticker => ticker.Name)]))
-        select new Sample(read.Second, ("db", engine.Db), ("type", read.First.Type));
+        select new MetricSample(read.Second, ("db", engine.Db), ("type", read.First.Type));
 }

@@ -13,14 +13,15 @@ internal static class RaftMetrics
         metrics.Gauge(
             "tikv.raftstore.region_count",
             "The store's replicas (region), and the leaders among them (leader)",
-            () => [new Sample(Peers(), ("type", "region")), new Sample(counters.Leaders, ("type", "leader"))]
+            () =>
+                [new MetricSample(Peers(), ("type", "region")), new MetricSample(counters.Leaders, ("type", "leader"))]
         );
         metrics.Gauge(
             "tikv.raftstore.active_peers",
             "Replicas with unfinished work, such as a write or an election",
             () => store()?.Router.Active ?? 0
         );
-        metrics.Counter("tikv.raftstore.ticks", "Ticks that replicas have got; idle ones get none", () =>
+        metrics.Counter("tikv.raftstore.ticks", "Ticks that replicas have received; idle ones get none", () =>
             counters.Ticks.Value
         );
         metrics.Gauge("tikv.raftstore.supported_stores", "Other stores with which this one exchanges heartbeats", () =>
@@ -32,7 +33,7 @@ internal static class RaftMetrics
         );
         metrics.Gauge(
             "tikv.raftstore.max_log_lag",
-            "The most entries that a follower of this store's leaders lacks; those of 0.4 s are normal",
+            "The largest number of entries that a follower of this store's leaders lacks; those of 0.4 s are normal",
             () => counters.Leaderships.Current.Select(leadership => leadership.LogLag).DefaultIfEmpty().Max()
         );
         metrics.Gauge("tikv.raftstore.unapplied_entries", "Committed entries that wait for an applier", () =>
@@ -45,8 +46,8 @@ internal static class RaftMetrics
         );
         metrics.Counter("tikv.raftstore.admin_cmd", "Applied splits (batch_split) and merges (commit_merge)", () =>
             [
-                new Sample(counters.Splits.Value, ("type", "batch_split"), ("status", "success")),
-                new Sample(counters.Merges.Value, ("type", "commit_merge"), ("status", "success")),
+                new MetricSample(counters.Splits.Value, ("type", "batch_split"), ("status", "success")),
+                new MetricSample(counters.Merges.Value, ("type", "commit_merge"), ("status", "success")),
             ]
         );
         metrics.Counter(
@@ -54,9 +55,9 @@ internal static class RaftMetrics
             "Snapshots that this store has made (generate), failed to receive, or installed (apply)",
             () =>
                 [
-                    new Sample(counters.SnapshotsMade.Value, ("type", "generate"), ("status", "success")),
-                    new Sample(counters.SnapshotsNotReceived.Value, ("type", "receive"), ("status", "fail")),
-                    new Sample(counters.SnapshotsInstalled.Value, ("type", "apply"), ("status", "success")),
+                    new MetricSample(counters.SnapshotsMade.Value, ("type", "generate"), ("status", "success")),
+                    new MetricSample(counters.SnapshotsNotReceived.Value, ("type", "receive"), ("status", "fail")),
+                    new MetricSample(counters.SnapshotsInstalled.Value, ("type", "apply"), ("status", "success")),
                 ]
         );
         metrics.Counter("tikv.store.received_snapshot_chunks", "Snapshot chunks received from other stores", () =>

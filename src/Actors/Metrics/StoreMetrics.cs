@@ -24,7 +24,7 @@ internal static class StoreMetrics
         );
         metrics.Gauge(
             "tikv.store.damaged",
-            "1 if a table file is damaged, so that the store must be replaced, else 0",
+            "1 if an SST file is damaged, so that the store must be replaced, else 0",
             () => node()?.Engines.Data.Damage is null ? 0 : 1
         );
         metrics.Gauge("tikv.store.damaged_replicas", "Damaged replicas that are not replaced yet", () =>
@@ -44,20 +44,20 @@ internal static class StoreMetrics
         );
         metrics.Counter("tikv.watch.sent_rows", "Changes that were sent to watchers", () => Feeds()?.SentRows ?? 0);
 
-        StreamTotals? Feeds() => node()?.Store?.FeedTotals;
+        FeedStreamTotals? Feeds() => node()?.Store?.FeedTotals;
 
-        IEnumerable<Sample> Sizes()
+        IEnumerable<MetricSample> Sizes()
         {
             if (disk.Capacity > 0)
             {
-                yield return new Sample(disk.Capacity, ("type", "capacity"));
-                yield return new Sample(disk.Available, ("type", "available"));
+                yield return new MetricSample(disk.Capacity, ("type", "capacity"));
+                yield return new MetricSample(disk.Available, ("type", "available"));
             }
 
             if (node()?.Engines is { } engines)
             {
                 var families = engines.Data.Counters.ReadSizes().Concat(engines.Journal.Counters.ReadSizes());
-                yield return new Sample(families.Sum(family => family.Value), ("type", "used"));
+                yield return new MetricSample(families.Sum(family => family.Value), ("type", "used"));
             }
         }
     }

@@ -13,13 +13,13 @@ internal static class TransactionMetrics
         metrics.Gauge(
             "tikv.lock_wait_queue_entries_gauge_vec",
             "Requests that wait for the lock of another transaction",
-            () => [new Sample(counters.LockWaiters.Value, ("type", "waiters"))]
+            () => [new MetricSample(counters.LockWaiters.Value, ("type", "waiters"))]
         );
         metrics.CounterWithoutSuffix("tikv.lock_manager.task_counter", "Waits for locks that have begun", () =>
-            [new Sample(counters.LockWaits.Value, ("type", "wait_for"))]
+            [new MetricSample(counters.LockWaits.Value, ("type", "wait_for"))]
         );
         metrics.CounterWithoutSuffix("tikv.lock_manager.error_counter", "Deadlocks that were found", () =>
-            [new Sample(counters.Deadlocks.Value, ("type", "deadlock"))]
+            [new MetricSample(counters.Deadlocks.Value, ("type", "deadlock"))]
         );
         metrics.Counter(
             "tikv.store.expired_locks",

@@ -89,7 +89,7 @@ internal sealed class NodeConnections : IExtension
         /// </summary>
         private const int FailuresToLog = 2;
 
-        private readonly ILoggingAdapter _log = LiveLog.Of(Context);
+        private readonly ILoggingAdapter _log = DynamicLevelLog.Of(Context);
         private readonly Dictionary<Address, long> _failures = [];
 
         protected override void PreStart() => Context.System.EventStream.Subscribe(Self, typeof(AssociationEvent));

@@ -30,7 +30,7 @@ internal static class AkkaSettingsCheck
         {
             throw new ConfigurationException(
                 $"{FrameSize} must be at least {settings.Peer.Raft.MaxEntryBytes} bytes, "
-                    + "or tikv.region.max-entry-size must be lower: a region would stop for good at the first write "
+                    + "or tikv.region.max-entry-size must be lower: a region would stop permanently at the first write "
                     + "that is too large to be sent to its other replicas"
             );
         }

@@ -52,7 +52,7 @@ internal sealed class EngineOwner(ActorSystem system, TikvSettings settings, Fai
                 throw _hasBeenOpen
                     ? new StorageException(
                         $"the disk of {settings.DataDirectory} has only {free >> 20} MiB free: "
-                            + "free some space, then the store restarts by itself"
+                            + "free some space, then the store restarts automatically"
                     )
                     : DiskSpace.Exhausted(settings.DataDirectory, free);
             }
@@ -97,7 +97,7 @@ internal sealed class EngineOwner(ActorSystem system, TikvSettings settings, Fai
             Snapshots.CloseAll();
             // The disk of a failed engine may hang.
             if (!_open.Journal.Failed.IsCompleted && !_open.Data.Failed.IsCompleted)
-                TrySave(_open.SaveEvidence);
+                TrySave(_open.SaveSyncPositions);
             close(_open);
             _open = null;
         }
@@ -112,7 +112,7 @@ internal sealed class EngineOwner(ActorSystem system, TikvSettings settings, Fai
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
-            log.EvidenceNotSaved(settings.DataDirectory, e);
+            log.SyncPositionsNotSaved(settings.DataDirectory, e);
         }
     }
 

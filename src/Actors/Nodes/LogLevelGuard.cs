@@ -4,10 +4,10 @@ using Akka.Event;
 namespace TiKvActors.Actors.Nodes;
 
 /// <summary>Lets a node's host reject log levels, for example those that its logger would drop.</summary>
-/// <param name="whyNot">
+/// <param name="validate">
 /// Returns why the node can't log at a level, with the remedy; null if it can. Called on any thread.
 /// </param>
-internal sealed class LogLevelGuard(Func<LogLevel, string?> whyNot) : Setup
+internal sealed class LogLevelGuard(Func<LogLevel, string?> validate) : Setup
 {
-    internal string? WhyNot(LogLevel level) => whyNot(level);
+    internal string? Validate(LogLevel level) => validate(level);
 }

@@ -31,9 +31,9 @@ internal sealed class NodeMonitor : UntypedActor, IWithTimers
     private static readonly TimeSpan _busyProbeInterval = TimeSpan.FromSeconds(1);
 
     private readonly TikvExtension _tikv;
-    private readonly NodeRecords _records = NodeRecords.Get(Context.System);
+    private readonly NodeMonitoringData _records = NodeMonitoringData.Get(Context.System);
     private readonly AkkaCluster _cluster = AkkaCluster.Get(Context.System);
-    private readonly ILoggingAdapter _log = LiveLog.Of(Context);
+    private readonly ILoggingAdapter _log = DynamicLevelLog.Of(Context);
     private readonly RoundTrips _roundTrips;
     private readonly NodeReporter _reporter;
     private long _sampledAt = Stopwatch.GetTimestamp();
@@ -128,9 +128,9 @@ internal sealed class NodeMonitor : UntypedActor, IWithTimers
             return $"\"{Quoted(name)}\" is not a log level: use debug, info, warning or error";
         if (
             Context.System.Settings.Setup.Get<LogLevelGuard>() is { HasValue: true } guard
-            && guard.Value.WhyNot(level) is { } why
+            && guard.Value.Validate(level) is { } reason
         )
-            return $"the log level of {_tikv.Address} cannot be changed to {NodeReporter.NameOf(level)}: {why}";
+            return $"the log level of {_tikv.Address} cannot be changed to {NodeReporter.NameOf(level)}: {reason}";
         var before = Context.System.EventStream.LogLevel;
         if (level == before)
             return "";
@@ -162,12 +162,12 @@ internal sealed class NodeMonitor : UntypedActor, IWithTimers
             .Ask<SetLogLevelResponse>(new SetLogLevelRequest { Level = Quoted(level) }, _timeout)
             .PipeTo(Sender, failure: _ => new SetLogLevelResponse
             {
-                Error = $"{address} does not answer, so its log level may not have changed",
+                Error = $"{address} does not respond, so its log level may not have changed",
             });
     }
 
     /// <summary>Truncates a string from a request, so that a message that quotes it can be sent.</summary>
-    private static string Quoted(string text) => ReportSize.Shorten(text, 300);
+    private static string Quoted(string text) => ReportTrimmer.Shorten(text, 300);
 
     private static ActorSelection MonitorAt(ActorSystem system, string address) =>
         system.ActorSelection(NodePaths.UserActor(system, address, NodePaths.MonitorName));

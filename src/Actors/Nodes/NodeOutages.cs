@@ -16,7 +16,7 @@ internal static class NodeOutages
     private static List<(string Reason, string Remedy)> Find(TikvExtension node)
     {
         var outages = new List<(string, string)>();
-        if (node.WhyClosed is { } failure)
+        if (node.ClosedReason is { } failure)
         {
             outages.Add(
                 (
@@ -46,9 +46,12 @@ internal static class NodeOutages
             outages.Add(
                 ($"the process has no free file descriptors (limit {FileDescriptors.Limit})", FileDescriptors.Remedy)
             );
-        if (HeapWatch.OfProcess.IsNearlyFull())
+        if (HeapMonitor.OfProcess.IsNearlyFull())
             outages.Add(
-                (HeapWatch.OfProcess.Description, "Give the process more memory, or send it fewer or smaller requests")
+                (
+                    HeapMonitor.OfProcess.Description,
+                    "Give the process more memory, or send it fewer or smaller requests"
+                )
             );
         return outages;
     }
@@ -57,7 +60,7 @@ internal static class NodeOutages
     public static IEnumerable<string> Warnings(TikvExtension node)
     {
         if (!FileDescriptors.HasRoomFor(ConnectionKind.Client))
-            yield return "the node refuses new connections of clients, "
+            yield return "the node refuses new client connections, "
                 + $"because file descriptors are short (limit {FileDescriptors.Limit})";
         if (node.CertificateWarning is { } problem)
             yield return problem;

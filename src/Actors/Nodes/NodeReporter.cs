@@ -26,7 +26,7 @@ internal sealed class NodeReporter(ActorSystem system, TikvExtension tikv, Round
     /// </summary>
     private static readonly TimeSpan _timeout = TimeSpan.FromMilliseconds(500);
 
-    private readonly NodeRecords _records = NodeRecords.Get(system);
+    private readonly NodeMonitoringData _records = NodeMonitoringData.Get(system);
 
     private readonly Lazy<IReadOnlyList<NodeSetting>> _settings = new(() =>
         NodeSettingList.Of(system.Settings.Config, SettingOrigins.Of(system))
@@ -46,7 +46,7 @@ internal sealed class NodeReporter(ActorSystem system, TikvExtension tikv, Round
         }
         catch (Exception e)
         {
-            var error = ReportSize.Shorten($"the node cannot make its report: {e.Message}", MaxErrorLength);
+            var error = ReportTrimmer.Shorten($"the node cannot create its report: {e.Message}", MaxErrorLength);
             return new NodeReport
             {
                 Address = tikv.Address,
@@ -89,7 +89,7 @@ internal sealed class NodeReporter(ActorSystem system, TikvExtension tikv, Round
         report.Shards.AddRange(await shards.ConfigureAwait(false));
         // The other half of the frame is more than enough for the envelope.
         var frame = system.Settings.Config.GetByteSize(AkkaSettingsCheck.FrameSize, null) ?? long.MaxValue;
-        ReportSize.Fit(report, (int)Math.Min(MaxBytes, frame / 2));
+        ReportTrimmer.Fit(report, (int)Math.Min(MaxBytes, frame / 2));
         report.TimeMillis = TimeProvider.System.GetUtcNow().ToUnixTimeMilliseconds();
         return report;
     }
@@ -105,14 +105,14 @@ internal sealed class NodeReporter(ActorSystem system, TikvExtension tikv, Round
             yield return outage;
         foreach (var refusal in tikv.Refusals)
             yield return refusal;
-        if (tikv.Membership.Obstacle is { Length: > 0 } obstacle)
-            yield return $"{ErrorTexts.NotClusterMember}: {obstacle}";
+        if (tikv.Membership.Blocker is { Length: > 0 } blocker)
+            yield return $"{ErrorTexts.NotClusterMember}: {blocker}";
         foreach (var warning in tikv.Membership.JoinWarnings)
             yield return warning;
         if (tikv.Disk.Full is { } full)
             yield return $"the store refuses new data, because {full}. Free some space, or add a store";
         if (tikv.Engines?.Data.Damage is { } damage)
-            yield return $"a table file is damaged: {damage}. "
+            yield return $"an SST file is damaged: {damage}. "
                 + "Replace the store (docs/operating/recovery.md#replace-a-damaged-store)";
         else if (tikv.Counters.DamagedReplicas is > 0 and var damaged)
             yield return $"{damaged} of the store's replicas are damaged. PD replaces them; then replace the store";
@@ -132,8 +132,8 @@ internal sealed class NodeReporter(ActorSystem system, TikvExtension tikv, Round
             MemoryLimitBytes = (ulong)limits.MemoryBytes,
             OpenFiles = (uint)FileDescriptors.CountOpen(),
             OpenFilesLimit = limits.Descriptors == int.MaxValue ? 0 : (uint)limits.Descriptors,
-            TableFiles = (uint)tikv.Disk.TableFiles,
-            OpenTableFilesLimit = (uint)(tikv.Engines?.Data.MaxOpenTableFiles ?? 0),
+            SstFiles = (uint)tikv.Disk.SstFiles,
+            OpenSstFilesLimit = (uint)(tikv.Engines?.Data.MaxOpenSstFiles ?? 0),
             Cores = (uint)Environment.ProcessorCount,
             ProcessId = (ulong)Environment.ProcessId,
         };

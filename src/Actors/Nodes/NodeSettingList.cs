@@ -56,7 +56,7 @@ internal static class NodeSettingList
     public static IReadOnlyList<NodeSetting> Of(Config config, SettingOrigins origins)
     {
         var ofAkka = AkkaDefaults(assembly => assembly.Split('.') is ["Akka", ..] and not [_, "TestKit", ..]);
-        var shown = new ShownSettings(origins);
+        var shown = new SettingRedaction(origins);
         var sources = origins
             .WithDefaults(TikvSettings.Reference())
             .Sources.Select(source => (source.Origin, Values: ConfigValues.Of(source.Config)))
@@ -69,7 +69,7 @@ internal static class NodeSettingList
                 .Select(s => new NodeSetting
                 {
                     Name = s.Key,
-                    Value = ReportSize.Shorten(shown.ValueOf(s.Key, s.Value), MaxValueLength),
+                    Value = ReportTrimmer.Shorten(shown.ValueOf(s.Key, s.Value), MaxValueLength),
                     Origin = sources.Find(source => source.Values.GetValueOrDefault(s.Key) == s.Value).Origin
                         ?? origins.Other,
                     IsPerNode = _perNode.Any(start => s.Key.StartsWith(start, StringComparison.Ordinal)),

@@ -14,7 +14,7 @@ internal sealed class NodeStatus
 
     /// <summary>Null while the engines are closed.</summary>
     public volatile NodeParts? Parts;
-    public volatile string? WhyClosed;
+    public volatile string? ClosedReason;
 
     public TaskCompletionSource<StoreEngines> Started { get; } = new(Asynchronous);
 
@@ -27,15 +27,16 @@ internal sealed class NodeStatus
 /// <param name="Member">The node's meta group member; null if it has none.</param>
 internal sealed record NodeParts(
     NodeState State,
-    RegionShards<IActorRef> Gateways,
-    CatchUpWatch CatchUp,
+    WorkersByRegion<IActorRef> Gateways,
+    CatchUpMonitor CatchUp,
     RunningMember? Member
 )
 {
     /// <summary>The store, if it serves, and the member.</summary>
     public List<IActorRef> Supervisors => [.. new[] { State.Store?.Actor, Member?.Actor }.OfType<IActorRef>()];
 
-    public Acceptance[] Acceptances => [State.StoreAcceptance, Member?.Status.Acceptance ?? Acceptance.Given];
+    public AcceptanceStatus[] Acceptances =>
+        [State.StoreAcceptance, Member?.Status.Acceptance ?? AcceptanceStatus.Given];
 }
 
 internal sealed record RunningMember(IActorRef Actor, MetaMemberStatus Status);

@@ -71,7 +71,7 @@ internal sealed class PdReset
             throw new ArgumentException($"\"{address}\" is not the address of a node: it must have the form HOST:PORT");
         address = address is null ? null : NetworkAddress.Normalize(address);
         _engines = engines;
-        _stores = StoresFile.Load(engines.Directory).Read();
+        _stores = StoreAddressFile.Load(engines.Directory).Read();
         var membership = engines.MetaMembership;
         if (
             membership is not null
@@ -96,7 +96,7 @@ internal sealed class PdReset
             );
         var known = MemberCache.Peek(engines.Directory);
         _knownRevision = known?.Revision ?? 0;
-        var formerMembers = known is null ? ClusterSearch.Number(formerNodes) : MemberTable.Present(known.Table);
+        var formerMembers = known is null ? ClusterDiscovery.Number(formerNodes) : MemberTable.Present(known.Table);
         if (formerMembers.Count == 0)
             throw new ArgumentException("the directory does not name the former PD nodes, so give them with --join");
         address ??= _stores.FirstOrDefault(s => s.Id == ident.StoreId)?.Address;
@@ -258,7 +258,7 @@ internal sealed class PdReset
         AppendEvent(rows, PdSettings.PersistenceId, reset);
         AppendEvent(
             rows,
-            EtcdKeeper.JournalId,
+            EtcdActor.JournalId,
             EtcdStore.SkipUntil(DateTimeOffset.FromUnixTimeMilliseconds(reset.TimeMillis))
         );
 
@@ -291,12 +291,12 @@ internal sealed class PdReset
 
     private MetaMembership NewMembership()
     {
-        var founder = new MetaMembership
+        var initialMember = new MetaMembership
         {
             MemberId = Member.Id,
             Token = MetaAdmission.NewToken(),
             Superseded = { Others },
         };
-        return new MetaAdmission([Member], founder).Found();
+        return new MetaAdmission([Member], initialMember).Found();
     }
 }

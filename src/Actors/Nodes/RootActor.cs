@@ -42,13 +42,13 @@ internal sealed class RootActor(TikvExtension extension, EngineOwner owner, Node
     public sealed record AddActor(Props Props, string Name);
 
     /// <param name="MemberId">Null if the meta group has admitted no member of this directory.</param>
-    private sealed record Opened(StoreEngines Engines, StoresFile StoresFile, ulong? MemberId);
+    private sealed record Opened(StoreEngines Engines, StoreAddressFile StoreAddressFile, ulong? MemberId);
 
     private sealed record Closed;
 
     private sealed record EnginesFailed(StoreEngines Engines, Exception Cause);
 
-    private sealed record TableDamaged(string Damage);
+    private sealed record SstDamaged(string Damage);
 
     private sealed record OpenNow;
 
@@ -69,15 +69,15 @@ internal sealed class RootActor(TikvExtension extension, EngineOwner owner, Node
         }
     }
 
-    private sealed record SaveEvidence;
+    private sealed record SaveSyncPositions;
 
     /// <summary>
     /// How often a node saves the journal positions that reveal lost writes. A crash loses the newer ones.
     /// </summary>
-    private static readonly TimeSpan _evidenceInterval = TimeSpan.FromSeconds(3);
+    private static readonly TimeSpan _syncPositionsInterval = TimeSpan.FromSeconds(3);
 
     private readonly TikvSettings _settings = extension.Settings;
-    private readonly ILoggingAdapter _log = LiveLog.Of(Context);
+    private readonly ILoggingAdapter _log = DynamicLevelLog.Of(Context);
     private readonly HashSet<IActorRef> _parts = [];
     private IActorRef _slowWorker = null!;
     private StoreEngines? _engines;
@@ -88,7 +88,7 @@ internal sealed class RootActor(TikvExtension extension, EngineOwner owner, Node
     /// <summary>
     /// The damage of an SST file that was logged. The data engine reports it again whenever it is reopened.
     /// </summary>
-    private TableDamaged? _loggedDamage;
+    private SstDamaged? _loggedDamage;
 
     /// <summary>The failure that stopped a part, or the damage that was found.</summary>
     private Exception? _failure;
@@ -99,25 +99,25 @@ internal sealed class RootActor(TikvExtension extension, EngineOwner owner, Node
 
     protected override void PreStart()
     {
-        Context.ActorOf(NodeEventWatch.Props(), "events");
+        Context.ActorOf(NodeEventRecorder.Props(), "events");
         Context.ActorOf(NodeMonitor.Props(extension), NodePaths.MonitorName);
-        Context.ActorOf(ClusterAdministration.Props(extension.WhyUnsafeToStopAsync), NodePaths.ClusterName);
-        Context.ActorOf(ClockWatch.Props(), ClockWatch.Name);
-        _slowWorker = Context.ActorOf(SlowWorker.Props(), "slow-worker");
+        Context.ActorOf(ClusterAdministration.Props(extension.CheckSafeToStopAsync), NodePaths.ClusterName);
+        Context.ActorOf(ClockMonitor.Props(), ClockMonitor.Name);
+        _slowWorker = Context.ActorOf(BlockingIoWorker.Props(), "slow-worker");
         _log.BudgetChosen(_settings);
-        Context.ActorOf(ResourceLog.Props(), "resources");
+        Context.ActorOf(ResourceShortageLogger.Props(), "resources");
         StartPd();
         Context.ActorOf(MembersProxy.Props(), NodePaths.MembersName);
         if (extension.KeepsData)
             Open();
-        StartHeatKeeper();
+        StartHeatMapCollector();
     }
 
-    private void StartHeatKeeper()
+    private void StartHeatMapCollector()
     {
         var counters = _settings.StoreEnabled ? extension.Counters : null;
-        var props = HeatKeeper.Props(counters, () => extension.KnownStores.Select(store => store.Address), clock);
-        Context.ActorOf(props, HeatKeeper.Name);
+        var props = HeatMapCollector.Props(counters, () => extension.KnownStores.Select(store => store.Address), clock);
+        Context.ActorOf(props, HeatMapCollector.Name);
     }
 
     /// <summary>
@@ -129,9 +129,9 @@ internal sealed class RootActor(TikvExtension extension, EngineOwner owner, Node
         string[] sites = _settings.PdEnabled ? ["", Sites.OfRoles(AkkaCluster.Get(system).SelfRoles)] : [];
         foreach (var site in sites.Distinct())
         {
-            var seat = PdSeat.Props(site, PdProps());
+            var singleton = SitePdSingleton.Props(site, PdProps());
             Context.ActorOf(
-                PdSingleton.Manager(system, site, seat, Pd.Release.Instance),
+                PdSingleton.Manager(system, site, singleton, Pd.Release.Instance),
                 PdSingleton.ManagerName(site)
             );
         }
@@ -163,13 +163,13 @@ internal sealed class RootActor(TikvExtension extension, EngineOwner owner, Node
     private void Open()
     {
         Become(Opening);
-        _slowWorker.Tell(new SlowWorker.Run("opening the engines", () =>
+        _slowWorker.Tell(new BlockingIoWorker.Run("opening the engines", () =>
             {
                 var engines = owner.Open();
                 try
                 {
                     var member = MetaGroup.AdmittedIn(engines);
-                    return new Opened(engines, StoresFile.Load(engines.Directory), member);
+                    return new Opened(engines, StoreAddressFile.Load(engines.Directory), member);
                 }
                 catch
                 {
@@ -186,19 +186,19 @@ internal sealed class RootActor(TikvExtension extension, EngineOwner owner, Node
         {
             case Opened opened:
                 _engines = opened.Engines;
-                if (opened.StoresFile.Damage is { } damage)
+                if (opened.StoreAddressFile.Damage is { } damage)
                     _log.StoresFileDamaged(_settings.DataDirectory, damage);
                 foreach (var end in opened.Engines.LogDamages)
                     _log.LogEndDamaged(end);
                 opened.Engines.Journal.Failed.PipeTo(Self, success: e => new EnginesFailed(opened.Engines, e));
                 opened.Engines.Data.Failed.PipeTo(Self, success: e => new EnginesFailed(opened.Engines, e));
-                opened.Engines.Data.Damaged.PipeTo(Self, success: found => new TableDamaged(found));
+                opened.Engines.Data.Damaged.PipeTo(Self, success: found => new SstDamaged(found));
                 StartParts(opened);
                 break;
             case JobFailed failed:
                 if (!DiskErrors.IsDamage(failed.Cause))
                     _log.NodeOpenFailed(_settings.DataDirectory, failed.Cause);
-                status.WhyClosed = failed.Cause.Message;
+                status.ClosedReason = failed.Cause.Message;
                 status.Started.TrySetException(failed.Cause);
                 OpenLater(failed.Cause);
                 break;
@@ -240,14 +240,14 @@ internal sealed class RootActor(TikvExtension extension, EngineOwner owner, Node
         _failure = null;
         var group = MetaClient.Get(Context.System);
         var store = new LocalStoreStatus(
-            _settings.StoreEnabled ? Acceptance.Awaited : Acceptance.Given,
-            opened.StoresFile.Read()
+            _settings.StoreEnabled ? AcceptanceStatus.Awaited : AcceptanceStatus.Given,
+            opened.StoreAddressFile.Read()
         );
-        var catchUp = new CatchUpWatch(clock, isNew: opened.Engines is { Ident: null, MetaMembership: null });
+        var catchUp = new CatchUpMonitor(clock, isNew: opened.Engines is { Ident: null, MetaMembership: null });
         var node = new NodeState(opened.Engines, owner.Snapshots, clock, extension.Counters, extension.Disk, store)
         {
-            Requests = new Admission(_settings.Gateway.MaxRequests, _settings.Gateway.MaxRequestsBytes),
-            RoutedRequests = new Admission(_settings.Gateway.MaxRoutedRequests),
+            Requests = new AdmissionControl(_settings.Gateway.MaxRequests, _settings.Gateway.MaxRequestsBytes),
+            RoutedRequests = new AdmissionControl(_settings.Gateway.MaxRoutedRequests),
             RequestMonitor = extension.RequestMonitor,
             ResponseMemory = extension.ResponseMemory,
             ReportRemoval = removal => status.Removed.TrySetResult(removal),
@@ -255,9 +255,9 @@ internal sealed class RootActor(TikvExtension extension, EngineOwner owner, Node
         };
         ClusterVersionGate.Get(Context.System).Raise(opened.Engines.ClusterVersion);
         Start(VersionRecorder.Props(opened.Engines), "version");
-        Start(DiskWatch.Props(_settings.DataDirectory, _settings.Disk, opened.Engines, extension.Disk), "disk");
-        Start(BacklogWatch.Props(node), "backlog");
-        Start(SpaceKeeper.Props(node, _settings.Disk), "space");
+        Start(DiskMonitor.Props(_settings.DataDirectory, _settings.Disk, opened.Engines, extension.Disk), "disk");
+        Start(BacklogMonitor.Props(node), "backlog");
+        Start(SpaceReclaimerActor.Props(node, _settings.Disk), "space");
         if (opened.MemberId is { } admitted)
             _member ??= new JoinAction.StartMember(admitted, FirstMembers: []);
         var member = _member is null ? null : StartMember(node, _member);
@@ -270,14 +270,14 @@ internal sealed class RootActor(TikvExtension extension, EngineOwner owner, Node
         if (_settings.StoreEnabled)
         {
             var props = Props.Create(() =>
-                new Store(_settings, node, store, opened.StoresFile, extension.Address, extension.Clients)
+                new Store(_settings, node, store, opened.StoreAddressFile, extension.Address, extension.Clients)
             );
             Start(props.WithDispatcher("tikv.internal.dispatchers.store"), NodePaths.StoreName);
         }
 
-        Timers.StartPeriodicTimer("evidence", new SaveEvidence(), _evidenceInterval);
+        Timers.StartPeriodicTimer("evidence", new SaveSyncPositions(), _syncPositionsInterval);
         status.Parts = new NodeParts(node, StartGateways(node), catchUp, member);
-        status.WhyClosed = null;
+        status.ClosedReason = null;
         status.Started.TrySetResult(opened.Engines);
     }
 
@@ -288,7 +288,7 @@ internal sealed class RootActor(TikvExtension extension, EngineOwner owner, Node
         return new(Start(props.WithDispatcher("tikv.internal.dispatchers.store"), NodePaths.MetaName), memberStatus);
     }
 
-    private RegionShards<IActorRef> StartGateways(NodeState node)
+    private WorkersByRegion<IActorRef> StartGateways(NodeState node)
     {
         List<IActorRef> gateways = [Start(RequestGateway.Props(_settings, node), "kv")];
         // The first gateway also answers the requests that stopped peers have left.
@@ -332,19 +332,19 @@ internal sealed class RootActor(TikvExtension extension, EngineOwner owner, Node
                         + $"stopped{(_failure is null ? "" : $": {_failure.Message}")}"
                 );
                 break;
-            case SaveEvidence:
+            case SaveSyncPositions:
                 var engines = _engines!;
-                _slowWorker.Tell(new SlowWorker.Run("saving the evidence of writes", () =>
+                _slowWorker.Tell(new BlockingIoWorker.Run("saving the sync positions", () =>
                     {
-                        owner.TrySave(engines.SaveEvidence);
+                        owner.TrySave(engines.SaveSyncPositions);
                         return Done.Instance;
                     }));
                 break;
             case EnginesFailed or Done:
                 break;
-            case TableDamaged table:
+            case SstDamaged table:
                 if (table != _loggedDamage)
-                    _log.TableDamaged(_settings.DataDirectory, table.Damage);
+                    _log.SstDamaged(_settings.DataDirectory, table.Damage);
                 _loggedDamage = table;
                 break;
             default:
@@ -353,10 +353,10 @@ internal sealed class RootActor(TikvExtension extension, EngineOwner owner, Node
         }
     }
 
-    private void StopParts(string why)
+    private void StopParts(string reason)
     {
-        _log.EnginesClosing(_settings.DataDirectory, why);
-        status.WhyClosed = why;
+        _log.EnginesClosing(_settings.DataDirectory, reason);
+        status.ClosedReason = reason;
         Timers.Cancel("evidence");
         status.Parts = null;
         Become(Stopping);
@@ -380,7 +380,7 @@ internal sealed class RootActor(TikvExtension extension, EngineOwner owner, Node
         Become(Closing);
         var engines = _engines!;
         var failure = _failure;
-        _slowWorker.Tell(new SlowWorker.Run("closing the engines", () =>
+        _slowWorker.Tell(new BlockingIoWorker.Run("closing the engines", () =>
             {
                 // Otherwise the node could vote again after a restart, as long as the node that has seen the lost write
                 // is unavailable.

@@ -53,7 +53,7 @@ internal sealed class TikvExtension : IExtension
     public TikvExtension(ExtendedActorSystem system)
     {
         _system = system;
-        _log = LiveLog.Of(system, typeof(TikvExtension));
+        _log = DynamicLevelLog.Of(system, typeof(TikvExtension));
         Settings = TikvSettings.From(system.Settings.Config);
         AkkaSettingsCheck.Run(system, Settings);
         var address = system.Provider.DefaultAddress;
@@ -83,7 +83,7 @@ internal sealed class TikvExtension : IExtension
             .AddTask(CoordinatedShutdown.PhaseBeforeServiceUnbind, "tikv-hand-over", HandOverAsync);
         Membership = ClusterMembership.Get(system);
         NodeConnections.Get(system);
-        var clock = new MonotonicClock(NodeRecords.Get(system).Time);
+        var clock = new MonotonicClock(NodeMonitoringData.Get(system).Time);
         _root = system.ActorOf(Props.Create(() => new RootActor(this, EngineOwner, _status, clock)), "tikv");
         PublishMetrics(metrics, system);
     }
@@ -111,7 +111,7 @@ internal sealed class TikvExtension : IExtension
         _root.Tell(new RootActor.AddActor(props, name), ActorRefs.NoSender);
 
     /// <summary>The node's latest events, which its reports list. Thread-safe.</summary>
-    public EventLog Events => NodeRecords.Get(_system).Events;
+    public EventLog Events => NodeMonitoringData.Get(_system).Events;
 
     public ClusterMembership Membership { get; }
 
@@ -150,7 +150,7 @@ internal sealed class TikvExtension : IExtension
     /// Completes with the reason when the process must be restarted, because .NET could not load code while no file
     /// descriptor was free.
     /// </summary>
-    public Task<string> Broken { get; } = LoadFailures.First;
+    public Task<string> Broken { get; } = AssemblyLoadMonitor.First;
 
     /// <summary>The memory of the responses that are being built or sent (tikv.gateway.max-responses-size).</summary>
     public MemoryQuota ResponseMemory { get; }
@@ -159,7 +159,7 @@ internal sealed class TikvExtension : IExtension
     public long MaxRequestsBytes => Settings.Gateway.MaxRequestsBytes;
 
     /// <summary>The failure after which the engines are closed; null if they are open, or have not failed.</summary>
-    internal string? WhyClosed => _status.WhyClosed;
+    internal string? ClosedReason => _status.ClosedReason;
 
     internal NodeState? Node => Parts?.State;
 
@@ -216,9 +216,10 @@ internal sealed class TikvExtension : IExtension
     /// Why PD refuses the node's store, or the meta group the node's member. Empty if they are accepted, or not
     /// answered yet.
     /// </summary>
-    public IReadOnlyList<string> Refusals => [.. Acceptances.Select(a => a.Refusal).Where(why => why.Length > 0)];
+    public IReadOnlyList<string> Refusals => [.. Acceptances.Select(a => a.Refusal).Where(reason => reason.Length > 0)];
 
-    private IEnumerable<Acceptance> Acceptances => Parts is { } parts ? [Membership.Claim, .. parts.Acceptances] : [];
+    private IEnumerable<AcceptanceStatus> Acceptances =>
+        Parts is { } parts ? [Membership.Claim, .. parts.Acceptances] : [];
 
     /// <summary>Null while the store doesn't serve.</summary>
     public HealthFeedback? Health => Node?.Health;
@@ -233,7 +234,7 @@ internal sealed class TikvExtension : IExtension
         if (!KeepsData)
             return Task.FromResult("");
         if (ServingParts is { } parts)
-            return parts.CatchUp.CheckAsync(() => ReplicaSurveys.OfAsync(parts.Supervisors));
+            return parts.CatchUp.CheckAsync(() => ReplicaReportCollector.OfAsync(parts.Supervisors));
         return Task.FromResult(NotServing);
     }
 
@@ -243,15 +244,15 @@ internal sealed class TikvExtension : IExtension
     /// safe to stop, but not together.
     /// </summary>
     /// <returns>The reasons why the node should not stop; empty if it may.</returns>
-    public async Task<IReadOnlyList<string>> WhyUnsafeToStopAsync()
+    public async Task<IReadOnlyList<string>> CheckSafeToStopAsync()
     {
         if (!KeepsData)
             return [];
         if (ServingParts is { } parts)
             return
             [
-                .. (await ReplicaSurveys.OfAsync(parts.Supervisors).ConfigureAwait(false))
-                    .SelectMany(s => s.WhyUnsafeToStop())
+                .. (await ReplicaReportCollector.OfAsync(parts.Supervisors).ConfigureAwait(false))
+                    .SelectMany(s => s.CheckSafeToStop())
                     .Distinct(),
             ];
         return [NotServing];
@@ -263,12 +264,12 @@ internal sealed class TikvExtension : IExtension
     /// called concurrently.
     /// </summary>
     /// <returns>
-    /// Empty if the node should stop now; else those reasons of <see cref="WhyUnsafeToStopAsync"/> that waiting can
+    /// Empty if the node should stop now; else those reasons of <see cref="CheckSafeToStopAsync"/> that waiting can
     /// fix. A node that doesn't serve, or whose store PD has not accepted, has none.
     /// </returns>
     public async Task<IReadOnlyList<string>> TryReserveStopAsync() =>
         ServingParts is { State.StoreAcceptance.IsGiven: true } parts
-            ? await ReplicaSurveys.TryReserveStopAsync(parts.Supervisors).ConfigureAwait(false)
+            ? await ReplicaReportCollector.TryReserveStopAsync(parts.Supervisors).ConfigureAwait(false)
             : [];
 
     private NodeParts? ServingParts =>
@@ -354,7 +355,7 @@ internal sealed class TikvExtension : IExtension
 
     private void OnTerminated()
     {
-        ResolveCaches.Release(_system);
+        ActorRefCacheCleaner.Release(_system);
         EngineOwner.Terminate();
     }
 }

@@ -14,7 +14,7 @@ namespace TiKvActors.Actors.Nodes;
 internal sealed class VersionRecorder(StoreEngines engines) : UntypedActor
 {
     private readonly ClusterVersionGate _version = ClusterVersionGate.Get(Context.System);
-    private readonly ILoggingAdapter _log = LiveLog.Of(Context);
+    private readonly ILoggingAdapter _log = DynamicLevelLog.Of(Context);
 
     public static Props Props(StoreEngines engines) =>
         Akka.Actor.Props.Create(() => new VersionRecorder(engines)).WithDispatcher("tikv.internal.dispatchers.slow");

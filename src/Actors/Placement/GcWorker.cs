@@ -26,7 +26,7 @@ internal sealed class GcWorker : UntypedActor, IWithTimers
 
     private sealed record Resolved(ulong SafePoint, int Locks);
 
-    private sealed record Failed(string Why);
+    private sealed record Failed(string Reason);
 
     private static readonly TimeSpan RequestTimeout = TimeSpan.FromSeconds(20);
 
@@ -39,7 +39,7 @@ internal sealed class GcWorker : UntypedActor, IWithTimers
     private readonly GatewaySettings _gateway;
     private readonly TimeSpan _interval;
     private readonly CancellationTokenSource _end = new();
-    private readonly ILoggingAdapter _log = LiveLog.Of(Context);
+    private readonly ILoggingAdapter _log = DynamicLevelLog.Of(Context);
     private bool _isRunning;
 
     public GcWorker(ulong clusterId, PdSettings settings)
@@ -95,8 +95,8 @@ internal sealed class GcWorker : UntypedActor, IWithTimers
                 End("");
                 break;
             case Failed failed:
-                _log.LocksNotResolved(failed.Why);
-                End(failed.Why);
+                _log.LocksNotResolved(failed.Reason);
+                End(failed.Reason);
                 break;
             case ResponseHeader:
                 break;
@@ -132,7 +132,7 @@ internal sealed class GcWorker : UntypedActor, IWithTimers
         );
         if (identity.Header.Error is { } error)
             throw new RegionCallException(error.Message);
-        var locks = new OldLocks(regions, identity.ApiVersion);
+        var locks = new StaleLockResolver(regions, identity.ApiVersion);
         return await locks.ResolveAllAsync(safePoint, lockless);
     }
 
@@ -150,8 +150,8 @@ internal sealed class GcWorker : UntypedActor, IWithTimers
         var lockless = new Dictionary<ByteString, ByteString>();
         for (var asked = 1; ; asked++)
         {
-            var answers = await Task.WhenAll(addresses.Select(a => AskStoreAsync(safePoint, a, system)));
-            foreach (var range in answers.SelectMany(a => a.Ranges))
+            var responses = await Task.WhenAll(addresses.Select(a => AskStoreAsync(safePoint, a, system)));
+            foreach (var range in responses.SelectMany(a => a.Ranges))
                 lockless[range.StartKey] = range.EndKey;
             if (asked == MaxAttempts || CoversAllKeys(lockless))
                 return lockless;
@@ -160,21 +160,21 @@ internal sealed class GcWorker : UntypedActor, IWithTimers
     }
 
     /// <returns>An empty response if the store doesn't respond in time.</returns>
-    private async Task<LocklessRangesResponse> AskStoreAsync(ulong safePoint, string address, ActorSystem system)
+    private async Task<RangesWithoutLocksResponse> AskStoreAsync(ulong safePoint, string address, ActorSystem system)
     {
         try
         {
             return await system
                 .ActorSelection(NodePaths.UserActor(system, address, NodePaths.StoreName))
-                .Ask<LocklessRangesResponse>(
-                    new LocklessRangesRequest { SafePoint = safePoint },
+                .Ask<RangesWithoutLocksResponse>(
+                    new RangesWithoutLocksRequest { SafePoint = safePoint },
                     PauseBetween,
                     _end.Token
                 );
         }
         catch (AskTimeoutException)
         {
-            return new LocklessRangesResponse();
+            return new RangesWithoutLocksResponse();
         }
     }
 

@@ -62,13 +62,17 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
     /// <param name="Request">The caller's request, which decides the type of the response.</param>
     private readonly record struct TimestampCaller(IActorRef Ref, IPdRequest Request)
     {
-        public void Tell(TsoResponse answer) =>
+        public void Tell(TsoResponse response) =>
             Ref.Tell(
                 Request switch
                 {
-                    GetMinTSRequest => new GetMinTSResponse { Header = answer.Header, Timestamp = answer.Timestamp },
-                    RaiseTimestampsRequest => new RaiseTimestampsResponse { Header = answer.Header },
-                    _ => answer,
+                    GetMinTSRequest => new GetMinTSResponse
+                    {
+                        Header = response.Header,
+                        Timestamp = response.Timestamp,
+                    },
+                    RaiseTimestampsRequest => new RaiseTimestampsResponse { Header = response.Header },
+                    _ => response,
                 }
             );
     }
@@ -114,14 +118,14 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
     private readonly PdSiteRecord _sites = new(MetaClient.Get(Context.System));
     private readonly MonotonicClock _clock;
     private readonly TimestampOracle<TimestampCaller> _timestamps;
-    private readonly PdEvents _events = new(NodeRecords.Get(Context.System).Events);
+    private readonly PdEvents _events = new(NodeMonitoringData.Get(Context.System).Events);
     private readonly Random _schedulingRandom = new();
-    private readonly ILoggingAdapter _log = LiveLog.Of(Context);
+    private readonly ILoggingAdapter _log = DynamicLevelLog.Of(Context);
     private readonly PdMetrics _metrics;
     private IActorRef? _backupRunner;
     private IActorRef? _etcd;
     private IActorRef? _gcWorker;
-    private MemberRetirement? _retirement;
+    private PdMemberRemoval? _retirement;
     private bool _isClockBehind;
     private IReadOnlyCollection<string> _warnings = [];
     private bool _isReleasing;
@@ -199,7 +203,7 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
                 _durableSequenceNr = LastSequenceNr;
                 _storedBy = _group.PdJournal.StoredBy(LastSequenceNr);
                 ScheduleSnapshot();
-                if (!_state.IsFounded)
+                if (!_state.IsInitialized)
                     FoundCluster();
                 else if (_version.Check(_state.ClusterVersion))
                     Start([]);
@@ -215,19 +219,19 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
     {
         if (_group.Identity.Current is not { ClusterId: not 0 and var existing })
         {
-            Start(Founding.New(_settings.Config, _random.ClusterId(), ProgramVersion.Current.Oldest));
+            Start(ClusterInitialization.New(_settings.Config, _random.ClusterId(), ProgramVersion.Current.Oldest));
             return;
         }
 
-        var why =
+        var error =
             $"the data directory of {_settings.Config.Address} belongs to cluster {existing}, "
             + "but this meta group has no state of that cluster's PD: check --join";
-        _state.RefuseRequests(why);
-        _log.PdCannotStart(why);
+        _state.RefuseRequests(error);
+        _log.PdCannotStart(error);
     }
 
     // Requests are refused, not queued, until the events are durable.
-    private void Start(IReadOnlyList<IMessage> founding) => PersistAllAsync(_state.Start(founding), @event =>
+    private void Start(IReadOnlyList<IMessage> initialEvents) => PersistAllAsync(_state.Start(initialEvents), @event =>
         {
             Apply(@event);
             if (@event is IncarnationStarted && !_isReleasing)
@@ -245,12 +249,12 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
         WaitForLeaseExpiry();
         Self.Tell(RecordCluster.Instance);
         Timers.StartPeriodicTimer(nameof(Schedule), Schedule.Instance, PdSettings.ScheduleInterval);
-        Context.ActorOf(PdSurvey.Props(_state.ClusterId, _metrics), "survey");
-        _etcd = Context.ActorOf(EtcdKeeper.Props(Self, _state.ClusterId, _settings), "etcd");
+        Context.ActorOf(PdMetricsPoller.Props(_state.ClusterId, _metrics), "metrics-poller");
+        _etcd = Context.ActorOf(EtcdActor.Props(Self, _state.ClusterId, _settings), "etcd");
     }
 
     /// <summary>Starts GC only once it is known whether TiDB drives it.</summary>
-    private void NoteTidb(TidbPresence tidb)
+    private void NoteTidb(TidbGcState tidb)
     {
         if (tidb.MovesSafePoints && !_state.IsGcLeftToTidb)
             _log.GcLeftToTidb();
@@ -301,26 +305,26 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
                 _etcd.Forward(message);
                 break;
             case EtcdRequest:
-                Sender.Tell(EtcdKeeper.NotServing);
+                Sender.Tell(EtcdActor.NotServing);
                 break;
-            case TidbPresence tidb:
+            case TidbGcState tidb:
                 NoteTidb(tidb);
                 break;
-            case StoreStatistics answer:
-                _state.StoreAnswered(answer.StoreId, Sender.Path.Address.HostAndPort(), _clock.Now);
+            case StoreStatistics response:
+                _state.StoreResponded(response.StoreId, Sender.Path.Address.HostAndPort(), _clock.Now);
                 break;
             case Schedule:
                 NoteClock();
                 PersistThen(_state.Schedule(_clock.Now, Time, _schedulingRandom), PushOperatorSteps);
                 NoteOperators();
                 if (_state.FindMemberToRetire() is { } member)
-                    (_retirement ??= new MemberRetirement(_group)).Retire(member, _clock.Now);
+                    (_retirement ??= new PdMemberRemoval(_group)).Retire(member, _clock.Now);
                 SendBackupOrders();
                 _sites.Update(_state.PreferredSites, _clock.Now);
                 _events.NoteStores(_state.StoreConditionsAt(_clock.Now));
                 break;
             case Continue { Rest: var rest }:
-                Answer(rest(_clock.Now));
+                Respond(rest(_clock.Now));
                 break;
             case LeaseExpired:
                 WaitForLeaseExpiry();
@@ -333,14 +337,14 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
                 break;
             default:
                 if (_state.Process(message, _clock.Now, Time) is { } decision)
-                    Answer(decision);
+                    Respond(decision);
                 else
                     Unhandled(message);
                 break;
         }
     }
 
-    private void Answer(PdDecision decision)
+    private void Respond(PdDecision decision)
     {
         if (decision.Continuation is { } rest)
         {
@@ -369,7 +373,7 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
         {
             if (decision.Events.Count > 0)
                 _state.ApplyPendingHeartbeats();
-            sender.Tell(decision.Answer);
+            sender.Tell(decision.Response);
             CallStores(decision.Calls);
             PushOperatorSteps();
             if (decision.Events.OfType<StoreTableChanged>().Any())
@@ -547,17 +551,17 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
             IssueTimestamps();
     }
 
-    private void TakeTimestamps(TsoRequest request, TimestampCaller asker)
+    private void TakeTimestamps(TsoRequest request, TimestampCaller requester)
     {
         if (_state.CheckTimestampRequest(request) is { } refusal)
         {
-            asker.Tell(refusal);
+            requester.Tell(refusal);
             return;
         }
 
-        if (!_timestamps.TryEnqueue(asker, request.Count))
+        if (!_timestamps.TryEnqueue(requester, request.Count))
         {
-            asker.Tell(_state.NoTimestamp("too many requests wait for timestamps"));
+            requester.Tell(_state.NoTimestamp("too many requests wait for timestamps"));
             return;
         }
 
@@ -593,10 +597,10 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
         WarnIfClockIsBehind();
         NoteClock();
         _timestamps.Prepare(LeaseNow, _clock.UnixMilliseconds);
-        foreach (var answer in _timestamps.TakeAnswers(LeaseNow))
+        foreach (var response in _timestamps.TakeResponses(LeaseNow))
         {
-            answer.Caller.Tell(_state.Timestamps(answer.Count, answer.Last));
-            _metrics.CountTimestamps(answer.Count);
+            response.Caller.Tell(_state.Timestamps(response.Count, response.Last));
+            _metrics.CountTimestamps(response.Count);
         }
 
         if (_timestamps.ExtendWindow(LeaseNow, _clock.UnixMilliseconds) is not { } end)
@@ -610,10 +614,10 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
         });
     }
 
-    private void EndTimestamps(string why)
+    private void EndTimestamps(string error)
     {
         foreach (var caller in _timestamps.End())
-            caller.Tell(_state.NoTimestamp(why));
+            caller.Tell(_state.NoTimestamp(error));
     }
 
     // ---- Ending

@@ -53,7 +53,7 @@ internal sealed class PdEvents(EventLog events)
         );
     }
 
-    private static string Describe(RegionGoal goal) =>
+    private static string Describe(OperatorGoal goal) =>
         string.Join(
             "; ",
             (

@@ -9,8 +9,8 @@ using TiKvActors.Regions;
 namespace TiKvActors.Actors.Placement;
 
 /// <summary>
-/// The metrics of one incarnation of PD. An export reads single numbers, and the responses that <see cref="PdSurvey"/>
-/// got last, so it never waits for PD's actor. Thread-safe.
+/// The metrics of one incarnation of PD. An export reads single numbers, and the responses that
+/// <see cref="PdMetricsPoller"/> got last, so it never waits for PD's actor. Thread-safe.
 /// </summary>
 internal sealed class PdMetrics : IDisposable
 {
@@ -48,13 +48,13 @@ internal sealed class PdMetrics : IDisposable
 
     private readonly NodeInstruments _metrics;
     private readonly ConcurrentDictionary<(string Kind, OperatorStatus Status), long> _ended = new();
-    private readonly Tally _timestampRequests = new();
-    private readonly Tally _timestamps = new();
+    private readonly AtomicCounter _timestampRequests = new();
+    private readonly AtomicCounter _timestamps = new();
     private volatile GetStoreStatusResponse? _stores;
     private volatile CheckRegionsResponse? _regions;
     private volatile GetGCStateResponse? _gc;
     private volatile ListBackupSchedulesResponse? _backups;
-    private volatile ListFeedsResponse? _feeds;
+    private volatile ListLogBackupsResponse? _logBackups;
 
     /// <param name="address">host:port of PD's node.</param>
     public PdMetrics(string address, PdState state)
@@ -80,7 +80,7 @@ internal sealed class PdMetrics : IDisposable
         _metrics.Gauge("pd.regions.status", "Regions with each kind of problem, such as miss-peer-region-count", () =>
             RegionStatus()
         );
-        _metrics.Gauge("pd.schedule.running_operators", "Changes of regions that are under way", () =>
+        _metrics.Gauge("pd.schedule.running_operators", "Changes of regions that are in progress", () =>
             state.RunningOperators
         );
         _metrics.CounterWithoutSuffix(
@@ -89,7 +89,11 @@ internal sealed class PdMetrics : IDisposable
             () =>
                 from kind in _ended.Keys.Select(key => key.Kind).Distinct()
                 from end in _events
-                select new Sample(_ended.GetValueOrDefault((kind, end.Status)), ("type", kind), ("event", end.Event))
+                select new MetricSample(
+                    _ended.GetValueOrDefault((kind, end.Status)),
+                    ("type", kind),
+                    ("event", end.Event)
+                )
         );
         _metrics.Gauge("pd.gc.gc_safepoint", "The gc_safepoint and the txn_safepoint, as timestamps", () =>
             FromGc(gc =>
@@ -120,11 +124,11 @@ internal sealed class PdMetrics : IDisposable
             "Failed attempts since a schedule's last good backup; 0 while it is paused",
             () => BySchedule((s, _) => s.Record.IsPaused ? 0 : s.Record.Failures)
         );
-        _metrics.Gauge("pd.feed.lag_seconds", "The age of a feed's checkpoint", () =>
-            ByFeed(feed => feed.LagMillis / 1000.0)
+        _metrics.Gauge("pd.log_backup.lag_seconds", "The age of a log backup task's checkpoint", () =>
+            ByTask(task => task.LagMillis / 1000.0)
         );
-        _metrics.Gauge("pd.feed.failing", "1 if a feed can't write its log or its full backup", () =>
-            ByFeed(feed => feed.State == FeedStatus.Types.State.Failing ? 1 : 0)
+        _metrics.Gauge("pd.log_backup.failing", "1 if a log backup task can't write its log or its full backup", () =>
+            ByTask(task => task.State == LogBackupStatus.Types.State.Failing ? 1 : 0)
         );
         _metrics.Gauge("tikv.pd.inconsistent_regions", "Regions whose replicas differ", () =>
             state.InconsistentRegions
@@ -151,53 +155,56 @@ internal sealed class PdMetrics : IDisposable
 
     public void Update(ListBackupSchedulesResponse backups) => _backups = backups;
 
-    public void Update(ListFeedsResponse feeds) => _feeds = feeds;
+    public void Update(ListLogBackupsResponse logBackups) => _logBackups = logBackups;
 
     public void Dispose() => _metrics.Dispose();
 
-    private IEnumerable<Sample> ClusterStatus() =>
+    private IEnumerable<MetricSample> ClusterStatus() =>
         _stores is not { Stores: var stores } status
             ? []
             :
             [
-                .. _conditions.Select(c => new Sample(
+                .. _conditions.Select(c => new MetricSample(
                     stores.Count(store => store.Condition == c.Condition),
                     ("type", c.Type)
                 )),
-                new Sample(status.Replication.Regions, ("type", "region_count")),
-                new Sample(stores.Sum(store => (long)store.Leaders), ("type", "leader_count")),
+                new MetricSample(status.Replication.Regions, ("type", "region_count")),
+                new MetricSample(stores.Sum(store => (long)store.Leaders), ("type", "leader_count")),
             ];
 
-    private IEnumerable<Sample> StoreStatus()
+    private IEnumerable<MetricSample> StoreStatus()
     {
         foreach (var store in _stores?.Stores.Where(store => store.Condition != StoreCondition.Tombstone) ?? [])
         {
             var id = store.Store.Id.ToString(CultureInfo.InvariantCulture);
             (string, string)[] labels = [("address", store.Store.Address), ("store", id)];
-            yield return new Sample(store.Regions, [.. labels, ("type", "region_count")]);
-            yield return new Sample(store.Leaders, [.. labels, ("type", "leader_count")]);
-            yield return new Sample(store.RegionScore, [.. labels, ("type", "region_score")]);
-            yield return new Sample(store.LeaderScore, [.. labels, ("type", "leader_score")]);
+            yield return new MetricSample(store.Regions, [.. labels, ("type", "region_count")]);
+            yield return new MetricSample(store.Leaders, [.. labels, ("type", "leader_count")]);
+            yield return new MetricSample(store.RegionScore, [.. labels, ("type", "region_score")]);
+            yield return new MetricSample(store.LeaderScore, [.. labels, ("type", "leader_score")]);
         }
     }
 
-    private IEnumerable<Sample> RegionStatus() =>
+    private IEnumerable<MetricSample> RegionStatus() =>
         _regions is not { Problems: var found }
             ? []
-            : _problems.Select(p => new Sample(
+            : _problems.Select(p => new MetricSample(
                 found.FirstOrDefault(count => count.Problem == p.Problem)?.Regions ?? 0,
                 ("type", p.Type)
             ));
 
-    private IEnumerable<Sample> BySchedule(Func<BackupScheduleStatus, long, double> read) =>
+    private IEnumerable<MetricSample> BySchedule(Func<BackupScheduleStatus, long, double> read) =>
         _backups is not { } backups
             ? []
-            : backups.Schedules.Select(s => new Sample(read(s, backups.NowMillis), ("schedule", s.Record.Spec.Name)));
+            : backups.Schedules.Select(s => new MetricSample(
+                read(s, backups.NowMillis),
+                ("schedule", s.Record.Spec.Name)
+            ));
 
-    private IEnumerable<Sample> ByFeed(Func<FeedStatus, double> read) =>
-        _feeds?.Feeds.Select(feed => new Sample(read(feed), ("feed", feed.Record.Spec.Name))) ?? [];
+    private IEnumerable<MetricSample> ByTask(Func<LogBackupStatus, double> read) =>
+        _logBackups?.LogBackups.Select(task => new MetricSample(read(task), ("task", task.Record.Spec.Name))) ?? [];
 
-    private Sample[] FromGc(Func<GetGCStateResponse, Sample[]> read) => _gc is { } gc ? read(gc) : [];
+    private MetricSample[] FromGc(Func<GetGCStateResponse, MetricSample[]> read) => _gc is { } gc ? read(gc) : [];
 
     private static double AgeOfSafePoint(GetGCStateResponse gc) =>
         gc.GcState.GcSafePoint == 0

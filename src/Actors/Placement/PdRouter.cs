@@ -42,7 +42,7 @@ internal sealed class PdRouter : UntypedActor
         if (chosen.Site == _site.Current)
             return;
         _site.Current = chosen.Site;
-        LiveLog.Of(Context).PdSiteChosen(chosen.Site);
+        DynamicLevelLog.Of(Context).PdSiteChosen(chosen.Site);
         Context.System.EventStream.Publish(chosen);
         Context.Stop(_proxy);
         _proxy = StartProxy();

@@ -63,8 +63,9 @@ internal sealed class Applier : UntypedActor, IWithTimers
             (peer, message) => peer.Tell(message, self),
             () => self.Tell(Flush.Instance),
             () => StartGathering(settings.ApplyGatherTime),
-            new RegionLog(LiveLog.Of(Context)),
-            (peer, wanted) => hasher.Tell(new SlowWorker.Run("hashing the region's rows", hashes.Begin(wanted)), peer),
+            new RegionLog(DynamicLevelLog.Of(Context)),
+            (peer, wanted) =>
+                hasher.Tell(new BlockingIoWorker.Run("hashing the region's rows", hashes.Begin(wanted)), peer),
             changes
         );
     }
@@ -74,7 +75,7 @@ internal sealed class Applier : UntypedActor, IWithTimers
     /// <param name="queues">
     /// Senders must add all entries to <see cref="StoreQueues.Applying"/> before they send them here.
     /// </param>
-    /// <param name="hasher">The <see cref="SlowWorker"/> that runs the jobs of <paramref name="hashes"/>.</param>
+    /// <param name="hasher">The <see cref="BlockingIoWorker"/> that runs the jobs of <paramref name="hashes"/>.</param>
     public static Props Props(
         ApplierInbox inbox,
         IDataEngine engine,
@@ -128,9 +129,9 @@ internal sealed class Applier : UntypedActor, IWithTimers
                 _queues.Applying.Leave(apply.Entries.Count);
                 _applier.Apply(apply.RegionId, apply.Entries, apply.IsAwaited);
                 break;
-            case SafeTsQuestion question:
-                if (_applier.Resolve(question.RegionId) is { } state)
-                    sender.Tell(new SafeTsAnswer(question, state));
+            case ResolveTsRequest request:
+                if (_applier.Resolve(request.RegionId) is { } state)
+                    sender.Tell(new ResolveTsResponse(request, state));
                 break;
             case Register register:
                 _applier.Register(register.Peer, register.Applier);

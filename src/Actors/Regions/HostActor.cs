@@ -27,12 +27,12 @@ internal sealed class HostActor(IActorContext context, ITimerScheduler timers, I
 
     public Address SenderAddress => Sender.Path.Address;
 
-    public ILoggingAdapter Log { get; } = LiveLog.Of(context);
+    public ILoggingAdapter Log { get; } = DynamicLevelLog.Of(context);
 
     public ICanTell Pd => pd;
 
     /// <summary>Runs the slow jobs of this actor and of its peers, in arrival order.</summary>
-    public IActorRef Worker { get; } = context.ActorOf(SlowWorker.Props(), "slow-worker");
+    public IActorRef Worker { get; } = context.ActorOf(BlockingIoWorker.Props(), "slow-worker");
 
     public IActorRef ActorOf(Props props, string? name = null) => context.ActorOf(props, name);
 
@@ -46,7 +46,7 @@ internal sealed class HostActor(IActorContext context, ITimerScheduler timers, I
     public void TellPd(object request) => pd.Tell(request, Self);
 
     /// <summary>Runs a job that waits for disk I/O. Its result arrives as a message.</summary>
-    public void RunSlow(string what, Func<object> work) => Worker.Tell(new SlowWorker.Run(what, work), Self);
+    public void RunSlow(string what, Func<object> work) => Worker.Tell(new BlockingIoWorker.Run(what, work), Self);
 
     /// <summary>
     /// Returns whether a refusal has not been logged yet. The number of remembered refusals is limited, so that unknown

@@ -9,7 +9,7 @@ namespace TiKvActors.Actors.Regions;
 /// <summary>Asks the leader of a region to transfer the leadership to another peer.</summary>
 internal sealed class LeaderTransfer : TransferLeaderRequest
 {
-    private readonly TaskCompletionSource<string?> _answer = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private readonly TaskCompletionSource<string?> _response = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
     private LeaderTransfer(PeerStatus from, MetaPeer to)
         : base(
@@ -34,15 +34,15 @@ internal sealed class LeaderTransfer : TransferLeaderRequest
                 return $"region {status.Region.Id} has no peer on store {toStoreId}";
             var transfer = new LeaderTransfer(status, to);
             peer.Tell(new PeerMessage.Submit([transfer]), ActorRefs.NoSender);
-            return await transfer._answer.Task.WaitAsync(timeout).ConfigureAwait(false);
+            return await transfer._response.Task.WaitAsync(timeout).ConfigureAwait(false);
         }
         catch (Exception e) when (e is AskTimeoutException or TimeoutException)
         {
-            return $"the peer did not answer within {timeout.TotalSeconds:0.#} s";
+            return $"the peer did not respond within {timeout.TotalSeconds:0.#} s";
         }
     }
 
-    public override void Succeed() => _answer.TrySetResult(null);
+    public override void Succeed() => _response.TrySetResult(null);
 
-    public override void Fail(Error error) => _answer.TrySetResult(error.Message);
+    public override void Fail(Error error) => _response.TrySetResult(error.Message);
 }

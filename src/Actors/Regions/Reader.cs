@@ -22,7 +22,7 @@ internal sealed class Reader(MonotonicClock clock, QueueLength queue) : UntypedA
     /// <param name="Snapshot">Released once for this message.</param>
     public sealed record Decide(SharedSnapshot Snapshot, IReadOnlyList<DecisionTask> Tasks, IActorRef Peer);
 
-    private readonly RegionLog _events = new(LiveLog.Of(Context));
+    private readonly RegionLog _events = new(DynamicLevelLog.Of(Context));
 
     protected override void OnReceive(object message)
     {

@@ -46,11 +46,11 @@ internal sealed class RegionPeer
     private readonly StoreWorkers _workers;
     private readonly StoreTransport _transport;
     private readonly PeerRouter _router;
-    private readonly HangWatch<Peer> _hangWatch;
+    private readonly PeerWatchdog<Peer> _hangWatch;
     private readonly IActorRef _supervisor = Context.Parent;
     private readonly PeerStart _start;
     private readonly ApplierInbox _applier;
-    private readonly ILoggingAdapter _log = LiveLog.Of(Context);
+    private readonly ILoggingAdapter _log = DynamicLevelLog.Of(Context);
     private readonly string _writerId = Guid.NewGuid().ToString();
     private readonly PeerShell _shell;
     private readonly ReplicaMonitor _monitor;
@@ -72,7 +72,7 @@ internal sealed class RegionPeer
         StoreWorkers workers,
         StoreTransport transport,
         PeerRouter router,
-        HangWatch<Peer> hangWatch,
+        PeerWatchdog<Peer> hangWatch,
         RequestMonitor monitor
     )
     {
@@ -87,7 +87,7 @@ internal sealed class RegionPeer
         PersistenceId = PeerShell.PersistenceIdOf(start.RegionId, start.Self.Id);
         JournalPluginId = StorageHocon.JournalPluginId;
         SnapshotPluginId = StorageHocon.SnapshotPluginId;
-        var events = new RegionLog(_log, NodeRecords.Get(Context.System).Events, store.StoreId);
+        var events = new RegionLog(_log, NodeMonitoringData.Get(Context.System).Events, store.StoreId);
         _monitor = new ReplicaMonitor(monitor, start.RegionId);
         var context = new PeerContext(store, start, events);
         _shell = new PeerShell(
@@ -161,7 +161,7 @@ internal sealed class RegionPeer
                 if (_shell.Status is { } status)
                     Sender.Tell(status);
                 break;
-            case ReplicaSurveyRequest:
+            case ReplicaReportsRequest:
                 Sender.Tell(_shell.Report());
                 break;
             case JournalPurged:
@@ -303,7 +303,7 @@ internal sealed class RegionPeer
         var id = PersistenceId;
         _workers.ReadLog(
             _start.RegionId,
-            new SlowWorker.Run($"reading entries {task.Read.FirstIndex} to {task.Read.LastIndex}", () =>
+            new BlockingIoWorker.Run($"reading entries {task.Read.FirstIndex} to {task.Read.LastIndex}", () =>
             {
                 var events = storage
                     .ReadEvents(id, task.FromSequenceNr, task.ToSequenceNr, task.Read.MaxBytes)
@@ -325,7 +325,7 @@ internal sealed class RegionPeer
         _workers.Apply(Self, _applier, _start.RegionId, entries, isAwaited);
     }
 
-    void IPeerApplier.Resolve(SafeTsQuestion question) => _applier.Tell(question, _supervisor);
+    void IPeerApplier.Resolve(ResolveTsRequest query) => _applier.Tell(query, _supervisor);
 
     void IPeerWorkers.Read(IReadOnlyList<ReadTask> reads, IReadOnlyList<DecisionTask> decisions) =>
         _workers.Read(Self, reads, decisions);

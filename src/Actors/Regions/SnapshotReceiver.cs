@@ -17,7 +17,7 @@ namespace TiKvActors.Actors.Regions;
 internal sealed class SnapshotReceiver(
     StoreContext store,
     SnapshotSettings settings,
-    SnapshotRate rate,
+    SnapshotRateLimiter rate,
     RaftMessage announcement,
     IActorRef peer,
     ActorSelection source,
@@ -32,7 +32,7 @@ internal sealed class SnapshotReceiver(
 
     private sealed record PauseEnded;
 
-    private readonly ILoggingAdapter _log = LiveLog.Of(Context);
+    private readonly ILoggingAdapter _log = DynamicLevelLog.Of(Context);
     private readonly SnapshotWindow _window = new(
         store.Resources.Topology.RoundTripTo(SnapshotPull.SourceOf(announcement)),
         settings.MaxRate
@@ -93,7 +93,7 @@ internal sealed class SnapshotReceiver(
 
         if (!isNew)
             return;
-        _window.NoteAnswer(response.Chunk, store.Now);
+        _window.RecordResponse(response.Chunk, store.Now);
         store.Counters.ReceivedSnapshotChunks.Add(1);
         var pause = _pull.IsUrgent ? TimeSpan.Zero : rate.Add(response.Data.Length, store.Now);
         if (!_pull.IsComplete)
@@ -127,10 +127,10 @@ internal sealed class SnapshotReceiver(
         }
     }
 
-    private void Fail(string why)
+    private void Fail(string reason)
     {
-        _log.SnapshotPullFailed(_pull!.RegionId, _pull.FromStoreId, why);
-        peer.Tell(new PeerMessage.SnapshotPullFailed(announcement, why));
+        _log.SnapshotPullFailed(_pull!.RegionId, _pull.FromStoreId, reason);
+        peer.Tell(new PeerMessage.SnapshotPullFailed(announcement, reason));
         Context.Stop(Self);
     }
 }

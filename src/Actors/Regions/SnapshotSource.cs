@@ -9,7 +9,7 @@ using TiKvActors.Storage.Data;
 namespace TiKvActors.Actors.Regions;
 
 /// <summary>
-/// The actor around <see cref="SnapshotOffers{TPeer}"/>. Reads the disk, so it runs on the dispatcher for slow work.
+/// The actor around <see cref="ServedSnapshots{TPeer}"/>. Reads the disk, so it runs on the dispatcher for slow work.
 /// </summary>
 internal sealed class SnapshotSource : UntypedActor, IWithTimers
 {
@@ -25,10 +25,10 @@ internal sealed class SnapshotSource : UntypedActor, IWithTimers
         public static readonly DropIdle Instance = new();
     }
 
-    private readonly SnapshotOffers<IActorRef> _offers;
+    private readonly ServedSnapshots<IActorRef> _offers;
     private readonly MonotonicClock _clock;
     private readonly SnapshotSettings _settings;
-    private readonly SnapshotRate _rate;
+    private readonly SnapshotRateLimiter _rate;
 
     public SnapshotSource(
         IDataEngine engine,
@@ -36,20 +36,20 @@ internal sealed class SnapshotSource : UntypedActor, IWithTimers
         SnapshotSettings settings,
         ulong clusterId,
         ulong storeId,
-        SnapshotRate rate
+        SnapshotRateLimiter rate
     )
     {
         _clock = clock;
         _settings = settings;
         _rate = rate;
         var self = Self;
-        _offers = new SnapshotOffers<IActorRef>(
+        _offers = new ServedSnapshots<IActorRef>(
             engine,
             settings.ChunkTimeout,
             clusterId,
             storeId,
             (peer, message) => peer.Tell(message, self),
-            new RegionLog(LiveLog.Of(Context))
+            new RegionLog(DynamicLevelLog.Of(Context))
         );
     }
 
@@ -61,7 +61,7 @@ internal sealed class SnapshotSource : UntypedActor, IWithTimers
         SnapshotSettings settings,
         ulong clusterId,
         ulong storeId,
-        SnapshotRate rate
+        SnapshotRateLimiter rate
     ) => Akka.Actor.Props.Create(() => new SnapshotSource(engine, clock, settings, clusterId, storeId, rate));
 
     protected override void PreStart() =>

@@ -64,7 +64,7 @@ internal sealed class StoreLink(
     private readonly Queue<RaftMessage> _waiting = new();
     private readonly StoreTopology _topology = store.Resources.Topology;
     private readonly ClusterVersionGate _version = ClusterVersionGate.Get(Context.System);
-    private readonly ILoggingAdapter _log = LiveLog.Of(Context);
+    private readonly ILoggingAdapter _log = DynamicLevelLog.Of(Context);
     private string? _address;
     private ActorSelection? _remote;
     private bool _flushing;

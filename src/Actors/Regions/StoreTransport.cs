@@ -36,17 +36,19 @@ internal sealed class StoreTransport(
 
     private readonly ConcurrentDictionary<ulong, IActorRef> _links = new();
     private readonly Dictionary<ulong, string> _addresses = [];
-    private readonly NetworkScore _network = new();
+    private readonly NetworkSlowScore _network = new();
     private readonly StoreTopology _topology = store.Resources.Topology;
     private readonly ClusterVersionGate _version = ClusterVersionGate.Get(host.System);
 
     // A store sends several heartbeats within an election timeout.
-    private readonly KnownSenders _senders = new(2 * store.Config.Raft.ElectionTimeout);
+    private readonly StoreSenderValidator _senders = new(2 * store.Config.Raft.ElectionTimeout);
 
     /// <summary>Raised when a link is created to a store whose address is unknown.</summary>
     public event System.Action? AddressMissing;
 
-    /// <summary>Raised for every batch, with its store, and whether <see cref="KnownSenders"/> accepts it.</summary>
+    /// <summary>
+    /// Raised for every batch, with its store, and whether <see cref="StoreSenderValidator"/> accepts it.
+    /// </summary>
     public event Action<ulong, bool>? HeardFrom;
 
     /// <summary>The host:port of the other stores, by store id.</summary>
@@ -70,8 +72,8 @@ internal sealed class StoreTransport(
                 }
 
                 return true;
-            case ActorIdentity { MessageId: long sentAt } answer:
-                OnProbeAnswered(TimeSpan.FromTicks(sentAt), answer.Subject?.Path.Address);
+            case ActorIdentity { MessageId: long sentAt } response:
+                OnProbeResponse(TimeSpan.FromTicks(sentAt), response.Subject?.Path.Address);
                 return true;
             case StoreMessage.LinkNeeded wanted:
                 LinkTo(wanted.StoreId);
@@ -154,7 +156,7 @@ internal sealed class StoreTransport(
         // Raft resends dropped messages until the node has recorded the version.
         if (!_version.Accepts(batch.ClusterVersion))
             return false;
-        if (batch.Journal is { } report && !engines.Witness.Accept(role.NameOf(from), report))
+        if (batch.Journal is { } report && !engines.LostWriteDetector.Accept(role.NameOf(from), report))
         {
             throw new StaleDirectoryException(
                 $"data directory {engines.Directory} lacks writes that it has acknowledged: "
@@ -201,7 +203,7 @@ internal sealed class StoreTransport(
                 "they come from another meta group",
             _ when header.ToStoreId != store.StoreId =>
                 $"they are for {role.NameOf(header.ToStoreId)}, but this is {role.NameOf(store.StoreId)}, "
-                    + "which may have got the other's address",
+                    + "which may have received the other's address",
             _ => null,
         };
         if (wrong is null)
@@ -215,10 +217,10 @@ internal sealed class StoreTransport(
     {
         if (!_links.TryGetValue(storeId, out var link))
         {
-            var witness = engines.Witness;
+            var detector = engines.LostWriteDetector;
             var name = role.NameOf(storeId);
             var header = HeaderTo(storeId);
-            var report = () => witness.ReportFor(name);
+            var report = () => detector.ReportFor(name);
             link = host.ActorOf(
                 () => new StoreLink(header, report, store, queue, compresses),
                 "tikv.internal.dispatchers.store",
@@ -233,7 +235,7 @@ internal sealed class StoreTransport(
             link.Tell(new StoreLink.AddressKnown(address));
     }
 
-    private void OnProbeAnswered(TimeSpan sentAt, Address? from)
+    private void OnProbeResponse(TimeSpan sentAt, Address? from)
     {
         var now = store.Now;
         var address = $"{from?.Host}:{from?.Port}";

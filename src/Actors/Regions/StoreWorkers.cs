@@ -30,15 +30,15 @@ internal sealed class StoreWorkers : IDisposable
     private readonly StoreQueues _queues;
     private readonly OpenSnapshots _snapshots;
     private readonly ReplicaHashes _hashes;
-    private readonly QuickReads _quickReads;
+    private readonly InlineReads _quickReads;
     private readonly IActorRef[] _pointReaders;
     private readonly IActorRef[] _scanReaders;
     private readonly IActorRef _slowWorker;
     private readonly IActorRef _measurer;
-    private readonly RegionShards<ApplierInbox> _appliers;
-    private readonly RegionShards<IActorRef> _snapshotSources;
-    private readonly RegionShards<IActorRef> _logReaders;
-    private readonly RegionShards<IActorRef> _fileBuilders;
+    private readonly WorkersByRegion<ApplierInbox> _appliers;
+    private readonly WorkersByRegion<IActorRef> _snapshotSources;
+    private readonly WorkersByRegion<IActorRef> _logReaders;
+    private readonly WorkersByRegion<IActorRef> _fileBuilders;
 
     /// <summary>Syncs the data engine. It runs nothing else, so syncs never wait for other jobs.</summary>
     private readonly IActorRef _syncer;
@@ -55,7 +55,7 @@ internal sealed class StoreWorkers : IDisposable
         StoreQueues queues,
         DataEngine engine,
         OpenSnapshots snapshots,
-        SnapshotRate sendRate
+        SnapshotRateLimiter sendRate
     )
     {
         _engine = engine;
@@ -64,14 +64,14 @@ internal sealed class StoreWorkers : IDisposable
         _queues = queues;
         _snapshots = snapshots;
         _slowWorker = host.Worker;
-        _syncer = host.ActorOf(SlowWorker.Props(), "syncer");
-        _measurer = host.ActorOf(SlowWorker.Props(), "measurer");
-        _logReaders = new(Pool("log-reader", _workersOfEachKind, SlowWorker.Props()));
-        _fileBuilders = new(Pool("file-builder", _workersOfEachKind, SlowWorker.Props()));
+        _syncer = host.ActorOf(BlockingIoWorker.Props(), "syncer");
+        _measurer = host.ActorOf(BlockingIoWorker.Props(), "measurer");
+        _logReaders = new(Pool("log-reader", _workersOfEachKind, BlockingIoWorker.Props()));
+        _fileBuilders = new(Pool("file-builder", _workersOfEachKind, BlockingIoWorker.Props()));
 
         _hashes = new ReplicaHashes(_engine, keys.ApiVersion, store.Clock);
-        Changes = new ChangeTap(_engine, settings.Feeds.MemoryBytes);
-        var hasher = host.ActorOf(SlowWorker.Props(), "hasher");
+        Changes = new ChangeObserver(_engine, settings.Feeds.MemoryBytes);
+        var hasher = host.ActorOf(BlockingIoWorker.Props(), "hasher");
         _appliers = new([.. Enumerable.Range(1, settings.Store.Appliers).Select(StartApplier)]);
 
         var reader = Props.Create(() => new Reader(store.Clock, queues.Reading));
@@ -85,7 +85,7 @@ internal sealed class StoreWorkers : IDisposable
             settings.Store.ScanReaders,
             reader.WithDispatcher("tikv.internal.dispatchers.scan-read")
         );
-        _quickReads = new QuickReads(() => _engine.NewSnapshot(onlyMemory: true), store.Clock);
+        _quickReads = new InlineReads(() => _engine.NewSnapshot(onlyMemory: true), store.Clock);
 
         var source = SnapshotSource.Props(
             _engine,
@@ -110,7 +110,7 @@ internal sealed class StoreWorkers : IDisposable
             });
     }
 
-    public ChangeTap Changes { get; }
+    public ChangeObserver Changes { get; }
 
     public ApplierInbox ApplierOf(ulong regionId) => _appliers.Of(regionId);
 
@@ -135,7 +135,7 @@ internal sealed class StoreWorkers : IDisposable
     /// </summary>
     public void Read(IActorRef peer, IReadOnlyList<ReadTask> reads, IReadOnlyList<DecisionTask> decisions)
     {
-        reads = _quickReads.Answer(reads);
+        reads = _quickReads.Respond(reads);
         decisions = _quickReads.Decide(decisions, out var decided);
         // The result comes back as a message, as a reader's does.
         if (decided is not null)
@@ -185,7 +185,7 @@ internal sealed class StoreWorkers : IDisposable
 
     public void Measure(Region region, bool isSearch)
     {
-        _measurer.Tell(new SlowWorker.Run("measuring the region's data", () =>
+        _measurer.Tell(new BlockingIoWorker.Run("measuring the region's data", () =>
             {
                 try
                 {
@@ -205,7 +205,7 @@ internal sealed class StoreWorkers : IDisposable
             if (!isSearch || !_keys.KnowsKeyKind)
                 return new RegionMeasured(
                     region.RegionEpoch.Version,
-                    SavedSurveys.FindSize(_engine, region)
+                    SavedSizeScans.FindSize(_engine, region)
                         ?? _engine.EstimateSize(region.StartKey.Span, region.EndKey.Span),
                     IsExact: false,
                     []
@@ -215,13 +215,13 @@ internal sealed class StoreWorkers : IDisposable
         }
     }
 
-    public void RunSlow(SlowWorker.Run job) => _slowWorker.Tell(job);
+    public void RunSlow(BlockingIoWorker.Run job) => _slowWorker.Tell(job);
 
-    public void RunSync(SlowWorker.Run job) => _syncer.Tell(job);
+    public void RunSync(BlockingIoWorker.Run job) => _syncer.Tell(job);
 
-    public void RunUpload(ulong regionId, SlowWorker.Run job) => _fileBuilders.Of(regionId).Tell(job);
+    public void RunUpload(ulong regionId, BlockingIoWorker.Run job) => _fileBuilders.Of(regionId).Tell(job);
 
-    public void ReadLog(ulong regionId, SlowWorker.Run job) => _logReaders.Of(regionId).Tell(job);
+    public void ReadLog(ulong regionId, BlockingIoWorker.Run job) => _logReaders.Of(regionId).Tell(job);
 
     public void Dispose() => _hashes.Dispose();
 

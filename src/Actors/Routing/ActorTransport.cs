@@ -54,7 +54,7 @@ internal sealed class ActorTransport(
     public async Task<IRegionResponse> SendAsync(
         string address,
         IRegionRequest request,
-        Delivery delivery,
+        DeliveryState delivery,
         CallAttempt attempt
     )
     {
@@ -74,7 +74,7 @@ internal sealed class ActorTransport(
             delivery.TryMarkSent();
             response = isLocal
                 ? await gateway!.Ask<IRegionResponse>(
-                    new RoutedPart(request, memory),
+                    new LocalSubrequest(request, memory),
                     Timeout.InfiniteTimeSpan,
                     end.Token
                 )
@@ -123,11 +123,11 @@ internal sealed class ActorTransport(
             var response = await pd.Ask<TResponse>(request, Timeout.InfiniteTimeSpan, attempt.Token);
             if (response.Header.Error is not { } error)
                 return response;
-            call.Failed(Problem.NoPd, $"PD refuses: {error.Message}");
+            call.Failed(FailureKind.NoPd, $"PD refuses: {error.Message}");
         }
         catch (OperationCanceledException) when (!call.Cancellation.IsCancellationRequested)
         {
-            call.Failed(Problem.NoPd, "PD does not answer");
+            call.Failed(FailureKind.NoPd, "PD does not respond");
         }
 
         return null;
@@ -144,12 +144,12 @@ internal sealed class ActorTransport(
     {
         public override double NextRandom() => Random.Shared.NextDouble();
 
-        public override Exception Refused(Operation operation, string text, ulong? closedBy) =>
+        public override Exception Refused(CallDescription operation, string text, ulong? closedBy) =>
             new RegionCallException(text);
 
-        public override Exception Invalid(Operation operation, string text) => new RegionCallException(text);
+        public override Exception Invalid(CallDescription operation, string text) => new RegionCallException(text);
 
-        public override Exception Undetermined(Operation operation, string text) =>
+        public override Exception Undetermined(CallDescription operation, string text) =>
             new RegionCallException(RegionErrors.UndeterminedResult(text));
 
         public override bool IsUndetermined(Exception exception) =>

@@ -34,7 +34,13 @@ internal sealed class RegionCaller(ActorTransport transport, TimeSpan timeout, C
     public async Task<T> AskAsync<T>(ByteString key, Context context, Func<Region, IRegionRequest> build)
         where T : class, IRegionResponse
     {
-        var call = new Call(new Operation("request to a region"), CallKind.Read, timeout, transport.Environment, end);
+        var call = new Call(
+            new CallDescription("request to a region"),
+            CallKind.Read,
+            timeout,
+            transport.Environment,
+            end
+        );
         while (true)
         {
             var region = await _router.LocateAsync(call, key);

@@ -89,7 +89,7 @@ internal sealed class GuardedSerializer : SerializerWithStringManifest
             var message = _inner is SerializerWithStringManifest inner
                 ? inner.FromBinary(bytes, manifest)
                 : _inner.FromBinary(bytes, _allowed[manifest]!);
-            return WhyRefused(message) is { } why ? throw Refused(manifest, why) : message;
+            return RefusalReason(message) is { } reason ? throw Refused(manifest, reason) : message;
         }
         catch (Exception e) when (e is not SerializationException)
         {
@@ -104,7 +104,7 @@ internal sealed class GuardedSerializer : SerializerWithStringManifest
     private bool IsAllowed(string manifest) => _allowed.ContainsKey(manifest) || _allowed.ContainsKey(Any);
 
     /// <returns>The reason to refuse the message; null if it is allowed.</returns>
-    private static string? WhyRefused(object? message) =>
+    private static string? RefusalReason(object? message) =>
         message switch
         {
             ActorSelectionMessage { Elements.Length: > MaxSteps } =>
@@ -132,12 +132,12 @@ internal sealed class GuardedSerializer : SerializerWithStringManifest
                 )
         );
 
-    private SerializationException Refused(string manifest, string why)
+    private SerializationException Refused(string manifest, string reason)
     {
         const int shown = 100;
         var text = manifest.Length > shown ? manifest[..shown] + "..." : manifest;
         return new SerializationException(
-            string.Create(CultureInfo.InvariantCulture, $"serializer {Identifier}, manifest \"{text}\": {why}")
+            string.Create(CultureInfo.InvariantCulture, $"serializer {Identifier}, manifest \"{text}\": {reason}")
         );
     }
 }

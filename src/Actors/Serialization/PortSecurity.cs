@@ -75,7 +75,7 @@ internal static class PortSecurity
     /// </summary>
     /// <param name="what">Names the feature that needs this, in the error.</param>
     /// <exception cref="ConfigurationException">Other machines can connect without a valid certificate.</exception>
-    public static void CheckNoStrangers(Settings system, string what)
+    public static void CheckPortIsTrusted(Settings system, string what)
     {
         var tcp = system.Config.GetConfig(ActorProtocol);
         var hasMutualTls = tcp.GetBoolean("enable-ssl", false) && RequiresCertificates(system);
@@ -83,7 +83,7 @@ internal static class PortSecurity
         {
             throw new ConfigurationException(
                 $"{what} needs the actor protocol's port ({ActorProtocol}) on loopback or under mutual TLS, even with "
-                    + "tikv.allow-plaintext: a stranger could exhaust the memory with a few bytes. "
+                    + "tikv.allow-plaintext: an attacker could exhaust the memory with a few bytes. "
                     + "Set tikv.tls (docs/operating/tls.md)"
             );
         }

@@ -57,8 +57,8 @@ internal sealed class FeedServer : UntypedActor, IWithTimers, IFeedHost
     public FeedServer(
         StoreContext store,
         StoreKeys keys,
-        ChangeTap changes,
-        StreamTotals totals,
+        ChangeObserver changes,
+        FeedStreamTotals totals,
         FeedSettings settings,
         IActorRef lockCleaner
     )

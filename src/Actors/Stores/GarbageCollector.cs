@@ -33,14 +33,14 @@ internal sealed class GarbageCollector(
         public static readonly SafePointReported Instance = new();
     }
 
-    private sealed record NextPage(GcWalk Walk);
+    private sealed record NextPage(RegionGcScan Walk);
 
     /// <summary>The peer has stopped without answering the request for a page.</summary>
-    private sealed record PageLost(GcWalk Walk);
+    private sealed record PageLost(RegionGcScan Walk);
 
-    private sealed record Page(GcWalk Walk, TimeSpan AskedAt, GCResponse Response);
+    private sealed record Page(RegionGcScan Walk, TimeSpan AskedAt, GCResponse Response);
 
-    private sealed class PageResponder(IActorRef collector, GcWalk walk, TimeSpan askedAt) : IResponder
+    private sealed class PageResponder(IActorRef collector, RegionGcScan walk, TimeSpan askedAt) : IResponder
     {
         public void Respond(IMessage response) => collector.Tell(new Page(walk, askedAt, (GCResponse)response));
     }
@@ -51,7 +51,7 @@ internal sealed class GarbageCollector(
     private static readonly TimeSpan _busyPause = TimeSpan.FromMilliseconds(50);
 
     private readonly StorePressure _pressure = store.Resources.Pressure;
-    private readonly ILoggingAdapter _log = LiveLog.Of(Context);
+    private readonly ILoggingAdapter _log = DynamicLevelLog.Of(Context);
     private GcSchedule _schedule = null!;
 
     /// <summary>Each GC scan is the key of one timer: for its pause, or for the timeout of its page.</summary>
@@ -76,7 +76,7 @@ internal sealed class GarbageCollector(
                 AskForPage(next.Walk);
                 break;
             case Page page:
-                if (_schedule.IsUnderWay(page.Walk))
+                if (_schedule.IsInProgress(page.Walk))
                     OnPage(page.Walk, page.Response, took: store.Now - page.AskedAt);
                 break;
             case PageLost lost:
@@ -109,7 +109,7 @@ internal sealed class GarbageCollector(
             Continue(walk, pause);
     }
 
-    private void Continue(GcWalk walk, TimeSpan pause)
+    private void Continue(RegionGcScan walk, TimeSpan pause)
     {
         // Even a timer without a delay waits for the scheduler's next tick.
         if (pause == TimeSpan.Zero)
@@ -118,13 +118,13 @@ internal sealed class GarbageCollector(
             Timers.StartSingleTimer(walk, new NextPage(walk), pause);
     }
 
-    private void End(GcWalk walk, TimeSpan pause)
+    private void End(RegionGcScan walk, TimeSpan pause)
     {
         _schedule.End(walk);
         BeginWalks(pause);
     }
 
-    private void AskForPage(GcWalk walk)
+    private void AskForPage(RegionGcScan walk)
     {
         if (router.Find(walk.RegionId) is not { } peer)
         {
@@ -147,7 +147,7 @@ internal sealed class GarbageCollector(
         Timers.StartSingleTimer(walk, new PageLost(walk), 2 * _pageTimeout);
     }
 
-    private void OnPage(GcWalk walk, GCResponse page, TimeSpan took)
+    private void OnPage(RegionGcScan walk, GCResponse page, TimeSpan took)
     {
         Timers.Cancel(walk);
         if (page.RegionError?.ServerIsBusy is not null)

@@ -9,10 +9,10 @@ using TiKvActors.Regions.Stores;
 namespace TiKvActors.Actors.Stores;
 
 /// <summary>What the store's actor publishes. Other actors can only read it, through <see cref="NodeState"/>.</summary>
-internal sealed class LocalStoreStatus(Acceptance acceptance, IReadOnlyList<Protocol.Metapb.Store> knownStores)
+internal sealed class LocalStoreStatus(AcceptanceStatus acceptance, IReadOnlyList<Protocol.Metapb.Store> knownStores)
 {
     public volatile ServingStore? Serving;
-    public volatile Acceptance Acceptance = acceptance;
+    public volatile AcceptanceStatus Acceptance = acceptance;
     public volatile IReadOnlyList<Protocol.Metapb.Store> KnownStores = knownStores;
 }
 
@@ -26,7 +26,7 @@ internal sealed record ServingStore(
     StoreQueues Queues,
     IActorRef LockCleaner,
     IActorRef Feeds,
-    StreamTotals FeedTotals
+    FeedStreamTotals FeedTotals
 )
 {
     public ulong ClusterId => Context.ClusterId;

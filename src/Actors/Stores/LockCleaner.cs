@@ -57,7 +57,7 @@ internal sealed class LockCleaner : UntypedActor, IWithTimers
     private readonly ActorSelection _pd = Context.ActorSelection(NodePaths.LocalPd);
     private readonly RegionCaller _regions;
     private readonly CancellationTokenSource _end = new();
-    private readonly ILoggingAdapter _log = LiveLog.Of(Context);
+    private readonly ILoggingAdapter _log = DynamicLevelLog.Of(Context);
     private bool _isCleaning;
 
     /// <summary>
@@ -133,14 +133,14 @@ internal sealed class LockCleaner : UntypedActor, IWithTimers
                 break;
             case Poll or Resolve:
                 break;
-            case LocklessRangesRequest request:
+            case RangesWithoutLocksRequest request:
                 using (var snapshot = _store.Engine.NewSnapshot())
                 {
                     var ranges = _keys.HasTransactions
-                        ? LocklessRanges.Find(_store.Progress, snapshot, request.SafePoint)
+                        ? RangesWithoutLocks.Find(_store.Progress, snapshot, request.SafePoint)
                         : [];
                     Sender.Tell(
-                        new LocklessRangesResponse
+                        new RangesWithoutLocksResponse
                         {
                             Ranges =
                             {
@@ -259,6 +259,6 @@ internal sealed class LockCleaner : UntypedActor, IWithTimers
         if (issued.Header.Error is { } error)
             throw new RegionCallException($"PD did not issue a timestamp: {error.Message}");
         var now = TimestampLayout.Compose(issued.Timestamp.Physical, issued.Timestamp.Logical);
-        return await new OldLocks(_regions, _keys.ApiVersion).ResolveAsync(abandoned, (ulong)now);
+        return await new StaleLockResolver(_regions, _keys.ApiVersion).ResolveAsync(abandoned, (ulong)now);
     }
 }

@@ -35,10 +35,10 @@ internal sealed class NodeState(
     public PdTime PdTime { get; } = new(clock);
 
     /// <summary>Counts the requests that the gateway has accepted and not answered.</summary>
-    public required Admission Requests { get; init; }
+    public required AdmissionControl Requests { get; init; }
 
     /// <summary>Counts those of them that came without a region, so that the gateway has to route them.</summary>
-    public required Admission RoutedRequests { get; init; }
+    public required AdmissionControl RoutedRequests { get; init; }
 
     public required RequestMonitor RequestMonitor { get; init; }
 
@@ -57,7 +57,7 @@ internal sealed class NodeState(
     public ServingStore? Store => store.Serving;
 
     /// <summary>Whether PD has registered the store. Always accepted on a node without a store.</summary>
-    public Acceptance StoreAcceptance => store.Acceptance;
+    public AcceptanceStatus StoreAcceptance => store.Acceptance;
 
     /// <summary>The stores of the cluster, without tombstones, as PD last reported them.</summary>
     public IReadOnlyList<Protocol.Metapb.Store> KnownStores => store.KnownStores;

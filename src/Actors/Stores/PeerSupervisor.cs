@@ -39,17 +39,17 @@ internal sealed class PeerSupervisor : IStoreHost<IActorRef>, IDisposable
     private readonly StoreRole _role;
     private readonly TikvSettings _settings;
     private readonly RequestMonitor _monitor;
-    private readonly CachedLogShare _cachedLog;
+    private readonly EntryCacheBudget _cachedLog;
     private readonly StorePeers<IActorRef> _peers;
     private readonly SnapshotPulls<IActorRef, IActorRef> _pulls;
-    private readonly SnapshotRate _receiveRate;
-    private readonly HangWatch<Peer> _hangWatch;
+    private readonly SnapshotRateLimiter _receiveRate;
+    private readonly PeerWatchdog<Peer> _hangWatch;
     private readonly LeaderHandOver _handOver;
     private readonly IActorRef _tickBarrier;
     private bool _isStopReserved;
 
     /// <summary>True until the peers have run after the last tick.</summary>
-    private bool _isTickUnderWay;
+    private bool _isTickInProgress;
 
     public PeerSupervisor(HostActor host, StoreRole role, TikvSettings settings, NodeState node)
     {
@@ -57,11 +57,11 @@ internal sealed class PeerSupervisor : IStoreHost<IActorRef>, IDisposable
         _role = role;
         _settings = settings;
         _monitor = node.RequestMonitor;
-        _cachedLog = new CachedLogShare(settings.Budget.CachedLogBytes);
+        _cachedLog = new EntryCacheBudget(settings.Budget.CachedLogBytes);
         Events = new RegionLog(host.Log);
         Store = NewContext(node);
         Keys = new StoreKeys(role.Ident.ApiVersion, node.Engines);
-        var sendRate = new SnapshotRate(settings.Snapshot, node.RequestsPerCore);
+        var sendRate = new SnapshotRateLimiter(settings.Snapshot, node.RequestsPerCore);
         Workers = new StoreWorkers(host, settings, Store, Keys, Queues, node.Engines.Data, node.Snapshots, sendRate);
         Transport = new StoreTransport(host, role, Store, node.Engines, Queues.Linking, settings.CompressesLinks);
         _peers = new StorePeers<IActorRef>(this, Store.Engine, Store.Ranges, settings.Store, Store.StoreId);
@@ -72,8 +72,8 @@ internal sealed class PeerSupervisor : IStoreHost<IActorRef>, IDisposable
             host.Context.Stop,
             (peer, failed) => peer.Tell(failed, host.Self)
         );
-        _receiveRate = new SnapshotRate(settings.Snapshot, node.RequestsPerCore);
-        _hangWatch = new HangWatch<Peer>(8 + Environment.ProcessorCount, Store.Config.Raft.ElectionTimeoutTicks);
+        _receiveRate = new SnapshotRateLimiter(settings.Snapshot, node.RequestsPerCore);
+        _hangWatch = new PeerWatchdog<Peer>(8 + Environment.ProcessorCount, Store.Config.Raft.ElectionTimeoutTicks);
         _handOver = new LeaderHandOver(host, Router, role.NameOf(Store.StoreId));
         _tickBarrier = host.ActorOf(TickBarrier.Props().WithDispatcher(role.PeerDispatcher), "tick-barrier");
         role.Counters.DamagedReplicas = 0;
@@ -114,7 +114,7 @@ internal sealed class PeerSupervisor : IStoreHost<IActorRef>, IDisposable
         {
             Topology = new StoreTopology(storeId, tickInterval),
             Pressure = new StorePressure(_settings.Budget.BacklogBytes),
-            LogSpace = new LogSpace(() => disk.Capacity > 0 ? disk.Available : long.MaxValue),
+            RaftLogSpace = new RaftLogSpace(() => disk.Capacity > 0 ? disk.Available : long.MaxValue),
             CachedLog = _cachedLog,
             LockMemory = new MemoryQuota(_settings.Budget.LockBytes),
         };
@@ -162,7 +162,7 @@ internal sealed class PeerSupervisor : IStoreHost<IActorRef>, IDisposable
                 Tick();
                 return true;
             case TickBarrier.Passed:
-                _isTickUnderWay = false;
+                _isTickInProgress = false;
                 return true;
             case SnapshotChunkRequest { Key.ToPeer: not null } request when Transport.Accept(request.Header):
                 Workers.SnapshotSourceOf(request.Key.RegionId).Forward(request);
@@ -194,15 +194,20 @@ internal sealed class PeerSupervisor : IStoreHost<IActorRef>, IDisposable
                 Store.Counters.DamagedReplicas = Damaged.Count;
                 _handOver.NoteDone(destroyed.RegionId);
                 return true;
-            case ReplicaSurveys.Start:
-                ReplicaSurveys.AskStoresAsync(_host, Store.StoreId, Transport.Addresses).PipeTo(_host.Sender);
+            case ReplicaReportCollector.Start:
+                ReplicaReportCollector.AskStoresAsync(_host, Store.StoreId, Transport.Addresses).PipeTo(_host.Sender);
                 return true;
-            case ReplicaSurveyRequest survey:
-                ReplicaSurveys
-                    .AskPeersAsync(survey, Store.StoreId, [.. _peers.Peers], _handOver.HasBegun || _isStopReserved)
+            case ReplicaReportsRequest availability:
+                ReplicaReportCollector
+                    .AskPeersAsync(
+                        availability,
+                        Store.StoreId,
+                        [.. _peers.Peers],
+                        _handOver.HasBegun || _isStopReserved
+                    )
                     .PipeTo(_host.Sender);
                 return true;
-            case ReplicaSurveys.StopReservation reservation:
+            case ReplicaReportCollector.StopReservation reservation:
                 _isStopReserved = reservation.IsReserved;
                 return true;
             case StoreMessage.ReplicaDamaged damaged:
@@ -261,7 +266,7 @@ internal sealed class PeerSupervisor : IStoreHost<IActorRef>, IDisposable
         var now = Store.Now;
         Transport.SendDueHeartbeats();
         _cachedLog.DivideAmong(Store.Counters.Leaders);
-        if (_isTickUnderWay || !Store.Ticks.Advance(now))
+        if (_isTickInProgress || !Store.Ticks.Advance(now))
             return;
         foreach (var peer in Router.PeersToTick)
             peer.Tell(PeerMessage.Tick.Instance);
@@ -269,7 +274,7 @@ internal sealed class PeerSupervisor : IStoreHost<IActorRef>, IDisposable
             _peers.Find(regionId)?.Tell(PeerMessage.Tick.Instance);
         foreach (var peer in _hangWatch.Tick())
             Depose(peer);
-        _isTickUnderWay = true;
+        _isTickInProgress = true;
         _tickBarrier.Tell(TickBarrier.Passed.Instance);
     }
 
@@ -283,7 +288,7 @@ internal sealed class PeerSupervisor : IStoreHost<IActorRef>, IDisposable
     private void LogSupport(ulong storeId, bool isSupported)
     {
         if (isSupported)
-            _host.Log.StoreAnswersAgain(_role.NameOf(storeId));
+            _host.Log.StoreRespondsAgain(_role.NameOf(storeId));
         else
             _host.Log.StoreSilent(_role.NameOf(storeId));
     }

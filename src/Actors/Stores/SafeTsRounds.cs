@@ -51,8 +51,8 @@ internal sealed class SafeTsRounds(
                 _isRoundForAll = false;
                 _watchedRegions.Clear();
                 return true;
-            case SafeTsAnswer resolved:
-                _safeTimestamps.Resolved(resolved.Question, resolved.Limit);
+            case ResolveTsResponse resolved:
+                _safeTimestamps.Resolved(resolved.Request, resolved.Limit);
                 return true;
             default:
                 return false;
@@ -64,7 +64,7 @@ internal sealed class SafeTsRounds(
         if (batch.WantsSafeTs)
             _safeTimestamps.NoteDemand(store.Now);
         if (batch.CheckLeader is { } request)
-            transport.FindLink(batch.Header.FromStoreId)?.Tell(_safeTimestamps.Answer(request));
+            transport.FindLink(batch.Header.FromStoreId)?.Tell(_safeTimestamps.Respond(request));
         if (batch.LeadersChecked is { } response)
             _safeTimestamps.Checked(batch.Header.FromStoreId, response);
     }

@@ -29,7 +29,7 @@ internal sealed class Store(
     TikvSettings settings,
     NodeState node,
     LocalStoreStatus status,
-    StoresFile storesFile,
+    StoreAddressFile storesFile,
     string address,
     ClientAddresses clients
 ) : UntypedActor, IWithTimers
@@ -191,7 +191,7 @@ internal sealed class Store(
         var keys = _peers.Keys;
         var router = _peers.Router;
         var transport = _peers.Transport;
-        var feedTotals = new StreamTotals();
+        var feedTotals = new FeedStreamTotals();
         var collector = _host.ActorOf(
             () => new GarbageCollector(store, keys, router, node.SafePoints, node.Disk),
             "tikv.internal.dispatchers.slow",
@@ -277,7 +277,7 @@ internal sealed class Store(
             case StoreStatisticsRequest:
                 Sender.Tell(Statistics());
                 break;
-            case LocklessRangesRequest:
+            case RangesWithoutLocksRequest:
                 _lockCleaner.Forward(message);
                 break;
             default:
@@ -289,7 +289,7 @@ internal sealed class Store(
                     || _keyKind.Receive(message)
                     || _recovery.Receive(message);
                 // The parts leave PD's errors alone, because they retry their requests.
-                if (!isHandled && message is not (IPdResponse or StoresFile.Written))
+                if (!isHandled && message is not (IPdResponse or StoreAddressFile.Written))
                     Unhandled(message);
                 break;
         }

@@ -29,7 +29,7 @@ internal sealed class StoreHeartbeats(
 
     private readonly PeerRouter _router = peers.Router;
     private readonly DamagedReplicas _damaged = peers.Damaged;
-    private readonly RegionReports _reports = new(store.Counters.Leaderships, request =>
+    private readonly RegionHeartbeatSchedule _reports = new(store.Counters.Leaderships, request =>
     {
         request.Header = store.PdHeader();
         host.TellPd(request);
@@ -62,14 +62,14 @@ internal sealed class StoreHeartbeats(
                 _reports.Poll();
                 return true;
             case RegionHeartbeatsResponse { Header.Error: null } response:
-                OnHeartbeatsAnswered(response);
+                OnHeartbeatsResponse(response);
                 return true;
             case StoreHeartbeatResponse { Header.Error: null } response:
                 node.PdTime.LearnMajority((long)response.MajoritySeconds);
                 return true;
-            case GetGCStateResponse { Header.Error: null, GcState: { } state } answer:
+            case GetGCStateResponse { Header.Error: null, GcState: { } state } reply:
                 node.SafePoints.Learn(state.TxnSafePoint, state.GcSafePoint);
-                node.PdTime.Learn((long)answer.NowMillis);
+                node.PdTime.Learn((long)reply.NowMillis);
                 collector.Tell(GarbageCollector.SafePointReported.Instance);
                 return true;
             default:
@@ -146,7 +146,7 @@ internal sealed class StoreHeartbeats(
         _reports.AddUrgent(regionId);
     }
 
-    private void OnHeartbeatsAnswered(RegionHeartbeatsResponse response)
+    private void OnHeartbeatsResponse(RegionHeartbeatsResponse response)
     {
         _reports.Answered(response, store.Now);
         foreach (var step in response.Steps)

@@ -67,7 +67,7 @@ internal sealed class StoreRegistration(
             // PD has registered another process or address for the store, or doesn't know the store.
             case StoreHeartbeatResponse { Header.Error: { Type: not ErrorType.NotBootstrapped } } when _isRegistered:
                 _isRegistered = false;
-                status.Acceptance = Acceptance.Awaited;
+                status.Acceptance = AcceptanceStatus.Awaited;
                 Start();
                 return true;
             case PutStoreResponse { ServedAt.Length: > 0 } response:
@@ -103,11 +103,11 @@ internal sealed class StoreRegistration(
             }
         );
 
-    private void OnRefused(string why)
+    private void OnRefused(string reason)
     {
-        status.Acceptance = Acceptance.Refused($"PD refuses store {store.StoreId}: {why}");
-        if (host.IsNewRefusal(why))
-            host.Log.StoreRefused(store.StoreId, why);
+        status.Acceptance = AcceptanceStatus.Refused($"PD refuses store {store.StoreId}: {reason}");
+        if (host.IsNewRefusal(reason))
+            host.Log.StoreRefused(store.StoreId, reason);
     }
 
     private void OnRegistered(PutStoreResponse response)
@@ -129,7 +129,7 @@ internal sealed class StoreRegistration(
         }
 
         _isRegistered = true;
-        status.Acceptance = Acceptance.Given;
+        status.Acceptance = AcceptanceStatus.Given;
         node.Identity.NoteStoreRegistered();
         host.Self.Tell(new Ask());
     }
@@ -141,9 +141,9 @@ internal sealed class StoreRegistration(
     /// Stops the store permanently because it was removed from the cluster. The node's owner is informed, and stops the
     /// node.
     /// </summary>
-    private void EndRemoved(string why, bool isPlanned) =>
+    private void EndRemoved(string reason, bool isPlanned) =>
         End(
-            $"{why}. Its data directory {_directory} cannot be used again: "
+            $"{reason}. Its data directory {_directory} cannot be used again: "
                 + "start the node with an empty directory, and it joins as a new store",
             isPlanned
         );
@@ -154,7 +154,7 @@ internal sealed class StoreRegistration(
             host.Log.StoreRemovalComplete(store.StoreId, _directory);
         else
             host.Log.StoreRemoved(store.StoreId, message);
-        status.Acceptance = Acceptance.Refused(message);
+        status.Acceptance = AcceptanceStatus.Refused(message);
         stop(new NodeRemoval(message, isPlanned));
     }
 

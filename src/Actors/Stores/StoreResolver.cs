@@ -13,7 +13,7 @@ internal sealed class StoreResolver(
     HostActor host,
     StoreContext store,
     StoreTransport transport,
-    StoresFile file,
+    StoreAddressFile file,
     LocalStoreStatus status,
     TimeSpan retryInterval
 )

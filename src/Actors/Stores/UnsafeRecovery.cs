@@ -14,7 +14,7 @@ internal sealed class UnsafeRecovery(
     StoreContext store,
     PeerSupervisor peers,
     PeerRouter router,
-    StoresFile file
+    StoreAddressFile file
 )
 {
     /// <param name="Number">The number of PD's request.</param>
@@ -49,16 +49,21 @@ internal sealed class UnsafeRecovery(
 
     private void OnRecovery(StorePeersResponse wanted)
     {
-        foreach (var region in wanted.Regions.Where(r => r.IsHeir))
+        foreach (var region in wanted.Regions.Where(r => r.IsSuccessor))
             _inherited[region.RegionId] = region.Epoch;
         foreach (var region in wanted.Regions)
             router
                 .Find(region.RegionId)
                 ?.Tell(
-                    new PeerMessage.IgnoreStores(region.Epoch, wanted.LostStoreIds, region.MinVersion, region.IsHeir),
+                    new PeerMessage.IgnoreStores(
+                        region.Epoch,
+                        wanted.LostStoreIds,
+                        region.MinVersion,
+                        region.IsSuccessor
+                    ),
                     host.Self
                 );
-        foreach (var peer in wanted.GivenUp)
+        foreach (var peer in wanted.PeersToAbandon)
             router.Find(peer.RegionId)?.Tell(new PeerMessage.GiveUp(peer.Epoch), host.Self);
         foreach (var region in wanted.Created)
             peers.CreateFirstPeer(region);
@@ -89,15 +94,18 @@ internal sealed class UnsafeRecovery(
     {
         if (read.Number == _currentRecoveryRequest)
             _currentRecoveryRequest = 0;
-        for (var sent = 0; sent == 0 || sent < read.Regions.Count; sent += RegionReports.MaxRegions)
+        for (var sent = 0; sent == 0 || sent < read.Regions.Count; sent += RegionHeartbeatSchedule.MaxRegions)
         {
             host.TellPd(
                 new StorePeersRequest
                 {
                     Header = store.PdHeader(),
                     Number = read.Number,
-                    Regions = { read.Regions.Skip(sent).Take(RegionReports.MaxRegions) },
-                    LearnerIndices = { read.LearnerIndices.Skip(sent).Take(RegionReports.MaxRegions).ToDictionary() },
+                    Regions = { read.Regions.Skip(sent).Take(RegionHeartbeatSchedule.MaxRegions) },
+                    LearnerIndices =
+                    {
+                        read.LearnerIndices.Skip(sent).Take(RegionHeartbeatSchedule.MaxRegions).ToDictionary(),
+                    },
                     HeardAt = { file.HeardAt },
                     Total = (uint)read.Regions.Count,
                 }

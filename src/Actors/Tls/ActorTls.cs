@@ -18,7 +18,7 @@ internal sealed class ActorTls(Func<NodeCertificates> current) : Setup
     private const string ForClients = "1.3.6.1.5.5.7.3.2";
 
     /// <summary>
-    /// The setup without which Akka has no TLS. It refuses all: <see cref="Workarounds.ActorHandshake"/> replaces
+    /// The setup without which Akka has no TLS. It refuses all: <see cref="Workarounds.ActorTlsHandshake"/> replaces
     /// Akka's.
     /// </summary>
     public Setup ForAkka { get; } =

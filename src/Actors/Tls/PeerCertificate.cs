@@ -20,7 +20,7 @@ internal sealed class PeerCertificate(X509Certificate2 shown, X509Chain? sent)
     ];
 
     /// <summary>Returns why the actor protocol doesn't accept the certificate; null if it does.</summary>
-    public string? WhyNotOfNode(NodeCertificates node)
+    public string? ValidateAsNode(NodeCertificates node)
     {
         using var chain = NewChain(node);
         chain.ChainPolicy.ApplicationPolicy.Add(new Oid(ForServers));

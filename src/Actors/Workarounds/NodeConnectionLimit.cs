@@ -15,9 +15,9 @@ namespace TiKvActors.Actors.Workarounds;
 /// An adapter for Akka.Remote's TCP transport that closes incoming connections when file descriptors are short
 /// (<see cref="FileDescriptors"/>). Akka has no such limit, and tells adapters of a connection only later, on another
 /// thread. So this one reaches the listening channel by reflection, and checks each connection before the next is
-/// accepted. As the only adapter that gets the transport itself, it also installs <see cref="OutgoingHandshakes"/>,
-/// <see cref="ActorHandshake"/> and <see cref="LateConnections"/>. It can be removed with those three, when Akka.Remote
-/// can refuse a connection as it accepts it.
+/// accepted. As the only adapter that gets the transport itself, it also installs <see cref="TlsHandshakeGuard"/>,
+/// <see cref="ActorTlsHandshake"/> and <see cref="LateConnectionCloser"/>. It can be removed with those three, when
+/// Akka.Remote can refuse a connection as it accepts it.
 /// </summary>
 internal sealed class NodeConnectionLimit : ITransportAdapterProvider
 {
@@ -25,7 +25,7 @@ internal sealed class NodeConnectionLimit : ITransportAdapterProvider
     public Transport Create(Transport wrappedTransport, ExtendedActorSystem system)
     {
         var limited = new LimitedTransport(wrappedTransport);
-        OutgoingHandshakes.ContainFailures(wrappedTransport, limited.SecureOutgoing);
+        TlsHandshakeGuard.ContainFailures(wrappedTransport, limited.SecureOutgoing);
         return limited;
     }
 
@@ -41,7 +41,7 @@ internal sealed class NodeConnectionLimit : ITransportAdapterProvider
         private readonly Transport _tcp;
         private readonly FieldInfo _serverChannel;
         private readonly Acceptor _acceptor;
-        private readonly LateConnections _late = new();
+        private readonly LateConnectionCloser _late = new();
 
         /// <summary>
         /// The node that is being connected to. A channel knows only its IP address, but a certificate has its name.
@@ -92,7 +92,9 @@ internal sealed class NodeConnectionLimit : ITransportAdapterProvider
         private void Secure(IChannel channel, Address? target)
         {
             if (ActorTls.Of(System.Settings) is { } tls)
-                channel.Pipeline.AddLast(new ActorHandshake(tls, target, LiveLog.Of(System, typeof(ActorHandshake))));
+                channel.Pipeline.AddLast(
+                    new ActorTlsHandshake(tls, target, DynamicLevelLog.Of(System, typeof(ActorTlsHandshake)))
+                );
         }
     }
 

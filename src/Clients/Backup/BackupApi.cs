@@ -143,7 +143,7 @@ public sealed class BackupApi
             async cluster =>
             {
                 if (options.ToTimestamp is not null || options.ToTime is not null)
-                    return await PointInTime.UseAsync(location, options, RunJobAsync, cancellation);
+                    return await PointInTimeRestore.UseAsync(location, options, RunJobAsync, cancellation);
                 var files = await location.FindAsync(options.Name, options.Key, cancellation);
                 if (options.Name is null)
                     options.OnNotice?.Invoke($"the newest complete backup is {files.Name}");

@@ -89,7 +89,7 @@ public sealed class BackupKey
     internal byte[] Decrypt(ReadOnlySpan<byte> encrypted, ReadOnlySpan<byte> associated)
     {
         if (encrypted.Length < NonceBytes + TagBytes)
-            throw new CryptographicException("the encrypted bytes are cut short");
+            throw new CryptographicException("the encrypted bytes are truncated");
         var plain = GC.AllocateUninitializedArray<byte>(encrypted.Length - NonceBytes - TagBytes);
         using var aes = new AesGcm(_key, TagBytes);
         aes.Decrypt(

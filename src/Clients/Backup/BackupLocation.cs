@@ -39,8 +39,8 @@ public sealed class BackupLocation : IDisposable
             string.IsNullOrWhiteSpace(location)
             || location.Contains("://", StringComparison.Ordinal)
             || location.Contains('\0')
-            ? throw new InvalidRequestException("a location is a folder, or s3://BUCKET/PREFIX")
-            : new BackupLocation(new FolderStorage(Path.GetFullPath(location)), Path.GetFullPath(location));
+            ? throw new InvalidRequestException("a location is a directory, or s3://BUCKET/PREFIX")
+            : new BackupLocation(new LocalStorage(Path.GetFullPath(location)), Path.GetFullPath(location));
     }
 
     /// <summary>Lists the backups, the oldest one first. Those that are damaged come before all others.</summary>
@@ -147,7 +147,7 @@ public sealed class BackupLocation : IDisposable
                 if (segments.Count == 0)
                     throw new BackupNotFoundException($"there is no log {log}");
                 await log.Rows.VerifyAsync(log.DataFilesOf(segments, segments[0].From), progress, cancellationToken);
-                var history = new LogHistory(name, segments, problems, await ListAsync(cancellationToken));
+                var history = new RestoreWindowFinder(name, segments, problems, await ListAsync(cancellationToken));
                 if (
                     history.Backups.FirstOrDefault(backup => log.Owns(backup) && backup.State == BackupState.Damaged) is
                     { } damaged
@@ -159,7 +159,7 @@ public sealed class BackupLocation : IDisposable
                     throw new BackupException(
                         $"the end of log {name} can't be restored, because it lacks a full backup"
                     );
-                foreach (var backup in history.Stretches().SelectMany(history.BasesIn))
+                foreach (var backup in history.Intervals().SelectMany(history.BasesIn))
                     await VerifyAsync(backup.Name, key, progress, cancellationToken);
             },
             cancellationToken
@@ -218,20 +218,22 @@ public sealed class BackupLocation : IDisposable
         CancellationToken cancellation
     )
     {
-        var points = new List<HistoryPoint>();
+        var points = new List<TimelinePoint>();
         foreach (var name in (await ListFoldersAsync(cancellation)).Where(LogFiles.IsName))
         {
             var (segments, problems) = await LogOf(name, key: null).ReadSegmentsAsync(cancellation);
-            points.AddRange(new LogHistory(name, segments, problems, []).Branches().SelectMany(log => log.Points));
+            points.AddRange(
+                new RestoreWindowFinder(name, segments, problems, []).Branches().SelectMany(log => log.Points)
+            );
         }
 
         points.AddRange(backups.Select(backup => backup.Point));
         return [.. points.Where(point => point.IsOutside(clusterId, timeline)).Select(point => point.Name).Distinct()];
     }
 
-    internal async Task<List<LogHistory>> ReadLogsAsync(CancellationToken cancellation)
+    internal async Task<List<RestoreWindowFinder>> ReadLogsAsync(CancellationToken cancellation)
     {
-        var logs = new List<LogHistory>();
+        var logs = new List<RestoreWindowFinder>();
         var backups = default(IReadOnlyList<BackupInfo>);
         foreach (
             var name in (await _storage.ListFoldersAsync(cancellation))
@@ -246,12 +248,17 @@ public sealed class BackupLocation : IDisposable
                 var (segments, problems) = await log.ReadSegmentsAsync(cancellation);
                 if (segments.Count + problems.Count > 0)
                     logs.Add(
-                        new LogHistory(name, await log.WithoutLossesAsync(segments, cancellation), problems, backups)
+                        new RestoreWindowFinder(
+                            name,
+                            await log.WithoutLossesAsync(segments, cancellation),
+                            problems,
+                            backups
+                        )
                     );
             }
             catch (BackupException e)
             {
-                logs.Add(new LogHistory(name, [], [e.Message], backups));
+                logs.Add(new RestoreWindowFinder(name, [], [e.Message], backups));
             }
         }
 
@@ -289,11 +296,15 @@ public sealed class BackupLocation : IDisposable
                 $"{this} has backups that may be of different keyspaces or ranges: give the name of one"
             );
         var logPoints = (await ReadLogsAsync(cancellation)).SelectMany(log => log.Points);
-        Histories.RequireOne(this, complete.ConvertAll(b => b.Point), all.Select(b => b.Point).Concat(logPoints));
+        DivergedHistories.RequireOne(
+            this,
+            complete.ConvertAll(b => b.Point),
+            all.Select(b => b.Point).Concat(logPoints)
+        );
         return complete is [.., var newest]
             ? FilesOf(newest.Name, key)
             : throw new BackupNotFoundException(
-                $"{this} has no complete backup. A location is the folder above the backups' own folders"
+                $"{this} has no complete backup. A location is the directory above the backups' own directories"
             );
     }
 }

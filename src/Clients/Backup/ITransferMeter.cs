@@ -14,5 +14,5 @@ internal interface ITransferMeter
     Task KeepAliveAsync(CancellationToken cancellation);
 
     /// <summary>Adds to the progress, and waits for the rate limit.</summary>
-    Task AddAndPaceAsync(long keys, long bytes, CancellationToken cancellation);
+    Task AddAndThrottleAsync(long keys, long bytes, CancellationToken cancellation);
 }

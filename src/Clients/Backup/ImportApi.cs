@@ -66,7 +66,7 @@ public sealed class ImportApi
                 await all.AbortAsync(id, cancellationToken) switch
                 {
                     { State: ImportState.Committed } => throw new BackupException(
-                        $"import {id} was complete already, so its keys stay"
+                        $"import {id} was already complete, so its keys stay"
                     ),
                     var import => import is not null,
                 },

@@ -32,14 +32,14 @@ internal sealed class TransferMeter(
     /// <summary>Does nothing, because the job runs in this process.</summary>
     public Task KeepAliveAsync(CancellationToken cancellation) => Task.CompletedTask;
 
-    public Task AddAndPaceAsync(long keys, long bytes, CancellationToken cancellation)
+    public Task AddAndThrottleAsync(long keys, long bytes, CancellationToken cancellation)
     {
         Add(keys, bytes);
-        return PaceAsync(bytes, cancellation);
+        return ThrottleAsync(bytes, cancellation);
     }
 
     /// <summary>Waits for the rate limit. Unused time doesn't accumulate.</summary>
-    public Task PaceAsync(long bytes, CancellationToken cancellation)
+    public Task ThrottleAsync(long bytes, CancellationToken cancellation)
     {
         if (bytesPerSecond == 0)
             return Task.CompletedTask;

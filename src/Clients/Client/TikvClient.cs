@@ -58,9 +58,9 @@ public sealed class TikvClient : ITikvClient, IAsyncDisposable, IDisposable
     internal TikvClient(TikvClientOptions options, Func<TikvClientOptions, ITransport> startTransport)
     {
         Cluster = new ClusterConnection(options.Copy(), startTransport);
-        TxnCluster = new TxnCluster(Cluster);
+        TxnContext = new TxnContext(Cluster);
         Raw = new RawClient(Cluster);
-        Transactions = new TransactionClient(TxnCluster);
+        Transactions = new TransactionClient(TxnContext);
     }
 
     /// <inheritdoc/>
@@ -74,7 +74,7 @@ public sealed class TikvClient : ITikvClient, IAsyncDisposable, IDisposable
 
     internal ClusterConnection Cluster { get; }
 
-    internal TxnCluster TxnCluster { get; }
+    internal TxnContext TxnContext { get; }
 
     /// <summary>
     /// Creates a client and connects it immediately, for programs that have nothing to do without the cluster.
@@ -117,7 +117,7 @@ public sealed class TikvClient : ITikvClient, IAsyncDisposable, IDisposable
     public async Task<ClusterClock> GetClockAsync(CancellationToken cancellationToken = default)
     {
         var call = await Cluster
-            .StartAsync(new Operation("reading the clock"), CallKind.Read, cancellationToken)
+            .StartAsync(new CallDescription("reading the clock"), CallKind.Read, cancellationToken)
             .ConfigureAwait(false);
         return await Cluster.Timeline.GetClockAsync(call).ConfigureAwait(false);
     }
@@ -156,7 +156,7 @@ public sealed class TikvClient : ITikvClient, IAsyncDisposable, IDisposable
 
     private async Task CloseAsync()
     {
-        await TxnCluster.CloseAsync().ConfigureAwait(false);
+        await TxnContext.CloseAsync().ConfigureAwait(false);
         await Cluster.DisposeAsync().ConfigureAwait(false);
     }
 }

@@ -69,12 +69,12 @@ public sealed class HistoryLostException(string message) : TikvException(message
 {
     internal string Reason { get; private init; } = "";
 
-    internal static HistoryLostException After(ulong timestamp, string why) =>
+    internal static HistoryLostException After(ulong timestamp, string reason) =>
         new(
-            $"the changes after timestamp {timestamp} are not all there any more: {why}. "
-                + "Begin again with the current values (tkv watch: with --current, and without --from)"
+            $"the changes after timestamp {timestamp} are no longer all available: {reason}. "
+                + "Start again with the current values (tkv watch: with --current, and without --from)"
         )
         {
-            Reason = why,
+            Reason = reason,
         };
 }

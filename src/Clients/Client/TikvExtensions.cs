@@ -200,11 +200,11 @@ public static class TikvExtensions
     {
         if (reader is IRawClient)
             throw new InvalidRequestException("counters are transactional keys: read them from a snapshot");
-        var start = StoredNumbers.KeyOfShard(counter, 0);
-        var end = StoredNumbers.KeyOfShard(counter, StoredNumbers.Shards);
+        var start = CounterEncoding.KeyOfShard(counter, 0);
+        var end = CounterEncoding.KeyOfShard(counter, CounterEncoding.Shards);
         Int128 sum = 0;
         await foreach (var (key, value) in reader.ScanAsync(start, end, null, cancellationToken).ConfigureAwait(false))
-            sum += StoredNumbers.Parse(key, value);
+            sum += CounterEncoding.Parse(key, value);
         return checked((long)sum);
     }
 

@@ -41,23 +41,23 @@ internal sealed class AccessRules
 
     public KeyspaceLimit? LimitOf(uint keyspace) => _limits.GetValueOrDefault(keyspace);
 
-    public bool HasGrants(string user) => _granted.Contains((user, new Permission(Level.User)));
+    public bool HasGrants(string user) => _granted.Contains((user, new Permission(AccessLevel.User)));
 
     public bool ReadsSomeKeyspace(string user) => _readers.Contains(user);
 
     /// <summary>Returns whether grants decide what the caller may do.</summary>
     public bool ApplyTo(Caller caller) => Policy.IsEnabled && caller.Kind == CallerKind.User;
 
-    public bool Allow(Caller caller, Level level) => Allow(caller, new Permission(level));
+    public bool Allow(Caller caller, AccessLevel level) => Allow(caller, new Permission(level));
 
     public bool Allow(Caller caller, Permission permission) =>
         !ApplyTo(caller)
-        || permission.Level switch
+        || permission.AccessLevel switch
         {
-            Level.Anyone => true,
-            Level.Node => false,
+            AccessLevel.Anyone => true,
+            AccessLevel.Node => false,
             _ => _granted.Contains((caller.Name, permission))
-                || _granted.Contains((caller.Name, new Permission(Level.Admin))),
+                || _granted.Contains((caller.Name, new Permission(AccessLevel.Admin))),
         };
 
     /// <returns>The error for the caller; null if it may make the call.</returns>
@@ -65,13 +65,13 @@ internal sealed class AccessRules
         Allow(caller, permission)
             ? null
             : PermissionDenied.Text(
-                permission.Level switch
+                permission.AccessLevel switch
                 {
                     _ when !HasGrants(caller.Name) => $"{caller.Title} has no grants",
-                    Level.Read => $"{caller.Title} may not read {NameOf(permission.Keyspace)}",
-                    Level.Write => $"{caller.Title} may not write to {NameOf(permission.Keyspace)}",
-                    Level.Monitor => $"{caller.Title} lacks the grant monitor",
-                    Level.Admin => $"{caller.Title} lacks the grant admin",
+                    AccessLevel.Read => $"{caller.Title} may not read {NameOf(permission.Keyspace)}",
+                    AccessLevel.Write => $"{caller.Title} may not write to {NameOf(permission.Keyspace)}",
+                    AccessLevel.Monitor => $"{caller.Title} lacks the grant monitor",
+                    AccessLevel.Admin => $"{caller.Title} lacks the grant admin",
                     _ => "only nodes may make this call",
                 }
             );
@@ -82,10 +82,15 @@ internal sealed class AccessRules
     private static IEnumerable<Permission> PermissionsOf(Grant grant) =>
         grant.Privilege switch
         {
-            Privilege.Read => [new(Level.User), new(Level.Read, grant.KeyspaceId)],
-            Privilege.Write => [new(Level.User), new(Level.Read, grant.KeyspaceId), new(Level.Write, grant.KeyspaceId)],
-            Privilege.Monitor => [new(Level.User), new(Level.Monitor)],
-            Privilege.Admin => [new(Level.User), new(Level.Admin)],
+            Privilege.Read => [new(AccessLevel.User), new(AccessLevel.Read, grant.KeyspaceId)],
+            Privilege.Write =>
+            [
+                new(AccessLevel.User),
+                new(AccessLevel.Read, grant.KeyspaceId),
+                new(AccessLevel.Write, grant.KeyspaceId),
+            ],
+            Privilege.Monitor => [new(AccessLevel.User), new(AccessLevel.Monitor)],
+            Privilege.Admin => [new(AccessLevel.User), new(AccessLevel.Admin)],
             _ => [],
         };
 }

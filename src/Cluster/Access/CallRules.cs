@@ -5,7 +5,7 @@ using TiKvActors.Protocol.Etcdserverpb;
 namespace TiKvActors.Cluster.Access;
 
 /// <summary>The level of access that a call needs, and whether the audit log records the call as a change.</summary>
-internal readonly record struct CallRule(Level Level, bool IsAudited = false);
+internal readonly record struct CallRule(AccessLevel AccessLevel, bool IsAudited = false);
 
 /// <summary>
 /// The rules for gRPC methods. Requests to regions are not listed here, but in <see cref="StoreRequest"/>.
@@ -17,21 +17,21 @@ internal static class CallRules
     private const string Keyspace = "keyspacepb.Keyspace";
     private const string ResourceManager = "resource_manager.ResourceManager";
 
-    private static readonly CallRule _user = new(Level.User);
-    private static readonly CallRule _monitor = new(Level.Monitor);
-    private static readonly CallRule _change = new(Level.Admin, IsAudited: true);
+    private static readonly CallRule _user = new(AccessLevel.User);
+    private static readonly CallRule _monitor = new(AccessLevel.Monitor);
+    private static readonly CallRule _change = new(AccessLevel.Admin, IsAudited: true);
 
     /// <summary>The rule for calls that change nothing, or that programs such as TiDB make all the time.</summary>
-    private static readonly CallRule _admin = new(Level.Admin);
+    private static readonly CallRule _admin = new(AccessLevel.Admin);
 
     private static readonly FrozenDictionary<string, CallRule> _all = (
         (IEnumerable<KeyValuePair<string, CallRule>>)
             [
                 // Each request in these streams is checked on its own.
-                .. Rules(new(Level.Anyone), "tikvpb.Tikv", "BatchCommands"),
-                .. Rules(new(Level.Anyone), "cdcpb.ChangeData", "EventFeed", "EventFeedV2"),
-                // What every client needs: timestamps, routing, its keyspace and the safe point. UserBarriers confines
-                // the calls for barriers.
+                .. Rules(new(AccessLevel.Anyone), "tikvpb.Tikv", "BatchCommands"),
+                .. Rules(new(AccessLevel.Anyone), "cdcpb.ChangeData", "EventFeed", "EventFeedV2"),
+                // What every client needs: timestamps, routing, its keyspace and the safe point. UserGcBarriers
+                // confines the calls for barriers.
                 .. Rules(
                     _user,
                     Pd,
@@ -78,7 +78,7 @@ internal static class CallRules
                     "ListPlacementRules",
                     "ListImports",
                     "ListBackupSchedules",
-                    "ListFeeds",
+                    "ListLogBackups",
                     "GetAccess",
                     "GetStoreStatistics",
                     "GetClusterState",
@@ -87,8 +87,8 @@ internal static class CallRules
                     "GetHeatMap"
                 ),
                 .. Rules(_change, "tikvactors.BackupWorker", "ProbeLocation"),
-                // PieceAudit records these calls.
-                .. Rules(_admin, "tikvactors.BackupWorker", "RunPiece"),
+                // BackupAccessAudit records these calls.
+                .. Rules(_admin, "tikvactors.BackupWorker", "RunChunk"),
                 .. Rules(_admin, Pd, "AllocID"),
                 .. Rules(_admin, Administration, "VerifyRegion", "AdvanceImport"),
                 .. Rules(_admin, "tikvpb.Tikv", "CheckLeader"),
@@ -143,8 +143,8 @@ internal static class CallRules
                     "RaiseTimestamps",
                     "AddBackupSchedule",
                     "ChangeBackupSchedule",
-                    "CreateFeed",
-                    "ChangeFeed",
+                    "CreateLogBackup",
+                    "ChangeLogBackup",
                     "ChangeAccess",
                     "CompactStore",
                     "ChangeMembers",

@@ -3,7 +3,7 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 
 namespace TiKvActors.Cluster.Access;
 
-/// <summary>What <see cref="StoreGuard"/> needs of a node's store. No member blocks. Thread-safe.</summary>
+/// <summary>What <see cref="StoreAuthorizer"/> needs of a node's store. No member blocks. Thread-safe.</summary>
 internal interface IGuardedStore
 {
     /// <summary>PD's time in Unix milliseconds; null if the store has not heard from PD.</summary>

@@ -1,7 +1,7 @@
 namespace TiKvActors.Cluster.Access;
 
 /// <summary>Which callers may make a call.</summary>
-internal enum Level
+internal enum AccessLevel
 {
     /// <summary>Only nodes. This is the default, so it applies to every call that has not been classified.</summary>
     Node,
@@ -24,5 +24,7 @@ internal enum Level
 }
 
 /// <summary>The permission that a call requires.</summary>
-/// <param name="Keyspace">The id of the keyspace, for <see cref="Level.Read"/> and <see cref="Level.Write"/>.</param>
-internal readonly record struct Permission(Level Level, uint Keyspace = 0);
+/// <param name="Keyspace">
+/// The id of the keyspace, for <see cref="AccessLevel.Read"/> and <see cref="AccessLevel.Write"/>.
+/// </param>
+internal readonly record struct Permission(AccessLevel AccessLevel, uint Keyspace = 0);

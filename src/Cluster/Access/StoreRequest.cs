@@ -8,14 +8,16 @@ namespace TiKvActors.Cluster.Access;
 /// The permission that a request to a region requires. The keyspace comes from its keys, never from the id in its
 /// context, which may be forged.
 /// </summary>
-/// <param name="Keys">Null unless the level is <see cref="Level.Read"/> or <see cref="Level.Write"/>.</param>
-internal readonly record struct StoreRequest(Level Level, KeyspaceFinder? Keys = null)
+/// <param name="Keys">
+/// Null unless the level is <see cref="AccessLevel.Read"/> or <see cref="AccessLevel.Write"/>.
+/// </param>
+internal readonly record struct StoreRequest(AccessLevel AccessLevel, KeyspaceFinder? Keys = null)
 {
     /// <returns>A level that admits only nodes if the request is not classified.</returns>
     public static StoreRequest Of(IRegionRequest request, bool hasKeyspaces)
     {
         // All keys of a plain request are in the keyspace DEFAULT, whatever they begin with.
-        var hasPrefixes = hasKeyspaces && !PlainRequests.IsPlain(request, APIVersion.V2);
+        var hasPrefixes = hasKeyspaces && !ApiV1Requests.IsApiV1(request, APIVersion.V2);
         var keys = new KeyspaceFinder(hasPrefixes);
         return request switch
         {
@@ -35,9 +37,9 @@ internal readonly record struct StoreRequest(Level Level, KeyspaceFinder? Keys =
             MvccGetByStartTsRequest => Read(keys),
             // A request with a timestamp delays commits in the whole region, not only in its ranges, so it needs a
             // grant.
-            ReadIndexRequest m => m.StartTs == 0 ? new(Level.User) : Read(keys),
+            ReadIndexRequest m => m.StartTs == 0 ? new(AccessLevel.User) : Read(keys),
 
-            // Readers need these to get past locks: see ReaderLocks.
+            // Readers need these to get past locks: see ReadOnlyLockResolver.
             CheckTxnStatusRequest m => Read(keys.Key(m.PrimaryKey)),
             CheckSecondaryLocksRequest m => Read(keys.Keys(m.Keys)),
             ResolveLockRequest m => Read(keys.Keys(m.Keys)),
@@ -61,17 +63,17 @@ internal readonly record struct StoreRequest(Level Level, KeyspaceFinder? Keys =
             TxnHeartBeatRequest m => Write(keys.Key(m.PrimaryLock)),
             CleanupRequest m => Write(keys.Key(m.Key)),
 
-            GetHealthFeedbackRequest => new(Level.Anyone),
+            GetHealthFeedbackRequest => new(AccessLevel.Anyone),
             // A scan up to a real timestamp would push the commits of the region above it.
-            GetLockWaitInfoRequest or ScanLockRequest { MaxVersion: ulong.MaxValue } => new(Level.Monitor),
-            ScanLockRequest or GCRequest or SplitRegionRequest or FlashbackToVersionRequest => new(Level.Admin),
-            IBulkRequest or Protocol.ImportSstpb.DuplicateDetectRequest => new(Level.Admin),
-            _ => IsAudited(request) ? new(Level.Admin) : default,
+            GetLockWaitInfoRequest or ScanLockRequest { MaxVersion: ulong.MaxValue } => new(AccessLevel.Monitor),
+            ScanLockRequest or GCRequest or SplitRegionRequest or FlashbackToVersionRequest => new(AccessLevel.Admin),
+            IBulkRequest or Protocol.ImportSstpb.DuplicateDetectRequest => new(AccessLevel.Admin),
+            _ => IsAudited(request) ? new(AccessLevel.Admin) : default,
         };
 
-        static StoreRequest Read(KeyspaceFinder keys) => new(Level.Read, keys);
+        static StoreRequest Read(KeyspaceFinder keys) => new(AccessLevel.Read, keys);
 
-        static StoreRequest Write(KeyspaceFinder keys) => new(Level.Write, keys);
+        static StoreRequest Write(KeyspaceFinder keys) => new(AccessLevel.Write, keys);
     }
 
     /// <summary>

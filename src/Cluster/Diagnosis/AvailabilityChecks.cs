@@ -1,5 +1,5 @@
 using TiKvActors.Protocol;
-using static TiKvActors.Cluster.Diagnosis.Wording;
+using static TiKvActors.Cluster.Diagnosis.FindingText;
 using Severity = TiKvActors.Protocol.Finding.Types.Severity;
 
 namespace TiKvActors.Cluster.Diagnosis;
@@ -10,16 +10,16 @@ internal static class AvailabilityChecks
     public static IEnumerable<Finding> Run(ClusterReport report, Outage outage)
     {
         if (outage.HasNodes)
-            yield return Describe(outage, isPdAway: report.PdError.Length > 0);
+            yield return Describe(outage, isPdUnavailable: report.PdError.Length > 0);
         if (outage is { HasNodes: true, HasLostPdNode: true })
             yield break;
         if (outage.PdLacksMajority)
         {
             yield return Found(
                 Severity.Critical,
-                Checks.Pd,
+                CheckNames.Pd,
                 "PD has no majority, because most of its nodes run without their data",
-                "give them their directories back. If the data is lost for good, recover PD "
+                "give them their directories back. If the data is permanently lost, recover PD "
                     + "(docs/operating/recovery.md#recover-pd-after-most-pd-nodes-are-lost)"
             );
         }
@@ -27,7 +27,7 @@ internal static class AvailabilityChecks
         {
             yield return Found(
                 Severity.Critical,
-                Checks.Pd,
+                CheckNames.Pd,
                 $"PD does not serve ({report.PdError}), so clients can't connect or begin transactions",
                 "PD needs a few seconds to start or to move to another node. "
                     + "If this lasts longer, read the logs of the PD nodes"
@@ -37,52 +37,52 @@ internal static class AvailabilityChecks
         {
             yield return Found(
                 Severity.Warning,
-                Checks.Pd,
-                "the meta group, which stores PD's state, does not answer",
+                CheckNames.Pd,
+                "the meta group, which stores PD's state, does not respond",
                 "an election takes a few seconds. If this lasts longer, check the disks and the logs of the PD nodes"
             );
         }
     }
 
     /// <summary>Returns one finding for all nodes that are out of service, with all that follows from it.</summary>
-    private static Finding Describe(Outage outage, bool isPdAway)
+    private static Finding Describe(Outage outage, bool isPdUnavailable)
     {
         var causes = new List<string>();
         if (outage.Absent.Count > 0)
-            causes.Add($"{Nodes(outage.Absent)} {(outage.Absent.Count == 1 ? "does" : "do")} not answer");
+            causes.Add($"{Nodes(outage.Absent)} {(outage.Absent.Count == 1 ? "does" : "do")} not respond");
         if (outage.Silent.Count > 0)
             causes.Add($"PD gets no heartbeats from {Nodes(outage.Silent)}");
 
         var broken = new List<string>();
-        var endangered = new List<string>();
+        var atRisk = new List<string>();
         var related = new List<string>();
-        if (outage.PdLacksMajority || (isPdAway && outage.HasLostPdNode))
+        if (outage.PdLacksMajority || (isPdUnavailable && outage.HasLostPdNode))
         {
             broken.Add(
                 outage.PdLacksMajority ? "PD has no majority" : "PD does not serve until another node has taken over"
             );
-            related.Add(Checks.Pd);
+            related.Add(CheckNames.Pd);
         }
 
         if (outage.RegionsWithoutMajority > 0)
             broken.Add($"{RegionsHave(outage.RegionsWithoutMajority)} no majority");
         if (outage.IsPdAtRisk)
-            endangered.Add("PD");
+            atRisk.Add("PD");
         if (outage.RegionsAtRisk > 0)
-            endangered.Add(Count(outage.RegionsAtRisk, "region"));
+            atRisk.Add(Count(outage.RegionsAtRisk, "region"));
         if (outage.RegionsWithLostVoter > 0)
-            related.Add(Checks.Regions);
+            related.Add(CheckNames.Regions);
         if (outage.RegionsWithLostVoter > 0 || outage.HasLostPdNode)
-            related.Add(Checks.Redundancy);
+            related.Add(CheckNames.Redundancy);
 
         var effect = "";
         if (broken.Count > 0)
             effect = $", so {List(broken)}";
-        else if (endangered.Count > 0)
-            effect = $", so one more failure could stop {List(endangered)}";
+        else if (atRisk.Count > 0)
+            effect = $", so one more failure could stop {List(atRisk)}";
         var finding = Found(
             broken.Count > 0 ? Severity.Critical : Severity.Warning,
-            Checks.Nodes,
+            CheckNames.Nodes,
             List(causes) + effect,
             Remedy(outage)
         );
@@ -106,6 +106,6 @@ internal static class AvailabilityChecks
             ),
             _ => (isOne ? "replace the node" : "replace the nodes", "nodes.md#replace-a-dead-node"),
         };
-        return $"{first}. If the data is lost for good, {what} (docs/operating/{section})";
+        return $"{first}. If the data is permanently lost, {what} (docs/operating/{section})";
     }
 }

@@ -1,6 +1,6 @@
 using System.Globalization;
 using TiKvActors.Protocol;
-using static TiKvActors.Cluster.Diagnosis.Wording;
+using static TiKvActors.Cluster.Diagnosis.FindingText;
 using Severity = TiKvActors.Protocol.Finding.Types.Severity;
 
 namespace TiKvActors.Cluster.Diagnosis;
@@ -15,7 +15,7 @@ internal static class BackupChecks
         [
             .. report.BackupSchedules?.Schedules.Select(Check) ?? [],
             .. report.BackupSchedules?.Locations.Select(Check) ?? [],
-            .. report.Feeds?.Feeds.Select(Check) ?? [],
+            .. report.LogBackups?.LogBackups.Select(Check) ?? [],
             .. report.Imports?.Imports.Select(import => Check(import, report.Imports.NowMillis)) ?? [],
         ];
 
@@ -33,35 +33,35 @@ internal static class BackupChecks
         {
             { Failures: 0 } or { IsPaused: true } when status.MissingBackup.Length > 0 => Found(
                 Severity.Warning,
-                Checks.Backups,
+                CheckNames.Backups,
                 $"backup schedule {name} has lost its backup {status.MissingBackup}, and {lastGood}",
                 $"check that all PD nodes share its location, and make a new one with tkv backup schedule run {name}"
             ),
             { IsPaused: true } => Found(
                 Severity.Note,
-                Checks.Backups,
+                CheckNames.Backups,
                 $"backup schedule {name} is paused, and {lastGood}",
                 $"resume it with tkv backup schedule resume {name}"
             ),
             { Failures: > 0 } => Found(
                     Severity.Warning,
-                    Checks.Backups,
+                    CheckNames.Backups,
                     $"backup schedule {name} has had {Count((ulong)schedule.Failures, "failed attempt")}, "
                         + $"and {lastGood}",
                     "PD keeps trying. Remove the cause on all PD nodes, "
-                        + $"and try at once with tkv backup schedule run {name}"
+                        + $"and try immediately with tkv backup schedule run {name}"
                 )
                 .Quoting(schedule.LastError),
             _ when status.IsOverdue => Found(
                 Severity.Warning,
-                Checks.Backups,
+                CheckNames.Backups,
                 $"backup schedule {name} is overdue: {lastGood}",
                 "look at its progress with tkv backup schedule list. "
                     + "If backups take too long, raise their rate or make fewer"
             ),
             { LastGood.Error.Length: > 0 } => Found(
                     Severity.Warning,
-                    Checks.Backups,
+                    CheckNames.Backups,
                     $"backup schedule {name} cannot delete its old backups",
                     "allow the PD nodes to delete in its location. They try again with the next backup"
                 )
@@ -79,15 +79,16 @@ internal static class BackupChecks
         {
             { Diverged.Count: > 0 } => Found(
                     Severity.Warning,
-                    Checks.Backups,
+                    CheckNames.Backups,
                     "a location has backups or logs of another history of this cluster, so nothing expires there",
-                    "if this cluster is a copy, remove its schedules and feeds. Otherwise stop any copy, and then "
-                        + "move those folders away, or delete them with tkv backup delete"
+                    "if this cluster is a copy, remove its schedules and log backup tasks. "
+                        + "Otherwise stop any copy, and then move those directories away, "
+                        + "or delete them with tkv backup delete"
                 )
                 .Quoting($"in {location.Location}, these are not of this cluster's history: {names}"),
             { Error.Length: > 0 } => Found(
                     Severity.Warning,
-                    Checks.Backups,
+                    CheckNames.Backups,
                     "PD cannot check the backups in a location",
                     "make the location readable for all PD nodes"
                 )
@@ -96,47 +97,47 @@ internal static class BackupChecks
         };
     }
 
-    private static Finding? Check(FeedStatus feed)
+    private static Finding? Check(LogBackupStatus task)
     {
-        var name = feed.Record.Spec.Name;
-        var progress = feed.Record.Progress;
-        var minutes = feed.LagMillis / TimeSpan.MillisecondsPerMinute;
+        var name = task.Record.Spec.Name;
+        var progress = task.Record.Progress;
+        var minutes = task.LagMillis / TimeSpan.MillisecondsPerMinute;
         var behind = $"{(minutes == 0 ? "less than a minute" : Count((ulong)minutes, "minute"))} behind";
-        return feed.State switch
+        return task.State switch
         {
-            FeedStatus.Types.State.Paused => Found(
+            LogBackupStatus.Types.State.Paused => Found(
                 minutes < MaxIdleMinutes ? Severity.Note : Severity.Warning,
-                Checks.Backups,
-                $"feed {name} is paused, and its log is {behind}",
+                CheckNames.Backups,
+                $"log backup task {name} is paused, and its log is {behind}",
                 "it keeps old versions on the stores' disks, up to its limit. "
                     + $"Resume it with tkv backup log resume {name}"
             ),
-            FeedStatus.Types.State.Failing => Found(
+            LogBackupStatus.Types.State.Failing => Found(
                     Severity.Warning,
-                    Checks.Backups,
-                    $"feed {name} fails, and its log is {behind}",
+                    CheckNames.Backups,
+                    $"log backup task {name} fails, and its log is {behind}",
                     "PD keeps trying. Remove the cause on all PD nodes"
                 )
                 .Quoting(progress.Error),
             _ when minutes > 0 => Found(
                     Severity.Warning,
-                    Checks.Backups,
-                    $"the log of feed {name} is {behind}",
+                    CheckNames.Backups,
+                    $"the log of task {name} is {behind}",
                     "the changes since then can't be restored yet"
                 )
                 .Quoting(progress.WaitingFor.Length > 0 ? $"it waits for {progress.WaitingFor}" : ""),
-            FeedStatus.Types.State.Starting => Found(
+            LogBackupStatus.Types.State.Starting => Found(
                     Severity.Warning,
-                    Checks.Backups,
-                    $"the end of the log of feed {name} can't be restored yet",
-                    "the feed is making a full backup"
+                    CheckNames.Backups,
+                    $"the end of the log of task {name} can't be restored yet",
+                    "the task is taking a full backup"
                 )
                 .Quoting(progress.GapReason),
             _ when progress.GapEnd != 0 => Found(
                     Severity.Note,
-                    Checks.Backups,
-                    $"the log of feed {name} has a gap, which can't be restored",
-                    "the feed has begun again with a full backup"
+                    CheckNames.Backups,
+                    $"the log of task {name} has a gap, which can't be restored",
+                    "the task has begun again with a full backup"
                 )
                 .Quoting(progress.GapReason),
             _ => null,
@@ -150,13 +151,13 @@ internal static class BackupChecks
             ? null
             : Found(
                 Severity.Warning,
-                Checks.Backups,
+                CheckNames.Backups,
                 $"import {import.Id} has made no progress for {Count((ulong)minutes, "minute")}, "
                     + "and its keys are closed to clients",
                 import.State is ImportState.Committed or ImportState.Aborted
                     ? "PD keeps trying to open them. The log of its node says why it cannot (TKA465)"
                     : "run the same restore or bulk load again to resume it, "
-                        + $"or give it up with tkv ctl import abort {import.Id}"
+                        + $"or abort it with tkv ctl import abort {import.Id}"
             );
     }
 }

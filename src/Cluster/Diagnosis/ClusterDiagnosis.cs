@@ -21,23 +21,23 @@ internal static class ClusterDiagnosis
             .. RedundancyChecks.Run(report, layout, outage),
             .. ResourceChecks.Run(inspected),
             .. KeyspaceChecks.Run(report),
-            AgreementChecks.Clocks(answered),
-            AgreementChecks.Timestamps(report.Timeline?.Lead ?? 0),
-            AgreementChecks.Versions(answered, report.PdError.Length == 0 ? report.Cluster?.Versions : null),
-            .. AgreementChecks.Settings(answered),
+            NodeMismatchChecks.Clocks(answered),
+            NodeMismatchChecks.Timestamps(report.Timeline?.Lead ?? 0),
+            NodeMismatchChecks.Versions(answered, report.PdError.Length == 0 ? report.Cluster?.Versions : null),
+            .. NodeMismatchChecks.Settings(answered),
             .. BackupChecks.Run(report),
         ];
         report.Findings.AddRange(findings.OfType<Finding>().OrderByDescending(f => f.Severity));
-        report.Survival.AddRange(SurvivalCheck.Run(report, layout, outage));
-        report.Checks.AddRange(Checks.All);
+        report.Survival.AddRange(FaultToleranceCheck.Run(report, layout, outage));
+        report.Checks.AddRange(CheckNames.All);
         if (report.PdError.Length > 0)
-            report.SkippedChecks.AddRange([Checks.Regions, Checks.Redundancy, Checks.Backups]);
+            report.SkippedChecks.AddRange([CheckNames.Regions, CheckNames.Redundancy, CheckNames.Backups]);
         // A check that has not seen every node can find a problem, but can't rule one out.
         if (inspected.Count < report.Nodes.Count)
-            report.SkippedChecks.AddRange([Checks.Disks, Checks.Descriptors, Checks.Memory]);
+            report.SkippedChecks.AddRange([CheckNames.Disks, CheckNames.Descriptors, CheckNames.Memory]);
         if (answered.Count < report.Nodes.Count)
-            report.SkippedChecks.AddRange([Checks.Clocks, Checks.Versions, Checks.Settings]);
+            report.SkippedChecks.AddRange([CheckNames.Clocks, CheckNames.Versions, CheckNames.Settings]);
         else if (answered.TrueForAll(n => n.Settings.Count == 0))
-            report.SkippedChecks.Add(Checks.Settings);
+            report.SkippedChecks.Add(CheckNames.Settings);
     }
 }

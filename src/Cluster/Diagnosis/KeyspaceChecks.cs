@@ -1,5 +1,5 @@
 using TiKvActors.Protocol;
-using static TiKvActors.Cluster.Diagnosis.Wording;
+using static TiKvActors.Cluster.Diagnosis.FindingText;
 using Severity = TiKvActors.Protocol.Finding.Types.Severity;
 
 namespace TiKvActors.Cluster.Diagnosis;
@@ -13,10 +13,10 @@ internal static class KeyspaceChecks
         where limit.MaxBytes > 0 && size >= limit.MaxBytes / 10 * 9
         select Found(
             Severity.Warning,
-            Checks.Disks,
+            CheckNames.Disks,
             size >= limit.MaxBytes
                 ? $"keyspace {limit.Keyspace} has reached its size limit, and refuses writes that add data"
-                : $"keyspace {limit.Keyspace} has used nine tenths of its size limit",
+                : $"keyspace {limit.Keyspace} has used 90% of its size limit",
             $"delete keys, or raise the limit with tkv ctl keyspace limit {limit.Keyspace} --size SIZE"
         );
 }

@@ -1,5 +1,5 @@
 using TiKvActors.Protocol;
-using static TiKvActors.Cluster.Diagnosis.Wording;
+using static TiKvActors.Cluster.Diagnosis.FindingText;
 using Severity = TiKvActors.Protocol.Finding.Types.Severity;
 
 namespace TiKvActors.Cluster.Diagnosis;
@@ -33,7 +33,7 @@ internal static class RedundancyChecks
         {
             yield return Found(
                     Severity.Warning,
-                    Checks.Redundancy,
+                    CheckNames.Redundancy,
                     $"{RegionsHave(incomplete)} too few replicas",
                     "PD adds them as soon as there are stores that can take them"
                 )
@@ -43,7 +43,7 @@ internal static class RedundancyChecks
         {
             yield return Found(
                 Severity.Warning,
-                Checks.Redundancy,
+                CheckNames.Redundancy,
                 $"a store was destroyed, so one more failure could stop {Count(outage.RegionsAtRisk, "region")}",
                 "stop no node until PD has replaced the lost replicas"
             );
@@ -53,9 +53,9 @@ internal static class RedundancyChecks
         {
             yield return Found(
                 Severity.Warning,
-                Checks.Redundancy,
+                CheckNames.Redundancy,
                 $"the node at {member.Address} does not run member {member.Id} of the meta group, so PD lacks a voter",
-                "if its directory was lost, a node with the role pd replaces the member by itself. "
+                "if its directory was lost, a node with the role pd replaces the member automatically. "
                     + "Stop no other node until then"
             );
         }
@@ -72,7 +72,7 @@ internal static class RedundancyChecks
             )
             .ToList();
         if (others.Count > 0)
-            yield return Found(Severity.Warning, Checks.Pd, $"PD has {Count((ulong)others.Count, "warning")}", "")
+            yield return Found(Severity.Warning, CheckNames.Pd, $"PD has {Count((ulong)others.Count, "warning")}", "")
                 .Quoting(others);
     }
 
@@ -103,7 +103,7 @@ internal static class RedundancyChecks
             ? null
             : Found(
                 replicas < SafeReplicas && stores >= SafeReplicas ? Severity.Warning : Severity.Note,
-                Checks.Redundancy,
+                CheckNames.Redundancy,
                 $"{List(lacks)}, so the failure of one node could stop the cluster",
                 $"to survive that, {string.Join(", then ", steps)} (docs/operating/nodes.md#add-a-node)"
             );

@@ -1,6 +1,6 @@
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Common;
-using static TiKvActors.Cluster.Diagnosis.Wording;
+using static TiKvActors.Cluster.Diagnosis.FindingText;
 using Severity = TiKvActors.Protocol.Finding.Types.Severity;
 
 namespace TiKvActors.Cluster.Diagnosis;
@@ -21,7 +21,7 @@ internal static class RegionChecks
         {
             yield return Found(
                 Severity.Critical,
-                Checks.Regions,
+                CheckNames.Regions,
                 $"{RegionsHave(outage.RegionsWithoutMajority)} no majority, because stores were destroyed",
                 "recover them (docs/operating/recovery.md#recover-regions-that-lost-their-majority)"
             );
@@ -35,7 +35,7 @@ internal static class RegionChecks
         {
             yield return Found(
                 Severity.Critical,
-                Checks.Regions,
+                CheckNames.Regions,
                 $"{RegionsHave(leaderless.Regions)} no leader{Examples(leaderless)}",
                 "an election takes a few seconds. If this lasts longer, read the logs of their stores, "
                     + "and check the network between them"
@@ -46,7 +46,7 @@ internal static class RegionChecks
         {
             yield return Found(
                 Severity.Critical,
-                Checks.Regions,
+                CheckNames.Regions,
                 $"{RegionsHave(different.Regions)} replicas that differ{Examples(different)}",
                 "decide which replica is right, and replace the others "
                     + "(docs/operating/recovery.md#repair-replicas-that-differ)"
@@ -58,7 +58,7 @@ internal static class RegionChecks
         {
             yield return Found(
                 Severity.Warning,
-                Checks.Regions,
+                CheckNames.Regions,
                 $"{RegionsHave(misplaced.Regions)} a replica on a store that a placement rule "
                     + $"forbids{Examples(misplaced)}",
                 $"add a store that satisfies the rule, or change the rule. {AskPd}"
@@ -69,7 +69,7 @@ internal static class RegionChecks
         {
             yield return Found(
                 Severity.Note,
-                Checks.Regions,
+                CheckNames.Regions,
                 $"{RegionsHave(away.Regions)} a leader outside of the preferred stores{Examples(away)}",
                 "PD moves leaders back within a minute of a store's return. "
                     + "Its explanation of a region says what it waits for"
@@ -80,9 +80,9 @@ internal static class RegionChecks
         {
             yield return Found(
                 Severity.Note,
-                Checks.Regions,
+                CheckNames.Regions,
                 $"{RegionsHave(pending.WithoutOperator)} a replica that is catching up",
-                "wait for it before you stop a node. tikv.snapshot.min-rate sets the pace under load"
+                "wait for it before you stop a node. tikv.snapshot.min-rate sets the rate under load"
             );
         }
 
@@ -92,7 +92,7 @@ internal static class RegionChecks
         {
             yield return Found(
                 Severity.Note,
-                Checks.Regions,
+                CheckNames.Regions,
                 $"{RegionsHave(surplus)} more replicas than needed",
                 "PD removes them, unless remove-extra-replica is off"
             );
@@ -102,7 +102,7 @@ internal static class RegionChecks
         {
             yield return Found(
                 Severity.Note,
-                Checks.Regions,
+                CheckNames.Regions,
                 "PD knows no region for some keys",
                 "after a split that lasts a moment. If it lasts longer, check that all stores run"
             );
@@ -114,7 +114,7 @@ internal static class RegionChecks
                 leaving.Regions == 0 ? "has no regions left" : $"still has {Count(leaving.Regions, "region")}";
             yield return Found(
                     Severity.Note,
-                    Checks.Regions,
+                    CheckNames.Regions,
                     $"store {leaving.Store.Id} is being removed, and {progress}",
                     "wait until it is a tombstone"
                 )
@@ -135,10 +135,10 @@ internal static class RegionChecks
             return null;
         if (report.Stores.Where(s => s.Damage.Length > 0).ToList() is [_, ..] stores)
         {
-            var names = $"{Words.Plural(stores.Count, "store")} {List(stores.Select(s => $"{s.Store.Id}"))}";
+            var names = $"{EnglishText.Plural(stores.Count, "store")} {List(stores.Select(s => $"{s.Store.Id}"))}";
             return Found(
                     Severity.Warning,
-                    Checks.Disks,
+                    CheckNames.Disks,
                     $"files of {names} are damaged",
                     $"replace {names} (docs/operating/recovery.md#replace-a-damaged-store)"
                 )
@@ -149,7 +149,7 @@ internal static class RegionChecks
             ? null
             : Found(
                 Severity.Warning,
-                Checks.Regions,
+                CheckNames.Regions,
                 $"{RegionsHave(replicas.Regions)} a damaged replica{Examples(replicas)}",
                 $"PD replaces damaged replicas. {AskPd}"
             );

@@ -1,6 +1,6 @@
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Common;
-using static TiKvActors.Cluster.Diagnosis.Wording;
+using static TiKvActors.Cluster.Diagnosis.FindingText;
 using Severity = TiKvActors.Protocol.Finding.Types.Severity;
 
 namespace TiKvActors.Cluster.Diagnosis;
@@ -25,14 +25,14 @@ internal static class ResourceChecks
         string Name,
         Func<NodeResources, bool> IsShort,
         Func<NodeResources, double> Left,
-        Func<NodeResources, string> Figures,
+        Func<NodeResources, string> Statistics,
         string Remedy
     );
 
     private static readonly Resource[] _resources =
     [
         new(
-            Checks.Disks,
+            CheckNames.Disks,
             "disk space",
             r => r.AvailableBytes < Math.Min(r.DiskBytes / 10, Math.Max(r.UsedBytes, AmpleBytes)),
             r => (double)r.AvailableBytes / r.DiskBytes,
@@ -42,24 +42,24 @@ internal static class ResourceChecks
         ),
         // A node refuses new clients from a little more than half of the limit: it keeps the rest for its files.
         new(
-            Checks.Descriptors,
+            CheckNames.Descriptors,
             "file descriptors",
             r => r.OpenFilesLimit > 0 && r.OpenFiles > r.OpenFilesLimit / 2,
             r => 1 - ((double)r.OpenFiles / r.OpenFilesLimit),
             r => $"{r.OpenFiles} of {r.OpenFilesLimit} are in use",
-            $"raise the limit of open files to 65536, or find the program that holds the connections ({Relieve})"
+            $"raise the open file limit to 65536, or find the program that holds the connections ({Relieve})"
         ),
         new(
-            Checks.Descriptors,
-            "descriptors for table files, so reads are slow",
-            r => r.OpenTableFilesLimit > 0 && r.TableFiles > r.OpenTableFilesLimit,
-            r => (double)r.OpenTableFilesLimit / r.TableFiles,
-            r => $"only {r.OpenTableFilesLimit} of {r.TableFiles} stay open",
-            "raise the limit of open files, and check tikv.storage.data.max-open-files "
+            CheckNames.Descriptors,
+            "descriptors for SST files, so reads are slow",
+            r => r.OpenSstFilesLimit > 0 && r.SstFiles > r.OpenSstFilesLimit,
+            r => (double)r.OpenSstFilesLimit / r.SstFiles,
+            r => $"only {r.OpenSstFilesLimit} of {r.SstFiles} stay open",
+            "raise the open file limit, and check tikv.storage.data.max-open-files "
                 + "(docs/operating/configuration.md#file-descriptors)"
         ),
         new(
-            Checks.Memory,
+            CheckNames.Memory,
             "memory",
             r => r.MemoryLimitBytes > 0 && r.MemoryBytes > r.MemoryLimitBytes / 10 * 9,
             r => 1 - ((double)r.MemoryBytes / r.MemoryLimitBytes),
@@ -72,31 +72,31 @@ internal static class ResourceChecks
     public static IEnumerable<Finding> Run(IReadOnlyList<NodeReport> nodes)
     {
         // A shortage is the likely cause of a node's problems, so it gets no finding of its own.
-        if (nodes.Where(n => n.Problems.Count > 0).ToList() is [_, ..] troubled)
+        if (nodes.Where(n => n.Problems.Count > 0).ToList() is [_, ..] withProblems)
         {
-            var what = troubled.TrueForAll(HasFullDisk) ? "a full disk" : "a problem";
+            var what = withProblems.TrueForAll(HasFullDisk) ? "a full disk" : "a problem";
             var finding = Found(
-                troubled.Exists(HasFullDisk) ? Severity.Critical : Severity.Warning,
-                Checks.Nodes,
-                $"{Nodes(troubled)} {(troubled.Count == 1 ? "has" : "have")} {what}",
+                withProblems.Exists(HasFullDisk) ? Severity.Critical : Severity.Warning,
+                CheckNames.Nodes,
+                $"{Nodes(withProblems)} {(withProblems.Count == 1 ? "has" : "have")} {what}",
                 remedy: ""
             );
             finding.RelatedChecks.AddRange(
-                _resources.Where(r => troubled.Exists(n => IsShort(n, r))).Select(r => r.Check).Distinct()
+                _resources.Where(r => withProblems.Exists(n => IsShort(n, r))).Select(r => r.Check).Distinct()
             );
-            yield return finding.Quoting(troubled.SelectMany(n => n.Problems));
+            yield return finding.Quoting(withProblems.SelectMany(n => n.Problems));
         }
 
         foreach (var resource in _resources)
         {
-            var needy = nodes.Where(n => n.Problems.Count == 0 && IsShort(n, resource)).ToList();
-            if (needy.MinBy(n => resource.Left(n.Resources)) is not { } worst)
+            var affected = nodes.Where(n => n.Problems.Count == 0 && IsShort(n, resource)).ToList();
+            if (affected.MinBy(n => resource.Left(n.Resources)) is not { } worst)
                 continue;
-            var (verb, where) = needy.Count == 1 ? ("is", "") : ("are", $" on {worst.Address}");
+            var (verb, where) = affected.Count == 1 ? ("is", "") : ("are", $" on {worst.Address}");
             yield return Found(
                 Severity.Warning,
                 resource.Check,
-                $"{Nodes(needy)} {verb} short of {resource.Name}: {resource.Figures(worst.Resources)}{where}",
+                $"{Nodes(affected)} {verb} short of {resource.Name}: {resource.Statistics(worst.Resources)}{where}",
                 resource.Remedy
             );
         }

@@ -14,7 +14,7 @@ internal static class HeatGrid
     private sealed record Located(long From, long To, RangeValue[] Values);
 
     /// <returns>Null if the request is valid.</returns>
-    public static string? WhyInvalid(HeatMapRequest request) =>
+    public static string? Validate(HeatMapRequest request) =>
         request switch
         {
             _ when !Enum.IsDefined(request.Metric) => $"there is no metric {request.Metric}",
@@ -35,33 +35,33 @@ internal static class HeatGrid
             return new HeatMap();
         var records = stores
             .SelectMany(s => s.Records)
-            .Select(r => (Record: r, Profile: KeyProfile.Decode(r.Ranges)))
+            .Select(r => (Record: r, Profile: KeyRangeHistogram.Decode(r.Ranges)))
             .ToList();
         // A store may have recorded several regions as one range. Their boundaries let the grid give each region an
         // equal share.
-        var borders = KeyBorders.Of(
+        var boundaries = KeyBoundaries.Of(
             stores
-                .SelectMany(s => KeyBorders.Decode(HeatRanges.Parser.ParseFrom(s.Borders)).Starts)
-                .Concat(records.SelectMany(r => r.Profile.Borders.Starts))
+                .SelectMany(s => KeyBoundaries.Decode(HeatRanges.Parser.ParseFrom(s.Boundaries)).Starts)
+                .Concat(records.SelectMany(r => r.Profile.Boundaries.Starts))
         );
         var located = records.ConvertAll(r => new Located(
             r.Record.FromMillis,
             r.Record.ToMillis,
-            r.Profile.Locate(borders)
+            r.Profile.Locate(boundaries)
         ));
-        var first = borders.IndexOf(request.StartKey);
-        var end = borders.IndexAfter(request.EndKey);
+        var first = boundaries.IndexOf(request.StartKey);
+        var end = boundaries.IndexAfter(request.EndKey);
 
         var peaks = new double[end - first];
-        foreach (var column in Columns(times, located, borders.Count))
+        foreach (var column in Columns(times, located, boundaries.Count))
         {
             for (var i = 0; i < peaks.Length; i++)
                 peaks[i] = Math.Max(peaks[i], column[first + i]);
         }
 
-        List<int> rows = [.. RowChoice.Choose(peaks, MaxRows).Select(i => first + i), end];
+        List<int> rows = [.. HeatRowGrouping.Choose(peaks, MaxRows).Select(i => first + i), end];
         var values = new float[(rows.Count - 1) * (times.Count - 1)];
-        foreach (var (index, column) in Columns(times, located, borders.Count).Index())
+        foreach (var (index, column) in Columns(times, located, boundaries.Count).Index())
         {
             for (var row = 0; row < rows.Count - 1; row++)
                 values[row * (times.Count - 1) + index] = (float)
@@ -70,7 +70,7 @@ internal static class HeatGrid
 
         return new HeatMap
         {
-            Keys = { rows.SkipLast(1).Select(i => borders.Starts[i]), borders.EndOf(end - 1) },
+            Keys = { rows.SkipLast(1).Select(i => boundaries.Starts[i]), boundaries.EndOf(end - 1) },
             TimesMillis = { times },
             Values = { values },
         };

@@ -17,14 +17,14 @@ internal sealed class HeatRecorder
     /// </summary>
     public const int MaxKeyBytes = 256;
 
-    private const int MaxBordersBytes = 128 << 10;
+    private const int MaxBoundariesBytes = 128 << 10;
 
     /// <summary>A timer may fire a little before the wall clock reaches the end of an interval.</summary>
     private const long EarlyMillis = 500;
 
     private readonly Dictionary<HeatMetric, HeatSeries> _series = Enum.GetValues<HeatMetric>()
         .ToDictionary(m => m, _ => new HeatSeries());
-    private ByteString _borders = ByteString.Empty;
+    private ByteString _boundaries = ByteString.Empty;
     private ByteString _sizes = ByteString.Empty;
     private int _layoutHash;
     private long _recordedUntil;
@@ -33,7 +33,7 @@ internal sealed class HeatRecorder
         TimeSpan.FromMilliseconds(EndAt(nowMillis) + IntervalMillis - nowMillis);
 
     /// <param name="readings">In any order. Ranges overlap if a region has split or merged since the last call.</param>
-    public void Record(long nowMillis, IReadOnlyList<RegionReading> readings)
+    public void Record(long nowMillis, IReadOnlyList<RegionLoadSample> readings)
     {
         var to = EndAt(nowMillis);
         var from = _recordedUntil > 0 && _recordedUntil < to ? _recordedUntil : to - IntervalMillis;
@@ -44,7 +44,7 @@ internal sealed class HeatRecorder
         if (hash != _layoutHash)
         {
             _layoutHash = hash;
-            _borders = layout.Value.Borders.EncodeWithin(MaxBordersBytes);
+            _boundaries = layout.Value.Boundaries.EncodeWithin(MaxBoundariesBytes);
             _sizes = layout.Value.Encode(HeatMetric.StoredBytes, 1);
         }
 
@@ -57,11 +57,11 @@ internal sealed class HeatRecorder
                 ranges = layout.Value.Encode(metric, 1000.0 / (to - from));
             else
                 ranges = ByteString.Empty;
-            series.Add(from, to, ranges, () => layout.Value.Borders);
+            series.Add(from, to, ranges, () => layout.Value.Boundaries);
         }
     }
 
-    public HeatRecordsResponse Answer(HeatRecordsRequest request) =>
+    public HeatRecordsResponse Respond(HeatRecordsRequest request) =>
         new()
         {
             Records =
@@ -73,13 +73,13 @@ internal sealed class HeatRecorder
                     )
                     ?? [],
             },
-            Borders = _borders,
+            Boundaries = _boundaries,
             RecordedUntilMillis = _recordedUntil,
         };
 
     private static long EndAt(long nowMillis) => (nowMillis + EarlyMillis) / IntervalMillis * IntervalMillis;
 
-    private static int HashLayout(IReadOnlyList<RegionReading> readings)
+    private static int HashLayout(IReadOnlyList<RegionLoadSample> readings)
     {
         var hash = new HashCode();
         foreach (var reading in readings)
@@ -98,32 +98,32 @@ internal sealed class HeatRecorder
     /// <summary>The boundaries of some readings, and the place of each reading among them.</summary>
     private sealed class Layout
     {
-        private readonly IReadOnlyList<RegionReading> _readings;
+        private readonly IReadOnlyList<RegionLoadSample> _readings;
         private readonly (int From, int To)[] _places;
 
-        public Layout(IReadOnlyList<RegionReading> readings)
+        public Layout(IReadOnlyList<RegionLoadSample> readings)
         {
             _readings = readings;
             var ranges = readings.Select(RangeOf).ToList();
-            Borders = KeyBorders.Of(ranges.Select(r => r.Start).Concat(ranges.Select(r => r.End)));
-            _places = [.. ranges.Select(r => (Borders.IndexOf(r.Start), Borders.IndexAfter(r.End)))];
+            Boundaries = KeyBoundaries.Of(ranges.Select(r => r.Start).Concat(ranges.Select(r => r.End)));
+            _places = [.. ranges.Select(r => (Boundaries.IndexOf(r.Start), Boundaries.IndexAfter(r.End)))];
         }
 
-        public KeyBorders Borders { get; }
+        public KeyBoundaries Boundaries { get; }
 
         public ByteString Encode(HeatMetric metric, double weight)
         {
-            var sums = new RangeSums(Borders.Count);
+            var sums = new RangeSums(Boundaries.Count);
             sums.Add(
                 _places.Select((p, i) => new RangeValue(p.From, p.To, _readings[i][metric])).Where(r => r.Value > 0),
                 weight
             );
-            return new KeyProfile(Borders, sums.TakeInto(new double[Borders.Count])).EncodeWithin(
+            return new KeyRangeHistogram(Boundaries, sums.TakeInto(new double[Boundaries.Count])).EncodeWithin(
                 HeatSeries.MaxRecordBytes
             );
         }
 
-        private static (ByteString Start, ByteString End) RangeOf(RegionReading reading)
+        private static (ByteString Start, ByteString End) RangeOf(RegionLoadSample reading)
         {
             var start = Shorten(reading.StartKey);
             var end = Shorten(reading.EndKey);

@@ -20,7 +20,7 @@ internal sealed class HeatSeries
     /// <param name="regions">
     /// Returns the boundaries of the store's regions. Merged records are divided along them.
     /// </param>
-    public void Add(long from, long to, ByteString ranges, Func<KeyBorders> regions)
+    public void Add(long from, long to, ByteString ranges, Func<KeyBoundaries> regions)
     {
         // Records end after the start of the new one if the clock moved backwards.
         _records.RemoveAll(r => r.FromMillis >= from || r.ToMillis <= to - RetentionMillis);
@@ -49,7 +49,7 @@ internal sealed class HeatSeries
     }
 
     /// <summary>Merges the two neighbours that cover the least time for their age.</summary>
-    private void Thin(long now, KeyBorders regions)
+    private void Thin(long now, KeyBoundaries regions)
     {
         var index = Enumerable
             .Range(0, _records.Count - 2)
@@ -58,20 +58,22 @@ internal sealed class HeatSeries
         _records.RemoveAt(index + 1);
     }
 
-    private static HeatRecord Merge(HeatRecord older, HeatRecord newer, KeyBorders regions)
+    private static HeatRecord Merge(HeatRecord older, HeatRecord newer, KeyBoundaries regions)
     {
-        var first = KeyProfile.Decode(older.Ranges);
-        var second = KeyProfile.Decode(newer.Ranges);
-        var borders = KeyBorders.Of([.. regions.Starts, .. first.Borders.Starts, .. second.Borders.Starts]);
-        var sums = new RangeSums(borders.Count);
+        var first = KeyRangeHistogram.Decode(older.Ranges);
+        var second = KeyRangeHistogram.Decode(newer.Ranges);
+        var boundaries = KeyBoundaries.Of([.. regions.Starts, .. first.Boundaries.Starts, .. second.Boundaries.Starts]);
+        var sums = new RangeSums(boundaries.Count);
         var millis = (double)(newer.ToMillis - older.FromMillis);
-        sums.Add(first.Locate(borders), (older.ToMillis - older.FromMillis) / millis);
-        sums.Add(second.Locate(borders), (newer.ToMillis - newer.FromMillis) / millis);
+        sums.Add(first.Locate(boundaries), (older.ToMillis - older.FromMillis) / millis);
+        sums.Add(second.Locate(boundaries), (newer.ToMillis - newer.FromMillis) / millis);
         return new HeatRecord
         {
             FromMillis = older.FromMillis,
             ToMillis = newer.ToMillis,
-            Ranges = new KeyProfile(borders, sums.TakeInto(new double[borders.Count])).EncodeWithin(MaxRecordBytes),
+            Ranges = new KeyRangeHistogram(boundaries, sums.TakeInto(new double[boundaries.Count])).EncodeWithin(
+                MaxRecordBytes
+            ),
         };
     }
 }

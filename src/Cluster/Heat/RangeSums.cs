@@ -1,7 +1,7 @@
 namespace TiKvActors.Cluster.Heat;
 
 /// <summary>
-/// The total of the ranges of a <see cref="KeyBorders"/> from one index up to, but not including, another.
+/// The total of the ranges of a <see cref="KeyBoundaries"/> from one index up to, but not including, another.
 /// </summary>
 internal readonly record struct RangeValue(int From, int To, double Value);
 

@@ -29,7 +29,7 @@ internal sealed class EventLog(TimeProvider time)
         {
             Kind = kind,
             RegionId = regionId,
-            Text = ReportSize.Shorten(text, MaxTextLength),
+            Text = ReportTrimmer.Shorten(text, MaxTextLength),
         };
         lock (_gate)
         {

@@ -34,12 +34,12 @@ internal sealed class ClusterFormation
     private readonly SystemAddress _self;
     private readonly Func<ulong> _newId;
     private IReadOnlyList<string> _voters;
-    private readonly Dictionary<string, MembershipResponse> _answers = [];
+    private readonly Dictionary<string, MembershipResponse> _responses = [];
 
     /// <summary>The times of the first and the last of each voter's latest series of refused connections.</summary>
     private readonly Dictionary<string, (TimeSpan First, TimeSpan Last)> _refusals = [];
 
-    private ClusterView _view = ClusterView.None;
+    private AkkaClusterView _view = AkkaClusterView.None;
     private ulong _round;
     private TimeSpan _roundBegan;
     private TimeSpan _asked;
@@ -48,7 +48,7 @@ internal sealed class ClusterFormation
     /// <summary>The number of the newest incarnation, as last read; 0 if none yet.</summary>
     private ulong _newestIncarnation;
 
-    private SystemAddress? _founder;
+    private SystemAddress? _initiator;
     private string? _joining;
     private TimeSpan _joiningSince;
 
@@ -98,7 +98,7 @@ internal sealed class ClusterFormation
     private bool IsVoter => _voters.Contains(_self.Address);
 
     /// <param name="leads">Whether this node is the leader of the meta group, as far as it knows.</param>
-    public void Tick(ClusterView view, bool leads, TimeSpan now)
+    public void Tick(AkkaClusterView view, bool leads, TimeSpan now)
     {
         Observe(view);
         if (_hasEnded)
@@ -115,7 +115,7 @@ internal sealed class ClusterFormation
         ulong round,
         MetaRecord? record,
         ClusterIncarnation? incarnation,
-        ClusterView view,
+        AkkaClusterView view,
         TimeSpan now
     )
     {
@@ -123,7 +123,7 @@ internal sealed class ClusterFormation
         if (_hasEnded || Current != Step.Reading || round != _round)
             return;
         // If this process was suspended, the record may be out of date by now.
-        if (now - _roundBegan > _settings.AnswerTimeout)
+        if (now - _roundBegan > _settings.ResponseTimeout)
         {
             BeginRound(now);
             return;
@@ -138,12 +138,12 @@ internal sealed class ClusterFormation
         }
 
         _newestIncarnation = record?.Revision ?? 0;
-        _founder = incarnation?.Founder;
+        _initiator = incarnation?.Initiator;
         Observe(view);
         RestartIfOutdated();
         if (_hasEnded)
             return;
-        if (!_view.IsMember && _self.Equals(_founder))
+        if (!_view.IsMember && _self.Equals(_initiator))
         {
             // This system bootstrapped the newest incarnation, and no other system can join it before its initial
             // member. So form the cluster now.
@@ -172,36 +172,36 @@ internal sealed class ClusterFormation
             BeginRound(now);
     }
 
-    public void Receive(MembershipResponse response, ClusterView view, bool leads, TimeSpan now)
+    public void Receive(MembershipResponse response, AkkaClusterView view, bool leads, TimeSpan now)
     {
         Observe(view);
         if (_hasEnded || Current != Step.Asking || response.Round != _round)
             return;
         if (response.From is not { } from || from.Address == _self.Address || !_voters.Contains(from.Address))
             return;
-        _answers[from.Address] = response;
+        _responses[from.Address] = response;
         Decide(leads, now);
     }
 
     /// <returns>The response; null if the request is invalid.</returns>
-    public MembershipResponse? Answer(MembershipRequest request, ClusterView view)
+    public MembershipResponse? Respond(MembershipRequest request, AkkaClusterView view)
     {
         Observe(view);
         if (request.From is null)
             return null;
-        var standing = CurrentStanding();
+        var membershipStatus = CurrentStatus();
         return new MembershipResponse
         {
             Round = request.Round,
             From = _self,
-            Standing = standing,
-            Incarnation = standing switch
+            MembershipStatus = membershipStatus,
+            Incarnation = membershipStatus switch
             {
-                ClusterStanding.Outside => 0,
-                ClusterStanding.Founding => _newestIncarnation,
+                MembershipStatus.Outside => 0,
+                MembershipStatus.Forming => _newestIncarnation,
                 _ => Incarnation,
             },
-            KnowsAsker = _view.IsMember && !_hasEnded && _view.Members.Contains(request.From),
+            KnowsRequester = _view.IsMember && !_hasEnded && _view.Members.Contains(request.From),
             IsUnconfirmed = _unconfirmedSince is not null,
         };
     }
@@ -210,7 +210,7 @@ internal sealed class ClusterFormation
     /// Called when the system at an address has quarantined this one. It ignores this system's messages until this one
     /// is restarted.
     /// </summary>
-    public void Quarantined(string by, ClusterView view)
+    public void Quarantined(string by, AkkaClusterView view)
     {
         Observe(view);
         // A quarantine by a client or an unknown system doesn't matter.
@@ -229,7 +229,7 @@ internal sealed class ClusterFormation
     /// this one as well, neither learns anything, and no message passes between them, not even those of the meta group.
     /// Then the side without a majority of the voters restarts.
     /// </summary>
-    public void ConnectionRefused(string address, ClusterView view, TimeSpan now)
+    public void ConnectionRefused(string address, AkkaClusterView view, TimeSpan now)
     {
         Observe(view);
         if (
@@ -256,7 +256,7 @@ internal sealed class ClusterFormation
     /// Called a while after PD's singleton on this node has handed over. If the node is still Up, it is still the
     /// oldest, so no other node starts PD.
     /// </summary>
-    public void SingletonEnded(ClusterView view)
+    public void SingletonEnded(AkkaClusterView view)
     {
         Observe(view);
         if (_view.Phase == MemberPhase.Up)
@@ -268,23 +268,23 @@ internal sealed class ClusterFormation
             );
     }
 
-    private ClusterStanding CurrentStanding() =>
+    private MembershipStatus CurrentStatus() =>
         _view.Phase switch
         {
-            _ when _hasEnded => ClusterStanding.Outside,
-            MemberPhase.Outside when _self.Equals(_founder) => ClusterStanding.Founding,
-            MemberPhase.Joining => ClusterStanding.Joining,
-            MemberPhase.Up => ClusterStanding.Up,
-            MemberPhase.Leaving => ClusterStanding.Leaving,
-            _ => ClusterStanding.Outside,
+            _ when _hasEnded => MembershipStatus.Outside,
+            MemberPhase.Outside when _self.Equals(_initiator) => MembershipStatus.Forming,
+            MemberPhase.Joining => MembershipStatus.Joining,
+            MemberPhase.Up => MembershipStatus.Up,
+            MemberPhase.Leaving => MembershipStatus.Leaving,
+            _ => MembershipStatus.Outside,
         };
 
-    private void Observe(ClusterView view)
+    private void Observe(AkkaClusterView view)
     {
         _view = view;
         if (view.Phase == MemberPhase.Left)
             _hasEnded = true;
-        else if (view.IsMember && Incarnation == 0 && _self.Equals(_founder))
+        else if (view.IsMember && Incarnation == 0 && _self.Equals(_initiator))
             Incarnation = _newestIncarnation;
     }
 
@@ -301,7 +301,7 @@ internal sealed class ClusterFormation
     {
         Current = Step.Asking;
         _asked = now;
-        _answers.Clear();
+        _responses.Clear();
         _voters = Voters;
         foreach (var voter in _voters)
         {
@@ -329,13 +329,14 @@ internal sealed class ClusterFormation
         }
 
         // If this process was suspended, the responses may be out of date by now.
-        if (now - _asked > 2 * _settings.AnswerTimeout)
+        if (now - _asked > 2 * _settings.ResponseTimeout)
         {
             BeginRound(now);
             return;
         }
 
-        var complete = _answers.Count == _voters.Count - (IsVoter ? 1 : 0) || now - _asked >= _settings.AnswerTimeout;
+        var complete =
+            _responses.Count == _voters.Count - (IsVoter ? 1 : 0) || now - _asked >= _settings.ResponseTimeout;
         if (_view.IsMember)
             DecideAsMember(complete, now);
         else
@@ -351,7 +352,7 @@ internal sealed class ClusterFormation
         // cluster.
         var contacts = _voters
             .Where(v =>
-                _answers.TryGetValue(v, out var answer) && IsUpIn(answer, _newestIncarnation) && !answer.IsUnconfirmed
+                _responses.TryGetValue(v, out var reply) && IsUpIn(reply, _newestIncarnation) && !reply.IsUnconfirmed
             )
             .ToList();
         if (contacts.Count > 0)
@@ -362,7 +363,7 @@ internal sealed class ClusterFormation
         else if (complete && leads && CanFoundCluster)
         {
             Current = Step.Committing;
-            var incarnation = new ClusterIncarnation { Id = _newId(), Founder = _self };
+            var incarnation = new ClusterIncarnation { Id = _newId(), Initiator = _self };
             Actions.Add(new FormationAction.CommitRecord(_newestIncarnation, incarnation));
         }
         else if (complete)
@@ -389,43 +390,44 @@ internal sealed class ClusterFormation
     /// responded, and none of them may be a member of the newest incarnation.
     /// </summary>
     private bool CanFoundCluster =>
-        IsVoter && _answers.Values.All(IsOutside) && IsMajority([_self.Address, .. _answers.Keys]);
+        IsVoter && _responses.Values.All(IsOutside) && IsMajority([_self.Address, .. _responses.Keys]);
 
-    private bool IsOutside(MembershipResponse answer) =>
-        answer.Standing == ClusterStanding.Outside
-        || (answer.Incarnation != 0 && answer.Incarnation < _newestIncarnation);
+    private bool IsOutside(MembershipResponse reply) =>
+        reply.MembershipStatus == MembershipStatus.Outside
+        || (reply.Incarnation != 0 && reply.Incarnation < _newestIncarnation);
 
-    private static bool IsUpIn(MembershipResponse answer, ulong incarnation) =>
-        answer.Standing == ClusterStanding.Up && answer.Incarnation == incarnation && incarnation != 0;
+    private static bool IsUpIn(MembershipResponse reply, ulong incarnation) =>
+        reply.MembershipStatus == MembershipStatus.Up && reply.Incarnation == incarnation && incarnation != 0;
 
     // ---- as a member
 
     private void DecideAsMember(bool complete, TimeSpan now)
     {
-        if (Incarnation == 0 && _answers.Values.FirstOrDefault(IsOfMyCluster) is { } fellow)
+        if (Incarnation == 0 && _responses.Values.FirstOrDefault(IsOfMyCluster) is { } otherMember)
         {
-            Incarnation = fellow.Incarnation;
+            Incarnation = otherMember.Incarnation;
             RestartIfOutdated();
         }
 
         if (!complete || _hasEnded)
             return;
-        var why = WhyUnconfirmed();
-        _unconfirmedSince = why is null ? null : _unconfirmedSince ?? now;
+        var error = UnconfirmedReason();
+        _unconfirmedSince = error is null ? null : _unconfirmedSince ?? now;
         if (now - _unconfirmedSince >= _settings.ForgottenTimeout)
-            Restart(new RestartReason(RestartCause.Forgotten, why!));
+            Restart(new RestartReason(RestartCause.Forgotten, error!));
         else
             EndRound(now);
     }
 
-    private string? WhyUnconfirmed()
+    private string? UnconfirmedReason()
     {
         if (Incarnation == 0)
             return "no PD node in this node's cluster knows which incarnation of the cluster it is";
-        var fellows = _answers.Values.Where(a => IsUpIn(a, Incarnation)).ToList();
-        if (IsOutnumbered(fellows))
-            return "the cluster has split, and the PD nodes of the part that goes on do not list this node as a member";
-        if (_view.Phase == MemberPhase.Joining && !fellows.Any(f => f.KnowsAsker))
+        var otherMembers = _responses.Values.Where(a => IsUpIn(a, Incarnation)).ToList();
+        if (IsOutnumbered(otherMembers))
+            return "the cluster has split, and the PD nodes of the part that continues do not list this node as a "
+                + "member";
+        if (_view.Phase == MemberPhase.Joining && !otherMembers.Any(f => f.KnowsRequester))
             return "this node is still joining, but no PD node that is Up lists it as a member";
         return null;
     }
@@ -435,11 +437,11 @@ internal sealed class ClusterFormation
     /// are equal, the part with the lowest address continues. Voters that don't answer count for neither part: they may
     /// be gone permanently.
     /// </summary>
-    private bool IsOutnumbered(List<MembershipResponse> fellows)
+    private bool IsOutnumbered(List<MembershipResponse> otherMembers)
     {
-        var apart = fellows.Where(f => !f.KnowsAsker).Select(f => f.From.Address).ToList();
-        var with = fellows
-            .Where(f => f.KnowsAsker)
+        var apart = otherMembers.Where(f => !f.KnowsRequester).Select(f => f.From.Address).ToList();
+        var with = otherMembers
+            .Where(f => f.KnowsRequester)
             .Select(f => f.From.Address)
             .Concat(IsVoter ? [_self.Address] : [])
             .ToList();
@@ -452,8 +454,8 @@ internal sealed class ClusterFormation
     /// Returns whether the voter is a member of this system's cluster. Both must see each other as members: a system
     /// that has started to join two clusters is known to both, but sees only one of them.
     /// </summary>
-    private bool IsOfMyCluster(MembershipResponse answer) =>
-        answer.KnowsAsker && answer.Incarnation != 0 && _view.Members.Contains(answer.From);
+    private bool IsOfMyCluster(MembershipResponse reply) =>
+        reply.KnowsRequester && reply.Incarnation != 0 && _view.Members.Contains(reply.From);
 
     private void RestartIfOutdated()
     {

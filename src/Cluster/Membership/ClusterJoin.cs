@@ -6,8 +6,8 @@ namespace TiKvActors.Cluster.Membership;
 /// Decides which cluster a node belongs to, for the lifetime of one actor system
 /// (docs/internals/adr/0002-cluster-formation.md). It probes the nodes of the join list, and takes these steps:
 /// <code>
-///   empty directory ──► ClusterSearch ──┐
-///                                       ├──► confirmed ──► (ClusterFormation, store registered) ──► MemberClaim
+///   empty directory ──► ClusterDiscovery ──┐
+///                                       ├──► confirmed ──► (ClusterFormation, store registered) ──► PdMemberCandidacy
 ///   directory with data ► IdentityCheck ┘
 /// </code>
 /// The caller passes in the monotonic time. Actions to execute are collected in <see cref="Actions"/>.
@@ -17,7 +17,7 @@ internal sealed class ClusterJoin(JoinSettings settings, FormationSettings timin
 {
     private static readonly TimeSpan _discoveryInterval = TimeSpan.FromSeconds(1);
 
-    private readonly ContactTable _contacts = new(settings.Self, timing.CheckInterval + timing.AnswerTimeout);
+    private readonly ProbedNodeTable _contacts = new(settings.Self, timing.CheckInterval + timing.ResponseTimeout);
 
     /// <summary>The nodes that have responded since the last tick.</summary>
     private readonly HashSet<string> _newResponders = [];
@@ -41,7 +41,7 @@ internal sealed class ClusterJoin(JoinSettings settings, FormationSettings timin
     public bool IsConfirmed { get; private set; }
 
     /// <summary>Why the node can't join the cluster, and how to fix it; empty if unknown.</summary>
-    public string Obstacle { get; private set; } = "";
+    public string Blocker { get; private set; } = "";
 
     /// <summary>Whether the node runs the meta group member that it should, or needs none.</summary>
     public bool IsSettled { get; private set; } = !settings.MayRunPd;
@@ -70,24 +70,24 @@ internal sealed class ClusterJoin(JoinSettings settings, FormationSettings timin
         }
 
         if (isDue || _newResponders.Count > 0)
-            Judge(node, _contacts.Read(now - _firstProbes >= timing.AnswerTimeout, now), now);
+            Judge(node, _contacts.Read(now - _firstProbes >= timing.ResponseTimeout, now), now);
         _newResponders.Clear();
 
         // The store comes first. If PD refuses it, the node will stop, and must leave no dead member behind.
         var isRegistered = node.IsStoreRegistered || !settings.HasStore;
-        if (settings.MayRunPd && node is { View.Phase: MemberPhase.Up, Book.Table: not null } && isRegistered)
+        if (settings.MayRunPd && node is { View.Phase: MemberPhase.Up, MemberList.Table: not null } && isRegistered)
             Claim(node);
     }
 
     /// <summary>Handles the response to a probe.</summary>
-    public void Receive(Contact contact, TimeSpan now)
+    public void Receive(ProbedNode contact, TimeSpan now)
     {
         _contacts.Add(contact, now);
         _newResponders.Add(contact.Address);
     }
 
     /// <summary>Returns the response to another node's probe.</summary>
-    public JoinState Answer(string caller, LocalNode node, TimeSpan now)
+    public JoinState Respond(string caller, LocalNode node, TimeSpan now)
     {
         _contacts.NoteCaller(caller, now);
         if (_contacts.Listed.Contains(caller) && !_contacts.HasResponded(caller, now))
@@ -100,7 +100,7 @@ internal sealed class ClusterJoin(JoinSettings settings, FormationSettings timin
             MayBootstrap = settings.MayBootstrap,
             GroupId = node.GroupId,
             MemberId = node.MemberId,
-            Book = node.Book,
+            MemberList = node.MemberList,
             FirstMembers = { _started?.FirstMembers ?? (node.MemberId == 0 ? [] : node.Membership?.First ?? []) },
             Recorded = { node.Membership?.Recorded ?? [] },
             GrowthRefusal = BootstrapGuard.CheckGrowth(settings, node, caller) ?? "",
@@ -115,10 +115,10 @@ internal sealed class ClusterJoin(JoinSettings settings, FormationSettings timin
         _nextDiscovery = now + _discoveryInterval;
     }
 
-    public void GroupAnswered(MetaMembersResponse response)
+    public void GroupResponded(MetaMembersResponse response)
     {
         _isAskingGroup = false;
-        _groupError = response.Why.Length == 0 ? "" : $"the meta group has not added this node: {response.Why}";
+        _groupError = response.Reason.Length == 0 ? "" : $"the meta group has not added this node: {response.Reason}";
     }
 
     private void Discover(TimeSpan now)
@@ -129,9 +129,9 @@ internal sealed class ClusterJoin(JoinSettings settings, FormationSettings timin
         Actions.Add(new JoinAction.Discover(service));
     }
 
-    private void Judge(LocalNode node, Contacts contacts, TimeSpan now)
+    private void Judge(LocalNode node, ProbeResults contacts, TimeSpan now)
     {
-        Obstacle = "";
+        Blocker = "";
         FollowMoves(node, contacts);
         if (node.View.Phase != MemberPhase.Outside)
             Warnings = [.. FindWarnings(node, contacts)];
@@ -143,29 +143,29 @@ internal sealed class ClusterJoin(JoinSettings settings, FormationSettings timin
             CheckIdentity(node, contacts);
     }
 
-    private void Search(LocalNode node, Contacts contacts, TimeSpan now)
+    private void Search(LocalNode node, ProbeResults contacts, TimeSpan now)
     {
         var hasListened = now - _firstProbes >= timing.CheckInterval * 1.25;
-        var result = ClusterSearch.Decide(settings, node.Membership, contacts, hasListened);
-        IsConfirmed = result is SearchResult.Join;
+        var result = ClusterDiscovery.Decide(settings, node.Membership, contacts, hasListened);
+        IsConfirmed = result is DiscoveryResult.Join;
         switch (result)
         {
-            case SearchResult.Wait wait:
-                Obstacle = _discoveryError ?? wait.Reason;
+            case DiscoveryResult.Wait wait:
+                Blocker = _discoveryError ?? wait.Reason;
                 break;
-            case SearchResult.Join join:
-                Obstacle = ClusterSearch.WithoutPd(join.Contact);
-                UseGroupOf(join.Contact, replacesBook: join.Contact.State.GroupId != node.GroupId);
+            case DiscoveryResult.Join join:
+                Blocker = ClusterDiscovery.WithoutPd(join.ProbedNode);
+                UseGroupOf(join.ProbedNode, replacesMemberList: join.ProbedNode.State.GroupId != node.GroupId);
                 break;
-            case SearchResult.Bootstrap { Members: var members }:
-                var book = new MetaMemberBook { Table = MemberTable.Of(members) };
-                Actions.Add(new JoinAction.UseGroup(0, book, ReplacesBook: true));
+            case DiscoveryResult.Bootstrap { Members: var members }:
+                var memberList = new MetaMemberList { Table = MemberTable.Of(members) };
+                Actions.Add(new JoinAction.UseGroup(0, memberList, ReplacesMemberList: true));
                 Start(new JoinAction.StartMember(members.Single(m => m.Address == settings.Self).Id, members));
                 break;
         }
     }
 
-    private void CheckIdentity(LocalNode node, Contacts contacts)
+    private void CheckIdentity(LocalNode node, ProbeResults contacts)
     {
         if (settings.IsStandalone && node is { MemberId: 0, Members.Count: 0 })
         {
@@ -177,27 +177,27 @@ internal sealed class ClusterJoin(JoinSettings settings, FormationSettings timin
         }
 
         var decision = IdentityCheck.Decide(settings, node, contacts, hasServed);
-        IsConfirmed = decision.Verdict == IdentityVerdict.Confirmed;
-        Obstacle = decision.Reason;
-        var fellows = contacts.Responders.Where(c =>
+        IsConfirmed = decision.Verdict == IdentityStatus.Confirmed;
+        Blocker = decision.Reason;
+        var otherMembers = contacts.Responders.Where(c =>
             IdentityCheck.AreSame(node.Identity, c.Identity) == true
-            && c.State is { GroupId: not 0, Book.Table: not null }
+            && c.State is { GroupId: not 0, MemberList.Table: not null }
             && (node.Identity.GroupId == 0 || c.State.GroupId == node.Identity.GroupId)
         );
-        if (decision.Verdict == IdentityVerdict.Refused)
+        if (decision.Verdict == IdentityStatus.Refused)
             Refuse(decision.Reason);
-        else if (fellows.MaxBy(c => c.State.Book.Revision) is { } best)
-            UseGroupOf(best, replacesBook: false);
+        else if (otherMembers.MaxBy(c => c.State.MemberList.Revision) is { } best)
+            UseGroupOf(best, replacesMemberList: false);
     }
 
-    private void UseGroupOf(Contact other, bool replacesBook) =>
-        Actions.Add(new JoinAction.UseGroup(other.State.GroupId, other.State.Book, replacesBook));
+    private void UseGroupOf(ProbedNode other, bool replacesMemberList) =>
+        Actions.Add(new JoinAction.UseGroup(other.State.GroupId, other.State.MemberList, replacesMemberList));
 
     /// <summary>
     /// Uses the addresses at which members respond. Only a majority can record a move in the table, and that majority
     /// may need the member that has moved.
     /// </summary>
-    private void FollowMoves(LocalNode node, Contacts contacts)
+    private void FollowMoves(LocalNode node, ProbeResults contacts)
     {
         foreach (var member in node.Members.Where(m => m.Id != node.MemberId))
         {
@@ -214,7 +214,7 @@ internal sealed class ClusterJoin(JoinSettings settings, FormationSettings timin
 
     private void Claim(LocalNode node)
     {
-        var step = MemberClaim.Next(settings, node, _isStarting);
+        var step = PdMemberCandidacy.Next(settings, node, _isStarting);
         IsSettled = step is null;
         switch (step)
         {
@@ -227,7 +227,7 @@ internal sealed class ClusterJoin(JoinSettings settings, FormationSettings timin
                 break;
             case null when _isStarting:
                 _isStarting = false;
-                if (!MemberClaim.HasMember(node))
+                if (!PdMemberCandidacy.HasMember(node))
                     Actions.Add(new JoinAction.BecomeStore());
                 break;
         }
@@ -242,11 +242,11 @@ internal sealed class ClusterJoin(JoinSettings settings, FormationSettings timin
     private void Refuse(string reason)
     {
         _isRefused = true;
-        Obstacle = reason;
+        Blocker = reason;
         Actions.Add(new JoinAction.Refuse(reason));
     }
 
-    private IEnumerable<string> FindWarnings(LocalNode node, Contacts contacts)
+    private IEnumerable<string> FindWarnings(LocalNode node, ProbeResults contacts)
     {
         if (BootstrapGuard.CheckSettings(settings, node) is { } risk)
             yield return risk;
@@ -254,15 +254,17 @@ internal sealed class ClusterJoin(JoinSettings settings, FormationSettings timin
         foreach (var other in foreign)
         {
             if (
-                IdentityCheck.DescribeRival(settings, node, other, contacts.Listed.Contains(other.Address)) is { } rival
+                IdentityCheck.DescribeOtherCluster(settings, node, other, contacts.Listed.Contains(other.Address)) is
+                { } competitor
             )
-                yield return rival;
+                yield return competitor;
         }
 
         var isAlone = BootstrapGuard.OtherNodes(settings, node).Count == 0;
         if (isAlone && contacts is { Responders: [], Silent: [_, ..] silent })
         {
-            yield return $"this node serves its own cluster alone, because {string.Join(", ", silent)} did not answer. "
+            yield return "this node serves its own cluster alone, "
+                + $"because {string.Join(", ", silent)} did not respond. "
                 + $"Start the other nodes of {JoinSettings.Option}, or take them off the list";
         }
     }

@@ -10,7 +10,7 @@ internal sealed record FormationSettings
     public TimeSpan CheckInterval { get; init; } = TimeSpan.FromSeconds(5);
 
     /// <summary>How long a round waits for responses. If reading the record takes longer, it starts over.</summary>
-    public TimeSpan AnswerTimeout { get; } = TimeSpan.FromSeconds(3);
+    public TimeSpan ResponseTimeout { get; } = TimeSpan.FromSeconds(3);
 
     /// <summary>How long a node tries to join through one member before it tries another.</summary>
     public TimeSpan JoinTimeout { get; } = TimeSpan.FromSeconds(5);
@@ -23,7 +23,7 @@ internal sealed record FormationSettings
 
     /// <summary>
     /// How long a system without a majority of the voters waits for a running voter that it has quarantined to restart.
-    /// Then it restarts itself. Must be above <see cref="AnswerTimeout"/>, the time between two attempts to connect.
+    /// Then it restarts itself. Must be above <see cref="ResponseTimeout"/>, the time between two attempts to connect.
     /// </summary>
     public TimeSpan QuarantineTimeout { get; } = TimeSpan.FromSeconds(5);
 }

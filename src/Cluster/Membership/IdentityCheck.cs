@@ -2,7 +2,7 @@ using TiKvActors.Protocol;
 
 namespace TiKvActors.Cluster.Membership;
 
-internal enum IdentityVerdict
+internal enum IdentityStatus
 {
     /// <summary>The node must neither join nor form a cluster before other nodes have responded.</summary>
     Waits,
@@ -15,7 +15,7 @@ internal enum IdentityVerdict
 }
 
 /// <param name="Reason">The reason and the remedy in words, unless the decision is Confirmed.</param>
-internal sealed record IdentityDecision(IdentityVerdict Verdict, string Reason = "");
+internal sealed record IdentityDecision(IdentityStatus Verdict, string Reason = "");
 
 /// <summary>
 /// Decides whether a node that has data may start, by the clusters that other nodes' directories belong to
@@ -35,7 +35,7 @@ internal static class IdentityCheck
 
     /// <param name="contacts">The listed nodes, and the other members of the node's meta group.</param>
     /// <param name="hasServed">True if the node only restarts its actor system. It is never refused then.</param>
-    public static IdentityDecision Decide(JoinSettings settings, LocalNode node, Contacts contacts, bool hasServed)
+    public static IdentityDecision Decide(JoinSettings settings, LocalNode node, ProbeResults contacts, bool hasServed)
     {
         var own = node.Identity;
         var isMember = node.MemberId != 0;
@@ -52,16 +52,16 @@ internal static class IdentityCheck
         // A stray node must not keep healthy ones from starting, so the foreign nodes must outnumber this cluster's.
         if (!hasServed && contacts.IsComplete && foreign.Count > same + presumed)
             return new IdentityDecision(
-                IdentityVerdict.Refused,
+                IdentityStatus.Refused,
                 $"{Conflict(own, foreign[0])}. To join that cluster, start this node with an empty directory. "
                     + "To keep its data, list the nodes of its own cluster"
             );
         if (same > 0 || (isMember && contacts.IsComplete && (hasServed || MayServeAlone(settings, node, contacts))))
-            return new IdentityDecision(IdentityVerdict.Confirmed);
+            return new IdentityDecision(IdentityStatus.Confirmed);
 
         var asked = contacts.Silent.Concat(contacts.Responders.Select(c => c.Address));
         return new IdentityDecision(
-            IdentityVerdict.Waits,
+            IdentityStatus.Waits,
             $"the data directory belongs to {Name(own)}, but none of the nodes [{string.Join(", ", asked)}] has "
                 + $"confirmed yet that it belongs to the same cluster. Start them, or correct {JoinSettings.Option}"
                 + (isMember ? ". If they are new nodes for this cluster, list this node, too" : "")
@@ -72,17 +72,17 @@ internal static class IdentityCheck
     /// Returns whether the join list refers to the node's own cluster. A list of only foreign nodes more likely means
     /// that the node is to join their cluster.
     /// </summary>
-    private static bool MayServeAlone(JoinSettings settings, LocalNode node, Contacts contacts) =>
+    private static bool MayServeAlone(JoinSettings settings, LocalNode node, ProbeResults contacts) =>
         settings.Addresses.Count == 0
         || settings.Addresses.Contains(settings.Self)
-        || node.Book.Table?.Members.Any(m => settings.Addresses.Contains(m.Address)) == true
+        || node.MemberList.Table?.Members.Any(m => settings.Addresses.Contains(m.Address)) == true
         || contacts.Responders.Any(c => c.State.IsNew && c.State.Listed.Contains(settings.Self));
 
     /// <summary>
     /// Returns a warning about a node of another cluster, which says which of the two nodes is misplaced.
     /// </summary>
     /// <returns>Null if the other node is neither listed, nor has this node's address among its members.</returns>
-    public static string? DescribeRival(JoinSettings settings, LocalNode node, Contact other, bool isListed)
+    public static string? DescribeOtherCluster(JoinSettings settings, LocalNode node, ProbedNode other, bool isListed)
     {
         var claimsThis = other.Members.Any(m => m.Address == settings.Self);
         var isClaimed = node.Members.Any(m => m.Address == other.Address);
@@ -97,7 +97,7 @@ internal static class IdentityCheck
             + $"Clients of the two see different data. {remedy}";
     }
 
-    private static string Conflict(ClusterIdentity own, Contact other) =>
+    private static string Conflict(ClusterIdentity own, ProbedNode other) =>
         $"the data directory belongs to {Name(own)}, but {other.Address}, which is listed in {JoinSettings.Option}, "
         + $"belongs to {Name(other.Identity)}";
 

@@ -13,8 +13,10 @@ internal abstract record JoinAction
 
     /// <summary>Send requests to this meta group from now on.</summary>
     /// <param name="GroupId">0 for a group that is about to be bootstrapped.</param>
-    /// <param name="ReplacesBook">False if the member list is used only when it is newer than the cached one.</param>
-    public sealed record UseGroup(ulong GroupId, MetaMemberBook Book, bool ReplacesBook) : JoinAction;
+    /// <param name="ReplacesMemberList">
+    /// False if the member list is used only when it is newer than the cached one.
+    /// </param>
+    public sealed record UseGroup(ulong GroupId, MetaMemberList MemberList, bool ReplacesMemberList) : JoinAction;
 
     /// <summary>Reach a member at this address, although the table has another one.</summary>
     public sealed record RecordAddress(ulong MemberId, string Address) : JoinAction;

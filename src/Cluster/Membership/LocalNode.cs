@@ -4,8 +4,10 @@ namespace TiKvActors.Cluster.Membership;
 
 /// <summary>What a node knows about itself at one moment: the input of <see cref="ClusterJoin"/>.</summary>
 /// <param name="Identity">The cluster that the data directory belongs to.</param>
-/// <param name="Book">The newest known table of the meta group's members. It has no table if none is known.</param>
-internal sealed record LocalNode(ClusterIdentity Identity, MetaMemberBook Book)
+/// <param name="MemberList">
+/// The newest known table of the meta group's members. It has no table if none is known.
+/// </param>
+internal sealed record LocalNode(ClusterIdentity Identity, MetaMemberList MemberList)
 {
     /// <summary>The directory's meta group member, even if it was never admitted; null if it has none.</summary>
     public MetaMembership? Membership { get; init; }
@@ -16,12 +18,12 @@ internal sealed record LocalNode(ClusterIdentity Identity, MetaMemberBook Book)
     /// <summary>The id of the meta group that the node sends requests to; 0 if unknown.</summary>
     public ulong GroupId { get; init; }
 
-    public ClusterView View { get; init; } = ClusterView.None;
+    public AkkaClusterView View { get; init; } = AkkaClusterView.None;
 
     /// <summary>Whether PD has registered the node's store at its current address.</summary>
     public bool IsStoreRegistered { get; init; }
 
-    public IReadOnlyList<MetaMember> Members => Book.Table is { } table ? MemberTable.Present(table) : [];
+    public IReadOnlyList<MetaMember> Members => MemberList.Table is { } table ? MemberTable.Present(table) : [];
 
     /// <summary>
     /// Whether the node has an empty directory, and has neither joined a cluster nor bootstrapped one.

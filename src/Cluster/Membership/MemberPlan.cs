@@ -13,13 +13,13 @@ namespace TiKvActors.Cluster.Membership;
 /// <param name="Region">The applied configuration.</param>
 /// <param name="Self">The leader's id.</param>
 /// <param name="Matches">For each follower, the index up to which its log is known to match the leader's.</param>
-/// <param name="Living">The leader, and the members that it has recently heard from in this term.</param>
+/// <param name="Alive">The leader, and the members that it has recently heard from in this term.</param>
 internal sealed record MemberView(
     Region Region,
     ulong Self,
     ulong LastIndex,
     IReadOnlyDictionary<ulong, ulong> Matches,
-    IReadOnlySet<ulong> Living
+    IReadOnlySet<ulong> Alive
 )
 {
     public bool IsJoint => Region.IsJoint();
@@ -35,7 +35,7 @@ internal sealed record MemberView(
     /// <summary>Returns the member's role; null if it isn't in the configuration.</summary>
     public PeerRole? RoleOf(ulong id) => Region.Peers.FirstOrDefault(p => p.Id == id)?.Role;
 
-    public bool HasQuorum(IReadOnlyCollection<ulong> voters) => 2 * voters.Count(Living.Contains) > voters.Count;
+    public bool HasQuorum(IReadOnlyCollection<ulong> voters) => 2 * voters.Count(Alive.Contains) > voters.Count;
 
     /// <summary>Returns how many log entries the member lacks.</summary>
     public ulong LagOf(ulong id) => id == Self ? 0 : LastIndex - Math.Min(LastIndex, Matches.GetValueOrDefault(id));
@@ -74,7 +74,7 @@ internal static class MemberPlan
             return null;
         var members = table.Members;
         return First(members.Where(m => !m.Removed), m => Bring(m, table, view))
-            ?? First(members.Where(m => m.Removed), m => TakeAway(m, view));
+            ?? First(members.Where(m => m.Removed), m => PlanRemoval(m, view));
     }
 
     /// <summary>
@@ -124,7 +124,7 @@ internal static class MemberPlan
     private static bool IsBeingReplaced(Entry member, MetaMemberTable table, MemberView view) =>
         table.Members.Any(m => !m.Removed && m.Replaces == member.Id && view.IsVoter(m.Id));
 
-    private static bool HasCaughtUp(ulong id, MemberView view) => view.Living.Contains(id) && view.LagOf(id) <= MaxLag;
+    private static bool HasCaughtUp(ulong id, MemberView view) => view.Alive.Contains(id) && view.LagOf(id) <= MaxLag;
 
     private static MemberStep? Exchange(ulong oldId, ulong newId, MemberView view)
     {
@@ -137,7 +137,7 @@ internal static class MemberPlan
         return others.Count == 0 ? Changes((ConfChangeType.AddNode, newId)) : TransferTo(others, view);
     }
 
-    private static MemberStep? TakeAway(Entry member, MemberView view)
+    private static MemberStep? PlanRemoval(Entry member, MemberView view)
     {
         if (view.RoleOf(member.Id) is not { } role)
             return null;
@@ -181,7 +181,7 @@ internal static class MemberPlan
             Address = m.Address,
             Role = RoleOf(m, view),
             Leads = m.Id == view.Self,
-            Answers = view.Living.Contains(m.Id),
+            Responds = view.Alive.Contains(m.Id),
             Behind = view.RoleOf(m.Id) is null ? 0 : view.LagOf(m.Id),
             Removed = m.Removed,
             Replaces = m.Replaces,

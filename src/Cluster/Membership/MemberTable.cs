@@ -5,9 +5,9 @@ using Verdict = TiKvActors.Protocol.MetaMembersResponse.Types.Verdict;
 
 namespace TiKvActors.Cluster.Membership;
 
-/// <param name="Why">The reason, unless the change was accepted.</param>
+/// <param name="Reason">The reason, unless the change was accepted.</param>
 /// <param name="Table">The changed table; the same instance if nothing changes.</param>
-internal sealed record MemberDecision(Verdict Verdict, string Why, MetaMemberTable Table);
+internal sealed record MemberDecision(Verdict Verdict, string Reason, MetaMemberTable Table);
 
 /// <param name="Refused">Why the member is refused; null if it isn't.</param>
 /// <param name="Waits">Why the member has to wait; null if it needn't.</param>
@@ -90,8 +90,8 @@ internal static class MemberTable
     {
         if (Find(table, id) is { Removed: false } known && known.Address == address)
             return Unchanged(table);
-        return WhyNotNew(id, address, 0, table) is { } why
-            ? Refused(why, table)
+        return ValidateNewMember(id, address, 0, table) is { } reason
+            ? Refused(reason, table)
             : With(table, new Entry { Id = id, Address = address });
     }
 
@@ -104,8 +104,8 @@ internal static class MemberTable
             return earlier.Id == join.LostId ? ReplaceLost(earlier, id, table, view) : Unchanged(table);
         if (FinalSize(table) >= join.MaxMembers)
             return Unchanged(table);
-        return WhyNotNew(id, join.Address, 0, table) is { } why
-            ? Refused(why, table)
+        return ValidateNewMember(id, join.Address, 0, table) is { } reason
+            ? Refused(reason, table)
             : With(
                 table,
                 new Entry
@@ -143,7 +143,7 @@ internal static class MemberTable
             if (left.Count == 0)
                 return Refused($"member {id} is the last voter: add another member first", table);
             if (!view.HasQuorum(left))
-                return Refused($"without member {id}, {WhyNoQuorum(left, view)}", table);
+                return Refused($"without member {id}, {NoQuorumError(left, view)}", table);
         }
 
         return With(table, new Entry(member) { Removed = true });
@@ -182,12 +182,12 @@ internal static class MemberTable
                 $"member {other.Id} is already taking the place of member {oldId}: remove member {other.Id} first",
                 table
             );
-        if (WhyNotNew(newId, address, oldId, table) is { } why)
-            return Refused(why, table);
+        if (ValidateNewMember(newId, address, oldId, table) is { } reason)
+            return Refused(reason, table);
         var left = Staying(table, view).Where(v => v != oldId).ToList();
         // The new member becomes a voter only after it has caught up, so count it as alive.
-        if (view.IsVoter(oldId) && 2 * (left.Count(view.Living.Contains) + 1) <= left.Count + 1)
-            return Refused($"with member {newId} in place of member {oldId}, {WhyNoQuorum(left, view)}", table);
+        if (view.IsVoter(oldId) && 2 * (left.Count(view.Alive.Contains) + 1) <= left.Count + 1)
+            return Refused($"with member {newId} in place of member {oldId}, {NoQuorumError(left, view)}", table);
         return With(
             table,
             new Entry
@@ -200,7 +200,7 @@ internal static class MemberTable
         );
     }
 
-    private static string? WhyNotNew(ulong id, string address, ulong replaces, MetaMemberTable table)
+    private static string? ValidateNewMember(ulong id, string address, ulong replaces, MetaMemberTable table)
     {
         if (id == 0)
             return "0 is not a valid member id: ids begin with 1";
@@ -225,10 +225,10 @@ internal static class MemberTable
     private static IEnumerable<ulong> Staying(MetaMemberTable table, MemberView view) =>
         view.Voters.Where(v => Find(table, v) is not { Removed: true });
 
-    private static string WhyNoQuorum(IReadOnlyList<ulong> left, MemberView view) =>
+    private static string NoQuorumError(IReadOnlyList<ulong> left, MemberView view) =>
         $"no majority would be left: of the voters {string.Join(", ", left)} "
-        + $"only [{string.Join(", ", left.Where(view.Living.Contains))}] answer. "
-        + "Start the other voters, or remove or replace one of them first";
+        + $"only [{string.Join(", ", left.Where(view.Alive.Contains))}] respond. Start "
+        + "the other voters, or remove or replace one of them first";
 
     /// <summary>
     /// Records a member's new address. Only the member itself may report it, because only it has the member's
@@ -271,8 +271,8 @@ internal static class MemberTable
         if (token.IsEmpty || (!member.Token.IsEmpty && member.Token != token))
         {
             return new MemberAdmission(
-                $"member {id} has another directory than before (token {Text(token)} instead of {Text(member.Token)}). "
-                    + $"If its directory was lost, {Remedy(id)}",
+                $"member {id} has a different directory than before (token {Text(token)} instead of "
+                    + $"{Text(member.Token)}). If its directory was lost, {Remedy(id)}",
                 null,
                 table
             );
@@ -338,7 +338,7 @@ internal static class MemberTable
 
     private static MemberDecision Unchanged(MetaMemberTable table) => new(Verdict.Accepted, "", table);
 
-    private static MemberDecision Refused(string why, MetaMemberTable table) => new(Verdict.Refused, why, table);
+    private static MemberDecision Refused(string reason, MetaMemberTable table) => new(Verdict.Refused, reason, table);
 
     private static string Text(ByteString token) => token.IsEmpty ? "none" : Convert.ToHexString(token.Span);
 }

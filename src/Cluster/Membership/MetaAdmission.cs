@@ -50,12 +50,12 @@ internal sealed class MetaAdmission
     {
         using var hash = IncrementalHash.CreateHash(HashAlgorithmName.SHA256);
         Span<byte> id = stackalloc byte[sizeof(ulong)];
-        foreach (var founder in _members.Select(m => m.Id).Order())
+        foreach (var initialMember in _members.Select(m => m.Id).Order())
         {
-            var token = founder == _self ? Membership.Token : TokenOf(founder);
+            var token = initialMember == _self ? Membership.Token : TokenOf(initialMember);
             if (token is null)
                 return 0;
-            BinaryPrimitives.WriteUInt64BigEndian(id, founder);
+            BinaryPrimitives.WriteUInt64BigEndian(id, initialMember);
             hash.AppendData(id);
             hash.AppendData(token.Span);
         }
@@ -73,7 +73,7 @@ internal sealed class MetaAdmission
         clusterId != 0
         && notice.ClusterId == clusterId
         && notice.GroupId != Membership.GroupId
-        && _self < notice.FounderId;
+        && _self < notice.InitialMemberId;
 
     /// <summary>
     /// Returns whether this member and the sender of a notice were each made the only member. The one with the lower id
@@ -81,8 +81,8 @@ internal sealed class MetaAdmission
     /// </summary>
     public bool GivesWayTo(MetaGroupSuperseded notice) =>
         notice.GroupId == Membership.GroupId
-        && _self < notice.FounderId
-        && Membership.Superseded.Any(m => m.Id == notice.FounderId);
+        && _self < notice.InitialMemberId
+        && Membership.Superseded.Any(m => m.Id == notice.InitialMemberId);
 
     private IEnumerable<MetaMember> Others => _members.Where(m => m.Id != _self);
 
@@ -116,13 +116,13 @@ internal sealed class MetaAdmission
     /// Returns whether a hello comes from a member with the same first configuration. Initial members admit each other.
     /// Always false if this member was added later.
     /// </summary>
-    public bool IsOfFounder(MetaHello hello) =>
+    public bool IsFromInitialMember(MetaHello hello) =>
         Membership.First.Count > 0
         && hello.Members.Select(m => m.Id).Order().SequenceEqual(_members.Select(m => m.Id).Order());
 
     /// <summary>Returns the response to a member that is not an initial member.</summary>
     /// <param name="admission">The decision according to the group's member table.</param>
-    public MetaHelloResponse Answer(MetaHello hello, MemberAdmission admission) =>
+    public MetaHelloResponse Respond(MetaHello hello, MemberAdmission admission) =>
         new()
         {
             Header = HeaderTo(hello.Header.FromStoreId),
@@ -138,8 +138,8 @@ internal sealed class MetaAdmission
     public MetaHelloResponse Receive(MetaHello hello, MetaMemberTable? table = null)
     {
         var response = new MetaHelloResponse { Header = HeaderTo(hello.Header?.FromStoreId ?? 0), Token = hello.Token };
-        if ((WhyRefused(hello) ?? WhyRemoved(hello.Header!.FromStoreId, table)) is { } why)
-            response.Refused = why;
+        if ((RefusalReason(hello) ?? CheckNotRemoved(hello.Header!.FromStoreId, table)) is { } reason)
+            response.Refused = reason;
         else if (TokenOf(hello.Header!.FromStoreId) is null)
             Record(hello.Header.FromStoreId, hello.Token);
         return response;
@@ -164,7 +164,7 @@ internal sealed class MetaAdmission
         return null;
     }
 
-    private static string? WhyRemoved(ulong memberId, MetaMemberTable? table) =>
+    private static string? CheckNotRemoved(ulong memberId, MetaMemberTable? table) =>
         table is not null && MemberTable.Find(table, memberId) is { Removed: true }
             ? $"member {memberId} was removed from the group, and its id cannot be used again"
             : null;
@@ -197,7 +197,7 @@ internal sealed class MetaAdmission
     /// <returns>
     /// Null if the hello is for this member and has the same protocol version; otherwise the reason to refuse it.
     /// </returns>
-    public string? WhyStray(MetaHello hello)
+    public string? CheckRecipient(MetaHello hello)
     {
         if (hello.Header is not { ProtocolVersion: StoreProtocol.Version } header)
             return $"its protocol version is {hello.Header?.ProtocolVersion ?? 0}, "
@@ -205,9 +205,9 @@ internal sealed class MetaAdmission
         return header.ToStoreId == _self ? null : $"this is member {_self}, not member {header.ToStoreId}";
     }
 
-    private string? WhyRefused(MetaHello hello)
+    private string? RefusalReason(MetaHello hello)
     {
-        if (WhyStray(hello) is { } stray)
+        if (CheckRecipient(hello) is { } stray)
             return stray;
         var header = hello.Header;
         if (Text(hello.Members) != Text(_members))
@@ -220,7 +220,7 @@ internal sealed class MetaAdmission
             return $"member {header.FromStoreId} is not in the member list {Text(_members)}";
         if (hello.Token.IsEmpty || TokenOf(header.FromStoreId) is { } known && known != hello.Token)
         {
-            return $"member {header.FromStoreId} has another directory than before "
+            return $"member {header.FromStoreId} has a different directory than before "
                 + $"(token {Text(hello.Token)} instead of {Text(TokenOf(header.FromStoreId))}). "
                 + $"If its directory was lost, {MemberTable.Remedy(header.FromStoreId)}";
         }

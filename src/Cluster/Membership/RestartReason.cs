@@ -33,4 +33,4 @@ internal enum RestartCause
 /// <summary>
 /// Why an actor system has to be restarted. It can't be a member any more, but a new system on the same directory can.
 /// </summary>
-internal sealed record RestartReason(RestartCause Cause, string Why);
+internal sealed record RestartReason(RestartCause Cause, string Reason);

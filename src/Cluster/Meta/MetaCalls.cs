@@ -43,7 +43,7 @@ internal sealed class MetaCalls<TCaller>
         public List<ulong> Attempts { get; } = [];
 
         /// <summary>The id of the newest attempt; 0 once it is answered or abandoned.</summary>
-        public ulong UnderWay { get; set; }
+        public ulong InProgress { get; set; }
 
         public MetaMember? Asked { get; set; }
 
@@ -129,9 +129,9 @@ internal sealed class MetaCalls<TCaller>
                 Finish(key, late, null, Unanswered(late), now);
             if (queue.Count == 0 || queue[0] is not { } first || first.Next > now)
                 continue;
-            if (first.UnderWay != 0)
+            if (first.InProgress != 0)
             {
-                first.LastError = $"{Show(first.Asked!)} did not answer";
+                first.LastError = $"{Show(first.Asked!)} did not respond";
                 MoveOnFrom(first.Asked!);
             }
 
@@ -161,14 +161,14 @@ internal sealed class MetaCalls<TCaller>
     /// </summary>
     public void Opened(string address, TimeSpan now) => GiveUp(address, "was still starting", now);
 
-    private void GiveUp(string address, string why, TimeSpan now)
+    private void GiveUp(string address, string reason, TimeSpan now)
     {
         foreach (var queue in _queues.Values)
         {
-            if (queue[0] is not { UnderWay: not 0 } first || first.Asked!.Address != address)
+            if (queue[0] is not { InProgress: not 0 } first || first.Asked!.Address != address)
                 continue;
-            first.UnderWay = 0;
-            first.LastError = $"{Show(first.Asked)} {why}";
+            first.InProgress = 0;
+            first.LastError = $"{Show(first.Asked)} {reason}";
             first.Next = Earlier(first.Next, now + MetaCallTimes.RetryBackoff);
         }
     }
@@ -185,7 +185,7 @@ internal sealed class MetaCalls<TCaller>
         }
 
         // This is an error from an attempt that was abandoned. Ignore it: the current attempt decides.
-        if (call.UnderWay != response.Id)
+        if (call.InProgress != response.Id)
             return;
         if (error.RaftEntryTooLarge is not null)
         {
@@ -193,7 +193,7 @@ internal sealed class MetaCalls<TCaller>
             return;
         }
 
-        call.UnderWay = 0;
+        call.InProgress = 0;
         call.LastError = $"{Show(call.Asked!)}: {error.Message}";
         if (Follow(error, call))
             Try(key, call, now);
@@ -248,7 +248,7 @@ internal sealed class MetaCalls<TCaller>
         var timeout = left < MetaCallTimes.AttemptTimeout ? left : MetaCallTimes.AttemptTimeout;
         call.Asked = _members[_target];
         call.Next = now + timeout;
-        call.UnderWay = ++_lastAttempt;
+        call.InProgress = ++_lastAttempt;
         call.Attempts.Add(_lastAttempt);
         _attempts.Add(_lastAttempt, (key, call));
         var request = call.Request.Clone();
@@ -276,7 +276,7 @@ internal sealed class MetaCalls<TCaller>
 
     private MetaGroupException Unanswered(Call call) =>
         new(
-            $"the meta group has not answered within {MetaCallTimes.Deadline.TotalSeconds:0.###} s ({call.LastError})"
+            $"the meta group has not responded within {MetaCallTimes.Deadline.TotalSeconds:0.###} s ({call.LastError})"
                 + (
                     call.Request is { Command: null, Members: null or { List: not null } }
                         ? ""

@@ -10,27 +10,27 @@ internal static class MetaQueries
 {
     /// <exception cref="ArgumentException">The query is of an unknown kind, probably from a newer version.</exception>
     /// <exception cref="CorruptionException"/>
-    public static MetaAnswer Answer(MetaQuery query, IMetaView view) =>
+    public static MetaQueryResult Execute(MetaQuery query, IMetaView view) =>
         query.KindCase switch
         {
             MetaQuery.KindOneofCase.ReadEvents => ReadEvents(query.ReadEvents, view),
-            MetaQuery.KindOneofCase.ReadHighestSequenceNr => new MetaAnswer
+            MetaQuery.KindOneofCase.ReadHighestSequenceNr => new MetaQueryResult
             {
                 HighestSequenceNr = HeadOf(query.ReadHighestSequenceNr.PersistenceId, view).Highest,
             },
             MetaQuery.KindOneofCase.LoadSnapshot => LoadSnapshot(query.LoadSnapshot, view),
             MetaQuery.KindOneofCase.ReadRecord => ReadRecord(query.ReadRecord, view),
             _ => throw new ArgumentException(
-                "the kind of the query is unknown: a newer program may have sent it",
+                "the kind of the query is unknown: a newer release may have sent it",
                 nameof(query)
             ),
         };
 
-    private static MetaAnswer ReadEvents(Query.ReadEvents read, IMetaView view)
+    private static MetaQueryResult ReadEvents(Query.ReadEvents read, IMetaView view)
     {
         var id = read.PersistenceId;
         var head = HeadOf(id, view);
-        var answer = new MetaAnswer
+        var response = new MetaQueryResult
         {
             HighestSequenceNr = head.Highest,
             DeletedTo = head.DeletedTo,
@@ -39,52 +39,52 @@ internal static class MetaQueries
         var from = Math.Max(read.FromSequenceNr, head.DeletedTo + 1);
         var to = Math.Min(read.ToSequenceNr, head.Highest);
         if (from > to || read.MaxEvents <= 0)
-            return answer;
+            return response;
         long bytes = 0;
         foreach (var row in view.Values(MetaRegion.Event(id, from), MetaRegion.Event(id, to + 1)))
         {
-            if (answer.Events.Count > 0 && bytes >= read.MaxBytes)
+            if (response.Events.Count > 0 && bytes >= read.MaxBytes)
             {
-                answer.More = true;
+                response.More = true;
                 break;
             }
 
-            var e = MetaRecords.Parse(MetaRegion.Event(id, from + answer.Events.Count), row, MetaEvent.Parser)!;
+            var e = MetaRecords.Parse(MetaRegion.Event(id, from + response.Events.Count), row, MetaEvent.Parser)!;
             bytes += e.Payload.Length;
-            answer.Events.Add(e);
-            if (answer.Events.Count == read.MaxEvents)
+            response.Events.Add(e);
+            if (response.Events.Count == read.MaxEvents)
                 break;
         }
 
-        return answer;
+        return response;
     }
 
-    private static MetaAnswer LoadSnapshot(Query.LoadSnapshot load, IMetaView view)
+    private static MetaQueryResult LoadSnapshot(Query.LoadSnapshot load, IMetaView view)
     {
-        var answer = new MetaAnswer();
+        var response = new MetaQueryResult();
         if (
             load.Bounds is null
             || TableOf(load.PersistenceId, view)?.Entries.LastOrDefault(e => MetaStateMachine.IsWithin(e, load.Bounds))
                 is not { } entry
         )
-            return answer;
+            return response;
         var key = MetaRegion.Snapshot(load.PersistenceId, entry.SequenceNr);
-        answer.Snapshot = MetaRecords.Parse(key, view.Get(key), MetaSnapshot.Parser)
+        response.Snapshot = MetaRecords.Parse(key, view.Get(key), MetaSnapshot.Parser)
             ?? throw new CorruptionException(
                 "the meta group's rows",
                 key,
                 $"snapshot {entry.SequenceNr} is in the table of snapshots, but its data is missing"
             );
-        return answer;
+        return response;
     }
 
-    private static MetaAnswer ReadRecord(Query.ReadRecord read, IMetaView view)
+    private static MetaQueryResult ReadRecord(Query.ReadRecord read, IMetaView view)
     {
-        var answer = new MetaAnswer();
+        var response = new MetaQueryResult();
         var key = MetaRegion.Record(read.Name);
         if (MetaRecords.Parse(key, view.Get(key), MetaRecord.Parser) is { } record)
-            answer.Record = record;
-        return answer;
+            response.Record = record;
+        return response;
     }
 
     private static MetaSnapshotTable? TableOf(string id, IMetaView view)

@@ -17,9 +17,9 @@ internal sealed class ChunkColumn(SqlType type)
         ? 0
         : type.Kind switch
         {
-            Kind.Real when type.Code == ColumnType.Float => sizeof(float),
-            Kind.Int or Kind.Real or Kind.Time or Kind.Duration => sizeof(long),
-            Kind.Decimal => DecimalCodec.MemoryBytes,
+            DatumKind.Real when type.Code == ColumnType.Float => sizeof(float),
+            DatumKind.Int or DatumKind.Real or DatumKind.Time or DatumKind.Duration => sizeof(long),
+            DatumKind.Decimal => DecimalCodec.MemoryBytes,
             _ => 0,
         };
 
@@ -33,34 +33,34 @@ internal sealed class ChunkColumn(SqlType type)
     {
         switch (type.Kind)
         {
-            case Kind.Int when type.IsHybrid:
+            case DatumKind.Int when type.IsHybrid:
                 if (type.Code != ColumnType.Bit)
                     output.WriteLittleEndian(value.Bits);
                 output.Write(type.StringOf(value.Bits));
                 break;
-            case Kind.Int:
+            case DatumKind.Int:
                 output.WriteLittleEndian(value.Bits);
                 break;
-            case Kind.Real when type.Code == ColumnType.Float:
+            case DatumKind.Real when type.Code == ColumnType.Float:
                 output.WriteLittleEndian(BitConverter.SingleToInt32Bits((float)value.Real));
                 break;
-            case Kind.Real:
+            case DatumKind.Real:
                 output.WriteLittleEndian(BitConverter.DoubleToInt64Bits(value.Real));
                 break;
-            case Kind.Decimal:
+            case DatumKind.Decimal:
                 DecimalCodec.WriteMemory(output, value.Decimal);
                 break;
-            case Kind.Time:
+            case DatumKind.Time:
                 output.WriteLittleEndian(value.Time.Bits);
                 break;
-            case Kind.Duration:
+            case DatumKind.Duration:
                 output.WriteLittleEndian(value.Duration.Nanoseconds);
                 break;
-            case Kind.Json:
+            case DatumKind.Json:
                 output.WriteByte((byte)value.Json.Type);
                 output.Write(value.Json.Data.Span);
                 break;
-            case Kind.Vector:
+            case DatumKind.Vector:
                 output.WriteLittleEndian(value.Bytes.Length / sizeof(float));
                 output.Write(value.Bytes);
                 break;

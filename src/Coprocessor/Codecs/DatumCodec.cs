@@ -37,26 +37,26 @@ internal static class DatumCodec
             Tag.SortableUnsigned => reader.ReadBigEndian(),
             Tag.Int => reader.ReadZigZag(),
             Tag.Unsigned => reader.ReadVarint(),
-            Tag.Real => ReadContent(ref reader, Kind.Real),
-            Tag.Decimal => ReadContent(ref reader, Kind.Decimal),
-            Tag.Json => ReadContent(ref reader, Kind.Json),
-            Tag.Vector => ReadContent(ref reader, Kind.Vector),
-            var tag => throw RefusalException.Malformed($"a value has the unknown tag {tag}"),
+            Tag.Real => ReadContent(ref reader, DatumKind.Real),
+            Tag.Decimal => ReadContent(ref reader, DatumKind.Decimal),
+            Tag.Json => ReadContent(ref reader, DatumKind.Json),
+            Tag.Vector => ReadContent(ref reader, DatumKind.Vector),
+            var tag => throw UnsupportedRequestException.Malformed($"a value has the unknown tag {tag}"),
         };
 
     /// <summary>
     /// Reads a real, a decimal, a JSON value or a vector without a tag. These look the same in all encodings.
     /// </summary>
-    public static Datum ReadContent(ref ByteReader reader, Kind kind)
+    public static Datum ReadContent(ref ByteReader reader, DatumKind kind)
     {
         switch (kind)
         {
-            case Kind.Real:
+            case DatumKind.Real:
                 var bits = reader.ReadBigEndian();
                 return BitConverter.Int64BitsToDouble(bits < 0 ? bits & long.MaxValue : ~bits);
-            case Kind.Decimal:
+            case DatumKind.Decimal:
                 return DecimalCodec.Read(ref reader);
-            case Kind.Json:
+            case DatumKind.Json:
                 var json = Json.Read((JsonType)reader.ReadByte(), reader.Rest);
                 reader.Read(json.Data.Length);
                 return json;
@@ -84,48 +84,48 @@ internal static class DatumCodec
     /// <summary>Returns whether values of a type, if they are stored as integers, have no sign.</summary>
     public static bool IsStoredUnsigned(SqlType type) =>
         type.IsHybrid
-        || type.Kind == Kind.Time
+        || type.Kind == DatumKind.Time
         || (type.IsUnsigned && type.Code is not (ColumnType.Year or ColumnType.Time));
 
-    public static void Write(ArrayBufferWriter<byte> output, Datum value, SqlType type, Session session)
+    public static void Write(ArrayBufferWriter<byte> output, Datum value, SqlType type, EvalContext context)
     {
         switch (value.Kind)
         {
-            case Kind.Null:
+            case DatumKind.Null:
                 Tagged(Tag.Null);
                 break;
-            case Kind.Int when IsStoredUnsigned(type):
+            case DatumKind.Int when IsStoredUnsigned(type):
                 Tagged(Tag.SortableUnsigned).WriteBigEndian(value.Bits);
                 break;
-            case Kind.Int:
+            case DatumKind.Int:
                 Tagged(Tag.SortableInt).WriteBigEndian(value.Bits ^ long.MinValue);
                 break;
-            case Kind.Real:
+            case DatumKind.Real:
                 var bits = BitConverter.DoubleToInt64Bits(value.Real);
                 Tagged(Tag.Real).WriteBigEndian(bits < 0 ? ~bits : bits | long.MinValue);
                 break;
-            case Kind.Decimal:
+            case DatumKind.Decimal:
                 DecimalCodec.Write(Tagged(Tag.Decimal), value.Decimal);
                 break;
-            case Kind.String:
+            case DatumKind.String:
                 Tagged(Tag.Bytes).WriteZigZag(value.Bytes.Length);
                 output.Write(value.Bytes);
                 break;
-            case Kind.Time or Kind.UtcTime:
+            case DatumKind.Time or DatumKind.UtcTime:
                 SqlTime time;
-                if (value.Kind == Kind.UtcTime)
+                if (value.Kind == DatumKind.UtcTime)
                     time = value.UtcTime;
                 else if (type.Code == ColumnType.Timestamp)
-                    time = value.Time.ToUtc(session.Zone);
+                    time = value.Time.ToUtc(context.Zone);
                 else
                     time = value.Time;
                 Tagged(Tag.SortableUnsigned).WriteBigEndian(time.Packed);
                 break;
-            case Kind.Duration:
+            case DatumKind.Duration:
                 Tagged(Tag.Duration).WriteBigEndian(value.Duration.Nanoseconds ^ long.MinValue);
                 break;
             default:
-                ChunkColumn.WriteValue(Tagged(value.Kind == Kind.Json ? Tag.Json : Tag.Vector), value, type);
+                ChunkColumn.WriteValue(Tagged(value.Kind == DatumKind.Json ? Tag.Json : Tag.Vector), value, type);
                 break;
         }
 
@@ -139,7 +139,7 @@ internal static class DatumCodec
     private static byte[] ReadSortableBytes(ref ByteReader reader)
     {
         if (!Memcomparable.TryDecode(reader.Rest.Span, out var bytes, out var consumed))
-            throw RefusalException.Malformed("a string in a key is cut short");
+            throw UnsupportedRequestException.Malformed("a string in a key is truncated");
         reader.Read(consumed);
         return bytes;
     }

@@ -31,7 +31,7 @@ internal static class DecimalCodec
             || reader.IsAtEnd
             || SqlDecimal.WordsOf(precision - scale) + SqlDecimal.WordsOf(scale) > SqlDecimal.MaxWords
         )
-            throw RefusalException.Malformed($"a decimal has precision {precision} and scale {scale}");
+            throw UnsupportedRequestException.Malformed($"a decimal has precision {precision} and scale {scale}");
         var isNegative = reader.Rest.Span[0] < 0x80;
         var coefficient = BigInteger.Zero;
         var width = 0;
@@ -46,7 +46,7 @@ internal static class DecimalCodec
                 firstBit = 0;
             }
             if (group >= PowersOfTen[digits])
-                throw RefusalException.Malformed("a decimal has too many digits");
+                throw UnsupportedRequestException.Malformed("a decimal has too many digits");
             var word = position > 0 ? group : group * PowersOfTen[Word - digits];
             // Most decimals have two words, which need no arithmetic on big integers.
             coefficient = coefficient < WordBase ? (long)coefficient * WordBase + word : coefficient * WordBase + word;

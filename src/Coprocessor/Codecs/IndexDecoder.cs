@@ -55,7 +55,7 @@ internal sealed class IndexDecoder(IReadOnlyList<ColumnInfo> columns) : RowDecod
             else
                 stored = tail.ReadBigEndian();
             Row[i] =
-                stored.Kind == Kind.String
+                stored.Kind == DatumKind.String
                     ? Restore(stored, originals, id, type, countsSpaces)
                     : DatumCodec.Interpret(stored, type);
         }

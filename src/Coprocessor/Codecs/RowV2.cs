@@ -47,11 +47,11 @@ internal readonly ref struct RowV2
         value = DatumCodec.Interpret(
             type.Kind switch
             {
-                Kind.Int or Kind.Time or Kind.Duration => ReadInteger(
+                DatumKind.Int or DatumKind.Time or DatumKind.Duration => ReadInteger(
                     content.Rest.Span,
                     DatumCodec.IsStoredUnsigned(type)
                 ),
-                Kind.String or Kind.Null => content.Rest,
+                DatumKind.String or DatumKind.Null => content.Rest,
                 _ => DatumCodec.ReadContent(ref content, type.Kind),
             },
             type
@@ -70,7 +70,7 @@ internal readonly ref struct RowV2
                 ? BinaryPrimitives.ReadUInt32LittleEndian(bytes)
                 : BinaryPrimitives.ReadInt32LittleEndian(bytes),
             8 => BinaryPrimitives.ReadInt64LittleEndian(bytes),
-            _ => throw RefusalException.Malformed("an integer has an impossible size"),
+            _ => throw UnsupportedRequestException.Malformed("an integer has an impossible size"),
         };
 
     private int IndexOf(long id)

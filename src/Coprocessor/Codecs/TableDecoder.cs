@@ -81,7 +81,7 @@ internal sealed class TableDecoder(IReadOnlyList<ColumnInfo> columns, IList<long
         if (!reader.IsAtEnd)
             return DatumCodec.Read(ref reader);
         if (Types[index].IsNotNull)
-            throw RefusalException.Malformed($"a row lacks column {column.ColumnId}, which is NOT NULL");
+            throw UnsupportedRequestException.Malformed($"a row lacks column {column.ColumnId}, which is NOT NULL");
         return Datum.Null;
     }
 }

@@ -22,17 +22,17 @@ internal sealed class Aggregate
     private readonly SqlType _argumentType;
     private readonly Evaluator _argument;
     private readonly Comparison<Datum>? _order;
-    private readonly Session _session;
+    private readonly EvalContext _context;
 
-    private Aggregate(ExprType function, SqlType type, Expression argument, Session session)
+    private Aggregate(ExprType function, SqlType type, Expression argument, EvalContext context)
     {
         _function = function;
         Type = type;
         _argumentType = argument.Type;
-        _session = session;
+        _context = context;
         _argument = argument.As(
             function == ExprType.Sum && argument.Constant is not null ? type.Kind : argument.Type.Kind,
-            session
+            context
         );
         if (function is ExprType.Min or ExprType.Max)
             _order = OrderOf(argument.Type);
@@ -41,20 +41,20 @@ internal sealed class Aggregate
     public SqlType Type { get; }
 
     /// <summary>Returns the function or, for an average, a count and a sum.</summary>
-    public static Aggregate[] Compile(Expr call, int columns, Session session)
+    public static Aggregate[] Compile(Expr call, int columns, EvalContext context)
     {
         if (call is not { HasDistinct: false, Children: [var child] })
-            throw RefusalException.Unsupported(
+            throw UnsupportedRequestException.Unsupported(
                 $"the aggregate {call.Tp} with DISTINCT, or with {call.Children.Count} arguments"
             );
         var type = SqlType.Of(call.FieldType);
-        var argument = Expression.Compile(child, columns, session);
+        var argument = Expression.Compile(child, columns, context);
         return call.Tp switch
         {
             ExprType.Avg =>
             [
-                new(ExprType.Count, new(ColumnType.BigInt), argument, session),
-                new(ExprType.Sum, type, argument, session),
+                new(ExprType.Count, new(ColumnType.BigInt), argument, context),
+                new(ExprType.Sum, type, argument, context),
             ],
             ExprType.Count
             or ExprType.Sum
@@ -63,8 +63,8 @@ internal sealed class Aggregate
             or ExprType.First
             or ExprType.AggBitAnd
             or ExprType.AggBitOr
-            or ExprType.AggBitXor => [new(call.Tp, type, argument, session)],
-            _ => throw RefusalException.Unsupported($"the aggregate {call.Tp}"),
+            or ExprType.AggBitXor => [new(call.Tp, type, argument, context)],
+            _ => throw UnsupportedRequestException.Unsupported($"the aggregate {call.Tp}"),
         };
     }
 
@@ -78,10 +78,10 @@ internal sealed class Aggregate
         var old = state.Value;
         switch (_function)
         {
-            case ExprType.Sum when Type.Kind == Kind.Real:
-                state.Value = (isFirst ? 0 : old.Real) + Casts.ToReal(value, _argumentType, _session);
+            case ExprType.Sum when Type.Kind == DatumKind.Real:
+                state.Value = (isFirst ? 0 : old.Real) + Casts.ToReal(value, _argumentType, _context);
                 return 0;
-            case ExprType.Sum when value.Kind == Kind.Int:
+            case ExprType.Sum when value.Kind == DatumKind.Int:
                 state.Integers += value.Integer;
                 return 0;
             case ExprType.Sum when !isFirst:
@@ -98,7 +98,7 @@ internal sealed class Aggregate
             case not ExprType.Count when isFirst:
             case ExprType.Min when _order!(value, old) < 0:
             case ExprType.Max when _order!(value, old) > 0:
-                _session.Spend(value.Size);
+                _context.Spend(value.Size);
                 state.Value = value.Detach();
                 return value.Size - old.Size;
             default:
@@ -120,7 +120,7 @@ internal sealed class Aggregate
     private static Comparison<Datum> OrderOf(SqlType type)
     {
         var order = Datum.OrderOf(
-            type.IsHybrid ? Kind.String : type.Kind,
+            type.IsHybrid ? DatumKind.String : type.Kind,
             type.Code == ColumnType.Bit ? 0 : type.CollationId
         );
         return type.IsHybrid ? (a, b) => order(type.StringOf(a.Bits), type.StringOf(b.Bits)) : order;

@@ -4,7 +4,8 @@ using TiKvActors.Coprocessor.Types;
 namespace TiKvActors.Coprocessor.Executors;
 
 /// <summary>Forwards the rows that meet all conditions.</summary>
-internal sealed class SelectionStage(SqlType[] types, Expression[] conditions, Session session) : Stage(types, session)
+internal sealed class SelectionExecutor(SqlType[] types, Expression[] conditions, EvalContext context)
+    : RowExecutor(types, context)
 {
     /// <summary>Reads the columns that the conditions don't need; null if rows arrive complete.</summary>
     public Action? CompleteRow { get; set; }
@@ -13,7 +14,7 @@ internal sealed class SelectionStage(SqlType[] types, Expression[] conditions, S
     {
         foreach (var condition in conditions)
         {
-            if (!ControlFlow.IsTrue(condition.Evaluate(row), Session))
+            if (!ControlFlow.IsTrue(condition.Evaluate(row), EvalContext))
                 return true;
         }
 
@@ -23,10 +24,10 @@ internal sealed class SelectionStage(SqlType[] types, Expression[] conditions, S
 }
 
 /// <summary>Computes new columns from each row.</summary>
-internal sealed class ProjectionStage(Expression[] columns, Session session)
-    : Stage([.. columns.Select(column => column.Type)], session)
+internal sealed class ProjectionExecutor(Expression[] columns, EvalContext context)
+    : RowExecutor([.. columns.Select(column => column.Type)], context)
 {
-    private readonly Evaluator[] _columns = [.. columns.Select(column => column.As(column.Type.Kind, session))];
+    private readonly Evaluator[] _columns = [.. columns.Select(column => column.As(column.Type.Kind, context))];
     private readonly Datum[] _row = new Datum[columns.Length];
 
     public override bool Add(Datum[] row)
@@ -38,7 +39,7 @@ internal sealed class ProjectionStage(Expression[] columns, Session session)
 }
 
 /// <summary>Forwards the first rows.</summary>
-internal sealed class LimitStage(SqlType[] types, ulong limit, Session session) : Stage(types, session)
+internal sealed class LimitExecutor(SqlType[] types, ulong limit, EvalContext context) : RowExecutor(types, context)
 {
     public override bool Add(Datum[] row) => (ulong)ProducedRows < limit && Produce(row) && (ulong)ProducedRows < limit;
 }

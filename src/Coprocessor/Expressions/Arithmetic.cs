@@ -15,10 +15,10 @@ internal static class Arithmetic
         AddDecimals(table);
         foreach (var (name, direction) in new[] { ("Ceil", 1), ("Floor", -1) })
         {
-            table.Add($"{name}Real", Kind.Real, a => direction > 0 ? Math.Ceiling(a.Real) : Math.Floor(a.Real));
-            table.Add($"{name}IntToInt", Kind.Int, a => a);
-            table.Add($"{name}DecToDec", Kind.Decimal, a => SqlDecimal.Of(a.Decimal.RoundToward(direction)));
-            table.Add($"{name}DecToInt", Kind.Decimal, a =>
+            table.Add($"{name}Real", DatumKind.Real, a => direction > 0 ? Math.Ceiling(a.Real) : Math.Floor(a.Real));
+            table.Add($"{name}IntToInt", DatumKind.Int, a => a);
+            table.Add($"{name}DecToDec", DatumKind.Decimal, a => SqlDecimal.Of(a.Decimal.RoundToward(direction)));
+            table.Add($"{name}DecToInt", DatumKind.Decimal, a =>
                 Signed(Int128.CreateSaturating(a.Decimal.RoundToward(direction)), name, a)
             );
         }
@@ -30,63 +30,67 @@ internal static class Arithmetic
 
     private static void AddIntegers(Functions table)
     {
-        table.Add("PlusInt", Kind.Int, (a, b) =>
+        table.Add("PlusInt", DatumKind.Int, (a, b) =>
             Checked(a.Integer + b.Integer, a.IsUnsigned || b.IsUnsigned, a, "+", b)
         );
         // The SQL mode NO_UNSIGNED_SUBTRACTION shows only in the result's type.
         table.Add("MinusInt", call =>
-            call.Map(Kind.Int, Kind.Int, (a, b) => Checked(a.Integer - b.Integer, call.Type.IsUnsigned, a, "-", b))
+            call.Map(DatumKind.Int, DatumKind.Int, (a, b) =>
+                Checked(a.Integer - b.Integer, call.Type.IsUnsigned, a, "-", b)
+            )
         );
-        table.Add("MultiplyInt", Kind.Int, (a, b) =>
+        table.Add("MultiplyInt", DatumKind.Int, (a, b) =>
             Checked(Math.BigMul(a.Bits, b.Bits), isUnsigned: false, a, "*", b)
         );
         // TiDB and TiKV read a negative factor as unsigned. MySQL reports an overflow.
-        table.Add("MultiplyIntUnsigned", Kind.Int, (a, b) =>
+        table.Add("MultiplyIntUnsigned", DatumKind.Int, (a, b) =>
             Checked((Int128)Math.BigMul((ulong)a.Bits, (ulong)b.Bits), true, a, "*", b)
         );
         table.Add("IntDivideInt", call =>
-            Divide(call, Kind.Int, (a, b) => Checked(a.Integer / b.Integer, a.IsUnsigned || b.IsUnsigned, a, "DIV", b))
+            Divide(call, DatumKind.Int, (a, b) =>
+                Checked(a.Integer / b.Integer, a.IsUnsigned || b.IsUnsigned, a, "DIV", b)
+            )
         );
         foreach (var signs in new[] { "SignedSigned", "SignedUnsigned", "UnsignedSigned", "UnsignedUnsigned" })
-            table.Add($"ModInt{signs}", call => Divide(call, Kind.Int, (a, b) => (long)(a.Integer % b.Integer)));
-        table.Add("UnaryMinusInt", Kind.Int, a => Signed(-a.Integer, "-", a));
-        table.Add("AbsInt", Kind.Int, a => Signed(Int128.Abs(a.Bits), "abs", a));
-        table.Add("AbsUInt", Kind.Int, a => a);
-        table.Add("RoundInt", Kind.Int, a => a);
-        table.Add("BitAndSig", Kind.Int, (a, b) => a.Bits & b.Bits);
-        table.Add("BitOrSig", Kind.Int, (a, b) => a.Bits | b.Bits);
-        table.Add("BitXorSig", Kind.Int, (a, b) => a.Bits ^ b.Bits);
-        table.Add("BitNegSig", Kind.Int, a => ~a.Bits);
-        table.Add("LeftShift", Kind.Int, (a, b) => (ulong)b.Bits < 64 ? a.Bits << (int)b.Bits : 0);
-        table.Add("RightShift", Kind.Int, (a, b) => (ulong)b.Bits < 64 ? a.Bits >>> (int)b.Bits : 0);
+            table.Add($"ModInt{signs}", call => Divide(call, DatumKind.Int, (a, b) => (long)(a.Integer % b.Integer)));
+        table.Add("UnaryMinusInt", DatumKind.Int, a => Signed(-a.Integer, "-", a));
+        table.Add("AbsInt", DatumKind.Int, a => Signed(Int128.Abs(a.Bits), "abs", a));
+        table.Add("AbsUInt", DatumKind.Int, a => a);
+        table.Add("RoundInt", DatumKind.Int, a => a);
+        table.Add("BitAndSig", DatumKind.Int, (a, b) => a.Bits & b.Bits);
+        table.Add("BitOrSig", DatumKind.Int, (a, b) => a.Bits | b.Bits);
+        table.Add("BitXorSig", DatumKind.Int, (a, b) => a.Bits ^ b.Bits);
+        table.Add("BitNegSig", DatumKind.Int, a => ~a.Bits);
+        table.Add("LeftShift", DatumKind.Int, (a, b) => (ulong)b.Bits < 64 ? a.Bits << (int)b.Bits : 0);
+        table.Add("RightShift", DatumKind.Int, (a, b) => (ulong)b.Bits < 64 ? a.Bits >>> (int)b.Bits : 0);
     }
 
     private static void AddReals(Functions table)
     {
-        table.Add("PlusReal", Kind.Real, (a, b) => Finite(a.Real + b.Real, a, "+", b));
-        table.Add("MinusReal", Kind.Real, (a, b) => Finite(a.Real - b.Real, a, "-", b));
-        table.Add("MultiplyReal", Kind.Real, (a, b) => Finite(a.Real * b.Real, a, "*", b));
-        table.Add("DivideReal", call => Divide(call, Kind.Real, (a, b) => Finite(a.Real / b.Real, a, "/", b)));
-        table.Add("ModReal", call => Divide(call, Kind.Real, (a, b) => a.Real % b.Real));
-        table.Add("UnaryMinusReal", Kind.Real, a => -a.Real);
-        table.Add("AbsReal", Kind.Real, a => Math.Abs(a.Real));
-        table.Add("RoundReal", Kind.Real, a => Math.Round(a.Real));
-        table.Add("Sign", Kind.Real, a => a.Real.CompareTo(0));
-        table.Add("Sqrt", Kind.Real, a => a.Real < 0 ? Datum.Null : Math.Sqrt(a.Real));
+        table.Add("PlusReal", DatumKind.Real, (a, b) => Finite(a.Real + b.Real, a, "+", b));
+        table.Add("MinusReal", DatumKind.Real, (a, b) => Finite(a.Real - b.Real, a, "-", b));
+        table.Add("MultiplyReal", DatumKind.Real, (a, b) => Finite(a.Real * b.Real, a, "*", b));
+        table.Add("DivideReal", call => Divide(call, DatumKind.Real, (a, b) => Finite(a.Real / b.Real, a, "/", b)));
+        table.Add("ModReal", call => Divide(call, DatumKind.Real, (a, b) => a.Real % b.Real));
+        table.Add("UnaryMinusReal", DatumKind.Real, a => -a.Real);
+        table.Add("AbsReal", DatumKind.Real, a => Math.Abs(a.Real));
+        table.Add("RoundReal", DatumKind.Real, a => Math.Round(a.Real));
+        table.Add("Sign", DatumKind.Real, a => a.Real.CompareTo(0));
+        table.Add("Sqrt", DatumKind.Real, a => a.Real < 0 ? Datum.Null : Math.Sqrt(a.Real));
     }
 
     private static void AddDecimals(Functions table)
     {
-        table.Add("PlusDecimal", Kind.Decimal, (a, b) => a.Decimal.Add(b.Decimal));
-        table.Add("MinusDecimal", Kind.Decimal, (a, b) => a.Decimal.Subtract(b.Decimal));
-        table.Add("MultiplyDecimal", Kind.Decimal, (a, b) => a.Decimal.Multiply(b.Decimal));
+        table.Add("PlusDecimal", DatumKind.Decimal, (a, b) => a.Decimal.Add(b.Decimal));
+        table.Add("MinusDecimal", DatumKind.Decimal, (a, b) => a.Decimal.Subtract(b.Decimal));
+        table.Add("MultiplyDecimal", DatumKind.Decimal, (a, b) => a.Decimal.Multiply(b.Decimal));
         table.Add("DivideDecimal", call =>
-            Divide(call, Kind.Decimal, (a, b) => Quotient(a, b, call.Type.Scale, call.Session))
+            Divide(call, DatumKind.Decimal, (a, b) => Quotient(a, b, call.Type.Scale, call.EvalContext))
         );
         table.Add("IntDivideDecimal", call =>
-            Divide(call, Kind.Decimal, (a, b) =>
+            Divide(call, DatumKind.Decimal, (a, b) =>
                 Checked(
-                    Int128.CreateSaturating(Quotient(a, b, 0, call.Session).IntegerPart),
+                    Int128.CreateSaturating(Quotient(a, b, 0, call.EvalContext).IntegerPart),
                     call[0].Type.IsUnsigned || call[1].Type.IsUnsigned,
                     a,
                     "DIV",
@@ -94,22 +98,22 @@ internal static class Arithmetic
                 )
             )
         );
-        table.Add("ModDecimal", call => Divide(call, Kind.Decimal, (a, b) => a.Decimal.Remainder(b.Decimal)));
-        table.Add("UnaryMinusDecimal", Kind.Decimal, a => a.Decimal.Negate());
-        table.Add("AbsDecimal", Kind.Decimal, a => a.Decimal.IsNegative ? SqlDecimal.Zero.Subtract(a.Decimal) : a);
-        table.Add("RoundDec", Kind.Decimal, a => SqlDecimal.Of(a.Decimal.Round(0).IntegerPart));
+        table.Add("ModDecimal", call => Divide(call, DatumKind.Decimal, (a, b) => a.Decimal.Remainder(b.Decimal)));
+        table.Add("UnaryMinusDecimal", DatumKind.Decimal, a => a.Decimal.Negate());
+        table.Add("AbsDecimal", DatumKind.Decimal, a => a.Decimal.IsNegative ? SqlDecimal.Zero.Subtract(a.Decimal) : a);
+        table.Add("RoundDec", DatumKind.Decimal, a => SqlDecimal.Of(a.Decimal.Round(0).IntegerPart));
     }
 
-    private static Evaluator Divide(Call call, Kind kind, Func<Datum, Datum, Datum> divide) =>
+    private static Evaluator Divide(FunctionCall call, DatumKind kind, Func<Datum, Datum, Datum> divide) =>
         call.Map(kind, kind, (a, b) =>
-            ControlFlow.IsTrue(b, call.Session) ? divide(a, b) : call.Session.DivideByZero()
+            ControlFlow.IsTrue(b, call.EvalContext) ? divide(a, b) : call.EvalContext.DivideByZero()
         );
 
-    private static SqlDecimal Quotient(Datum a, Datum b, int minScale, Session session)
+    private static SqlDecimal Quotient(Datum a, Datum b, int minScale, EvalContext context)
     {
-        var quotient = a.Decimal.Divide(b.Decimal, session.DivisionDigits, out var isTruncated);
+        var quotient = a.Decimal.Divide(b.Decimal, context.DivisionDigits, out var isTruncated);
         if (isTruncated)
-            session.ReportTruncation("DECIMAL", quotient.ToString());
+            context.ReportTruncation("DECIMAL", quotient.ToString());
         return isTruncated || quotient.Scale >= minScale ? quotient : quotient.Round(minScale);
     }
 

@@ -8,11 +8,11 @@ namespace TiKvActors.Coprocessor.Expressions;
 /// Converts values to a type, and fits them to its length, scale and sign. <see cref="TimeCasts"/> has the casts to
 /// dates and durations.
 /// </summary>
-internal sealed class Casts(Call call)
+internal sealed class Casts(FunctionCall call)
 {
     private readonly SqlType _from = call[0].Type;
     private readonly SqlType _to = call.Type;
-    private readonly Session _session = call.Session;
+    private readonly EvalContext _context = call.EvalContext;
 
     /// <summary>
     /// True for a cast to the type of a UNION's column. If that is unsigned, negative numbers become 0.
@@ -23,63 +23,63 @@ internal sealed class Casts(Call call)
 
     public static void AddTo(Functions table)
     {
-        Add([.. Functions.Numbers, Kind.String, Kind.Json], Kind.Int, cast => cast.AsInteger);
-        Add(Functions.Kinds, Kind.Real, cast => cast.AsReal);
-        Add(Functions.Kinds, Kind.Decimal, cast => cast.AsDecimal);
-        Add(Functions.Kinds, Kind.String, cast => cast.AsString);
-        Add(Functions.Kinds, Kind.Json, cast => cast.JsonConverter());
-        table.Add("CastVectorFloat32AsString", call => call.Map(Kind.Vector, new Casts(call).VectorAsString));
+        Add([.. Functions.Numbers, DatumKind.String, DatumKind.Json], DatumKind.Int, cast => cast.AsInteger);
+        Add(Functions.Kinds, DatumKind.Real, cast => cast.AsReal);
+        Add(Functions.Kinds, DatumKind.Decimal, cast => cast.AsDecimal);
+        Add(Functions.Kinds, DatumKind.String, cast => cast.AsString);
+        Add(Functions.Kinds, DatumKind.Json, cast => cast.JsonConverter());
+        table.Add("CastVectorFloat32AsString", call => call.Map(DatumKind.Vector, new Casts(call).VectorAsString));
 
-        void Add(Kind[] sources, Kind target, Func<Casts, Func<Datum, Datum>> converter)
+        void Add(DatumKind[] sources, DatumKind target, Func<Casts, Func<Datum, Datum>> converter)
         {
             foreach (var source in sources)
                 table.Add($"Cast{source}As{target}", call => call.Map(source, converter(new Casts(call))));
         }
     }
 
-    public static double ToReal(Datum value, SqlType type, Session session) =>
+    public static double ToReal(Datum value, SqlType type, EvalContext context) =>
         value.Kind switch
         {
-            Kind.Int => value.IsUnsigned ? (ulong)value.Bits : value.Bits,
-            Kind.Real => value.Real,
-            Kind.String => NumberText.ParseReal(value.ToString(), acceptsEmpty: true, session),
-            Kind.Json => JsonToReal(value.Json, session),
+            DatumKind.Int => value.IsUnsigned ? (ulong)value.Bits : value.Bits,
+            DatumKind.Real => value.Real,
+            DatumKind.String => NumberText.ParseReal(value.ToString(), acceptsEmpty: true, context),
+            DatumKind.Json => JsonToReal(value.Json, context),
             _ => DigitsOf(value, type).ToDouble(),
         };
 
     public static Datum ToText(Datum value, SqlType type) =>
         value.Kind switch
         {
-            Kind.Int when type.Code == ColumnType.Year && value.Bits == 0 => "0000",
+            DatumKind.Int when type.Code == ColumnType.Year && value.Bits == 0 => "0000",
             // TiDB and TiKV write the hidden digits of a decimal, too. MySQL doesn't.
-            Kind.Int or Kind.Decimal or Kind.Time or Kind.Json => value.ToString(),
-            Kind.Real => type.Code == ColumnType.Float
+            DatumKind.Int or DatumKind.Decimal or DatumKind.Time or DatumKind.Json => value.ToString(),
+            DatumKind.Real => type.Code == ColumnType.Float
                 ? NumberText.FormatPlain((float)value.Real)
                 : NumberText.FormatPlain(value.Real),
-            Kind.Duration => value.Duration.Format(type.Fsp),
+            DatumKind.Duration => value.Duration.Format(type.Fsp),
             _ => value,
         };
 
     private static SqlDecimal DigitsOf(Datum value, SqlType type) =>
         value.Kind switch
         {
-            Kind.Time => value.Time.ToNumber(),
-            Kind.Duration => value.Duration.ToNumber(type.Fsp),
+            DatumKind.Time => value.Time.ToNumber(),
+            DatumKind.Duration => value.Duration.ToNumber(type.Fsp),
             _ => value.Decimal,
         };
 
-    private static double JsonToReal(Json json, Session session)
+    private static double JsonToReal(Json json, EvalContext context)
     {
         switch (json.Type)
         {
             case JsonType.Integer or JsonType.Unsigned or JsonType.Double:
                 return json.Real;
             case JsonType.String:
-                return NumberText.ParseReal(((Datum)json.Bytes).ToString(), acceptsEmpty: false, session);
+                return NumberText.ParseReal(((Datum)json.Bytes).ToString(), acceptsEmpty: false, context);
             case JsonType.Literal when json.Boolean is { } truth:
                 return truth ? 1 : 0;
             default:
-                session.ReportTruncation("FLOAT", JsonText.Format(json));
+                context.ReportTruncation("FLOAT", JsonText.Format(json));
                 return 0;
         }
     }
@@ -87,13 +87,13 @@ internal sealed class Casts(Call call)
     private Datum AsInteger(Datum value) =>
         value.Kind switch
         {
-            Kind.Int => ClampsNegative ? Math.Max(0, value.Bits) : value.Bits,
-            Kind.Real => ClampsNegative && value.Real < 0 ? 0 : RealAsInteger(value),
+            DatumKind.Int => ClampsNegative ? Math.Max(0, value.Bits) : value.Bits,
+            DatumKind.Real => ClampsNegative && value.Real < 0 ? 0 : RealAsInteger(value),
             // As unsigned, a negative decimal is 0 in TiDB and TiKV. In MySQL it wraps around.
-            Kind.Decimal => ClampsNegative && value.Decimal.Sign < 0
+            DatumKind.Decimal => ClampsNegative && value.Decimal.Sign < 0
                 ? 0
                 : Clamp(Int128.CreateSaturating(value.Decimal.Round(0).IntegerPart), _to.IsUnsigned, "DECIMAL", value),
-            Kind.Json => JsonAsInteger(value.Json),
+            DatumKind.Json => JsonAsInteger(value.Json),
             _ => TextAsInteger(value.ToString().Trim()),
         };
 
@@ -101,7 +101,7 @@ internal sealed class Casts(Call call)
     {
         switch (json.Type)
         {
-            case JsonType.Integer when json.Bits < 0 && _to.IsUnsigned && _session.IsInsert:
+            case JsonType.Integer when json.Bits < 0 && _to.IsUnsigned && _context.IsInsert:
                 return ClampJson(json.Bits, isUnsigned: true, json);
             // TiDB clamps a large unsigned number for a signed target. In MySQL and TiKV it wraps around.
             case JsonType.Integer or JsonType.Unsigned:
@@ -113,7 +113,7 @@ internal sealed class Casts(Call call)
             case JsonType.Literal when json.Boolean is { } truth:
                 return truth ? 1 : 0;
             default:
-                _session.ReportTruncation("INTEGER", JsonText.Format(json));
+                _context.ReportTruncation("INTEGER", JsonText.Format(json));
                 return 0;
         }
     }
@@ -124,7 +124,7 @@ internal sealed class Casts(Call call)
         var text = ((Datum)json.Bytes).ToString();
         var prefix = NumberText.PrefixOf(text.Trim());
         if (prefix.Length == 0 || prefix.Length < text.Trim().Length)
-            _session.ReportTruncation("DOUBLE", text);
+            _context.ReportTruncation("DOUBLE", text);
         var number = NumberText.ParseDecimal(prefix, out var problem);
         var rounded = Int128.CreateSaturating(number.Round(0).IntegerPart);
         if (problem is SqlError.OutOfRange or SqlError.BadNumber)
@@ -136,7 +136,7 @@ internal sealed class Casts(Call call)
     {
         var clamped = Arithmetic.Clamp(value, isUnsigned);
         if (clamped != value)
-            _session.ReportTruncation("BIGINT", JsonText.Format(original), SqlError.OutOfRange);
+            _context.ReportTruncation("BIGINT", JsonText.Format(original), SqlError.OutOfRange);
         return (long)clamped;
     }
 
@@ -146,8 +146,8 @@ internal sealed class Casts(Call call)
         var clamped = Arithmetic.Clamp(rounded, _to.IsUnsigned);
         // As a double, the largest signed integer is 2^63.
         if (clamped != rounded && rounded != -(Int128)long.MinValue)
-            _session.ReportTruncation(SqlError.OutOfRange, $"constant {value} overflows bigint");
-        return rounded < 0 && !_session.IsInsert ? long.CreateSaturating(rounded) : (long)clamped;
+            _context.ReportTruncation(SqlError.OutOfRange, $"constant {value} overflows bigint");
+        return rounded < 0 && !_context.IsInsert ? long.CreateSaturating(rounded) : (long)clamped;
     }
 
     private long TextAsInteger(string text)
@@ -159,14 +159,14 @@ internal sealed class Casts(Call call)
         if (Arithmetic.Clamp(value, !isNegative) != value)
             return Clamp(value, !isNegative, "INTEGER", text);
         if (!isWhole)
-            _session.ReportTruncation("INTEGER", text);
+            _context.ReportTruncation("INTEGER", text);
         if (isNegative && _to.IsUnsigned)
-            _session.Warn(
+            _context.Warn(
                 SqlError.CastNegativeAsUnsigned,
                 "Cast to unsigned converted negative integer to it's positive complement"
             );
         if (value > long.MaxValue && !_to.IsUnsigned)
-            _session.Warn(
+            _context.Warn(
                 SqlError.CastAsSignedOverflow,
                 "Cast to signed converted positive out-of-range integer to its negative complement"
             );
@@ -177,7 +177,7 @@ internal sealed class Casts(Call call)
     {
         var clamped = Arithmetic.Clamp(value, isUnsigned);
         if (clamped != value)
-            _session.ReportOverflow(type, original.ToString(), target: "BIGINT");
+            _context.ReportOverflow(type, original.ToString(), target: "BIGINT");
         return (long)clamped;
     }
 
@@ -187,11 +187,11 @@ internal sealed class Casts(Call call)
 
     private Datum AsReal(Datum value)
     {
-        var real = ToReal(value.Kind == Kind.Int ? WithTargetSign(value) : value, _from, _session);
-        if (ClampsNegative && real < 0 && value.Kind is not (Kind.Duration or Kind.Json))
+        var real = ToReal(value.Kind == DatumKind.Int ? WithTargetSign(value) : value, _from, _context);
+        if (ClampsNegative && real < 0 && value.Kind is not (DatumKind.Duration or DatumKind.Json))
             return 0.0;
         // TiDB and TiKV fit only a parsed number to the type. MySQL fits all.
-        if (value.Kind != Kind.String)
+        if (value.Kind != DatumKind.String)
             return real;
         var limit = _to.Code == ColumnType.Float ? float.MaxValue : double.MaxValue;
         if (_to is { Length: >= 0, Scale: >= 0 })
@@ -213,10 +213,10 @@ internal sealed class Casts(Call call)
     {
         var number = value.Kind switch
         {
-            Kind.Int => SqlDecimal.Of(WithTargetSign(value).Integer),
-            Kind.Real when _isInUnion && value.Real < 0 => SqlDecimal.Zero,
-            Kind.Real or Kind.String => ParseDecimal(value),
-            Kind.Json => JsonAsDecimal(value.Json),
+            DatumKind.Int => SqlDecimal.Of(WithTargetSign(value).Integer),
+            DatumKind.Real when _isInUnion && value.Real < 0 => SqlDecimal.Zero,
+            DatumKind.Real or DatumKind.String => ParseDecimal(value),
+            DatumKind.Json => JsonAsDecimal(value.Json),
             _ => DigitsOf(value, _from),
         };
         if (_to is { Length: >= 0, Scale: >= 0 })
@@ -237,9 +237,9 @@ internal sealed class Casts(Call call)
         var number = NumberText.ParseDecimal(text, out var problem);
         // Unlike for other strings, TiDB has another code if it has found a number.
         if (problem == SqlError.TruncatedWrongValue && NumberText.PrefixOf(text).Length > 0)
-            _session.ReportTruncation(SqlError.DataTruncated, $"Data truncated in '{Session.Quote(text)}'");
+            _context.ReportTruncation(SqlError.DataTruncated, $"Data truncated in '{EvalContext.Quote(text)}'");
         else if (problem is { } code)
-            _session.ReportTruncation("DECIMAL", text, code);
+            _context.ReportTruncation("DECIMAL", text, code);
         return number;
     }
 
@@ -247,10 +247,10 @@ internal sealed class Casts(Call call)
     {
         var text = Utf8Text.TrimAscii(value.ToString());
         var number = NumberText.ParseDecimal(text, out var problem);
-        if (value.Kind == Kind.Real && problem == SqlError.OutOfRange)
-            _session.ReportOverflow("DECIMAL", text, target: "DECIMAL");
-        else if (value.Kind == Kind.String && problem is { } code)
-            _session.ReportTruncation("DECIMAL", text, code);
+        if (value.Kind == DatumKind.Real && problem == SqlError.OutOfRange)
+            _context.ReportOverflow("DECIMAL", text, target: "DECIMAL");
+        else if (value.Kind == DatumKind.String && problem is { } code)
+            _context.ReportTruncation("DECIMAL", text, code);
         return number;
     }
 
@@ -264,7 +264,7 @@ internal sealed class Casts(Call call)
         var rounded = number.Scale == _to.Scale ? number : number.Round(_to.Scale);
         if (rounded.IntegerDigits > _to.Length - _to.Scale)
         {
-            _session.ReportTruncation(
+            _context.ReportTruncation(
                 SqlError.OutOfRange,
                 $"DECIMAL value is out of range in '({_to.Length}, {_to.Scale})'"
             );
@@ -273,25 +273,26 @@ internal sealed class Casts(Call call)
 
         // MySQL rounds silently. TiKV warns unless the result is zero.
         if (number.Scale > _to.Scale && rounded.Sign != 0 && rounded.CompareTo(number) != 0)
-            _session.Warn(SqlError.TruncatedWrongValue, $"Truncated incorrect DECIMAL value: '{number}'");
+            _context.Warn(SqlError.TruncatedWrongValue, $"Truncated incorrect DECIMAL value: '{number}'");
         return rounded;
     }
 
     private Datum AsString(Datum value)
     {
         var text = ToText(value, _from).Memory;
-        _session.Spend(text.Length);
+        _context.Spend(text.Length);
         if (_to.Length >= 0 && text.Length > _to.Length)
             return Cut(text);
         // TiDB and TiKV don't pad JSON. MySQL does.
-        return _to is { Code: ColumnType.Char, IsBinary: true } && text.Length < _to.Length && value.Kind != Kind.Json
+        return
+            _to is { Code: ColumnType.Char, IsBinary: true } && text.Length < _to.Length && value.Kind != DatumKind.Json
             ? Resize(text.Span, _to.Length)
             : text;
     }
 
     private Datum VectorAsString(Datum value)
     {
-        Datum text = VectorFunctions.Format(value, _session);
+        Datum text = VectorFunctions.Format(value, _context);
         return _to.Length >= 0 && text.Bytes.Length > _to.Length ? Cut(text.Memory) : text;
     }
 
@@ -309,16 +310,16 @@ internal sealed class Casts(Call call)
             || _to.Code is not (ColumnType.Char or ColumnType.VarChar)
             || text.Span[end..].ContainsAnyExcept(" \t\n\r"u8)
         )
-            _session.ReportTruncation(SqlError.DataTooLong, $"Data Too Long, {sizes}");
+            _context.ReportTruncation(SqlError.DataTooLong, $"Data Too Long, {sizes}");
         else if (_to.Code == ColumnType.VarChar)
-            _session.Warn(SqlError.DataTruncated, $"Data truncated, {sizes}");
+            _context.Warn(SqlError.DataTruncated, $"Data truncated, {sizes}");
         return text[..end];
     }
 
     /// <summary>Truncates a binary string, or pads it with zeros.</summary>
     private byte[] Resize(ReadOnlySpan<byte> bytes, int length)
     {
-        _session.Spend(length);
+        _context.Spend(length);
         var resized = bytes.ToArray();
         Array.Resize(ref resized, length);
         return resized;
@@ -334,18 +335,18 @@ internal sealed class Casts(Call call)
     private Json AsJson(Datum value) =>
         value.Kind switch
         {
-            Kind.Int when _from.IsBoolean => Json.Of(value.Bits != 0),
-            Kind.Int => Json.Of(
+            DatumKind.Int when _from.IsBoolean => Json.Of(value.Bits != 0),
+            DatumKind.Int => Json.Of(
                 _from.IsUnsigned || _from.Code == ColumnType.Year ? JsonType.Unsigned : JsonType.Integer,
                 value.Bits
             ),
-            Kind.Real or Kind.Decimal => Json.Of(ToReal(value, _from, _session)),
-            Kind.String when _from is { IsBinary: true, IsHybrid: false } => Json.OfString(
+            DatumKind.Real or DatumKind.Decimal => Json.Of(ToReal(value, _from, _context)),
+            DatumKind.String when _from is { IsBinary: true, IsHybrid: false } => Json.OfString(
                 _from is { Code: ColumnType.Char, Length: > 0 } ? Resize(value.Bytes, _from.Length) : value.Bytes,
                 _from.Code
             ),
-            Kind.String => _to.ParsesJson ? JsonText.Parse(value.Memory, _session) : Json.OfString(value.Bytes),
-            Kind.Time => Json.Of(
+            DatumKind.String => _to.ParsesJson ? JsonText.Parse(value.Memory, _context) : Json.OfString(value.Bytes),
+            DatumKind.Time => Json.Of(
                 value.Time.Type switch
                 {
                     ColumnType.Date => JsonType.Date,
@@ -354,7 +355,7 @@ internal sealed class Casts(Call call)
                 },
                 (long)value.Time.As(ColumnType.DateTime, fsp: 0).Bits
             ),
-            Kind.Duration => Json.Of(JsonType.Duration, value.Duration.Nanoseconds),
+            DatumKind.Duration => Json.Of(JsonType.Duration, value.Duration.Nanoseconds),
             _ => value.Json,
         };
 }

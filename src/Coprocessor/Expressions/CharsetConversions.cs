@@ -22,19 +22,21 @@ internal static class CharsetConversions
         table.Add("FromBinary", FromBinary);
     }
 
-    private static Evaluator ToBinary(Call call)
+    private static Evaluator ToBinary(FunctionCall call)
     {
         // TiDB needs no conversion for its other character sets.
         if (call[0].Type.Charset != "gbk")
-            throw RefusalException.Unsupported($"a conversion from the character set '{call[0].Type.Charset}'");
-        return call.Map(Kind.String, text =>
+            throw UnsupportedRequestException.Unsupported(
+                $"a conversion from the character set '{call[0].Type.Charset}'"
+            );
+        return call.Map(DatumKind.String, text =>
         {
-            call.Session.Spend(2L * text.Bytes.Length);
+            call.EvalContext.Spend(2L * text.Bytes.Length);
             return EncodeGbk(text.Bytes);
         });
     }
 
-    private static Evaluator FromBinary(Call call)
+    private static Evaluator FromBinary(FunctionCall call)
     {
         var charset = call.Type.Charset;
         Func<Datum, Datum> decodeOrNull = charset switch
@@ -43,11 +45,11 @@ internal static class CharsetConversions
             "ascii" => bytes => Ascii.IsValid(bytes.Bytes) ? bytes : Datum.Null,
             "latin1" => bytes => bytes,
             "gbk" => bytes => DecodeGbk(bytes.Bytes),
-            _ => throw RefusalException.Unsupported($"a conversion to the character set '{charset}'"),
+            _ => throw UnsupportedRequestException.Unsupported($"a conversion to the character set '{charset}'"),
         };
-        return call.Map(Kind.String, bytes =>
+        return call.Map(DatumKind.String, bytes =>
         {
-            call.Session.Spend(2L * bytes.Bytes.Length);
+            call.EvalContext.Spend(2L * bytes.Bytes.Length);
             var text = decodeOrNull(bytes);
             if (!text.IsNull)
                 return text;
@@ -56,7 +58,7 @@ internal static class CharsetConversions
             var message = $"Cannot convert string '{Quote(bytes.Bytes)}' from binary to {charset}";
             if (call.Caller != ScalarFuncSig.CastStringAsString)
                 throw new SqlException(SqlError.CannotConvertString, message);
-            call.Session.Warn(SqlError.CannotConvertString, message);
+            call.EvalContext.Warn(SqlError.CannotConvertString, message);
             return Datum.Null;
         });
     }

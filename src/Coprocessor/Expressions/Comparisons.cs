@@ -7,9 +7,9 @@ internal static class Comparisons
 {
     public static void AddTo(Functions table)
     {
-        foreach (var kind in Functions.Kinds.Append(Kind.Vector))
+        foreach (var kind in Functions.Kinds.Append(DatumKind.Vector))
         {
-            var name = kind == Kind.Vector ? "VectorFloat32" : $"{kind}";
+            var name = kind == DatumKind.Vector ? "VectorFloat32" : $"{kind}";
             table.Add($"LT{name}", call => Compare(call, kind, less: true));
             table.Add($"LE{name}", call => Compare(call, kind, less: true, equal: true));
             table.Add($"EQ{name}", call => Compare(call, kind, equal: true));
@@ -17,28 +17,35 @@ internal static class Comparisons
             table.Add($"GE{name}", call => Compare(call, kind, equal: true, greater: true));
             table.Add($"GT{name}", call => Compare(call, kind, greater: true));
             table.Add($"NullEQ{name}", call => NullSafeEqual(call, kind));
-            if (kind != Kind.Vector)
+            if (kind != DatumKind.Vector)
                 table.Add($"In{name}", call => In(call, kind));
             // TiDB casts JSON to a string for this test.
-            if (kind != Kind.Json)
+            if (kind != DatumKind.Json)
                 table.Add($"{name}IsNull", call => IsNull(call.Argument(0, kind)));
         }
 
-        table.Add("FieldInt", call => Field(call, Kind.Int, (a, b) => a.Bits.CompareTo(b.Bits)));
-        table.Add("FieldReal", call => Field(call, Kind.Real, OrderOf(call, Kind.Real)));
-        table.Add("FieldString", call => Field(call, Kind.String, OrderOf(call, Kind.String)));
+        table.Add("FieldInt", call => Field(call, DatumKind.Int, (a, b) => a.Bits.CompareTo(b.Bits)));
+        table.Add("FieldReal", call => Field(call, DatumKind.Real, OrderOf(call, DatumKind.Real)));
+        table.Add("FieldString", call => Field(call, DatumKind.String, OrderOf(call, DatumKind.String)));
         table.Add("Strcmp", call =>
         {
-            var order = OrderOf(call, Kind.String);
-            return call.Map(Kind.String, Kind.String, (a, b) => Math.Sign(order(a, b)));
+            var order = OrderOf(call, DatumKind.String);
+            return call.Map(DatumKind.String, DatumKind.String, (a, b) => Math.Sign(order(a, b)));
         });
     }
 
-    private static Comparison<Datum> OrderOf(Call call, Kind kind) => Datum.OrderOf(kind, call.Type.CollationId);
+    private static Comparison<Datum> OrderOf(FunctionCall call, DatumKind kind) =>
+        Datum.OrderOf(kind, call.Type.CollationId);
 
     private static Evaluator IsNull(Evaluator argument) => row => argument(row).IsNull;
 
-    private static Evaluator Compare(Call call, Kind kind, bool less = false, bool equal = false, bool greater = false)
+    private static Evaluator Compare(
+        FunctionCall call,
+        DatumKind kind,
+        bool less = false,
+        bool equal = false,
+        bool greater = false
+    )
     {
         var order = OrderOf(call, kind);
         return call.Map(kind, kind, (a, b) => order(a, b) switch
@@ -49,7 +56,7 @@ internal static class Comparisons
             });
     }
 
-    private static Evaluator NullSafeEqual(Call call, Kind kind)
+    private static Evaluator NullSafeEqual(FunctionCall call, DatumKind kind)
     {
         var left = call.Argument(0, kind);
         var right = call.Argument(1, kind);
@@ -62,14 +69,14 @@ internal static class Comparisons
         };
     }
 
-    private static Evaluator In(Call call, Kind kind)
+    private static Evaluator In(FunctionCall call, DatumKind kind)
     {
         var subject = call.Argument(0, kind);
         var order = OrderOf(call, kind);
         // Lists can have thousands of constants, so those are sorted.
         var byConstancy = call
             .Arguments.Skip(1)
-            .ToLookup(item => item.Constant is { IsNull: false }, item => item.As(kind, call.Session));
+            .ToLookup(item => item.Constant is { IsNull: false }, item => item.As(kind, call.EvalContext));
         var constants = new SortedSet<Datum>(Comparer<Datum>.Create(order));
         foreach (var constant in byConstancy[true])
             constants.Add(constant([]));
@@ -90,7 +97,7 @@ internal static class Comparisons
         };
     }
 
-    private static Evaluator Field(Call call, Kind kind, Comparison<Datum> order)
+    private static Evaluator Field(FunctionCall call, DatumKind kind, Comparison<Datum> order)
     {
         var subject = call.Argument(0, kind);
         var items = call.Rest(1, kind);

@@ -13,14 +13,14 @@ internal static class ControlFlow
     {
         table.Add("LogicalAnd", call => Connect(call, decisive: false));
         table.Add("LogicalOr", call => Connect(call, decisive: true));
-        table.Add("LogicalXor", Kind.Int, (a, b) => a.Bits != 0 ^ b.Bits != 0);
-        foreach (var kind in Functions.Numbers.Append(Kind.Json))
-            table.Add($"UnaryNot{kind}", call => call.Map(kind, value => !IsTrue(value, call.Session)));
+        table.Add("LogicalXor", DatumKind.Int, (a, b) => a.Bits != 0 ^ b.Bits != 0);
+        foreach (var kind in Functions.Numbers.Append(DatumKind.Json))
+            table.Add($"UnaryNot{kind}", call => call.Map(kind, value => !IsTrue(value, call.EvalContext)));
         foreach (var kind in Functions.Numbers)
         {
-            table.Add($"{kind}IsTrue", call => Is(true, call.Argument(0, kind), call.Session));
-            table.Add($"{kind}IsFalse", call => Is(false, call.Argument(0, kind), call.Session));
-            table.Add($"{kind}IsTrueWithNull", call => call.Map(kind, value => IsTrue(value, call.Session)));
+            table.Add($"{kind}IsTrue", call => Is(true, call.Argument(0, kind), call.EvalContext));
+            table.Add($"{kind}IsFalse", call => Is(false, call.Argument(0, kind), call.EvalContext));
+            table.Add($"{kind}IsTrueWithNull", call => call.Map(kind, value => IsTrue(value, call.EvalContext)));
         }
 
         foreach (var kind in Functions.Kinds)
@@ -33,29 +33,29 @@ internal static class ControlFlow
     }
 
     /// <summary>Returns whether a value passes as a condition. NULL does not.</summary>
-    public static bool IsTrue(Datum value, Session session) =>
+    public static bool IsTrue(Datum value, EvalContext context) =>
         value.Kind switch
         {
-            Kind.Int => value.Bits != 0,
-            Kind.Real => value.Real != 0,
-            Kind.Decimal => value.Decimal.Sign != 0,
-            Kind.String => !value.Bytes.IsEmpty
-                && NumberText.ParseReal(value.ToString(), acceptsEmpty: false, session) != 0,
-            Kind.Time => !value.Time.IsZero,
-            Kind.Duration => value.Duration.Nanoseconds != 0,
-            Kind.Json => value.Json.CompareTo(_jsonZero) != 0,
-            Kind.Vector => !value.Bytes.IsEmpty,
+            DatumKind.Int => value.Bits != 0,
+            DatumKind.Real => value.Real != 0,
+            DatumKind.Decimal => value.Decimal.Sign != 0,
+            DatumKind.String => !value.Bytes.IsEmpty
+                && NumberText.ParseReal(value.ToString(), acceptsEmpty: false, context) != 0,
+            DatumKind.Time => !value.Time.IsZero,
+            DatumKind.Duration => value.Duration.Nanoseconds != 0,
+            DatumKind.Json => value.Json.CompareTo(_jsonZero) != 0,
+            DatumKind.Vector => !value.Bytes.IsEmpty,
             _ => false,
         };
 
-    private static Evaluator Is(bool truth, Evaluator argument, Session session) =>
-        row => argument(row) is { IsNull: false } value && IsTrue(value, session) == truth;
+    private static Evaluator Is(bool truth, Evaluator argument, EvalContext context) =>
+        row => argument(row) is { IsNull: false } value && IsTrue(value, context) == truth;
 
     /// <param name="decisive">The value of one side that makes the other one irrelevant.</param>
-    private static Evaluator Connect(Call call, bool decisive)
+    private static Evaluator Connect(FunctionCall call, bool decisive)
     {
-        var left = call.Argument(0, Kind.Int);
-        var right = call.Argument(1, Kind.Int);
+        var left = call.Argument(0, DatumKind.Int);
+        var right = call.Argument(1, DatumKind.Int);
         return row =>
         {
             var a = left(row);
@@ -73,19 +73,19 @@ internal static class ControlFlow
     }
 
     /// <summary>Takes pairs of a condition and a result, and perhaps one more result.</summary>
-    private static Evaluator Case(Call call, Kind kind)
+    private static Evaluator Case(FunctionCall call, DatumKind kind)
     {
         var count = call.Arguments.Length;
         var branches = Enumerable
             .Range(0, count / 2)
-            .Select(i => (call.Argument(2 * i, Kind.Int), call.Argument(2 * i + 1, kind)))
+            .Select(i => (call.Argument(2 * i, DatumKind.Int), call.Argument(2 * i + 1, kind)))
             .ToList();
         var otherwise = count % 2 == 1 ? call.Argument(count - 1, kind) : _ => Datum.Null;
         return row =>
         {
             foreach (var (condition, result) in branches)
             {
-                if (IsTrue(condition(row), call.Session))
+                if (IsTrue(condition(row), call.EvalContext))
                     return result(row);
             }
 
@@ -109,6 +109,6 @@ internal static class ControlFlow
         row =>
         {
             var value = evaluate(row);
-            return value.Kind == Kind.Time ? value.Time.As(value.Time.Type, fsp) : value;
+            return value.Kind == DatumKind.Time ? value.Time.As(value.Time.Type, fsp) : value;
         };
 }

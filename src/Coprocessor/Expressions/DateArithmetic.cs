@@ -7,51 +7,52 @@ namespace TiKvActors.Coprocessor.Expressions;
 /// number.
 /// </summary>
 /// <param name="sign">1 to add, -1 to subtract.</param>
-internal sealed class DateArithmetic(Call call, int sign)
+internal sealed class DateArithmetic(FunctionCall call, int sign)
 {
-    private readonly Session _session = call.Session;
+    private readonly EvalContext _context = call.EvalContext;
 
     public static void AddTo(Functions table)
     {
-        Kind[] plain = [Kind.String, .. Functions.Numbers];
+        DatumKind[] plain = [DatumKind.String, .. Functions.Numbers];
         foreach (var (name, sign) in new[] { ("AddDate", 1), ("SubDate", -1) })
         {
             foreach (var interval in plain)
             {
                 foreach (var operand in plain)
-                    Add($"{name}{operand}{interval}", operand, Kind.String);
-                Add($"{name}Datetime{interval}", Kind.Time, Kind.Time);
-                Add($"{name}Duration{interval}", Kind.Duration, Kind.Duration);
-                Add($"{name}Duration{interval}Datetime", Kind.Duration, Kind.Time);
+                    Add($"{name}{operand}{interval}", operand, DatumKind.String);
+                Add($"{name}Datetime{interval}", DatumKind.Time, DatumKind.Time);
+                Add($"{name}Duration{interval}", DatumKind.Duration, DatumKind.Duration);
+                Add($"{name}Duration{interval}Datetime", DatumKind.Duration, DatumKind.Time);
 
-                void Add(string signature, Kind operand, Kind result) =>
+                void Add(string signature, DatumKind operand, DatumKind result) =>
                     table.Add(signature, call => new DateArithmetic(call, sign).Compile(operand, interval, result));
             }
         }
     }
 
-    private Evaluator Compile(Kind operandKind, Kind intervalKind, Kind resultKind)
+    private Evaluator Compile(DatumKind operandKind, DatumKind intervalKind, DatumKind resultKind)
     {
         var operands = call.Argument(0, operandKind);
         var intervals = call.Argument(1, intervalKind);
         var unit = IntervalUnit.Of(
-            call[2].Constant?.ToString() ?? throw RefusalException.Malformed("the unit of an interval is no constant")
+            call[2].Constant?.ToString()
+                ?? throw UnsupportedRequestException.Malformed("the unit of an interval is no constant")
         );
-        var parse = call.Parser(1, value => SqlInterval.Parse(value, call[1].Type, unit, _session));
+        var parse = call.Parser(1, value => SqlInterval.Parse(value, call[1].Type, unit, _context));
         return row =>
         {
             var operand = operands(row);
-            if (resultKind != Kind.Duration && !operand.IsNull)
+            if (resultKind != DatumKind.Duration && !operand.IsNull)
                 operand = ToTime(operand);
             if (operand.IsNull || intervals(row) is not { IsNull: false } value)
                 return Datum.Null;
             var interval = parse(value);
             if (interval.Malformed is { } text)
-                _session.RejectTime(text);
-            if (resultKind == Kind.Duration)
+                _context.RejectTime(text);
+            if (resultKind == DatumKind.Duration)
                 return interval.Malformed is null ? Add(operand.Duration, interval, unit) : Datum.Null;
             var sum = Add(operand.Time, interval, unit);
-            return resultKind == Kind.String && !sum.IsNull ? Format(sum.Time) : sum;
+            return resultKind == DatumKind.String && !sum.IsNull ? Format(sum.Time) : sum;
         };
     }
 
@@ -62,14 +63,14 @@ internal sealed class DateArithmetic(Call call, int sign)
     {
         var time = value.Kind switch
         {
-            Kind.Time => value.Time,
-            Kind.Duration => SqlCalendar.Add(_session.Now.Date, value.Duration.TotalMicroseconds),
-            Kind.Int => TimeParser.Parse(value.Bits, _session),
-            Kind.Real => FromReal(value.Real),
-            Kind.Decimal => FromDecimal(value.Decimal),
+            DatumKind.Time => value.Time,
+            DatumKind.Duration => SqlCalendar.Add(_context.Now.Date, value.Duration.TotalMicroseconds),
+            DatumKind.Int => TimeParser.Parse(value.Bits, _context),
+            DatumKind.Real => FromReal(value.Real),
+            DatumKind.Decimal => FromDecimal(value.Decimal),
             _ => FromText(value.ToString()),
         };
-        return time is { } valid ? valid : _session.RejectTime(value.ToString());
+        return time is { } valid ? valid : _context.RejectTime(value.ToString());
     }
 
     // MySQL and TiKV round to microseconds. TiDB cuts off the rest.
@@ -84,20 +85,20 @@ internal sealed class DateArithmetic(Call call, int sign)
 
     private SqlTime? FromNumber(long integer, long microseconds)
     {
-        var time = TimeParser.Parse(integer, _session);
+        var time = TimeParser.Parse(integer, _context);
         return time is { Type: ColumnType.DateTime } whole ? SqlCalendar.Add(whole, microseconds) : time;
     }
 
     // With NO_ZERO_DATE, TiDB rejects a string with the year 0 here. MySQL and TiKV don't.
     private SqlTime? FromText(string text) =>
         TimeParser
-            .Parse(text, SqlTime.MaxFsp, _session)
+            .Parse(text, SqlTime.MaxFsp, _context)
             ?.As(TimeParser.IsDate(text) ? ColumnType.Date : ColumnType.DateTime, SqlTime.MaxFsp);
 
     private Datum Add(SqlTime time, SqlInterval interval, IntervalUnit unit)
     {
         if (!SqlCalendar.Contains(time))
-            return _session.RejectTime(time.ToString());
+            return _context.RejectTime(time.ToString());
         var amount = sign * interval.Amount;
         var moved = unit.CountsMonths ? SqlCalendar.AddMonths(time, amount) : SqlCalendar.Add(time, amount);
         if (moved is not { Year: <= SqlCalendar.MaxYear } sum)
@@ -127,7 +128,7 @@ internal sealed class DateArithmetic(Call call, int sign)
 
     private Datum Overflow(string type)
     {
-        _session.ReportTruncation(SqlError.DatetimeOverflow, $"Datetime function: {type} field overflow");
+        _context.ReportTruncation(SqlError.DatetimeOverflow, $"Datetime function: {type} field overflow");
         return Datum.Null;
     }
 }

@@ -18,10 +18,10 @@ internal sealed record Expression(SqlType Type, Evaluator Evaluate, Datum? Const
 
     /// <param name="columns">The number of columns in a row.</param>
     /// <param name="caller">The function that has the expression as an argument.</param>
-    /// <exception cref="RefusalException">
+    /// <exception cref="UnsupportedRequestException">
     /// The expression is malformed, or has a function that is not implemented.
     /// </exception>
-    public static Expression Compile(Expr? expr, int columns, Session session, ScalarFuncSig? caller = null)
+    public static Expression Compile(Expr? expr, int columns, EvalContext context, ScalarFuncSig? caller = null)
     {
         var type = SqlType.Of(expr?.FieldType);
         var isUnsigned = type.IsUnsigned;
@@ -30,15 +30,15 @@ internal sealed record Expression(SqlType Type, Evaluator Evaluate, Datum? Const
             case ExprType.ColumnRef:
                 var index = new ByteReader(expr.Val.Memory).ReadSortable();
                 return index < 0 || index >= columns
-                    ? throw RefusalException.Malformed($"there is no column {index}")
-                    : new(type, row => row[index].InZoneOf(session).WithSign(isUnsigned)) { IsColumn = true };
+                    ? throw UnsupportedRequestException.Malformed($"there is no column {index}")
+                    : new(type, row => row[index].InZoneOf(context).WithSign(isUnsigned)) { IsColumn = true };
             case ExprType.ScalarFunc:
                 var compile = Functions.Find(expr.Sig);
-                Expression[] arguments = [.. expr.Children.Select(c => Compile(c, columns, session, expr.Sig))];
-                var evaluate = compile(new Call(type, arguments, session, expr.Val) { Caller = caller });
-                return new(type, type.Kind == Kind.Int ? row => evaluate(row).WithSign(isUnsigned) : evaluate);
+                Expression[] arguments = [.. expr.Children.Select(c => Compile(c, columns, context, expr.Sig))];
+                var evaluate = compile(new FunctionCall(type, arguments, context, expr.Val) { Caller = caller });
+                return new(type, type.Kind == DatumKind.Int ? row => evaluate(row).WithSign(isUnsigned) : evaluate);
             default:
-                var value = ReadConstant(expr, type).InZoneOf(session).WithSign(isUnsigned);
+                var value = ReadConstant(expr, type).InZoneOf(context).WithSign(isUnsigned);
                 return new(type, _ => value, value);
         }
     }
@@ -46,37 +46,37 @@ internal sealed record Expression(SqlType Type, Evaluator Evaluate, Datum? Const
     /// <summary>
     /// Returns an evaluator for a kind of value. TiDB adds the necessary casts, but not for hybrids and constants.
     /// </summary>
-    public Evaluator As(Kind kind, Session session)
+    public Evaluator As(DatumKind kind, EvalContext context)
     {
-        if (kind == Kind.String && Type.IsHybrid)
+        if (kind == DatumKind.String && Type.IsHybrid)
         {
             return row =>
             {
                 var value = Evaluate(row);
-                return value.Kind == Kind.Int ? Type.StringOf(value.Bits) : value;
+                return value.Kind == DatumKind.Int ? Type.StringOf(value.Bits) : value;
             };
         }
         if (Constant is not { IsNull: false } constant || constant.Kind == kind)
             return Evaluate;
         // A literal such as 0x41 is a string, or the number with these bytes.
-        if (constant.Kind == Kind.String && (Type.IsBinary || Type.IsHybrid))
-            constant = NumberOf(constant, session);
+        if (constant.Kind == DatumKind.String && (Type.IsBinary || Type.IsHybrid))
+            constant = NumberOf(constant, context);
         constant = (kind, constant.Kind) switch
         {
-            (Kind.Int, Kind.Int) => constant.WithSign(Type.IsUnsigned),
-            (Kind.Real, _) => Casts.ToReal(constant, Type, session),
-            (Kind.Decimal, Kind.Int) => SqlDecimal.Of(constant.Integer),
-            (Kind.String, _) => Casts.ToText(constant, Type),
+            (DatumKind.Int, DatumKind.Int) => constant.WithSign(Type.IsUnsigned),
+            (DatumKind.Real, _) => Casts.ToReal(constant, Type, context),
+            (DatumKind.Decimal, DatumKind.Int) => SqlDecimal.Of(constant.Integer),
+            (DatumKind.String, _) => Casts.ToText(constant, Type),
             _ => constant,
         };
         return _ => constant;
     }
 
-    private static Datum NumberOf(Datum literal, Session session)
+    private static Datum NumberOf(Datum literal, EvalContext context)
     {
         var bytes = literal.Bytes.TrimStart((byte)0);
         if (bytes.Length > sizeof(long))
-            session.ReportTruncation("BINARY", $"0x{Convert.ToHexStringLower(bytes)}");
+            context.ReportTruncation("BINARY", $"0x{Convert.ToHexStringLower(bytes)}");
         return Datum.OfInteger(
             bytes.Length > sizeof(long) ? -1 : bytes.ToArray().Aggregate(0L, (bits, next) => bits << 8 | next),
             true
@@ -91,7 +91,7 @@ internal sealed record Expression(SqlType Type, Evaluator Evaluate, Datum? Const
             ExprType.Null => Datum.Null,
             ExprType.Int64 => reader.ReadSortable(),
             ExprType.Uint64 or ExprType.MysqlEnum => reader.ReadBigEndian(),
-            ExprType.Float32 or ExprType.Float64 => DatumCodec.ReadContent(ref reader, Kind.Real),
+            ExprType.Float32 or ExprType.Float64 => DatumCodec.ReadContent(ref reader, DatumKind.Real),
             ExprType.String or ExprType.Bytes or ExprType.MysqlBit => reader.Rest,
             ExprType.MysqlDecimal => AsWritten(DecimalCodec.Read(ref reader), type),
             ExprType.MysqlDuration => new SqlDuration(reader.ReadSortable()),
@@ -99,8 +99,8 @@ internal sealed record Expression(SqlType Type, Evaluator Evaluate, Datum? Const
                 SqlTime.Unpack(reader.ReadBigEndian(), type)
             ),
             ExprType.MysqlTime => SqlTime.Unpack(reader.ReadBigEndian(), type),
-            ExprType.TiDbvectorFloat32 => DatumCodec.ReadContent(ref reader, Kind.Vector),
-            _ => throw RefusalException.Unsupported($"expressions of type {expr.Tp}"),
+            ExprType.TiDbvectorFloat32 => DatumCodec.ReadContent(ref reader, DatumKind.Vector),
+            _ => throw UnsupportedRequestException.Unsupported($"expressions of type {expr.Tp}"),
         };
     }
 

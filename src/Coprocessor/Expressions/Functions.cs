@@ -8,7 +8,7 @@ internal sealed class Functions
 {
     private static readonly Functions _all = new();
 
-    private readonly Dictionary<ScalarFuncSig, Func<Call, Evaluator>> _compilers = [];
+    private readonly Dictionary<ScalarFuncSig, Func<FunctionCall, Evaluator>> _compilers = [];
 
     private Functions()
     {
@@ -30,23 +30,25 @@ internal sealed class Functions
 
     public static IReadOnlyCollection<ScalarFuncSig> Implemented => _all._compilers.Keys;
 
-    public static Kind[] Numbers => [Kind.Int, Kind.Real, Kind.Decimal];
+    public static DatumKind[] Numbers => [DatumKind.Int, DatumKind.Real, DatumKind.Decimal];
 
     /// <summary>The kinds for which the generic functions have signatures.</summary>
-    public static Kind[] Kinds => [.. Numbers, Kind.String, Kind.Time, Kind.Duration, Kind.Json];
+    public static DatumKind[] Kinds =>
+        [.. Numbers, DatumKind.String, DatumKind.Time, DatumKind.Duration, DatumKind.Json];
 
-    public static Func<Call, Evaluator> Find(ScalarFuncSig signature) =>
-        _all._compilers.GetValueOrDefault(signature) ?? throw RefusalException.Unsupported($"the function {signature}");
+    public static Func<FunctionCall, Evaluator> Find(ScalarFuncSig signature) =>
+        _all._compilers.GetValueOrDefault(signature)
+        ?? throw UnsupportedRequestException.Unsupported($"the function {signature}");
 
     /// <param name="signature">The name in signatures.proto.</param>
-    public void Add(string signature, Func<Call, Evaluator> compile) =>
+    public void Add(string signature, Func<FunctionCall, Evaluator> compile) =>
         _compilers.Add(Enum.Parse<ScalarFuncSig>(signature, ignoreCase: true), compile);
 
     /// <summary>Adds a function that needs only the values of its arguments, and returns NULL for NULL.</summary>
-    public void Add(string signature, Kind kind, Func<Datum, Datum> function) =>
+    public void Add(string signature, DatumKind kind, Func<Datum, Datum> function) =>
         Add(signature, call => call.Map(kind, function));
 
-    /// <inheritdoc cref="Add(string, Kind, Func{Datum, Datum})"/>
-    public void Add(string signature, Kind kind, Func<Datum, Datum, Datum> function) =>
+    /// <inheritdoc cref="Add(string, DatumKind, Func{Datum, Datum})"/>
+    public void Add(string signature, DatumKind kind, Func<Datum, Datum, Datum> function) =>
         Add(signature, call => call.Map(kind, kind, function));
 }

@@ -3,9 +3,9 @@ using TiKvActors.Coprocessor.Types;
 namespace TiKvActors.Coprocessor.Expressions;
 
 /// <summary>The functions that build or change JSON values. As a member, SQL's NULL becomes JSON's null.</summary>
-internal sealed class JsonBuilders(Call call)
+internal sealed class JsonBuilders(FunctionCall call)
 {
-    private readonly JsonEditor _editor = new(call.Session);
+    private readonly JsonEditor _editor = new(call.EvalContext);
 
     private delegate Json Edit(JsonEditor editor, Json document, JsonPath path, Json value);
 
@@ -28,7 +28,7 @@ internal sealed class JsonBuilders(Call call)
 
     private Evaluator BuildArray()
     {
-        var elements = call.Rest(0, Kind.Json);
+        var elements = call.Rest(0, DatumKind.Json);
         return row =>
             _editor.CheckDepth(_editor.ArrayOf(Array.ConvertAll(elements, element => MemberOf(element(row)))));
     }
@@ -37,7 +37,7 @@ internal sealed class JsonBuilders(Call call)
     {
         var pairs = new List<(Evaluator Key, Evaluator Value)>();
         for (var i = 0; i < call.Arguments.Length; i += 2)
-            pairs.Add((call.Argument(i, Kind.String), call.Argument(i + 1, Kind.Json)));
+            pairs.Add((call.Argument(i, DatumKind.String), call.Argument(i + 1, DatumKind.Json)));
         return row =>
         {
             var members = new SortedDictionary<byte[], Json>(Json.KeyOrder);
@@ -46,7 +46,7 @@ internal sealed class JsonBuilders(Call call)
                 var key = pair.Key(row);
                 if (key.IsNull)
                     throw new SqlException(SqlError.JsonKeyIsNull, "JSON documents may not contain NULL member names.");
-                call.Session.Spend(key.Size);
+                call.EvalContext.Spend(key.Size);
                 members[key.Bytes.ToArray()] = MemberOf(pair.Value(row));
             }
 
@@ -57,11 +57,11 @@ internal sealed class JsonBuilders(Call call)
     /// <summary>Takes a document, and pairs of a path and a value.</summary>
     private Evaluator Modify(Edit edit)
     {
-        var document = call.Argument(0, Kind.Json);
+        var document = call.Argument(0, DatumKind.Json);
         var paths = Paths(step: 2);
         var values = new List<Evaluator>();
         for (var i = 1; i < call.Arguments.Length; i += 2)
-            values.Add(call.Argument(i + 1, Kind.Json));
+            values.Add(call.Argument(i + 1, DatumKind.Json));
         return row =>
         {
             var original = document(row);
@@ -76,7 +76,7 @@ internal sealed class JsonBuilders(Call call)
 
     private Evaluator Remove()
     {
-        var document = call.Argument(0, Kind.Json);
+        var document = call.Argument(0, DatumKind.Json);
         var paths = Paths(step: 1);
         return row =>
         {
@@ -95,7 +95,7 @@ internal sealed class JsonBuilders(Call call)
     {
         var arguments = new List<(Evaluator Text, Func<Datum, JsonPath> Parse)>();
         for (var i = 1; i < call.Arguments.Length; i += step)
-            arguments.Add((call.Argument(i, Kind.String), JsonFunctions.PathAt(call, i)));
+            arguments.Add((call.Argument(i, DatumKind.String), JsonFunctions.PathAt(call, i)));
         return row =>
         {
             var paths = new List<JsonPath>();
@@ -105,7 +105,7 @@ internal sealed class JsonBuilders(Call call)
                 if (text.IsNull)
                     return null;
                 // The parsed steps of all paths are in memory together.
-                call.Session.Spend(64L * text.Bytes.Length);
+                call.EvalContext.Spend(64L * text.Bytes.Length);
                 paths.Add(argument.Parse(text));
             }
 
@@ -115,22 +115,25 @@ internal sealed class JsonBuilders(Call call)
 
     private Evaluator Merge()
     {
-        var arguments = call.Rest(0, Kind.Json);
+        var arguments = call.Rest(0, DatumKind.Json);
         return row =>
         {
             var documents = Array.ConvertAll(arguments, argument => argument(row));
             if (documents.Any(document => document.IsNull))
                 return Datum.Null;
             // TiDB and MySQL warn. TiKV doesn't.
-            call.Session.Warn(SqlError.Deprecated, "JSON_MERGE is deprecated and will be removed in a future release.");
+            call.EvalContext.Warn(
+                SqlError.Deprecated,
+                "JSON_MERGE is deprecated and will be removed in a future release."
+            );
             return _editor.Merge(documents.Select(document => document.Json));
         };
     }
 
     private Evaluator MergePatch()
     {
-        var first = call.Argument(0, Kind.Json);
-        var patches = call.Rest(1, Kind.Json);
+        var first = call.Argument(0, DatumKind.Json);
+        var patches = call.Rest(1, DatumKind.Json);
         return row =>
         {
             var result = first(row);

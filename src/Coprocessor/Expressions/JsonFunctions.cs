@@ -8,12 +8,12 @@ internal static class JsonFunctions
     public static void AddTo(Functions table)
     {
         table.Add("JsonExtractSig", Extract);
-        table.Add("JsonUnquoteSig", Kind.String, text => JsonText.Unquote(text.Memory));
-        table.Add("JsonTypeSig", Kind.Json, value => value.Json.Category.Name);
-        table.Add("JsonValidJsonSig", Kind.Json, _ => true);
-        table.Add("JsonValidStringSig", Kind.String, text => JsonText.IsValid(text.Memory));
+        table.Add("JsonUnquoteSig", DatumKind.String, text => JsonText.Unquote(text.Memory));
+        table.Add("JsonTypeSig", DatumKind.Json, value => value.Json.Category.Name);
+        table.Add("JsonValidJsonSig", DatumKind.Json, _ => true);
+        table.Add("JsonValidStringSig", DatumKind.String, text => JsonText.IsValid(text.Memory));
         table.Add("JsonValidOthersSig", call => call.Map(call[0].Type.Kind, _ => false));
-        table.Add("JsonMemberOfSig", Kind.Json, (item, list) =>
+        table.Add("JsonMemberOfSig", DatumKind.Json, (item, list) =>
             list.Json.Type == JsonType.Array
                 ? list.Json.Members.Any(member => member.Value.CompareTo(item.Json) == 0)
                 : list.Json.CompareTo(item.Json) == 0
@@ -22,13 +22,13 @@ internal static class JsonFunctions
         table.Add("JsonContainsSig", Contains);
     }
 
-    public static Func<Datum, JsonPath> PathAt(Call call, int index) =>
+    public static Func<Datum, JsonPath> PathAt(FunctionCall call, int index) =>
         call.Parser(index, text => new JsonPath(text.ToString()));
 
-    private static Evaluator Extract(Call call)
+    private static Evaluator Extract(FunctionCall call)
     {
-        var document = call.Argument(0, Kind.Json);
-        var texts = call.Rest(1, Kind.String);
+        var document = call.Argument(0, DatumKind.Json);
+        var texts = call.Rest(1, DatumKind.String);
         var parsers = texts.Select((_, i) => PathAt(call, i + 1)).ToList();
         return row =>
         {
@@ -36,31 +36,31 @@ internal static class JsonFunctions
             var paths = Array.ConvertAll(texts, text => text(row));
             if (value.IsNull || paths.Any(path => path.IsNull))
                 return Datum.Null;
-            return Extract(value.Json, [.. paths.Zip(parsers, (path, parse) => parse(path))], call.Session);
+            return Extract(value.Json, [.. paths.Zip(parsers, (path, parse) => parse(path))], call.EvalContext);
         };
     }
 
-    private static Json? Extract(Json document, JsonPath[] paths, Session session)
+    private static Json? Extract(Json document, JsonPath[] paths, EvalContext context)
     {
-        var found = paths.SelectMany(path => path.Find(document, session)).ToList();
+        var found = paths.SelectMany(path => path.Find(document, context)).ToList();
         if (found.Count == 0 || (found.Count == 1 && paths is [{ HasWildcard: false }]))
             return found.FirstOrDefault();
-        session.Spend(found.Sum(value => (long)value.Data.Length));
+        context.Spend(found.Sum(value => (long)value.Data.Length));
         return Json.OfMembers(found);
     }
 
-    private static Json? ExtractOne(Datum document, JsonPath path, Session session) =>
-        path.HasWildcard ? throw JsonPath.WildcardIsNotAllowed() : Extract(document.Json, [path], session);
+    private static Json? ExtractOne(Datum document, JsonPath path, EvalContext context) =>
+        path.HasWildcard ? throw JsonPath.WildcardIsNotAllowed() : Extract(document.Json, [path], context);
 
-    private static Evaluator Length(Call call)
+    private static Evaluator Length(FunctionCall call)
     {
         if (call.Arguments.Length == 1)
-            return call.Map(Kind.Json, document => LengthOf(document.Json));
+            return call.Map(DatumKind.Json, document => LengthOf(document.Json));
         var parse = PathAt(call, 1);
         // Only TiDB refuses wildcards here. MySQL counts the matches. TiKV does so for a range, and returns NULL for an
         // asterisk.
-        return call.Map(Kind.Json, Kind.String, (document, path) =>
-            LengthOf(Extract(document.Json, [parse(path)], call.Session))
+        return call.Map(DatumKind.Json, DatumKind.String, (document, path) =>
+            LengthOf(Extract(document.Json, [parse(path)], call.EvalContext))
         );
 
         static Datum LengthOf(Json? json)
@@ -73,28 +73,30 @@ internal static class JsonFunctions
         }
     }
 
-    private static Evaluator Contains(Call call)
+    private static Evaluator Contains(FunctionCall call)
     {
         if (call.Arguments.Length == 2)
-            return call.Map(Kind.Json, Kind.Json, (document, part) => Contains(document.Json, part.Json, call.Session));
+            return call.Map(DatumKind.Json, DatumKind.Json, (document, part) =>
+                Contains(document.Json, part.Json, call.EvalContext)
+            );
         var parse = PathAt(call, 2);
-        return call.Map(Kind.Json, Kind.Json, Kind.String, (document, part, path) =>
-            ExtractOne(document, parse(path), call.Session) is { } whole
-                ? Contains(whole, part.Json, call.Session)
+        return call.Map(DatumKind.Json, DatumKind.Json, DatumKind.String, (document, part, path) =>
+            ExtractOne(document, parse(path), call.EvalContext) is { } whole
+                ? Contains(whole, part.Json, call.EvalContext)
                 : Datum.Null
         );
     }
 
-    private static bool Contains(Json whole, Json part, Session session)
+    private static bool Contains(Json whole, Json part, EvalContext context)
     {
-        session.Spend(whole.Members.Length * (whole.Type == JsonType.Object ? (long)part.Members.Length : 1));
+        context.Spend(whole.Members.Length * (whole.Type == JsonType.Object ? (long)part.Members.Length : 1));
         return (whole.Type, part.Type) switch
         {
             (JsonType.Object, JsonType.Object) => part.Members.All(m =>
-                whole.Find(m.Key) is { } own && Contains(own, m.Value, session)
+                whole.Find(m.Key) is { } own && Contains(own, m.Value, context)
             ),
-            (JsonType.Array, JsonType.Array) => part.Members.All(m => Contains(whole, m.Value, session)),
-            (JsonType.Array, _) => whole.Members.Any(m => Contains(m.Value, part, session)),
+            (JsonType.Array, JsonType.Array) => part.Members.All(m => Contains(whole, m.Value, context)),
+            (JsonType.Array, _) => whole.Members.Any(m => Contains(m.Value, part, context)),
             _ => whole.CompareTo(part) == 0,
         };
     }

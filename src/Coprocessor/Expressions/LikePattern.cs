@@ -33,7 +33,7 @@ internal sealed class LikePattern
         }
     }
 
-    public bool Matches(ReadOnlySpan<byte> text, Session session)
+    public bool Matches(ReadOnlySpan<byte> text, EvalContext context)
     {
         // After a mismatch, the last % takes one more character. Earlier ones never have to.
         var afterWildcard = text[..0];
@@ -51,7 +51,7 @@ internal sealed class LikePattern
             {
                 if (afterWildcard.IsEmpty)
                     return false;
-                session.Spend(next - restart);
+                context.Spend(next - restart);
                 _collation.Take(ref afterWildcard);
                 next = restart;
                 text = afterWildcard;
@@ -62,5 +62,5 @@ internal sealed class LikePattern
     }
 
     private bool Accepts(int item, int character) =>
-        item == character || item == AnyCharacter || _collation.AreAlike(item, character);
+        item == character || item == AnyCharacter || _collation.AreEquivalent(item, character);
 }

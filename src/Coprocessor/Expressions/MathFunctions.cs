@@ -17,39 +17,40 @@ internal static class MathFunctions
         table.Add("Log2", call => Logarithm(call, Math.Log2));
         table.Add("Log10", call => Logarithm(call, Math.Log10));
         table.Add("Log2Args", LogarithmToBase);
-        table.Add("Exp", Kind.Real, a => Finite(Math.Exp(a.Real), "exp", a));
-        table.Add("Pow", Kind.Real, (a, b) => Finite(Math.Pow(a.Real, b.Real), "pow", a, b));
+        table.Add("Exp", DatumKind.Real, a => Finite(Math.Exp(a.Real), "exp", a));
+        table.Add("Pow", DatumKind.Real, (a, b) => Finite(Math.Pow(a.Real, b.Real), "pow", a, b));
         table.Add("PI", _ => _ => Math.PI);
-        table.Add("Sin", Kind.Real, a => Math.Sin(a.Real));
-        table.Add("Cos", Kind.Real, a => Math.Cos(a.Real));
-        table.Add("Cot", Kind.Real, a => Finite(1 / Math.Tan(a.Real), "cot", a));
-        table.Add("Asin", Kind.Real, a => Math.Abs(a.Real) > 1 ? Datum.Null : Math.Asin(a.Real));
-        table.Add("Acos", Kind.Real, a => Math.Abs(a.Real) > 1 ? Datum.Null : Math.Acos(a.Real));
-        table.Add("Atan1Arg", Kind.Real, a => Math.Atan(a.Real));
-        table.Add("Atan2Args", Kind.Real, (a, b) => Math.Atan2(a.Real, b.Real));
-        table.Add("Radians", Kind.Real, a => a.Real * (Math.PI / 180));
+        table.Add("Sin", DatumKind.Real, a => Math.Sin(a.Real));
+        table.Add("Cos", DatumKind.Real, a => Math.Cos(a.Real));
+        table.Add("Cot", DatumKind.Real, a => Finite(1 / Math.Tan(a.Real), "cot", a));
+        table.Add("Asin", DatumKind.Real, a => Math.Abs(a.Real) > 1 ? Datum.Null : Math.Asin(a.Real));
+        table.Add("Acos", DatumKind.Real, a => Math.Abs(a.Real) > 1 ? Datum.Null : Math.Acos(a.Real));
+        table.Add("Atan1Arg", DatumKind.Real, a => Math.Atan(a.Real));
+        table.Add("Atan2Args", DatumKind.Real, (a, b) => Math.Atan2(a.Real, b.Real));
+        table.Add("Radians", DatumKind.Real, a => a.Real * (Math.PI / 180));
         // Only TiDB multiplies by 180 first, and returns an infinity.
-        table.Add("Degrees", Kind.Real, a => Finite(a.Real * (180 / Math.PI), "degrees", a));
-        table.Add("CeilIntToDec", Kind.Int, a => SqlDecimal.Of(a.Integer));
-        table.Add("FloorIntToDec", Kind.Int, a => SqlDecimal.Of(a.Integer));
+        table.Add("Degrees", DatumKind.Real, a => Finite(a.Real * (180 / Math.PI), "degrees", a));
+        table.Add("CeilIntToDec", DatumKind.Int, a => SqlDecimal.Of(a.Integer));
+        table.Add("FloorIntToDec", DatumKind.Int, a => SqlDecimal.Of(a.Integer));
         table.Add("RandWithSeedFirstGen", Rand);
         table.Add("Conv", Conv);
     }
 
-    private static Evaluator Logarithm(Call call, Func<double, double> logarithm) =>
-        call.Map(Kind.Real, a => a.Real > 0 ? logarithm(a.Real) : InvalidLogarithm(call.Session));
+    private static Evaluator Logarithm(FunctionCall call, Func<double, double> logarithm) =>
+        call.Map(DatumKind.Real, a => a.Real > 0 ? logarithm(a.Real) : InvalidLogarithm(call.EvalContext));
 
-    private static Evaluator LogarithmToBase(Call call) => call.Map(Kind.Real, Kind.Real, (radix, a) =>
+    private static Evaluator LogarithmToBase(FunctionCall call) =>
+        call.Map(DatumKind.Real, DatumKind.Real, (radix, a) =>
         {
             if (radix.Real is <= 0 or 1 || a.Real <= 0)
-                return InvalidLogarithm(call.Session);
+                return InvalidLogarithm(call.EvalContext);
             return Math.Log(a.Real) / Math.Log(radix.Real);
         });
 
     // TiDB and MySQL warn. TiKV doesn't.
-    private static Datum InvalidLogarithm(Session session)
+    private static Datum InvalidLogarithm(EvalContext context)
     {
-        session.Warn(SqlError.InvalidLogarithm, "Invalid argument for logarithm");
+        context.Warn(SqlError.InvalidLogarithm, "Invalid argument for logarithm");
         return Datum.Null;
     }
 
@@ -63,10 +64,10 @@ internal static class MathFunctions
     /// <summary>
     /// Returns the first number of MySQL's generator. TiDB pushes down only a seed that isn't constant.
     /// </summary>
-    private static Evaluator Rand(Call call)
+    private static Evaluator Rand(FunctionCall call)
     {
         const uint Modulus = (1 << 30) - 1;
-        var argument = call.Argument(0, Kind.Int);
+        var argument = call.Argument(0, DatumKind.Int);
         return row =>
         {
             var value = argument(row);
@@ -77,14 +78,14 @@ internal static class MathFunctions
         };
     }
 
-    private static Evaluator Conv(Call call)
+    private static Evaluator Conv(FunctionCall call)
     {
         var literalBits = BitsOfLiteral(call[0]);
-        return call.Map(Kind.String, Kind.Int, Kind.Int, (number, from, to) =>
+        return call.Map(DatumKind.String, DatumKind.Int, DatumKind.Int, (number, from, to) =>
         {
             if (!IsBase(from.Bits) || !IsBase(to.Bits))
                 return Datum.Null;
-            call.Session.Spend(2L * number.Bytes.Length);
+            call.EvalContext.Spend(2L * number.Bytes.Length);
             var text = literalBits is null ? number.ToString() : ChangeBase(literalBits, 2, (int)from.Bits);
             return ChangeBase(text, (int)from.Bits, (int)to.Bits);
         });
@@ -98,7 +99,7 @@ internal static class MathFunctions
     /// </summary>
     private static string? BitsOfLiteral(Expression argument)
     {
-        if (argument is not { Type.IsBinary: true, Constant: { Kind: Kind.String } value })
+        if (argument is not { Type.IsBinary: true, Constant: { Kind: DatumKind.String } value })
             return null;
         if (argument.Type.Length != 3 * value.Bytes.Length)
             return null;
@@ -133,7 +134,7 @@ internal static class MathFunctions
             value = value * radix + (uint)digit;
             // TiDB and TiKV fail. MySQL takes the largest number.
             if (value > ulong.MaxValue)
-                throw SqlException.OutOfRange("BIGINT UNSIGNED", Session.Quote(text.ToString()));
+                throw SqlException.OutOfRange("BIGINT UNSIGNED", EvalContext.Quote(text.ToString()));
         }
 
         return (ulong)value;

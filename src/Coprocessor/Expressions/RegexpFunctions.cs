@@ -16,7 +16,7 @@ internal sealed class RegexpFunctions
     /// <summary>The work of finding and copying one match, besides its steps.</summary>
     private const int MatchWork = 8;
 
-    private readonly Session _session;
+    private readonly EvalContext _context;
     private readonly Evaluator[] _arguments;
     private readonly PatternFlags _collationFlags;
     private readonly int _groups;
@@ -30,9 +30,9 @@ internal sealed class RegexpFunctions
     /// <param name="groups">The number of groups whose positions the function needs, including the whole match.</param>
     /// <param name="strings">The number of strings that the function begins with.</param>
     /// <param name="defaults">The defaults of the integers that can follow. After them come the flags.</param>
-    private RegexpFunctions(Call call, int groups, int strings, params long[] defaults)
+    private RegexpFunctions(FunctionCall call, int groups, int strings, params long[] defaults)
     {
-        _session = call.Session;
+        _context = call.EvalContext;
         _groups = groups;
         // TiDB goes by the collation's name, even if its collations are switched off.
         var id = call.Type.CollationId;
@@ -40,7 +40,9 @@ internal sealed class RegexpFunctions
         _collationFlags = ignoresCase ? PatternFlags.IgnoreCase : PatternFlags.None;
         _defaults = [.. Enumerable.Repeat<Datum>("", strings), .. defaults.Select(value => (Datum)value), ""];
         if (call.Arguments.Length < strings || call.Arguments.Length > _defaults.Length)
-            throw RefusalException.Malformed("a function of regular expressions has too few or too many arguments");
+            throw UnsupportedRequestException.Malformed(
+                "a function of regular expressions has too few or too many arguments"
+            );
         _arguments = [.. call.Arguments.Select((_, i) => call.Argument(i, _defaults[i].Kind))];
     }
 
@@ -135,7 +137,7 @@ internal sealed class RegexpFunctions
         PatternMatcher matcher
     )
     {
-        _session.Spend(MatchWork + 2L * replacement.Length);
+        _context.Spend(MatchWork + 2L * replacement.Length);
         for (var i = 0; i < replacement.Length; i++)
         {
             if (replacement[i] != '\\')
@@ -156,7 +158,7 @@ internal sealed class RegexpFunctions
             // TiDB and TiKV also fail for a group that took no part in the match. MySQL inserts nothing.
             var group = matcher.FindGroup(replacement[i] - '0')
                 ?? throw PatternReader.Invalid("Substitution number is out of range");
-            _session.Spend(text[group].Length);
+            _context.Spend(text[group].Length);
             output.Write(text[group]);
         }
     }
@@ -177,7 +179,7 @@ internal sealed class RegexpFunctions
 
     private ReadOnlyMemory<byte> TextFrom(ReadOnlyMemory<byte> text, long position)
     {
-        _session.Spend(text.Length);
+        _context.Spend(text.Length);
         return text[OffsetOf(text.Span, position)..];
     }
 
@@ -194,17 +196,17 @@ internal sealed class RegexpFunctions
         var flags = ReadFlags(values[^1].Bytes);
         if (_last is { } last && last.Flags == flags && text.SequenceEqual(last.Text))
             return last.Matcher;
-        var matcher = new PatternMatcher(new PatternProgram(text, flags, _groups, _session), _session);
+        var matcher = new PatternMatcher(new PatternProgram(text, flags, _groups, _context), _context);
         if (_last is { } replaced)
-            _session.KeptBytes -= replaced.Text.Length + replaced.Matcher.MemoryBytes;
-        _session.KeptBytes += text.Length + matcher.MemoryBytes;
+            _context.KeptBytes -= replaced.Text.Length + replaced.Matcher.MemoryBytes;
+        _context.KeptBytes += text.Length + matcher.MemoryBytes;
         _last = (text.ToArray(), flags, matcher);
         return matcher;
     }
 
     private PatternFlags ReadFlags(ReadOnlySpan<byte> letters)
     {
-        _session.Spend(letters.Length);
+        _context.Spend(letters.Length);
         var flags = _collationFlags;
         foreach (var letter in letters)
         {

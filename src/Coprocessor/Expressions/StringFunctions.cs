@@ -13,45 +13,49 @@ internal static class StringFunctions
     public static void AddTo(Functions table)
     {
         table.Add("LikeSig", Like);
-        table.Add("Length", Kind.String, s => s.Bytes.Length);
-        table.Add("BitLength", Kind.String, s => 8L * s.Bytes.Length);
-        table.Add("ASCII", Kind.String, s => s.Bytes is [var first, ..] ? first : 0L);
-        table.Add("LTrim", Kind.String, s => s.Memory.TrimStart((byte)' '));
-        table.Add("RTrim", Kind.String, s => s.Memory.TrimEnd((byte)' '));
-        table.Add("Upper", Kind.String, s => s);
-        table.Add("Lower", Kind.String, s => s);
+        table.Add("Length", DatumKind.String, s => s.Bytes.Length);
+        table.Add("BitLength", DatumKind.String, s => 8L * s.Bytes.Length);
+        table.Add("ASCII", DatumKind.String, s => s.Bytes is [var first, ..] ? first : 0L);
+        table.Add("LTrim", DatumKind.String, s => s.Memory.TrimStart((byte)' '));
+        table.Add("RTrim", DatumKind.String, s => s.Memory.TrimEnd((byte)' '));
+        table.Add("Upper", DatumKind.String, s => s);
+        table.Add("Lower", DatumKind.String, s => s);
         table.Add("UpperUTF8", call => ChangeCase(call, ToUpper));
         table.Add("LowerUTF8", call => ChangeCase(call, ToLower));
-        table.Add("Concat", call => Concat(call.Rest(0, Kind.String), separator: null, call.Session));
-        table.Add("ConcatWS", call => Concat(call.Rest(1, Kind.String), call.Argument(0, Kind.String), call.Session));
+        table.Add("Concat", call => Concat(call.Rest(0, DatumKind.String), separator: null, call.EvalContext));
+        table.Add("ConcatWS", call =>
+            Concat(call.Rest(1, DatumKind.String), call.Argument(0, DatumKind.String), call.EvalContext)
+        );
         table.Add("Replace", call =>
-            call.Map(Kind.String, Kind.String, Kind.String, (s, from, to) =>
-                Replace(s.Bytes, from.Bytes, to.Bytes, call.Session)
+            call.Map(DatumKind.String, DatumKind.String, DatumKind.String, (s, from, to) =>
+                Replace(s.Bytes, from.Bytes, to.Bytes, call.EvalContext)
             )
         );
         table.Add("Elt", Elt);
-        table.Add("Space", call => call.Map(Kind.Int, count => Space(count.Bits, call.Session)));
-        table.Add("UncompressedLength", call => call.Map(Kind.String, s => UncompressedLength(s.Bytes, call.Session)));
-        table.Add("UUID", call => _ => call.Session.Uuids.Next());
-        table.Add("HexIntArg", Kind.Int, n => $"{n.Bits:X}");
+        table.Add("Space", call => call.Map(DatumKind.Int, count => Space(count.Bits, call.EvalContext)));
+        table.Add("UncompressedLength", call =>
+            call.Map(DatumKind.String, s => UncompressedLength(s.Bytes, call.EvalContext))
+        );
+        table.Add("UUID", call => _ => call.EvalContext.Uuids.Next());
+        table.Add("HexIntArg", DatumKind.Int, n => $"{n.Bits:X}");
         table.Add("HexStrArg", call => ReadAll(call, s => Convert.ToHexString(s.Bytes)));
         table.Add("CRC32", call => ReadAll(call, s => (long)Crc32.HashToUInt32(s.Bytes)));
         table.Add("MD5", call => ReadAll(call, s => Convert.ToHexStringLower(MD5.HashData(s.Bytes))));
         table.Add("SHA1", call => ReadAll(call, s => Convert.ToHexStringLower(SHA1.HashData(s.Bytes))));
         foreach (var (suffix, isText) in new[] { ("", false), ("UTF8", true) })
         {
-            table.Add($"CharLength{suffix}", Kind.String, s => LengthOf(s, isText));
+            table.Add($"CharLength{suffix}", DatumKind.String, s => LengthOf(s, isText));
             table.Add($"Reverse{suffix}", call => ReadAll(call, s => Reverse(s, isText)));
             table.Add($"Right{suffix}", call =>
-                call.Map(Kind.String, Kind.Int, (s, count) =>
+                call.Map(DatumKind.String, DatumKind.Int, (s, count) =>
                     Substring(s, isText, -Math.Clamp(count.Bits, 0, LengthOf(s, isText)))
                 )
             );
             table.Add($"Substring2Args{suffix}", call =>
-                call.Map(Kind.String, Kind.Int, (s, from) => Substring(s, isText, from.Bits))
+                call.Map(DatumKind.String, DatumKind.Int, (s, from) => Substring(s, isText, from.Bits))
             );
             table.Add($"Substring3Args{suffix}", call =>
-                call.Map(Kind.String, Kind.Int, Kind.Int, (s, from, count) =>
+                call.Map(DatumKind.String, DatumKind.Int, DatumKind.Int, (s, from, count) =>
                     Substring(s, isText, from.Bits, count.Bits)
                 )
             );
@@ -59,21 +63,25 @@ internal static class StringFunctions
     }
 
     /// <summary>Applies a function whose work grows with the length of its argument.</summary>
-    private static Evaluator ReadAll(Call call, Func<Datum, Datum> function) => call.Map(Kind.String, text =>
+    private static Evaluator ReadAll(FunctionCall call, Func<Datum, Datum> function) =>
+        call.Map(DatumKind.String, text =>
         {
-            call.Session.Spend(2L * text.Bytes.Length);
+            call.EvalContext.Spend(2L * text.Bytes.Length);
             return function(text);
         });
 
-    private static Evaluator Like(Call call)
+    private static Evaluator Like(FunctionCall call)
     {
         var collation = Collation.Of(call.Type.CollationId);
-        var escape = call[2].Constant?.Bits ?? throw RefusalException.Malformed("the escape character is no constant");
+        var escape = call[2].Constant?.Bits
+            ?? throw UnsupportedRequestException.Malformed("the escape character is no constant");
         var parse = call.Parser(1, pattern => new LikePattern(pattern.Bytes, (byte)escape, collation));
-        return call.Map(Kind.String, Kind.String, (text, pattern) => parse(pattern).Matches(text.Bytes, call.Session));
+        return call.Map(DatumKind.String, DatumKind.String, (text, pattern) =>
+            parse(pattern).Matches(text.Bytes, call.EvalContext)
+        );
     }
 
-    private static Evaluator ChangeCase(Call call, Func<Rune, Rune> change)
+    private static Evaluator ChangeCase(FunctionCall call, Func<Rune, Rune> change)
     {
         var isGbk = Collation.IsGbk(call[0].Type.CollationId);
         return ReadAll(call, text => Utf8Text.Map(text.Bytes, ChangeOld));
@@ -113,7 +121,7 @@ internal static class StringFunctions
                 or (>= 0x16EA0 and <= 0x16EB8);
 
     /// <param name="separator">With a separator, NULL is skipped. Without one, it makes the result NULL.</param>
-    private static Evaluator Concat(Evaluator[] parts, Evaluator? separator, Session session) =>
+    private static Evaluator Concat(Evaluator[] parts, Evaluator? separator, EvalContext context) =>
         row =>
         {
             var between = separator?.Invoke(row) ?? "";
@@ -123,7 +131,7 @@ internal static class StringFunctions
             {
                 if (part(row) is not { IsNull: false } text || between.IsNull)
                     continue;
-                session.Spend(between.Bytes.Length + text.Bytes.Length);
+                context.Spend(between.Bytes.Length + text.Bytes.Length);
                 if (count > 0)
                     output.Write(between.Bytes);
                 count++;
@@ -137,10 +145,10 @@ internal static class StringFunctions
         ReadOnlySpan<byte> text,
         ReadOnlySpan<byte> from,
         ReadOnlySpan<byte> to,
-        Session session
+        EvalContext context
     )
     {
-        session.Spend(text.Length + (long)text.Count(from) * to.Length);
+        context.Spend(text.Length + (long)text.Count(from) * to.Length);
         var output = new ArrayBufferWriter<byte>();
         for (; !from.IsEmpty && text.IndexOf(from) is >= 0 and var found; text = text[(found + from.Length)..])
         {
@@ -152,30 +160,30 @@ internal static class StringFunctions
         return output.WrittenMemory;
     }
 
-    private static Evaluator Elt(Call call)
+    private static Evaluator Elt(FunctionCall call)
     {
-        var position = call.Argument(0, Kind.Int);
-        var items = call.Rest(1, Kind.String);
+        var position = call.Argument(0, DatumKind.Int);
+        var items = call.Rest(1, DatumKind.String);
         return row =>
             position(row) is { IsNull: false, Bits: > 0 and var n } && n <= items.Length
                 ? items[n - 1](row)
                 : Datum.Null;
     }
 
-    private static Datum Space(long count, Session session)
+    private static Datum Space(long count, EvalContext context)
     {
         // TiDB doesn't send max_allowed_packet, so this is its default.
         const int MaxPacketBytes = 64 << 20;
         const int MaxSpaces = 16 << 20;
         if (count > MaxPacketBytes)
-            session.ReportTruncation(
+            context.ReportTruncation(
                 SqlError.PacketTooLarge,
                 $"Result of space() was larger than max_allowed_packet ({MaxPacketBytes}) - truncated"
             );
         if (count > MaxSpaces)
             return Datum.Null;
         var length = (int)Math.Max(count, 0);
-        session.Spend(length);
+        context.Spend(length);
         var spaces = new byte[length];
         Array.Fill(spaces, (byte)' ');
         return spaces;
@@ -184,12 +192,12 @@ internal static class StringFunctions
     /// <summary>
     /// Reads the length that <c>COMPRESS</c> writes before its data. MySQL ignores the two highest bits.
     /// </summary>
-    private static long UncompressedLength(ReadOnlySpan<byte> compressed, Session session)
+    private static long UncompressedLength(ReadOnlySpan<byte> compressed, EvalContext context)
     {
         if (compressed.Length > sizeof(uint))
             return BinaryPrimitives.ReadUInt32LittleEndian(compressed);
         if (!compressed.IsEmpty)
-            session.Warn(SqlError.CorruptCompressedData, "ZLIB: Input data corrupted");
+            context.Warn(SqlError.CorruptCompressedData, "ZLIB: Input data corrupted");
         return 0;
     }
 

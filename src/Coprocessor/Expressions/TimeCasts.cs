@@ -6,7 +6,7 @@ namespace TiKvActors.Coprocessor.Expressions;
 /// Converts values to dates, date-times and durations, and those to integers. TiDB doesn't send the SQL mode, so these
 /// casts assume its default: NO_ZERO_DATE, and not ALLOW_INVALID_DATES.
 /// </summary>
-internal sealed class TimeCasts(Call call)
+internal sealed class TimeCasts(FunctionCall call)
 {
     /// <summary>838:59:59 as a number.</summary>
     private const long MaxDurationNumber = 838_59_59;
@@ -16,7 +16,7 @@ internal sealed class TimeCasts(Call call)
 
     private readonly SqlType _from = call[0].Type;
     private readonly SqlType _to = call.Type;
-    private readonly Session _session = call.Session;
+    private readonly EvalContext _context = call.EvalContext;
 
     public static void AddTo(Functions table)
     {
@@ -26,22 +26,22 @@ internal sealed class TimeCasts(Call call)
             table.Add($"Cast{source}AsDuration", call => call.Map(source, new TimeCasts(call).AsDuration));
         }
 
-        table.Add("CastTimeAsInt", call => call.Map(Kind.Time, new TimeCasts(call).TimeAsInteger));
-        table.Add("CastDurationAsInt", call => call.Map(Kind.Duration, new TimeCasts(call).DurationAsInteger));
+        table.Add("CastTimeAsInt", call => call.Map(DatumKind.Time, new TimeCasts(call).TimeAsInteger));
+        table.Add("CastDurationAsInt", call => call.Map(DatumKind.Duration, new TimeCasts(call).DurationAsInteger));
     }
 
     private static string TextOf(Datum value) =>
         value.Kind switch
         {
-            Kind.Real => NumberText.FormatPlain(value.Real),
-            Kind.Json => ((Datum)JsonText.Unquote(value.Json.Bytes)).ToString(),
+            DatumKind.Real => NumberText.FormatPlain(value.Real),
+            DatumKind.Json => ((Datum)JsonText.Unquote(value.Json.Bytes)).ToString(),
             _ => value.ToString(),
         };
 
     private static SqlTime TimeIn(Json json) =>
         new SqlTime((ulong)json.Bits) is { Year: <= SqlCalendar.MaxYear, Month: <= 12 } time
             ? time
-            : throw RefusalException.Malformed("a JSON value has an impossible date");
+            : throw UnsupportedRequestException.Malformed("a JSON value has an impossible date");
 
     private static SqlException CannotRound(SqlTime time) =>
         new(SqlError.TruncatedWrongValue, $"Incorrect time value: '{time}'");
@@ -49,12 +49,12 @@ internal sealed class TimeCasts(Call call)
     private Datum AsTime(Datum value) =>
         value.Kind switch
         {
-            Kind.Int when _from.Code == ColumnType.Year => FromYear(value.Bits),
-            Kind.Int => Fit(TimeParser.Parse(value.Bits, _session), value.Bits == 0 ? 0 : _to.Fsp, value),
-            Kind.Real or Kind.Decimal => FromNumber(value),
-            Kind.Time => FromTime(value.Time),
-            Kind.Duration => FromDuration(value.Duration),
-            Kind.Json => FromJson(value.Json),
+            DatumKind.Int when _from.Code == ColumnType.Year => FromYear(value.Bits),
+            DatumKind.Int => Fit(TimeParser.Parse(value.Bits, _context), value.Bits == 0 ? 0 : _to.Fsp, value),
+            DatumKind.Real or DatumKind.Decimal => FromNumber(value),
+            DatumKind.Time => FromTime(value.Time),
+            DatumKind.Duration => FromDuration(value.Duration),
+            DatumKind.Json => FromJson(value.Json),
             _ => FromText(value),
         };
 
@@ -63,9 +63,9 @@ internal sealed class TimeCasts(Call call)
     private Datum Fit(SqlTime? time, int fsp, Datum original)
     {
         if (time is not { Year: <= SqlCalendar.MaxYear } valid)
-            return _session.RejectTime(original.ToString());
-        if (_to.Code == ColumnType.Timestamp && !SqlCalendar.IsTimestamp(valid, _session.Zone))
-            return _session.RejectTime(original.ToString());
+            return _context.RejectTime(original.ToString());
+        if (_to.Code == ColumnType.Timestamp && !SqlCalendar.IsTimestamp(valid, _context.Zone))
+            return _context.RejectTime(original.ToString());
         return _to.Code == ColumnType.Date ? valid.Date : valid.As(_to.Code, fsp);
     }
 
@@ -75,38 +75,38 @@ internal sealed class TimeCasts(Call call)
         {
             0 => new SqlTime(0).Date,
             > 0 and <= SqlCalendar.MaxYear => SqlTime.Of((int)year, 0, 0),
-            _ => _session.RejectTime($"{year}"),
+            _ => _context.RejectTime($"{year}"),
         };
 
     private Datum FromNumber(Datum number)
     {
         // TiDB's zero has no fractional digits, and for a double it is never a plain date.
         var text = TextOf(number);
-        if (number.Kind == Kind.Real && text == "0")
+        if (number.Kind == DatumKind.Real && text == "0")
             return new SqlTime(0);
         if (text.StartsWith("0.0", StringComparison.Ordinal))
             return Fit(new SqlTime(0), fsp: 0, number);
-        return Fit(TimeParser.ParseNumber(text, _to.Fsp, _session), _to.Fsp, number);
+        return Fit(TimeParser.ParseNumber(text, _to.Fsp, _context), _to.Fsp, number);
     }
 
     private Datum FromText(Datum text)
     {
-        var time = TimeParser.Parse(text.ToString(), _to.Fsp, _session);
+        var time = TimeParser.Parse(text.ToString(), _to.Fsp, _context);
         return Fit(time is { IsZero: true } ? null : time, _to.Fsp, text);
     }
 
     private Datum FromTime(SqlTime time)
     {
         // When the type changes, TiDB rejects a stored date such as 2025-02-31. MySQL and TiKV don't.
-        if (time.Type != _to.Code && TimeParser.Accept(time, _session) is null)
-            return _session.RejectTime(time.ToString());
+        if (time.Type != _to.Code && TimeParser.Accept(time, _context) is null)
+            return _context.RejectTime(time.ToString());
         var rounded = SqlCalendar.Round(time.As(_to.Code, time.Fsp), _to.Fsp) ?? throw CannotRound(time);
         return Fit(rounded, rounded.Fsp, time);
     }
 
     private Datum FromDuration(SqlDuration duration)
     {
-        var time = SqlCalendar.Add(_session.Now.Date, duration.TotalMicroseconds);
+        var time = SqlCalendar.Add(_context.Now.Date, duration.TotalMicroseconds);
         if (time is { } exact && _to.Code != ColumnType.Date)
             time = SqlCalendar.Round(exact, _to.Fsp);
         return Fit(time, _to.Fsp, duration.Format(SqlTime.MaxFsp));
@@ -119,28 +119,28 @@ internal sealed class TimeCasts(Call call)
             // TiDB and TiKV hide the further digits. MySQL rounds.
             JsonType.DateTime or JsonType.Timestamp => Fit(TimeIn(json), _to.Fsp, json),
             JsonType.Duration => FromDuration(new SqlDuration(json.Bits)),
-            JsonType.String => Fit(TimeParser.Parse(TextOf(json), _to.Fsp, _session), _to.Fsp, json),
-            _ => _session.RejectTime(JsonText.Format(json)),
+            JsonType.String => Fit(TimeParser.Parse(TextOf(json), _to.Fsp, _context), _to.Fsp, json),
+            _ => _context.RejectTime(JsonText.Format(json)),
         };
 
     private Datum AsDuration(Datum value) =>
         value.Kind switch
         {
-            Kind.Int => IntegerAsDuration(value.Bits),
-            Kind.Time => value.Time.TimeOfDay.Round(_to.Fsp),
-            Kind.Duration => value.Duration.Round(_to.Fsp),
-            Kind.Json => JsonAsDuration(value.Json),
-            _ => ParseDuration(TextOf(value), acceptsInexact: value.Kind == Kind.String),
+            DatumKind.Int => IntegerAsDuration(value.Bits),
+            DatumKind.Time => value.Time.TimeOfDay.Round(_to.Fsp),
+            DatumKind.Duration => value.Duration.Round(_to.Fsp),
+            DatumKind.Json => JsonAsDuration(value.Json),
+            _ => ParseDuration(TextOf(value), acceptsInexact: value.Kind == DatumKind.String),
         };
 
     private Datum IntegerAsDuration(long number)
     {
         if (number is >= -MaxDurationNumber and <= MaxDurationNumber)
             return ParseDuration(((Datum)number).ToString(), acceptsInexact: false);
-        var time = number >= FirstDateTimeNumber ? TimeParser.Parse(number, _session) : null;
+        var time = number >= FirstDateTimeNumber ? TimeParser.Parse(number, _context) : null;
         if (time is { LacksMonthOrDay: false } valid)
             return valid.TimeOfDay;
-        _session.ReportTruncation(SqlError.OutOfRange, $"Duration value is out of range in '{number}'");
+        _context.ReportTruncation(SqlError.OutOfRange, $"Duration value is out of range in '{number}'");
         return Datum.Null;
     }
 
@@ -156,17 +156,17 @@ internal sealed class TimeCasts(Call call)
 
     private Datum ParseDuration(string text, bool acceptsInexact)
     {
-        var duration = DurationParser.Parse(text, _to.Fsp, _session, out var isExact);
+        var duration = DurationParser.Parse(text, _to.Fsp, _context, out var isExact);
         if (duration is null || !(isExact || acceptsInexact))
             return RejectDuration(text);
         if (!isExact)
-            _session.ReportTruncation("time", text);
+            _context.ReportTruncation("time", text);
         return duration.Value;
     }
 
     private Datum RejectDuration(string text)
     {
-        _session.ReportTruncation("time", text);
+        _context.ReportTruncation("time", text);
         return Datum.Null;
     }
 
@@ -178,6 +178,6 @@ internal sealed class TimeCasts(Call call)
 
     private Datum DurationAsInteger(Datum value) =>
         _to.Code == ColumnType.Year
-            ? SqlCalendar.Add(_session.Now.Date, value.Duration.TotalMicroseconds)?.Year ?? Datum.Null
+            ? SqlCalendar.Add(_context.Now.Date, value.Duration.TotalMicroseconds)?.Year ?? Datum.Null
             : (long)value.Duration.Round(fsp: 0).ToNumber(fsp: 0).IntegerPart;
 }

@@ -20,63 +20,65 @@ internal static class TimeFunctions
 
     public static void AddTo(Functions table)
     {
-        table.Add("Year", Kind.Time, t => t.Time.Year);
-        table.Add("Month", Kind.Time, t => t.Time.Month);
-        table.Add("DayOfMonth", Kind.Time, t => t.Time.Day);
-        table.Add("Hour", Kind.Duration, d => d.Duration.Hour);
-        table.Add("Minute", Kind.Duration, d => d.Duration.Minute);
-        table.Add("Second", Kind.Duration, d => d.Duration.Second);
-        table.Add("MicroSecond", Kind.Duration, d => d.Duration.Microsecond);
-        table.Add("TimeToSec", Kind.Duration, d => d.Duration.TotalSeconds);
+        table.Add("Year", DatumKind.Time, t => t.Time.Year);
+        table.Add("Month", DatumKind.Time, t => t.Time.Month);
+        table.Add("DayOfMonth", DatumKind.Time, t => t.Time.Day);
+        table.Add("Hour", DatumKind.Duration, d => d.Duration.Hour);
+        table.Add("Minute", DatumKind.Duration, d => d.Duration.Minute);
+        table.Add("Second", DatumKind.Duration, d => d.Duration.Second);
+        table.Add("MicroSecond", DatumKind.Duration, d => d.Duration.Microsecond);
+        table.Add("TimeToSec", DatumKind.Duration, d => d.Duration.TotalSeconds);
         table.Add("DayOfWeek", call => OfDay(call, day => (int)day.DayOfWeek + 1));
         table.Add("DayOfYear", call => OfDay(call, day => day.DayOfYear));
         table.Add("WeekOfYear", call => OfDay(call, day => day.WeekOf(IsoWeeks).Week));
         table.Add("WeekWithoutMode", call => OfDay(call, day => day.WeekOf(mode: 0).Week));
         table.Add("WeekWithMode", call =>
-            call.Map(Kind.Time, Kind.Int, (t, mode) =>
-                IsDay(t.Time, call.Session) ? t.Time.WeekOf(mode.Bits).Week : Datum.Null
+            call.Map(DatumKind.Time, DatumKind.Int, (t, mode) =>
+                IsDay(t.Time, call.EvalContext) ? t.Time.WeekOf(mode.Bits).Week : Datum.Null
             )
         );
         table.Add("Date", call => OfDate(call, time => time.Date));
         table.Add("MonthName", call => OfDate(call, time => time.Month == 0 ? Datum.Null : FormatPart(time, 'M')));
-        table.Add("FromDays", Kind.Int, days => FromDays(days.Bits));
-        table.Add("MakeDate", Kind.Int, (year, day) => MakeDate(year.Bits, day.Bits));
+        table.Add("FromDays", DatumKind.Int, days => FromDays(days.Bits));
+        table.Add("MakeDate", DatumKind.Int, (year, day) => MakeDate(year.Bits, day.Bits));
         table.Add("MakeTime", call =>
-            call.Map(Kind.Int, Kind.Int, Kind.Real, (h, m, s) => MakeTime(h.Integer, m.Bits, s.Real, call.Type.Fsp))
+            call.Map(DatumKind.Int, DatumKind.Int, DatumKind.Real, (h, m, s) =>
+                MakeTime(h.Integer, m.Bits, s.Real, call.Type.Fsp)
+            )
         );
         table.Add("SysDateWithFsp", SysDate);
         table.Add("SysDateWithoutFsp", SysDate);
-        table.Add("DateDiff", Kind.Time, (a, b) =>
+        table.Add("DateDiff", DatumKind.Time, (a, b) =>
             a.Time.LacksMonthOrDay || b.Time.LacksMonthOrDay ? Datum.Null : a.Time.DayNumber - b.Time.DayNumber
         );
         table.Add("DateFormatSig", call =>
-            call.Map(Kind.Time, Kind.String, (t, format) => Format(t.Time, format, call.Session))
+            call.Map(DatumKind.Time, DatumKind.String, (t, format) => Format(t.Time, format, call.EvalContext))
         );
     }
 
-    private static Evaluator OfDay(Call call, Func<SqlTime, int> function) =>
-        call.Map(Kind.Time, value => IsDay(value.Time, call.Session) ? function(value.Time) : Datum.Null);
+    private static Evaluator OfDay(FunctionCall call, Func<SqlTime, int> function) =>
+        call.Map(DatumKind.Time, value => IsDay(value.Time, call.EvalContext) ? function(value.Time) : Datum.Null);
 
     /// <summary>
     /// Rejects the zero date, as TiDB does with NO_ZERO_DATE, unless it is in a column. An application that stores it
     /// runs without that mode, and MySQL accepts a stored DATETIME in any mode. TiKV always rejects it.
     /// </summary>
-    private static Evaluator OfDate(Call call, Func<SqlTime, Datum> function)
+    private static Evaluator OfDate(FunctionCall call, Func<SqlTime, Datum> function)
     {
         // A statement that allows no zero in a date certainly has NO_ZERO_DATE.
-        var rejectsZero = !call[0].IsColumn || !call.Session.AllowsZeroInDate;
-        return call.Map(Kind.Time, t =>
-            t.Time.IsZero && rejectsZero ? call.Session.RejectTime(t.ToString()) : function(t.Time)
+        var rejectsZero = !call[0].IsColumn || !call.EvalContext.AllowsZeroInDate;
+        return call.Map(DatumKind.Time, t =>
+            t.Time.IsZero && rejectsZero ? call.EvalContext.RejectTime(t.ToString()) : function(t.Time)
         );
     }
 
     /// <summary>
     /// Returns whether a date has a place in the calendar, and reports it if not, as TiDB and TiKV do. MySQL doesn't.
     /// </summary>
-    private static bool IsDay(SqlTime time, Session session)
+    private static bool IsDay(SqlTime time, EvalContext context)
     {
         if (time.LacksMonthOrDay)
-            session.RejectTime(time.ToString());
+            context.RejectTime(time.ToString());
         return !time.LacksMonthOrDay;
     }
 
@@ -109,23 +111,23 @@ internal static class TimeFunctions
     }
 
     /// <summary>MySQL and TiKV cut off the further digits. TiDB rounds, and so can be ahead of the clock.</summary>
-    private static Evaluator SysDate(Call call)
+    private static Evaluator SysDate(FunctionCall call)
     {
-        var now = call.Session.Now;
+        var now = call.EvalContext.Now;
         var unit = (long)SqlDecimal.PowerOfTen(SqlTime.MaxFsp - call.Type.Fsp);
         var clock = now.TimeOfDay.TotalMicroseconds / unit * unit;
         Datum value = SqlTime.Of(now.Year, now.Month, now.Day, clock).As(ColumnType.DateTime, call.Type.Fsp);
         return _ => value;
     }
 
-    private static Datum Format(SqlTime time, Datum format, Session session)
+    private static Datum Format(SqlTime time, Datum format, EvalContext context)
     {
         // Dates without a month or day follow TiDB. MySQL formats them, and TiKV reports them all.
         if (format.Bytes is [(byte)'0'])
             return format;
-        if (time is { IsZero: true, Fsp: 0 } || !IsDay(time, session))
+        if (time is { IsZero: true, Fsp: 0 } || !IsDay(time, context))
             return Datum.Null;
-        session.Spend(8L * format.Bytes.Length);
+        context.Spend(8L * format.Bytes.Length);
         return Format(time, Encoding.UTF8.GetString(Utf8Text.Repair(format.Memory).Span));
     }
 

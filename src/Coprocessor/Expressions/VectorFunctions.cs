@@ -13,21 +13,23 @@ internal static class VectorFunctions
 
     public static void AddTo(Functions table)
     {
-        table.Add("VecDimsSig", Kind.Vector, vector => ElementsOf(vector).Length);
-        table.Add("VecAsTextSig", call => call.Map(Kind.Vector, vector => Format(vector, call.Session)));
-        table.Add("VecL2NormSig", call => call.Map(Kind.Vector, vector => Norm(vector, call.Session)));
+        table.Add("VecDimsSig", DatumKind.Vector, vector => ElementsOf(vector).Length);
+        table.Add("VecAsTextSig", call => call.Map(DatumKind.Vector, vector => Format(vector, call.EvalContext)));
+        table.Add("VecL2NormSig", call => call.Map(DatumKind.Vector, vector => Norm(vector, call.EvalContext)));
         table.Add("VecL1DistanceSig", call => Measure(call, L1Distance));
         table.Add("VecL2DistanceSig", call => Measure(call, L2Distance));
         table.Add("VecNegativeInnerProductSig", call => Measure(call, (a, b) => -InnerProduct(a, b)));
         table.Add("VecCosineDistanceSig", call => Measure(call, CosineDistance));
-        table.Add("CastVectorFloat32AsVectorFloat32", call => call.Map(Kind.Vector, vector => Fit(vector, call.Type)));
+        table.Add("CastVectorFloat32AsVectorFloat32", call =>
+            call.Map(DatumKind.Vector, vector => Fit(vector, call.Type))
+        );
     }
 
     /// <summary>Returns a string such as <c>[1,2.5]</c>.</summary>
-    public static string Format(Datum vector, Session session)
+    public static string Format(Datum vector, EvalContext context)
     {
         // An element of four bytes can have 48 characters.
-        session.Spend(12L * vector.Bytes.Length);
+        context.Spend(12L * vector.Bytes.Length);
         return $"[{string.Join(',', ElementsOf(vector).ToArray().Select(NumberText.FormatPlain))}]";
     }
 
@@ -44,8 +46,8 @@ internal static class VectorFunctions
         return vector;
     }
 
-    private static Evaluator Measure(Call call, Distance distance) =>
-        call.Map(Kind.Vector, Kind.Vector, (left, right) =>
+    private static Evaluator Measure(FunctionCall call, Distance distance) =>
+        call.Map(DatumKind.Vector, DatumKind.Vector, (left, right) =>
         {
             var a = ElementsOf(left);
             var b = ElementsOf(right);
@@ -54,15 +56,15 @@ internal static class VectorFunctions
                     SqlError.Unknown,
                     $"vectors have different dimensions: {a.Length} and {b.Length}"
                 );
-            call.Session.Spend(a.Length);
+            call.EvalContext.Spend(a.Length);
             var result = distance(a, b);
             return double.IsNaN(result) ? Datum.Null : result;
         });
 
-    private static double Norm(Datum vector, Session session)
+    private static double Norm(Datum vector, EvalContext context)
     {
         var elements = ElementsOf(vector);
-        session.Spend(elements.Length);
+        context.Spend(elements.Length);
         var sum = 0.0;
         foreach (double element in elements)
             sum += element * element;

@@ -21,7 +21,7 @@ internal sealed class PatternMatcher
     private static readonly CharacterSet _word = CharacterClasses.FindPerl('w')!;
 
     private readonly PatternProgram _program;
-    private readonly Session _session;
+    private readonly EvalContext _context;
 
     /// <summary>The slots of the path that <see cref="Follow"/> is on.</summary>
     private readonly int[] _path;
@@ -30,22 +30,22 @@ internal sealed class PatternMatcher
     private readonly int[] _found;
 
     /// <summary>The backtracking stack of <see cref="Follow"/>. Each state adds at most one entry.</summary>
-    private readonly Detour[] _detours;
+    private readonly BacktrackEntry[] _detours;
 
     private StateList _current;
     private StateList _next;
 
-    public PatternMatcher(PatternProgram program, Session session)
+    public PatternMatcher(PatternProgram program, EvalContext context)
     {
         var states = program.Code.Length;
         var ownBytes = (long)states * sizeof(int) * (2 * (program.Slots + 2) + 2);
-        session.Spend(ownBytes);
+        context.Spend(ownBytes);
         MemoryBytes = program.MemoryBytes + ownBytes;
         _program = program;
-        _session = session;
+        _context = context;
         _path = new int[program.Slots];
         _found = new int[program.Slots];
-        _detours = new Detour[states];
+        _detours = new BacktrackEntry[states];
         _current = new StateList(states, program.Slots);
         _next = new StateList(states, program.Slots);
     }
@@ -112,14 +112,14 @@ internal sealed class PatternMatcher
                 Follow(_current, _program.Start, text, position);
             }
 
-            _session.Spend((_current.Count + 1L) * (StateWork + _program.Slots / 4));
+            _context.Spend((_current.Count + 1L) * (StateWork + _program.Slots / 4));
             var rest = text[position..];
             var character = rest.IsEmpty ? Unset : Utf8Text.Take(ref rest);
             position = text.Length - rest.Length;
             isFound |= Step(character, text, position);
             if (character == Unset || (isFound && (_current.Count == 0 || _program.Slots == 0)))
             {
-                _session.Spend(StateWork * (long)_current.Count);
+                _context.Spend(StateWork * (long)_current.Count);
                 return isFound;
             }
         }
@@ -132,7 +132,7 @@ internal sealed class PatternMatcher
         if (position == 0 || _program.FirstBytes is not { } firstBytes)
             return true;
         var distance = text[position..].IndexOfAny(firstBytes);
-        _session.Spend(distance < 0 ? text.Length - position : distance);
+        _context.Spend(distance < 0 ? text.Length - position : distance);
         position += Math.Max(distance, 0);
         return distance >= 0;
     }
@@ -148,7 +148,7 @@ internal sealed class PatternMatcher
         for (var i = 0; i < _current.Count && !isAccepted; i++)
         {
             ref readonly var instruction = ref _program.Code[_current[i]];
-            if (instruction.Operation == Operation.Accept)
+            if (instruction.OpCode == OpCode.Accept)
             {
                 _current.SlotsAt(i).CopyTo(_found);
                 isAccepted = true;
@@ -174,18 +174,18 @@ internal sealed class PatternMatcher
             {
                 ref readonly var instruction = ref _program.Code[state];
                 state = instruction.Next;
-                switch (instruction.Operation)
+                switch (instruction.OpCode)
                 {
-                    case Operation.Split:
-                        _detours[detours++] = new Detour(Slot: Unset, instruction.Operand);
+                    case OpCode.Split:
+                        _detours[detours++] = new BacktrackEntry(Slot: Unset, instruction.Operand);
                         continue;
-                    case Operation.Save:
-                        _detours[detours++] = new Detour(instruction.Operand, _path[instruction.Operand]);
+                    case OpCode.Save:
+                        _detours[detours++] = new BacktrackEntry(instruction.Operand, _path[instruction.Operand]);
                         _path[instruction.Operand] = position;
                         continue;
-                    case Operation.Assert when AnchorsAt(text, position).HasFlag((Anchors)instruction.Operand):
+                    case OpCode.Assert when AnchorsAt(text, position).HasFlag((Anchors)instruction.Operand):
                         continue;
-                    case Operation.Take or Operation.Accept:
+                    case OpCode.Take or OpCode.Accept:
                         _path.AsSpan().CopyTo(states.SlotsAt(states.Count - 1));
                         break;
                 }
@@ -202,7 +202,7 @@ internal sealed class PatternMatcher
     }
 
     /// <summary>The former value of a slot or, without a slot, the second state of a split.</summary>
-    private readonly record struct Detour(int Slot, int Value);
+    private readonly record struct BacktrackEntry(int Slot, int Value);
 
     /// <summary>
     /// States with their slots, in the order in which they were added. Clearing it takes constant time.

@@ -47,13 +47,19 @@ internal sealed partial class PatternParser
 
     /// <returns>The tree, and the number of groups that capture.</returns>
     /// <exception cref="SqlException">The pattern is invalid.</exception>
-    /// <exception cref="RefusalException">The pattern is too large, or has a class that is not implemented.</exception>
-    public static (PatternNode Root, int Groups) Parse(ReadOnlySpan<byte> pattern, PatternFlags flags, Session session)
+    /// <exception cref="UnsupportedRequestException">
+    /// The pattern is too large, or has a class that is not implemented.
+    /// </exception>
+    public static (PatternNode Root, int Groups) Parse(
+        ReadOnlySpan<byte> pattern,
+        PatternFlags flags,
+        EvalContext context
+    )
     {
-        session.Spend(BytesPerCharacter * (long)pattern.Length);
+        context.Spend(BytesPerCharacter * (long)pattern.Length);
         if (!System.Text.Unicode.Utf8.IsValid(pattern))
             throw PatternReader.Invalid("invalid UTF-8");
-        var reader = new PatternReader(Encoding.UTF8.GetString(pattern), session);
+        var reader = new PatternReader(Encoding.UTF8.GetString(pattern), context);
         var parser = new PatternParser(reader, flags);
         var root = parser.ReadChoice();
         if (!reader.Rest.IsEmpty)
@@ -61,7 +67,7 @@ internal sealed partial class PatternParser
         return (root, parser._groups);
     }
 
-    private static RefusalException TooDeep() =>
+    private static UnsupportedRequestException TooDeep() =>
         new($"a regular expression is nested more than {MaxHeight} levels deep");
 
     private static PatternNode CheckHeight(PatternNode node) => node.Height <= MaxHeight ? node : throw TooDeep();

@@ -4,7 +4,7 @@ using static TiKvActors.Coprocessor.Patterns.PatternNode;
 
 namespace TiKvActors.Coprocessor.Patterns;
 
-internal enum Operation : byte
+internal enum OpCode : byte
 {
     Accept,
 
@@ -23,12 +23,7 @@ internal enum Operation : byte
 
 /// <param name="Next">The index of the next instruction.</param>
 /// <param name="Operand">The second branch of a split, the condition of an assertion, or a slot.</param>
-internal readonly record struct Instruction(
-    Operation Operation,
-    int Next = 0,
-    int Operand = 0,
-    CharacterSet? Set = null
-);
+internal readonly record struct Instruction(OpCode OpCode, int Next = 0, int Operand = 0, CharacterSet? Set = null);
 
 /// <summary>
 /// A pattern that is compiled into the states of a nondeterministic automaton, by Thompson's construction.
@@ -42,17 +37,19 @@ internal sealed class PatternProgram
     private const int RangeBytes = 8;
 
     private readonly List<Instruction> _code = [];
-    private readonly Session _session;
+    private readonly EvalContext _context;
 
     /// <param name="groups">The number of groups whose positions are needed. The whole match is the first.</param>
     /// <exception cref="SqlException">The pattern is invalid.</exception>
-    /// <exception cref="RefusalException">The pattern is too large, or has a class that is not implemented.</exception>
-    public PatternProgram(ReadOnlySpan<byte> pattern, PatternFlags flags, int groups, Session session)
+    /// <exception cref="UnsupportedRequestException">
+    /// The pattern is too large, or has a class that is not implemented.
+    /// </exception>
+    public PatternProgram(ReadOnlySpan<byte> pattern, PatternFlags flags, int groups, EvalContext context)
     {
-        _session = session;
-        var parsed = PatternParser.Parse(pattern, flags, session);
+        _context = context;
+        var parsed = PatternParser.Parse(pattern, flags, context);
         Slots = 2 * Math.Min(groups, parsed.Groups + 1);
-        var accept = Add(new Instruction(Operation.Accept));
+        var accept = Add(new Instruction(OpCode.Accept));
         Start = Compile(new Group(parsed.Root, Number: 0), accept);
         Code = [.. _code];
         FirstBytes = FindFirstBytes();
@@ -78,7 +75,9 @@ internal sealed class PatternProgram
     private int Add(Instruction instruction)
     {
         if (_code.Count == MaxInstructions)
-            throw new RefusalException($"a regular expression is too large: it has more than {MaxInstructions} states");
+            throw new UnsupportedRequestException(
+                $"a regular expression is too large: it has more than {MaxInstructions} states"
+            );
         _code.Add(instruction);
         return _code.Count - 1;
     }
@@ -87,13 +86,13 @@ internal sealed class PatternProgram
     /// <returns>The index of the node's first instruction.</returns>
     private int Compile(PatternNode node, int next)
     {
-        _session.Spend(4 * InstructionBytes);
+        _context.Spend(4 * InstructionBytes);
         switch (node)
         {
             case Character character:
-                return Add(new Instruction(Operation.Take, next, Set: character.Set));
+                return Add(new Instruction(OpCode.Take, next, Set: character.Set));
             case Anchor anchor:
-                return Add(new Instruction(Operation.Assert, next, (int)anchor.Condition));
+                return Add(new Instruction(OpCode.Assert, next, (int)anchor.Condition));
             case Sequence sequence:
                 for (var i = sequence.Parts.Count - 1; i >= 0; i--)
                     next = Compile(sequence.Parts[i], next);
@@ -101,11 +100,11 @@ internal sealed class PatternProgram
             case Choice choice:
                 var rest = Compile(choice.Parts[^1], next);
                 for (var i = choice.Parts.Count - 2; i >= 0; i--)
-                    rest = Add(new Instruction(Operation.Split, Compile(choice.Parts[i], next), rest));
+                    rest = Add(new Instruction(OpCode.Split, Compile(choice.Parts[i], next), rest));
                 return rest;
             case Group group when 2 * group.Number < Slots:
-                var end = Add(new Instruction(Operation.Save, next, 2 * group.Number + 1));
-                return Add(new Instruction(Operation.Save, Compile(group.Body, end), 2 * group.Number));
+                var end = Add(new Instruction(OpCode.Save, next, 2 * group.Number + 1));
+                return Add(new Instruction(OpCode.Save, Compile(group.Body, end), 2 * group.Number));
             case Group group:
                 return Compile(group.Body, next);
             default:
@@ -155,7 +154,7 @@ internal sealed class PatternProgram
     }
 
     private static Instruction Branch(Repeat repeat, int again, int done) =>
-        repeat.IsLazy ? new(Operation.Split, done, again) : new(Operation.Split, again, done);
+        repeat.IsLazy ? new(OpCode.Split, done, again) : new(OpCode.Split, again, done);
 
     private SearchValues<byte>? FindFirstBytes()
     {
@@ -169,19 +168,19 @@ internal sealed class PatternProgram
                 continue;
             visited[index] = true;
             var instruction = Code[index];
-            switch (instruction.Operation)
+            switch (instruction.OpCode)
             {
-                case Operation.Accept:
+                case OpCode.Accept:
                     return null;
-                case Operation.Take:
+                case OpCode.Take:
                     ascii |= instruction.Set!.Ascii;
                     hasOthers |= instruction.Set.Ranges is [.., { Last: >= CharacterSet.AsciiCount }];
                     break;
-                case Operation.Split:
+                case OpCode.Split:
                     pending.Push(instruction.Next);
                     pending.Push(instruction.Operand);
                     break;
-                case Operation.Assert when instruction.Operand == (int)Anchors.TextStart:
+                case OpCode.Assert when instruction.Operand == (int)Anchors.TextStart:
                     break;
                 default:
                     pending.Push(instruction.Next);

@@ -6,7 +6,7 @@ namespace TiKvActors.Coprocessor.Patterns;
 /// <summary>
 /// Reads the characters, escapes and classes of a pattern, and charges the sets that it builds to the request's budget.
 /// </summary>
-internal sealed class PatternReader(string pattern, Session session)
+internal sealed class PatternReader(string pattern, EvalContext context)
 {
     /// <summary>The work of copying and sorting one range of a set.</summary>
     private const int RangeWork = 64;
@@ -40,7 +40,7 @@ internal sealed class PatternReader(string pattern, Session session)
     public string? ReadUntil(string delimiter)
     {
         var length = Rest.IndexOf(delimiter);
-        session.Spend(length < 0 ? Rest.Length : length);
+        context.Spend(length < 0 ? Rest.Length : length);
         if (length < 0)
             return null;
         var text = Rest[..length].ToString();
@@ -62,11 +62,11 @@ internal sealed class PatternReader(string pattern, Session session)
     /// <summary>Adds the other cases first, so that a negated set lacks all cases of its letters.</summary>
     private CharacterSet Adjust(CharacterSet set, bool ignoresCase, bool isNegated)
     {
-        session.Spend(RangeWork * (long)set.Ranges.Length);
+        context.Spend(RangeWork * (long)set.Ranges.Length);
         if (ignoresCase)
         {
             var ranges = CaseFolding.WithOtherCases(set);
-            session.Spend(RangeWork * (long)ranges.Length);
+            context.Spend(RangeWork * (long)ranges.Length);
             set = new CharacterSet(ranges);
         }
 

@@ -81,13 +81,13 @@ internal static class UnicodeClasses
 
     public static bool IsTooNew(int character) => _tooNew.Contains(character);
 
-    /// <exception cref="RefusalException">
+    /// <exception cref="UnsupportedRequestException">
     /// There is no such class, or it is a script that is not implemented.
     /// </exception>
     public static CharacterSet Of(string name) =>
         _scripts.GetValueOrDefault(name)
         ?? _categories.Value.GetValueOrDefault(name)
-        ?? throw new RefusalException(
+        ?? throw new UnsupportedRequestException(
             $"the store does not implement the class \\p{{{name}}} in regular expressions: "
                 + $"use a general category such as L or Lu, one of {string.Join(", ", _scripts.Keys)}, or a range"
         );

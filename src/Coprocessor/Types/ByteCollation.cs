@@ -7,5 +7,5 @@ internal sealed class ByteCollation : Collation
 
     public override ReadOnlySpan<byte> KeyOf(ReadOnlySpan<byte> text) => Trim(text);
 
-    public override bool AreAlike(int a, int b) => false;
+    public override bool AreEquivalent(int a, int b) => false;
 }

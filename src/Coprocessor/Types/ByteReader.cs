@@ -4,7 +4,7 @@ using TiKvActors.Protocol.Common;
 namespace TiKvActors.Coprocessor.Types;
 
 /// <summary>
-/// Reads bytes that can't be trusted. It throws a <see cref="RefusalException"/> if they end too early.
+/// Reads bytes that can't be trusted. It throws an <see cref="UnsupportedRequestException"/> if they end too early.
 /// </summary>
 internal struct ByteReader(ReadOnlyMemory<byte> bytes)
 {
@@ -15,7 +15,7 @@ internal struct ByteReader(ReadOnlyMemory<byte> bytes)
     public static ReadOnlyMemory<byte> Slice(ReadOnlyMemory<byte> bytes, long start, long length) =>
         start >= 0 && length >= 0 && length <= bytes.Length - start
             ? bytes.Slice((int)start, (int)length)
-            : throw RefusalException.Malformed("a value is cut short");
+            : throw UnsupportedRequestException.Malformed("a value is truncated");
 
     public ReadOnlyMemory<byte> Read(long length)
     {
@@ -42,7 +42,7 @@ internal struct ByteReader(ReadOnlyMemory<byte> bytes)
     {
         var length = Varint.Read(Rest.Span, out var value);
         if (length == 0)
-            throw RefusalException.Malformed("a number is cut short or too long");
+            throw UnsupportedRequestException.Malformed("a number is truncated or too long");
         Rest = Rest[length..];
         return (long)value;
     }

@@ -43,10 +43,10 @@ internal abstract class Collation
     /// <returns>Null if the collation is not supported.</returns>
     public static Collation? Find(int id) => id >= 0 ? _unpadded.Value : _all.GetValueOrDefault(-id).Rules?.Value;
 
-    /// <exception cref="RefusalException">The collation is not supported.</exception>
+    /// <exception cref="UnsupportedRequestException">The collation is not supported.</exception>
     public static Collation Of(int id) =>
         Find(id)
-        ?? throw new RefusalException(
+        ?? throw new UnsupportedRequestException(
             $"the store does not implement the collation {-id}: use one of "
                 + string.Join(", ", _all.Values.Select(collation => collation.Name))
         );
@@ -65,7 +65,7 @@ internal abstract class Collation
     public abstract ReadOnlySpan<byte> KeyOf(ReadOnlySpan<byte> text);
 
     /// <summary>Returns whether <c>LIKE</c> takes two different characters as the same.</summary>
-    public abstract bool AreAlike(int a, int b);
+    public abstract bool AreEquivalent(int a, int b);
 
     /// <summary>Removes the first character from a string that isn't empty, and returns it.</summary>
     public int Take(ref ReadOnlySpan<byte> text)

@@ -5,7 +5,7 @@ using System.Text;
 namespace TiKvActors.Coprocessor.Types;
 
 /// <summary>The kinds of values that expressions compute with. Signatures are named after them.</summary>
-internal enum Kind : byte
+internal enum DatumKind : byte
 {
     Null,
     Int,
@@ -23,7 +23,9 @@ internal enum Kind : byte
     UtcTime,
 }
 
-/// <summary>One SQL value. Reading it as another kind than it has throws a <see cref="RefusalException"/>.</summary>
+/// <summary>
+/// One SQL value. Reading it as another kind than it has throws an <see cref="UnsupportedRequestException"/>.
+/// </summary>
 internal readonly struct Datum
 {
     private readonly object? _reference;
@@ -31,7 +33,7 @@ internal readonly struct Datum
     /// <summary>The value itself or, for a part of an array, its offset and length.</summary>
     private readonly long _bits;
 
-    private Datum(Kind kind, long bits, object? reference = null, bool isUnsigned = false)
+    private Datum(DatumKind kind, long bits, object? reference = null, bool isUnsigned = false)
     {
         Kind = kind;
         _bits = bits;
@@ -41,35 +43,35 @@ internal readonly struct Datum
 
     public static Datum Null => default;
 
-    public Kind Kind { get; }
+    public DatumKind Kind { get; }
 
     public bool IsUnsigned { get; }
 
-    public bool IsNull => Kind == Kind.Null;
+    public bool IsNull => Kind == DatumKind.Null;
 
     /// <summary>The 64 bits of an integer, signed or unsigned.</summary>
-    public long Bits => BitsOf(Kind.Int);
+    public long Bits => BitsOf(DatumKind.Int);
 
     public Int128 Integer => IsUnsigned ? (ulong)Bits : Bits;
 
-    public double Real => BitConverter.Int64BitsToDouble(BitsOf(Kind.Real));
+    public double Real => BitConverter.Int64BitsToDouble(BitsOf(DatumKind.Real));
 
-    public SqlDecimal Decimal => _reference as SqlDecimal ?? throw IsNot(Kind.Decimal);
+    public SqlDecimal Decimal => _reference as SqlDecimal ?? throw IsNot(DatumKind.Decimal);
 
     /// <summary>The bytes of a string, or the floats of a vector.</summary>
     public ReadOnlyMemory<byte> Memory =>
-        new(_reference as byte[] ?? throw IsNot(Kind.String), (int)(_bits >> 32), (int)_bits);
+        new(_reference as byte[] ?? throw IsNot(DatumKind.String), (int)(_bits >> 32), (int)_bits);
 
     public ReadOnlySpan<byte> Bytes =>
-        new(_reference as byte[] ?? throw IsNot(Kind.String), (int)(_bits >> 32), (int)_bits);
+        new(_reference as byte[] ?? throw IsNot(DatumKind.String), (int)(_bits >> 32), (int)_bits);
 
-    public SqlTime Time => new((ulong)BitsOf(Kind.Time));
+    public SqlTime Time => new((ulong)BitsOf(DatumKind.Time));
 
-    public SqlTime UtcTime => new((ulong)BitsOf(Kind.UtcTime));
+    public SqlTime UtcTime => new((ulong)BitsOf(DatumKind.UtcTime));
 
-    public SqlDuration Duration => new(BitsOf(Kind.Duration));
+    public SqlDuration Duration => new(BitsOf(DatumKind.Duration));
 
-    public Json Json => _reference as Json ?? throw IsNot(Kind.Json);
+    public Json Json => _reference as Json ?? throw IsNot(DatumKind.Json);
 
     /// <summary>The approximate memory usage of the result of <see cref="Detach"/>.</summary>
     public int Size =>
@@ -81,43 +83,43 @@ internal readonly struct Datum
             _ => 128,
         };
 
-    public static implicit operator Datum(long value) => new(Kind.Int, value);
+    public static implicit operator Datum(long value) => new(DatumKind.Int, value);
 
-    public static implicit operator Datum(bool value) => new(Kind.Int, value ? 1 : 0);
+    public static implicit operator Datum(bool value) => new(DatumKind.Int, value ? 1 : 0);
 
-    public static implicit operator Datum(double value) => new(Kind.Real, BitConverter.DoubleToInt64Bits(value));
+    public static implicit operator Datum(double value) => new(DatumKind.Real, BitConverter.DoubleToInt64Bits(value));
 
-    public static implicit operator Datum(SqlDecimal value) => new(Kind.Decimal, 0, value);
+    public static implicit operator Datum(SqlDecimal value) => new(DatumKind.Decimal, 0, value);
 
-    public static implicit operator Datum(byte[] value) => new(Kind.String, value.Length, value);
+    public static implicit operator Datum(byte[] value) => new(DatumKind.String, value.Length, value);
 
-    public static implicit operator Datum(ReadOnlyMemory<byte> value) => OfMemory(Kind.String, value);
+    public static implicit operator Datum(ReadOnlyMemory<byte> value) => OfMemory(DatumKind.String, value);
 
     public static implicit operator Datum(string value) => Encoding.UTF8.GetBytes(value);
 
-    public static implicit operator Datum(SqlTime value) => new(Kind.Time, (long)value.Bits);
+    public static implicit operator Datum(SqlTime value) => new(DatumKind.Time, (long)value.Bits);
 
-    public static implicit operator Datum(SqlDuration value) => new(Kind.Duration, value.Nanoseconds);
+    public static implicit operator Datum(SqlDuration value) => new(DatumKind.Duration, value.Nanoseconds);
 
-    public static implicit operator Datum(Json? value) => value is null ? Null : new(Kind.Json, 0, value);
+    public static implicit operator Datum(Json? value) => value is null ? Null : new(DatumKind.Json, 0, value);
 
-    public static Datum OfInteger(long bits, bool isUnsigned) => new(Kind.Int, bits, null, isUnsigned);
+    public static Datum OfInteger(long bits, bool isUnsigned) => new(DatumKind.Int, bits, null, isUnsigned);
 
-    public static Datum OfUtcTime(SqlTime value) => new(Kind.UtcTime, (long)value.Bits);
+    public static Datum OfUtcTime(SqlTime value) => new(DatumKind.UtcTime, (long)value.Bits);
 
-    public static Datum OfVector(ReadOnlyMemory<byte> floats) => OfMemory(Kind.Vector, floats);
+    public static Datum OfVector(ReadOnlyMemory<byte> floats) => OfMemory(DatumKind.Vector, floats);
 
     /// <summary>Returns the order of values of one kind. It doesn't accept NULL.</summary>
-    public static Comparison<Datum> OrderOf(Kind kind, int collationId) =>
+    public static Comparison<Datum> OrderOf(DatumKind kind, int collationId) =>
         kind switch
         {
-            Kind.Int => (a, b) => a.Integer.CompareTo(b.Integer),
-            Kind.Real => (a, b) => a.Real.CompareTo(b.Real),
-            Kind.Decimal => (a, b) => a.Decimal.CompareTo(b.Decimal),
-            Kind.String => OrderOf(Collation.Of(collationId)),
-            Kind.Time => (a, b) => a.Time.CompareTo(b.Time),
-            Kind.Duration => (a, b) => a.Duration.Nanoseconds.CompareTo(b.Duration.Nanoseconds),
-            Kind.Json => (a, b) => a.Json.CompareTo(b.Json),
+            DatumKind.Int => (a, b) => a.Integer.CompareTo(b.Integer),
+            DatumKind.Real => (a, b) => a.Real.CompareTo(b.Real),
+            DatumKind.Decimal => (a, b) => a.Decimal.CompareTo(b.Decimal),
+            DatumKind.String => OrderOf(Collation.Of(collationId)),
+            DatumKind.Time => (a, b) => a.Time.CompareTo(b.Time),
+            DatumKind.Duration => (a, b) => a.Duration.Nanoseconds.CompareTo(b.Duration.Nanoseconds),
+            DatumKind.Json => (a, b) => a.Json.CompareTo(b.Json),
             _ => (a, b) =>
                 MemoryMarshal.Cast<byte, float>(a.Bytes).SequenceCompareTo(MemoryMarshal.Cast<byte, float>(b.Bytes)),
         };
@@ -128,7 +130,7 @@ internal readonly struct Datum
     public Datum WithSign(bool isUnsigned) => new(Kind, _bits, _reference, isUnsigned);
 
     /// <summary>Converts a stored timestamp to the session's time zone. Other values stay as they are.</summary>
-    public Datum InZoneOf(Session session) => Kind == Kind.UtcTime ? UtcTime.FromUtc(session.Zone) : this;
+    public Datum InZoneOf(EvalContext context) => Kind == DatumKind.UtcTime ? UtcTime.FromUtc(context.Zone) : this;
 
     /// <summary>Returns a copy that doesn't refer to the bytes of the scanned row, and so can be kept.</summary>
     public Datum Detach() =>
@@ -143,23 +145,23 @@ internal readonly struct Datum
     public override string ToString() =>
         Kind switch
         {
-            Kind.Int => Integer.ToString(CultureInfo.InvariantCulture),
-            Kind.Real => Real.ToString(CultureInfo.InvariantCulture),
-            Kind.Decimal => Decimal.ToString(),
-            Kind.String => Encoding.UTF8.GetString(Bytes),
-            Kind.Time => Time.ToString(),
-            Kind.Json => JsonText.Format(Json),
+            DatumKind.Int => Integer.ToString(CultureInfo.InvariantCulture),
+            DatumKind.Real => Real.ToString(CultureInfo.InvariantCulture),
+            DatumKind.Decimal => Decimal.ToString(),
+            DatumKind.String => Encoding.UTF8.GetString(Bytes),
+            DatumKind.Time => Time.ToString(),
+            DatumKind.Json => JsonText.Format(Json),
             _ => Kind.ToString(),
         };
 
-    private static Datum OfMemory(Kind kind, ReadOnlyMemory<byte> value)
+    private static Datum OfMemory(DatumKind kind, ReadOnlyMemory<byte> value)
     {
         var part = MemoryMarshal.TryGetArray(value, out var segment) ? segment : value.ToArray();
         return new Datum(kind, (long)part.Offset << 32 | (uint)part.Count, part.Array);
     }
 
-    private long BitsOf(Kind kind) => Kind == kind ? _bits : throw IsNot(kind);
+    private long BitsOf(DatumKind kind) => Kind == kind ? _bits : throw IsNot(kind);
 
-    private RefusalException IsNot(Kind kind) =>
-        RefusalException.Malformed($"a value of kind {Kind} is used as {kind}");
+    private UnsupportedRequestException IsNot(DatumKind kind) =>
+        UnsupportedRequestException.Malformed($"a value of kind {Kind} is used as {kind}");
 }

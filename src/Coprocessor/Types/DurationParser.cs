@@ -19,13 +19,13 @@ internal static partial class DurationParser
     /// <summary>Reads a string such as -1 23:59:59.5, 23:59, 235959 or a date-time.</summary>
     /// <param name="isExact">False if the text was truncated, clamped or invalid. The caller reports that.</param>
     /// <returns>Null if the text is invalid.</returns>
-    public static SqlDuration? Parse(string text, int fsp, Session session, out bool isExact)
+    public static SqlDuration? Parse(string text, int fsp, EvalContext context, out bool isExact)
     {
         text = text.Trim();
         var duration = Read(text, fsp, out isExact);
         if (isExact || !DateTimeStart().IsMatch(text))
             return duration;
-        var time = TimeParser.Parse(text, SqlTime.MaxFsp, session);
+        var time = TimeParser.Parse(text, SqlTime.MaxFsp, context);
         isExact = time is not null;
         return time?.TimeOfDay.Round(fsp);
     }

@@ -40,13 +40,13 @@ internal sealed class SqlException(SqlError code, string message) : Exception(me
 }
 
 /// <summary>A request is malformed, or asks for something that isn't implemented exactly.</summary>
-internal sealed class RefusalException(string message) : Exception(message)
+internal sealed class UnsupportedRequestException(string message) : Exception(message)
 {
     public const string LeaveToTidb =
         "let TiDB evaluate the function itself, by a row in mysql.expr_pushdown_blacklist";
 
-    public static RefusalException Malformed(string what) => new($"malformed plan or row: {what}");
+    public static UnsupportedRequestException Malformed(string what) => new($"malformed plan or row: {what}");
 
-    public static RefusalException Unsupported(string what) =>
+    public static UnsupportedRequestException Unsupported(string what) =>
         new($"the store does not implement {what}, which TiDB 8.5 never asks for");
 }

@@ -43,7 +43,7 @@ internal sealed record IntervalUnit(bool CountsMonths, params long[] Fields)
     public bool EndsWithMicroseconds => !CountsMonths && Fields[^1] == 1;
 
     public static IntervalUnit Of(string name) =>
-        _all.GetValueOrDefault(name) ?? throw RefusalException.Malformed("an interval has an unknown unit");
+        _all.GetValueOrDefault(name) ?? throw UnsupportedRequestException.Malformed("an interval has an unknown unit");
 
     private static IntervalUnit OfMonths(params long[] fields) => new(CountsMonths: true, fields);
 

@@ -131,7 +131,7 @@ internal sealed class Json(JsonType type, ReadOnlyMemory<byte> data, int level =
             JsonType.Literal => 1L,
             JsonType.Duration => 12,
             >= JsonType.Integer and <= JsonType.Timestamp => 8,
-            _ => throw RefusalException.Malformed("a JSON value has an unknown type"),
+            _ => throw UnsupportedRequestException.Malformed("a JSON value has an unknown type"),
         };
         return new Json(type, ByteReader.Slice(bytes, 0, length), level);
     }
@@ -227,7 +227,7 @@ internal sealed class Json(JsonType type, ReadOnlyMemory<byte> data, int level =
     {
         // JSON_EXTRACT can put further arrays around a stored document.
         if (level > 2 * MaxDepth)
-            throw RefusalException.Malformed("a JSON value is nested too deeply");
+            throw UnsupportedRequestException.Malformed("a JSON value is nested too deeply");
         var content = new ByteReader(data);
         long count = new ByteReader(content.Read(HeaderBytes)).ReadUInt32();
         var keys = new ByteReader(content.Read(type == JsonType.Object ? count * KeyEntryBytes : 0));

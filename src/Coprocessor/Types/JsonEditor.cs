@@ -1,20 +1,20 @@
 namespace TiKvActors.Coprocessor.Types;
 
 /// <summary>Builds JSON values from other ones, and charges each container to the request's budget.</summary>
-internal sealed class JsonEditor(Session session)
+internal sealed class JsonEditor(EvalContext context)
 {
     /// <summary>The approximate memory usage of a decoded member.</summary>
     private const int MemberBytes = 32;
 
     public Json ArrayOf(ICollection<Json> elements)
     {
-        session.Spend(SizeOf(elements));
+        context.Spend(SizeOf(elements));
         return Json.OfMembers(elements);
     }
 
     public Json ObjectOf(SortedDictionary<byte[], Json> members)
     {
-        session.Spend(SizeOf(members.Values) + members.Keys.Sum(key => (long)key.Length));
+        context.Spend(SizeOf(members.Values) + members.Keys.Sum(key => (long)key.Length));
         return Json.OfMembers(members.Values, members.Keys);
     }
 
@@ -115,7 +115,7 @@ internal sealed class JsonEditor(Session session)
     /// <summary>
     /// Returns whether a leg is <c>[0]</c> of a value that is no array, and so represents that value.
     /// </summary>
-    private static bool IsItself(Json json, JsonLeg leg) =>
+    private static bool IsItself(Json json, JsonPathLeg leg) =>
         json.Type != JsonType.Array && leg is { Key: null, Index: 0 };
 
     /// <summary>Returns the elements of an array. Any other value counts as an array of itself.</summary>
@@ -123,7 +123,7 @@ internal sealed class JsonEditor(Session session)
     {
         if (json.Type != JsonType.Array)
             return [json];
-        session.Spend(json.Members.Length * (long)sizeof(long));
+        context.Spend(json.Members.Length * (long)sizeof(long));
         return json.Members.Select(member => member.Value);
     }
 
@@ -133,7 +133,7 @@ internal sealed class JsonEditor(Session session)
         var members = new SortedDictionary<byte[], Json>(Json.KeyOrder);
         foreach (var (key, value) in json.Type == JsonType.Object ? json.Members : [])
         {
-            session.Spend(4 * MemberBytes + key.Length);
+            context.Spend(4 * MemberBytes + key.Length);
             members[key.ToArray()] = value;
         }
 
@@ -143,7 +143,7 @@ internal sealed class JsonEditor(Session session)
     /// <summary>Returns the number of containers around the innermost value.</summary>
     private int DepthOf(Json json)
     {
-        session.Spend(json.Members.Length * (long)MemberBytes);
+        context.Spend(json.Members.Length * (long)MemberBytes);
         var depth = 0;
         foreach (var (_, value) in json.Members)
             depth = Math.Max(depth, 1 + DepthOf(value));
@@ -151,12 +151,12 @@ internal sealed class JsonEditor(Session session)
     }
 
     /// <returns>The position of the member that a leg names; -1 if none.</returns>
-    private int IndexOf(Json json, JsonLeg leg)
+    private int IndexOf(Json json, JsonPathLeg leg)
     {
         if (json.Type != (leg.Key is null ? JsonType.Array : JsonType.Object))
             return -1;
         var members = json.Members;
-        session.Spend(members.Length);
+        context.Spend(members.Length);
         if (leg.Key is not null)
             return Array.FindIndex(members, member => member.Key.Span.SequenceEqual(leg.Key));
         var index = leg.Index < 0 ? members.Length + leg.Index : leg.Index;
@@ -164,9 +164,9 @@ internal sealed class JsonEditor(Session session)
     }
 
     /// <summary>Changes the value that some legs lead to. If there is none, the result is the same document.</summary>
-    private Json Change(Json json, ReadOnlySpan<JsonLeg> legs, Func<Json, Json> change)
+    private Json Change(Json json, ReadOnlySpan<JsonPathLeg> legs, Func<Json, Json> change)
     {
-        session.Spend(legs.Length);
+        context.Spend(legs.Length);
         while (!legs.IsEmpty && IsItself(json, legs[0]))
             legs = legs[1..];
         if (legs.IsEmpty)
@@ -188,7 +188,7 @@ internal sealed class JsonEditor(Session session)
         var values = members.ConvertAll(member => member.Value);
         if (container.Type == JsonType.Array)
             return ArrayOf(values);
-        session.Spend(SizeOf(values) + members.Sum(member => (long)member.Key.Length));
+        context.Spend(SizeOf(values) + members.Sum(member => (long)member.Key.Length));
         return Json.OfMembers(values, members.ConvertAll(member => member.Key.ToArray()));
     }
 

@@ -8,7 +8,7 @@ namespace TiKvActors.Coprocessor.Types;
 /// <summary>A step of a path that names one member or element.</summary>
 /// <param name="Key">The key of a member; null for an element.</param>
 /// <param name="Index">The index of an element. It is negative if it counts from the end.</param>
-internal readonly record struct JsonLeg(byte[]? Key, long Index = 0);
+internal readonly record struct JsonPathLeg(byte[]? Key, long Index = 0);
 
 /// <summary>A path to parts of a JSON value, such as <c>$.items[0 to last - 1]**.name</c>.</summary>
 internal sealed partial class JsonPath
@@ -17,7 +17,7 @@ internal sealed partial class JsonPath
     private const string Position = $"(?<position>[0-9]+|last({Space}*-{Space}*[0-9]+)?)";
 
     private readonly List<Func<Json, IEnumerable<Json>>> _steps = [];
-    private readonly List<JsonLeg> _legs = [];
+    private readonly List<JsonPathLeg> _legs = [];
 
     /// <exception cref="SqlException">The text is no path.</exception>
     public JsonPath(string text)
@@ -38,7 +38,8 @@ internal sealed partial class JsonPath
 
     /// <summary>The steps to the only value that the path can match.</summary>
     /// <exception cref="SqlException">The path can match several values.</exception>
-    public ReadOnlySpan<JsonLeg> Legs => HasWildcard ? throw WildcardIsNotAllowed() : CollectionsMarshal.AsSpan(_legs);
+    public ReadOnlySpan<JsonPathLeg> Legs =>
+        HasWildcard ? throw WildcardIsNotAllowed() : CollectionsMarshal.AsSpan(_legs);
 
     public static SqlException WildcardIsNotAllowed() =>
         new(
@@ -47,12 +48,12 @@ internal sealed partial class JsonPath
         );
 
     /// <summary>Returns each matching value once, in the order of the document.</summary>
-    public List<Json> Find(Json document, Session session)
+    public List<Json> Find(Json document, EvalContext context)
     {
         List<Json> found = [document];
         foreach (var step in _steps)
         {
-            session.Spend(HasWildcard ? found.Sum(value => (long)value.Data.Length) : 1);
+            context.Spend(HasWildcard ? found.Sum(value => (long)value.Data.Length) : 1);
             found = [.. HasWildcard ? found.SelectMany(step).Distinct() : found.SelectMany(step)];
         }
 
@@ -103,7 +104,7 @@ internal sealed partial class JsonPath
             HasWildcard |= positions.Count > 1;
             if (ReadPosition(from.Value) is not { } first || ReadPosition(positions[^1].Value) is not { } last)
                 return null;
-            _legs.Add(new JsonLeg(Key: null, first));
+            _legs.Add(new JsonPathLeg(Key: null, first));
             return first <= last || first < 0 != last < 0 ? json => Elements(json, first, last) : null;
         }
 
@@ -113,7 +114,7 @@ internal sealed partial class JsonPath
             if (!JsonText.IsValid(quoted))
                 return null;
             var key = JsonText.Unquote(quoted);
-            _legs.Add(new JsonLeg(key.ToArray()));
+            _legs.Add(new JsonPathLeg(key.ToArray()));
             return json => json.Find(key) is { } member ? [member] : [];
         }
 

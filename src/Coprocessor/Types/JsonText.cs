@@ -38,10 +38,10 @@ internal static class JsonText
     }
 
     /// <exception cref="SqlException">The text is not valid, or is nested too deeply.</exception>
-    public static Json Parse(ReadOnlyMemory<byte> text, Session session)
+    public static Json Parse(ReadOnlyMemory<byte> text, EvalContext context)
     {
         var reader = new Utf8JsonReader(Utf8Text.Repair(text).Span, _options);
-        return IsValid(text) && reader.Read() ? ReadValue(ref reader, session) : throw Invalid();
+        return IsValid(text) && reader.Read() ? ReadValue(ref reader, context) : throw Invalid();
     }
 
     /// <summary>Returns the content of a JSON string. A string without quotes stays as it is.</summary>
@@ -59,13 +59,13 @@ internal static class JsonText
 
     private static SqlException Invalid() => new(SqlError.InvalidJsonText, "Invalid JSON text");
 
-    private static Json ReadValue(ref Utf8JsonReader reader, Session session)
+    private static Json ReadValue(ref Utf8JsonReader reader, EvalContext context)
     {
         var value = reader.TokenType switch
         {
             _ when reader.CurrentDepth > Json.MaxDepth => throw Json.TooDeep(),
-            JsonTokenType.StartObject => ReadObject(ref reader, session),
-            JsonTokenType.StartArray => ReadArray(ref reader, session),
+            JsonTokenType.StartObject => ReadObject(ref reader, context),
+            JsonTokenType.StartArray => ReadArray(ref reader, context),
             JsonTokenType.String => Json.OfString(Unescape(reader.ValueSpan)),
             JsonTokenType.Number when reader.TryGetInt64(out var signed) => Json.Of(JsonType.Integer, signed),
             JsonTokenType.Number when reader.TryGetUInt64(out var unsigned) => Json.Of(
@@ -76,28 +76,28 @@ internal static class JsonText
             JsonTokenType.Null => Json.Null,
             _ => Json.Of(reader.GetBoolean()),
         };
-        session.Spend(((Datum)value).Size);
+        context.Spend(((Datum)value).Size);
         return value;
     }
 
-    private static Json ReadObject(ref Utf8JsonReader reader, Session session)
+    private static Json ReadObject(ref Utf8JsonReader reader, EvalContext context)
     {
         var members = new SortedDictionary<byte[], Json>(Json.KeyOrder);
         while (reader.Read() && reader.TokenType != JsonTokenType.EndObject)
         {
             var key = Unescape(reader.ValueSpan);
             reader.Read();
-            members[key] = ReadValue(ref reader, session);
+            members[key] = ReadValue(ref reader, context);
         }
 
         return Json.OfMembers(members.Values, members.Keys);
     }
 
-    private static Json ReadArray(ref Utf8JsonReader reader, Session session)
+    private static Json ReadArray(ref Utf8JsonReader reader, EvalContext context)
     {
         var elements = new List<Json>();
         while (reader.Read() && reader.TokenType != JsonTokenType.EndArray)
-            elements.Add(ReadValue(ref reader, session));
+            elements.Add(ReadValue(ref reader, context));
         return Json.OfMembers(elements);
     }
 

@@ -38,16 +38,16 @@ internal static partial class NumberText
     public static string PrefixOf(string text) => RealPrefix().Match(text).Value;
 
     /// <param name="acceptsEmpty">True if an empty text is 0 without a warning.</param>
-    public static double ParseReal(string text, bool acceptsEmpty, Session session)
+    public static double ParseReal(string text, bool acceptsEmpty, EvalContext context)
     {
         // TiDB and TiKV skip all of Unicode's spaces here, MySQL only those of ASCII.
         text = text.Trim();
         var match = RealPrefix().Match(text);
         if (match.Success ? match.Length < text.Length : text.Length > 0 || !acceptsEmpty)
-            session.ReportTruncation("DOUBLE", text);
+            context.ReportTruncation("DOUBLE", text);
         var value = match.Success ? double.Parse(match.ValueSpan, CultureInfo.InvariantCulture) : 0;
         if (double.IsInfinity(value))
-            session.ReportTruncation("DOUBLE", text);
+            context.ReportTruncation("DOUBLE", text);
         return Math.Clamp(value, double.MinValue, double.MaxValue);
     }
 

@@ -53,7 +53,7 @@ internal sealed class SimpleCollation : Collation
         return key.WrittenSpan;
     }
 
-    public override bool AreAlike(int a, int b) => IgnoresCase && WeightOf(a) == WeightOf(b);
+    public override bool AreEquivalent(int a, int b) => IgnoresCase && WeightOf(a) == WeightOf(b);
 
     private int WeightOf(int character) => _weights[character > char.MaxValue ? Utf8Text.Replacement : character];
 }

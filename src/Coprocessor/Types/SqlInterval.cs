@@ -11,18 +11,19 @@ namespace TiKvActors.Coprocessor.Types;
 internal sealed partial record SqlInterval(Int128 Amount, string? Malformed = null)
 {
     /// <param name="type">The type of the value.</param>
-    public static SqlInterval Parse(Datum value, SqlType type, IntervalUnit unit, Session session)
+    public static SqlInterval Parse(Datum value, SqlType type, IntervalUnit unit, EvalContext context)
     {
         var text = value.Kind switch
         {
-            Kind.Real when type.Scale is >= 0 and <= SqlDecimal.MaxScale => value.Real.ToString(
+            DatumKind.Real when type.Scale is >= 0 and <= SqlDecimal.MaxScale => value.Real.ToString(
                 $"F{type.Scale}",
                 CultureInfo.InvariantCulture
             ),
-            Kind.Real => NumberText.FormatPlain(value.Real),
-            Kind.Decimal when unit.IsCompound || unit.IsSecond => $"{value.Decimal.Round(value.Decimal.DisplayScale)}",
-            Kind.Decimal => $"{value.Decimal.Round(0)}",
-            Kind.String when !unit.IsCompound => NumberIn(value.ToString(), unit, session),
+            DatumKind.Real => NumberText.FormatPlain(value.Real),
+            DatumKind.Decimal when unit.IsCompound || unit.IsSecond =>
+                $"{value.Decimal.Round(value.Decimal.DisplayScale)}",
+            DatumKind.Decimal => $"{value.Decimal.Round(0)}",
+            DatumKind.String when !unit.IsCompound => NumberIn(value.ToString(), unit, context),
             _ => value.ToString(),
         };
         return unit.IsCompound ? ParseFields(text, unit) : ParseNumber(text, unit);
@@ -31,19 +32,19 @@ internal sealed partial record SqlInterval(Int128 Amount, string? Malformed = nu
     /// <summary>
     /// Returns the number with which a string begins. Only seconds can have a fraction or an exponent.
     /// </summary>
-    private static string NumberIn(string text, IntervalUnit unit, Session session)
+    private static string NumberIn(string text, IntervalUnit unit, EvalContext context)
     {
         if (unit.IsSecond)
         {
             var seconds = NumberText.ParseDecimal(Utf8Text.TrimAscii(text), out var problem);
             if (problem is not null)
-                session.ReportTruncation("DECIMAL", text);
+                context.ReportTruncation("DECIMAL", text);
             return seconds.ToString();
         }
 
         var count = NumberText.ParseInteger(text.Trim(), out var isWhole);
         if (!isWhole)
-            session.ReportTruncation("DECIMAL", text);
+            context.ReportTruncation("DECIMAL", text);
         return count.ToString(CultureInfo.InvariantCulture);
     }
 

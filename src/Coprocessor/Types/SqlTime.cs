@@ -85,7 +85,7 @@ internal readonly record struct SqlTime(ulong Bits) : IComparable<SqlTime>
     {
         var (year, month) = Math.DivRem((ulong)packed >> 46, 13);
         return year > 9999
-            ? throw RefusalException.Malformed("a year is beyond 9999")
+            ? throw UnsupportedRequestException.Malformed("a year is beyond 9999")
             : new SqlTime(year << 50 | month << 46 | (ulong)packed & DayToSecond | ((ulong)packed & 0xFFFFF) << 4).As(
                 type.Code,
                 type.Fsp

@@ -37,7 +37,7 @@ internal enum ColumnType
 /// <param name="Scale">The number of fractional digits; -1 if it is not declared.</param>
 internal sealed record SqlType(ColumnType Code, uint Flags = 0, int Length = -1, int Scale = -1, int CollationId = 0)
 {
-    public Kind Kind { get; } =
+    public DatumKind Kind { get; } =
         Code switch
         {
             ColumnType.TinyInt
@@ -48,15 +48,15 @@ internal sealed record SqlType(ColumnType Code, uint Flags = 0, int Length = -1,
             or ColumnType.Year
             or ColumnType.Bit
             or ColumnType.Enum
-            or ColumnType.Set => Kind.Int,
-            ColumnType.Float or ColumnType.Double => Kind.Real,
-            ColumnType.Decimal => Kind.Decimal,
-            ColumnType.Date or ColumnType.DateTime or ColumnType.Timestamp => Kind.Time,
-            ColumnType.Time => Kind.Duration,
-            ColumnType.Json => Kind.Json,
-            ColumnType.Vector => Kind.Vector,
-            ColumnType.Null => Kind.Null,
-            _ => Kind.String,
+            or ColumnType.Set => DatumKind.Int,
+            ColumnType.Float or ColumnType.Double => DatumKind.Real,
+            ColumnType.Decimal => DatumKind.Decimal,
+            ColumnType.Date or ColumnType.DateTime or ColumnType.Timestamp => DatumKind.Time,
+            ColumnType.Time => DatumKind.Duration,
+            ColumnType.Json => DatumKind.Json,
+            ColumnType.Vector => DatumKind.Vector,
+            ColumnType.Null => DatumKind.Null,
+            _ => DatumKind.String,
         };
 
     /// <summary>The names of the members of an enum or a set.</summary>
@@ -86,7 +86,7 @@ internal sealed record SqlType(ColumnType Code, uint Flags = 0, int Length = -1,
 
     public static SqlType Of(FieldType? type) =>
         type is null
-            ? throw RefusalException.Malformed("an expression has no type")
+            ? throw UnsupportedRequestException.Malformed("an expression has no type")
             : new((ColumnType)type.Tp, type.Flag, type.Flen, type.Decimal, type.Collate)
             {
                 Members = type.Elems,

@@ -26,7 +26,7 @@ internal static partial class TimeParser
     ]);
 
     /// <summary>Reads a string such as 25/12/31 23.59, 20251231235959.5 or 2025-12-31T23:59:59+01:00.</summary>
-    public static SqlTime? Parse(string text, int fsp, Session session)
+    public static SqlTime? Parse(string text, int fsp, EvalContext context)
     {
         // TiDB trims later, and so takes a space after a fraction or an offset for garbage. MySQL and TiKV don't.
         var body = text.Trim();
@@ -54,18 +54,21 @@ internal static partial class TimeParser
         if (time is null)
             return null;
         if (hasGarbage || isTruncated)
-            session.Warn(SqlError.TruncatedWrongValue, $"Truncated incorrect datetime value: '{Session.Quote(text)}'");
+            context.Warn(
+                SqlError.TruncatedWrongValue,
+                $"Truncated incorrect datetime value: '{EvalContext.Quote(text)}'"
+            );
 
         var hasSeconds = parts.Count >= FieldCount || parts is [{ Length: > 10 }];
         if (hasSeconds)
             time = SqlCalendar.Add(time.Value, RoundFraction(fraction, fsp));
         if (offset.Success)
-            time = hasSeconds && time is { } local ? ToSessionZone(local, offset, session) : null;
-        return Accept(time, session)?.As(ColumnType.DateTime, fsp);
+            time = hasSeconds && time is { } local ? ToSessionZone(local, offset, context) : null;
+        return Accept(time, context)?.As(ColumnType.DateTime, fsp);
     }
 
     /// <summary>Reads a number such as 251231 as a date, and one such as 20251231235959 as a date-time.</summary>
-    public static SqlTime? Parse(long number, Session session)
+    public static SqlTime? Parse(long number, EvalContext context)
     {
         long? digits = number switch
         {
@@ -87,19 +90,19 @@ internal static partial class TimeParser
             rest /= 100;
         }
         fields[0] = (int)rest;
-        return Accept(Compose(fields), session)?.As(number < FirstDateTime ? ColumnType.Date : ColumnType.DateTime, 0);
+        return Accept(Compose(fields), context)?.As(number < FirstDateTime ? ColumnType.Date : ColumnType.DateTime, 0);
     }
 
     /// <summary>Reads the text of a number. Its fraction counts only if it has a time of day.</summary>
-    public static SqlTime? ParseNumber(string text, int fsp, Session session)
+    public static SqlTime? ParseNumber(string text, int fsp, EvalContext context)
     {
         var (integer, fraction) = NumberText.SplitAtPoint(text);
-        if (text.StartsWith('-') || Parse(long.CreateSaturating(integer), session) is not { } time)
+        if (text.StartsWith('-') || Parse(long.CreateSaturating(integer), context) is not { } time)
             return null;
         var microseconds = time.Type == ColumnType.Date && !time.IsZero ? 0 : RoundFraction(fraction, fsp);
         if (time.IsZero && microseconds == TimeSpan.MicrosecondsPerSecond)
             return null;
-        return Accept(SqlCalendar.Add(time, microseconds), session)?.As(ColumnType.DateTime, fsp);
+        return Accept(SqlCalendar.Add(time, microseconds), context)?.As(ColumnType.DateTime, fsp);
     }
 
     /// <summary>Returns whether a string has the form of a date without a time of day.</summary>
@@ -114,11 +117,11 @@ internal static partial class TimeParser
     }
 
     /// <summary>Returns null for a time beyond the year 9999, and for one that the statement doesn't allow.</summary>
-    public static SqlTime? Accept(SqlTime? time, Session session) =>
+    public static SqlTime? Accept(SqlTime? time, EvalContext context) =>
         time switch
         {
             { Year: > SqlCalendar.MaxYear } => null,
-            { LacksMonthOrDay: true, Date.IsZero: false } when !session.AllowsZeroInDate => null,
+            { LacksMonthOrDay: true, Date.IsZero: false } when !context.AllowsZeroInDate => null,
             _ => time,
         };
 
@@ -231,7 +234,7 @@ internal static partial class TimeParser
         return SqlTime.Of(year, month, day, seconds * TimeSpan.MicrosecondsPerSecond);
     }
 
-    private static SqlTime? ToSessionZone(SqlTime time, Match offset, Session session)
+    private static SqlTime? ToSessionZone(SqlTime time, Match offset, EvalContext context)
     {
         var hours = (int)NumberText.ParseInteger(offset.Groups["hours"].Value, out _);
         var minutes = (int)NumberText.ParseInteger(offset.Groups["minutes"].Value, out _);
@@ -239,7 +242,7 @@ internal static partial class TimeParser
         var isNegative = offset.ValueSpan[0] == '-';
         if (minutes > 59 || total > MaxOffsetMinutes || (isNegative && total == 0))
             return null;
-        return SqlCalendar.ToZone(time, isNegative ? -total : total, session.Zone);
+        return SqlCalendar.ToZone(time, isNegative ? -total : total, context.Zone);
     }
 
     [GeneratedRegex(@"(Z|[+-](?<hours>[0-9]{2})(:?(?<minutes>[0-9]{2}))?)\z", RegexOptions.RightToLeft)]

@@ -52,7 +52,7 @@ internal sealed class UnicodeCollation : Collation
         return key.WrittenSpan;
     }
 
-    public override bool AreAlike(int a, int b)
+    public override bool AreEquivalent(int a, int b)
     {
         if (_is0400 && Math.Max(a, b) >= _table.Length)
             return false;

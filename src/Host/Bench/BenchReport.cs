@@ -15,7 +15,7 @@ internal static class BenchReport
         ("max", 1),
     ];
 
-    public static void Print(Output output, LoadResult result, ServerCost? cost)
+    public static void Print(Output output, LoadResult result, ServerResourceUsage? cost)
     {
         if (output.Json)
             PrintJson(output, result, cost);
@@ -23,14 +23,14 @@ internal static class BenchReport
             PrintText(output, result, cost);
     }
 
-    private static void PrintText(Output output, LoadResult result, ServerCost? cost)
+    private static void PrintText(Output output, LoadResult result, ServerResourceUsage? cost)
     {
         var options = result.Options;
         var measured = options.Duration.TotalSeconds;
         var before = options.Warmup.TotalSeconds;
         output.Line(
             Text($"{options.Workload}: {options.Clients} clients, ")
-                + (options.Rate is { } rate ? Text($"{rate:N0} operations due a second, ") : "")
+                + (options.Rate is { } rate ? Text($"{rate:N0} operations due per second, ") : "")
                 + (
                     options.Keys == 0
                         ? ""
@@ -81,7 +81,7 @@ internal static class BenchReport
         );
     }
 
-    private static string CpuPerOperation(LoadResult result, ServerCost cost)
+    private static string CpuPerOperation(LoadResult result, ServerResourceUsage cost)
     {
         var done = (double)result.Done * result.Options.Batch;
         var generator = result.Generator.Cpu.TotalMicroseconds / done;
@@ -90,7 +90,7 @@ internal static class BenchReport
             + Text($"one core does {1e6 / (generator + servers):N0} /s");
     }
 
-    private static void PrintJson(Output output, LoadResult result, ServerCost? cost) =>
+    private static void PrintJson(Output output, LoadResult result, ServerResourceUsage? cost) =>
         output.JsonLine(json =>
         {
             var options = result.Options;
@@ -144,7 +144,7 @@ internal static class BenchReport
             json.WriteEndObject();
         });
 
-    private static void WriteCost(System.Text.Json.Utf8JsonWriter json, ServerCost cost)
+    private static void WriteCost(System.Text.Json.Utf8JsonWriter json, ServerResourceUsage cost)
     {
         json.WriteStartObject("servers");
         json.WriteNumber("cpuSeconds", Math.Round(cost.Cpu.TotalSeconds, 3));

@@ -55,7 +55,7 @@ internal sealed class LoadGenerator
 
     private async Task<LoadResult> RunAsync(Action<long>? progress, CancellationToken cancellation)
     {
-        var before = GeneratorCost.Read();
+        var before = GeneratorResourceUsage.Read();
         var running = Task.WhenAll(
             Enumerable
                 .Range(0, _options.Clients)
@@ -70,7 +70,7 @@ internal sealed class LoadGenerator
         await running;
         // An open loop may be done before its time is over.
         _result.Measured = _watch.Elapsed > End ? _watch.Elapsed - _options.Warmup : _options.Duration;
-        _result.Generator = GeneratorCost.Read().Since(before);
+        _result.Generator = GeneratorResourceUsage.Read().Since(before);
         if (_options.Rate is { } rate)
             _result.Unsent = Math.Max(0, (long)(rate * End.TotalSeconds) - _scheduled);
         return _result;

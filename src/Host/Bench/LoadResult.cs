@@ -36,12 +36,12 @@ internal sealed class LoadResult(LoadOptions options, IEnumerable<string> kinds)
     public long Done => Volatile.Read(ref _done);
 
     /// <summary>The check of a workload that increments values; null for other workloads.</summary>
-    public Increments? Increments { get; set; }
+    public IncrementCheck? Increments { get; set; }
 
     /// <summary>
     /// What the load generator itself used, warm-up included. If that is much, the generator may limit the throughput.
     /// </summary>
-    public GeneratorCost Generator { get; internal set; } = new(TimeSpan.Zero, TimeSpan.Zero);
+    public GeneratorResourceUsage Generator { get; internal set; } = new(TimeSpan.Zero, TimeSpan.Zero);
 
     /// <summary>The throughput: operations a second, each counted <see cref="LoadOptions.Batch"/> times.</summary>
     public double PerSecond => Latencies.Count * Options.Batch / Measured.TotalSeconds;
@@ -64,16 +64,17 @@ internal sealed class LoadResult(LoadOptions options, IEnumerable<string> kinds)
 /// The result of a workload that increments values. Their sum must have grown by the number of acknowledged increments.
 /// </summary>
 /// <param name="Undetermined">Increments that may have taken effect or not.</param>
-internal sealed record Increments(long Acknowledged, long Found, long Undetermined)
+internal sealed record IncrementCheck(long Acknowledged, long Found, long Undetermined)
 {
     public bool IsRight => Found >= Acknowledged && Found <= Acknowledged + Undetermined;
 }
 
 /// <param name="Pauses">Time in which garbage collection stopped the process.</param>
-internal sealed record GeneratorCost(TimeSpan Cpu, TimeSpan Pauses)
+internal sealed record GeneratorResourceUsage(TimeSpan Cpu, TimeSpan Pauses)
 {
     /// <summary>Returns what this process has used since its start.</summary>
-    public static GeneratorCost Read() => new(Environment.CpuUsage.TotalTime, GC.GetTotalPauseDuration());
+    public static GeneratorResourceUsage Read() => new(Environment.CpuUsage.TotalTime, GC.GetTotalPauseDuration());
 
-    public GeneratorCost Since(GeneratorCost earlier) => new(Cpu - earlier.Cpu, Pauses - earlier.Pauses);
+    public GeneratorResourceUsage Since(GeneratorResourceUsage earlier) =>
+        new(Cpu - earlier.Cpu, Pauses - earlier.Pauses);
 }

@@ -14,12 +14,12 @@ internal sealed class Bundle
 
         cluster.json      findings, members of the Akka cluster and of the meta group, stores, counts of region problems
         nodes/*.json      each node's resources, last hour, events, slow requests, lock waits and settings
-        regions.json      the first 10,000 regions in key order, without their borders
+        regions.json      the first 10,000 regions in key order, without their boundaries
         operators.json    running and ended operators
         schedulers.json   PD's schedulers
         pd-settings.json  PD's settings that can be changed at run time
 
-        Keys and values are removed. Texts that could contain keys or secrets are replaced by "{Redaction.LeftOut}".
+        Keys and values are removed. Strings that could contain keys or secrets are replaced by "{Redaction.LeftOut}".
         A field that is missing is 0 or empty, or has the first value of its enumeration.
 
         """;
@@ -81,7 +81,7 @@ internal sealed class Bundle
             new GetSettingsResponse { Settings = { await admin.Scheduling.GetSettingsAsync(storeId: 0, cancellation) } }
         );
         if (bundle._missing.Count > 0)
-            warn($"the bundle lacks {string.Join(", ", bundle._missing)}, because PD does not answer: {pdError}");
+            warn($"the bundle lacks {string.Join(", ", bundle._missing)}, because PD does not respond: {pdError}");
         return bundle;
 
         async Task AddAsync(string name, Func<Task<IMessage>> ask)
@@ -110,7 +110,7 @@ internal sealed class Bundle
     {
         using var zip = ZipFile.Open(file, ZipArchiveMode.Create);
         var missing =
-            _missing.Count == 0 ? "" : $"\nMissing, because PD did not answer: {string.Join(", ", _missing)}\n";
+            _missing.Count == 0 ? "" : $"\nMissing, because PD did not respond: {string.Join(", ", _missing)}\n";
         Write("README.txt", Contents + missing);
         foreach (var (name, content) in _files)
             Write(name, _formatter.Format(content) + "\n");

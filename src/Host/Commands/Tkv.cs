@@ -28,7 +28,7 @@ internal static class Tkv
         // Use UTF-8 for keys and values in every locale: the locale's own character set may lack some of their
         // characters.
         Console.InputEncoding = Console.OutputEncoding = new UTF8Encoding(encoderShouldEmitUTF8Identifier: false);
-        if (SystemText.FindEncodingError(args) is { } encodingError)
+        if (Utf8InputValidator.FindEncodingError(args) is { } encodingError)
         {
             Console.Error.Write($"tkv: {encodingError}\n");
             return ExitCode.BadUsage;
@@ -61,7 +61,7 @@ internal static class Tkv
         if (parsed.Errors.Count > 0)
         {
             foreach (var error in parsed.Errors)
-                io.Error.Write($"tkv: {Numbers.DescribeError(error) ?? error.Message}\n");
+                io.Error.Write($"tkv: {NumberOptions.DescribeError(error) ?? error.Message}\n");
             io.Error.Write($"tkv: '{CommandHelp.Path(parsed.CommandResult.Command)} --help' shows the usage\n");
             return ExitCode.BadUsage;
         }
@@ -92,7 +92,7 @@ internal static class Tkv
             ServerCommand.Create(),
             CertCommand.Create()
         );
-        root.AddGroup("Read and write", RawCommand.Create(), TxnCommand.Create(), new WatchCommand().Create());
+        root.AddGroup("Read and write", RawCommand.Create(), TxnCliCommand.Create(), new WatchCommand().Create());
         root.AddGroup(
             "Operate",
             CtlCommand.Create(),

@@ -50,7 +50,7 @@ internal sealed class ConsoleProxy : IAsyncDisposable
         builder.Listen($"{IPAddress.Loopback}", port, "the host", "--port", _ => { });
         var web = builder.Build();
         var proxy = new ConsoleProxy(web, target, client);
-        web.Use(new BrowserGuard([]).CheckAsync);
+        web.Use(new CrossSiteGuard([]).CheckAsync);
         web.Run(proxy.HandleAsync);
         await web.StartAsync($"{IPAddress.Loopback}", port, "--port");
         proxy.Url = $"{web.Urls.Single()}/?{TokenParameter}={proxy._token}";
@@ -114,7 +114,7 @@ internal sealed class ConsoleProxy : IAsyncDisposable
             .SendAsync(http, $"{_target}", _client, _http1);
         if (error != ForwarderError.None && !http.Response.HasStarted)
             await Results
-                .Text($"{_target.Authority} does not answer.\n", statusCode: StatusCodes.Status502BadGateway)
+                .Text($"{_target.Authority} does not respond.\n", statusCode: StatusCodes.Status502BadGateway)
                 .ExecuteAsync(http);
     }
 }

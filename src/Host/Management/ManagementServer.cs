@@ -28,8 +28,8 @@ internal sealed class ManagementServer : IAsyncDisposable
             : _ => { };
         builder.Listen(settings.Host, settings.Port, "tikv.management.host", "tikv.management.port", configure);
         var web = builder.Build();
-        web.Use(BrowserGuard.Of(host.System.Settings.Config).CheckUnlessProbeAsync);
-        web.Use(new EndpointGuard(host.Access).CheckAsync);
+        web.Use(CrossSiteGuard.Of(host.System.Settings.Config).CheckUnlessProbeAsync);
+        web.Use(new HttpAuthorizer(host.Access).CheckAsync);
         var rights = new ManagementRights(settings.AllowsChanges, settings.ReadsData, settings.WritesData)
         {
             IsAdmin = host.Access.IsAdmin,

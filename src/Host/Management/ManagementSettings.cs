@@ -52,7 +52,7 @@ internal sealed record ManagementSettings(bool Enabled, string Host, int Port, b
             WritesData = data == "write",
         };
         if (settings is { Enabled: true, Tls: null })
-            PortSecurity.CheckPlaintext(system, settings.Host, "the port for management (tikv.management)");
+            PortSecurity.CheckPlaintext(system, settings.Host, "the management port (tikv.management)");
         return settings;
     }
 }

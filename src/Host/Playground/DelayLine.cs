@@ -10,10 +10,10 @@ namespace TiKvActors.Host.Playground;
 /// </summary>
 internal sealed class DelayLine
 {
-    private const int MaxPieces = 4096;
+    private const int MaxChunks = 4096;
 
-    private readonly Channel<(byte[] Data, TimeSpan Due)> _pieces = Channel.CreateBounded<(byte[], TimeSpan)>(
-        MaxPieces
+    private readonly Channel<(byte[] Data, TimeSpan Due)> _chunks = Channel.CreateBounded<(byte[], TimeSpan)>(
+        MaxChunks
     );
     private readonly Stopwatch _clock = Stopwatch.StartNew();
     private readonly Task _sending;
@@ -28,12 +28,12 @@ internal sealed class DelayLine
 
     /// <summary>Waits only while the line is full.</summary>
     /// <exception cref="ChannelClosedException">The socket has failed.</exception>
-    public ValueTask AddAsync(byte[] data, TimeSpan delay) => _pieces.Writer.WriteAsync((data, _clock.Elapsed + delay));
+    public ValueTask AddAsync(byte[] data, TimeSpan delay) => _chunks.Writer.WriteAsync((data, _clock.Elapsed + delay));
 
     /// <returns>Completes when everything is sent. Fails if the socket has failed.</returns>
     public Task CloseAsync()
     {
-        _pieces.Writer.TryComplete();
+        _chunks.Writer.TryComplete();
         return _sending;
     }
 
@@ -41,7 +41,7 @@ internal sealed class DelayLine
     {
         try
         {
-            foreach (var (data, due) in _pieces.Reader.ReadAllAsync().ToBlockingEnumerable())
+            foreach (var (data, due) in _chunks.Reader.ReadAllAsync().ToBlockingEnumerable())
             {
                 if ((int)Math.Round((due - _clock.Elapsed).TotalMilliseconds) is > 0 and var early)
                     Thread.Sleep(early);
@@ -50,7 +50,7 @@ internal sealed class DelayLine
         }
         finally
         {
-            _pieces.Writer.TryComplete();
+            _chunks.Writer.TryComplete();
         }
     }
 }

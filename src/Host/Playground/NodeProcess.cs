@@ -83,7 +83,7 @@ internal sealed class NodeProcess(int number, string root, PlaygroundOptions opt
         if (IsPaused)
             await ResumeAsync();
         child.IsEndExpected = true;
-        await child.WriteLineAsync(handsOver ? NodeRunner.Stop : NodeRunner.StopAtOnce);
+        await child.WriteLineAsync(handsOver ? NodeRunner.Stop : NodeRunner.StopImmediately);
         try
         {
             await child.Process.WaitForExitAsync().WaitAsync(_stopTimeout);
@@ -211,7 +211,7 @@ internal sealed class NodeProcess(int number, string root, PlaygroundOptions opt
         private readonly Lock _gate = new();
         private readonly Queue<string> _errors = [];
         private readonly SemaphoreSlim _inputLock = new(1);
-        private TaskCompletionSource<string> _answer = NewAnswer();
+        private TaskCompletionSource<string> _response = NewResponse();
         private bool _isServing;
 
         public Child(int number, Process process, Action<string> messages)
@@ -256,12 +256,12 @@ internal sealed class NodeProcess(int number, string root, PlaygroundOptions opt
         {
             try
             {
-                return await _answer.Task;
+                return await _response.Task;
             }
             finally
             {
                 lock (_gate)
-                    _answer = NewAnswer();
+                    _response = NewResponse();
             }
         }
 
@@ -278,29 +278,29 @@ internal sealed class NodeProcess(int number, string root, PlaygroundOptions opt
             _inputLock.Dispose();
         }
 
-        private static TaskCompletionSource<string> NewAnswer() =>
+        private static TaskCompletionSource<string> NewResponse() =>
             new(TaskCreationOptions.RunContinuationsAsynchronously);
 
         private void OnOutput(string? line)
         {
             if (line is null)
                 return;
-            if (line.StartsWith(NodeRunner.Answer, StringComparison.Ordinal))
-                CompleteAnswer(a => a.TrySetResult(line[NodeRunner.Answer.Length..]));
+            if (line.StartsWith(NodeRunner.ResponsePrefix, StringComparison.Ordinal))
+                CompleteResponse(a => a.TrySetResult(line[NodeRunner.ResponsePrefix.Length..]));
             else if (line.StartsWith(NodeRunner.Refusal, StringComparison.Ordinal))
-                CompleteAnswer(a =>
+                CompleteResponse(a =>
                     a.TrySetException(new CommandException(ExitCode.Failed, line[NodeRunner.Refusal.Length..]))
                 );
             else
                 _messages($"node {_number}: {line}");
         }
 
-        private void CompleteAnswer(Action<TaskCompletionSource<string>> settle)
+        private void CompleteResponse(Action<TaskCompletionSource<string>> settle)
         {
             lock (_gate)
             {
                 _isServing = true;
-                settle(_answer);
+                settle(_response);
             }
         }
 
@@ -337,7 +337,7 @@ internal sealed class NodeProcess(int number, string root, PlaygroundOptions opt
                         : words;
                 var wasServing = _isServing;
                 if (
-                    !_answer.TrySetException(
+                    !_response.TrySetException(
                         new CommandException(
                             Process.ExitCode == ExitCode.Done ? ExitCode.Failed : Process.ExitCode,
                             text
@@ -350,7 +350,7 @@ internal sealed class NodeProcess(int number, string root, PlaygroundOptions opt
                         _messages(text);
                 }
 
-                _ = _answer.Task.Exception;
+                _ = _response.Task.Exception;
             }
         }
     }

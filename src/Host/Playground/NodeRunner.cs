@@ -9,7 +9,7 @@ namespace TiKvActors.Host.Playground;
 /// </summary>
 internal sealed class NodeRunner
 {
-    public const string Answer = "tkv-node-answer ";
+    public const string ResponsePrefix = "tkv-node-answer ";
     public const string Refusal = "tkv-node-refusal ";
 
     /// <summary>Asks for a response once clients are served.</summary>
@@ -22,12 +22,12 @@ internal sealed class NodeRunner
     public const string Stop = "stop";
 
     /// <summary>Stops the store without transferring leaders, because the other stores stop as well.</summary>
-    public const string StopAtOnce = "stop-at-once";
+    public const string StopImmediately = "stop-at-once";
 
     private enum End
     {
         Stop,
-        StopAtOnce,
+        StopImmediately,
 
         /// <summary>The parent process has exited.</summary>
         Orphan,
@@ -52,7 +52,7 @@ internal sealed class NodeRunner
     {
         // The parent waits for this response after it has started the process.
         await _node.StartAsync();
-        WriteLine(Answer + "serving");
+        WriteLine(ResponsePrefix + "serving");
         var executing = ExecuteCommandsAsync(commands, cancellation);
         var ended = await Task.WhenAny(executing, _node.Ended);
         End? end = ended == executing ? await executing : null;
@@ -74,8 +74,8 @@ internal sealed class NodeRunner
             {
                 if (line == Stop)
                     return End.Stop;
-                if (line == StopAtOnce)
-                    return End.StopAtOnce;
+                if (line == StopImmediately)
+                    return End.StopImmediately;
                 await ExecuteCommandAsync(line.Split(' ', StringSplitOptions.RemoveEmptyEntries));
             }
 
@@ -92,7 +92,7 @@ internal sealed class NodeRunner
         try
         {
             WriteLine(
-                Answer
+                ResponsePrefix
                     + (
                         words switch
                         {

@@ -52,27 +52,29 @@ internal sealed class PlaygroundCluster : IAsyncDisposable
         await ServingAsync(running, cancellation);
         if (_tidb is not null)
         {
-            await WaitAsync(_tidb.StartAsync(Welcome.Endpoints(_options), cancellation), () =>
+            await WaitAsync(_tidb.StartAsync(WelcomeMessage.Endpoints(_options), cancellation), () =>
                 Task.FromResult($"TiDB is starting, which takes longest the first time; its log is {_tidb.LogFile}")
             );
         }
 
-        _output.Line(Welcome.Addresses(_options, [.. running.Select(n => n.Number)], Root, watch.Elapsed, _tidb));
+        _output.Line(
+            WelcomeMessage.Addresses(_options, [.. running.Select(n => n.Number)], Root, watch.Elapsed, _tidb)
+        );
         _output.Flush();
         if (_options.Processes)
             _output.Message("processes: " + string.Join(", ", _nodes.Where(n => n.IsRunning).Select(Describe)));
         if (_tls is not null)
             Say(_tls.Hint);
-        Say(Welcome.Hints(_options));
+        Say(WelcomeMessage.Hints(_options));
         var prompt = new PlaygroundPrompt(_nodes, _links, _options, _output);
-        var executing = Task.WhenAll(prompt.RunAsync(commands, cancellation), WatchTidbAsync(cancellation));
+        var executing = Task.WhenAll(prompt.RunAsync(commands, cancellation), MonitorTidbAsync(cancellation));
         if (_options.IsDemo)
             await RunDemoAsync(cancellation);
         await executing;
         _output.Message("stopping");
     }
 
-    private async Task WatchTidbAsync(CancellationToken cancellation)
+    private async Task MonitorTidbAsync(CancellationToken cancellation)
     {
         try
         {
@@ -95,7 +97,7 @@ internal sealed class PlaygroundCluster : IAsyncDisposable
             string.Join(',', pds.Select(p => p.PdAddress)),
             new TikvClientOptions { Tls = pds[0].Common.Tls.ForClients() }
         );
-        await new DemoLoad(client, Say).RunAsync(cancellation);
+        await new DemoWorkload(client, Say).RunAsync(cancellation);
     }
 
     private void Say(string message)
@@ -157,7 +159,7 @@ internal sealed class PlaygroundCluster : IAsyncDisposable
             .ToList();
         if (down.Count == 0)
             return;
-        var obstacle = true switch
+        var blocker = true switch
         {
             _ when down.Count * 2 >= _nodes.Count =>
                 $"only {_nodes.Count - down.Count} of {_nodes.Count} stores can start, which is not a majority",
@@ -168,10 +170,10 @@ internal sealed class PlaygroundCluster : IAsyncDisposable
             _ => null,
         };
         var reasons = down.Select(s => (s.Number, Failures.Describe(s.Failure!).Message)).ToList();
-        if (obstacle is not null)
+        if (blocker is not null)
         {
-            var why = string.Join('\n', reasons.Select(r => $"node {r.Number} cannot start: {r.Message}"));
-            throw new CommandException(Failures.Describe(down[0].Failure!).ExitCode, $"{why}\n{obstacle}");
+            var error = string.Join('\n', reasons.Select(r => $"node {r.Number} cannot start: {r.Message}"));
+            throw new CommandException(Failures.Describe(down[0].Failure!).ExitCode, $"{error}\n{blocker}");
         }
 
         foreach (var (number, reason) in reasons)
@@ -234,7 +236,7 @@ internal sealed class PlaygroundCluster : IAsyncDisposable
             client.Admin.KeyKind == KeyKind.Transactional
                 ? client.Transactions.ReadCommitted().GetAsync(key, cancellation)
                 : client.Raw.GetAsync(key, cancellation),
-            () => MissingAsync("no region's leader has answered a read", running)
+            () => MissingAsync("no region's leader has served a read", running)
         );
         if (
             _options.Sites is { Plan: { } plan }

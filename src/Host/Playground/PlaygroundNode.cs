@@ -74,7 +74,7 @@ internal sealed class PlaygroundNode(int number, string root, PlaygroundOptions 
             throw new CommandException(ExitCode.Failed, problem);
         }
 
-        _node.Restarting += reason => messages($"node {number} starts again: {reason.Why}");
+        _node.Restarting += reason => messages($"node {number} starts again: {reason.Reason}");
         _ = ReportEndAsync(_node);
         try
         {

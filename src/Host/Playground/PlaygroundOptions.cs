@@ -58,7 +58,7 @@ internal sealed record PlaygroundOptions
     internal IReadOnlyList<SettingSource> ReadSources() =>
         [
             .. UserSettings.Sources(Settings, ConfigFile is null ? [] : [ConfigFile]),
-            new(SettingOrigins.CommandLine, IsDemo ? DemoLoad.Settings : Config.Empty),
+            new(SettingOrigins.CommandLine, IsDemo ? DemoWorkload.Settings : Config.Empty),
             new(SettingOrigins.Default, ConfigurationFactory.ParseString("tikv.management.allow-changes = on")),
         ];
 

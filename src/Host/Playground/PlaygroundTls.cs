@@ -15,15 +15,15 @@ internal sealed class PlaygroundTls
     private static readonly TimeSpan _validity = TimeSpan.FromDays(3650);
 
     private readonly string _path;
-    private readonly CertificateFolder _folder;
+    private readonly CertificateDirectory _folder;
 
     /// <param name="root">The directory of the playground.</param>
     public PlaygroundTls(string root)
     {
         _path = Path.Combine(root, "certs");
-        _folder = new CertificateFolder(_path);
-        if (!_folder.Has(CertificateFolder.Authority))
-            _folder.CreateAuthority(_validity);
+        _folder = new CertificateDirectory(_path);
+        if (!_folder.Has(CertificateDirectory.Ca))
+            _folder.CreateCa(_validity);
         _folder.Issue(Node, [PlaygroundAddress.Host, "localhost"], _validity);
         _folder.Issue(User, [], _validity);
     }
@@ -33,7 +33,7 @@ internal sealed class PlaygroundTls
         [
             $"tikv.tls.certificate-file={JsonSerializer.Serialize(_folder.CertificateFile(Node))}",
             $"tikv.tls.key-file={JsonSerializer.Serialize(_folder.KeyFile(Node))}",
-            $"tikv.tls.authority-file={JsonSerializer.Serialize(_folder.CertificateFile(CertificateFolder.Authority))}",
+            $"tikv.tls.ca-file={JsonSerializer.Serialize(_folder.CertificateFile(CertificateDirectory.Ca))}",
         ];
 
     /// <summary>
@@ -42,7 +42,7 @@ internal sealed class PlaygroundTls
     public string TidbConfig =>
         $"""
             [security]
-            cluster-ssl-ca = {TomlText(_folder.CertificateFile(CertificateFolder.Authority))}
+            cluster-ssl-ca = {TomlText(_folder.CertificateFile(CertificateDirectory.Ca))}
             cluster-ssl-cert = {TomlText(_folder.CertificateFile(Node))}
             cluster-ssl-key = {TomlText(_folder.KeyFile(Node))}
 
@@ -50,8 +50,8 @@ internal sealed class PlaygroundTls
 
     public string Hint =>
         $"Commands need a certificate, and browsers tkv console. For the user {User}:\n"
-        + $"  export TKV_CACERT='{_folder.CertificateFile(CertificateFolder.Authority)}' "
-        + $"TKV_CERT='{_folder.CertificateFile(User)}' TKV_KEY='{_folder.KeyFile(User)}'\nFor further users:\n"
+        + $"  export TKV_CACERT='{_folder.CertificateFile(CertificateDirectory.Ca)}' "
+        + $"TKV_CERT='{_folder.CertificateFile(User)}' TKV_KEY='{_folder.KeyFile(User)}'\nFor more users:\n"
         + $"  {RepositoryScript.ProgramName} cert create user NAME --dir '{_path}'";
 
     private static string TomlText(string path) =>

@@ -30,7 +30,7 @@ internal sealed partial class SiteLayout
         if (Names.Count < sizes.Count || sizes.Sum(site => site.Nodes) > MaxStores)
             throw new CommandException(
                 ExitCode.BadUsage,
-                $"--sites {sites}: name each site once, and at most {MaxStores} nodes in all"
+                $"--sites {sites}: name each site once, and at most {MaxStores} nodes in total"
             );
         // Assign sites round-robin, because PD runs on the first nodes.
         _nodes =
@@ -90,17 +90,17 @@ internal sealed partial class SiteLayout
 
     public TimeSpan RoundTrip(string one, string other) => _roundTrips.GetValueOrDefault((one, other));
 
-    internal string SiteOf(Party party) =>
+    internal string SiteOf(NetworkEndpoint party) =>
         party.IsStore ? SiteOf(party.Number) : Names[(party.Number - 1) % Names.Count];
 
     /// <summary>Returns how long the next piece of data takes one way; null within a site.</summary>
-    internal TimeSpan? NextDelay(Party from, Party to) =>
+    internal TimeSpan? NextDelay(NetworkEndpoint from, NetworkEndpoint to) =>
         SiteOf(from) == SiteOf(to)
             ? null
             : (RoundTrip(SiteOf(from), SiteOf(to)) + _jitter * (2 * Random.Shared.NextDouble() - 1)) / 2;
 
     /// <summary>Returns a partition between the site and all others.</summary>
-    internal NetworkCut Isolate(string site) =>
+    internal NetworkPartition Isolate(string site) =>
         new((from, to) => (SiteOf(from) == site) != (SiteOf(to) == site), Resets: false);
 
     private static GroupCollection Read(Regex pattern, string option, string text, string expected) =>

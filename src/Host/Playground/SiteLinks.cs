@@ -17,9 +17,9 @@ internal sealed class SiteLinks(SiteLayout sites, int portOffset) : IAsyncDispos
     /// </summary>
     private const int PortDistance = 10;
 
-    private readonly Network _network = new(sites);
+    private readonly SimulatedNetwork _network = new(sites);
     private readonly List<StoreRelay> _relays = [];
-    private readonly Dictionary<string, NetworkCut> _cuts = [];
+    private readonly Dictionary<string, NetworkPartition> _cuts = [];
 
     public IReadOnlyList<int> Ports { get; } =
     [.. Enumerable.Range(1, sites.Stores).Select(node => PlaygroundAddress.PortOf(node, portOffset) + PortDistance)];
@@ -62,14 +62,14 @@ internal sealed class SiteLinks(SiteLayout sites, int portOffset) : IAsyncDispos
     /// Looks at Akka.Remote's handshake, which begins each connection and has the address of the sender.
     /// </summary>
     /// <returns>Null if the sender is no node of the playground.</returns>
-    private async Task<Party?> FindSenderAsync(Socket connection)
+    private async Task<NetworkEndpoint?> FindSenderAsync(Socket connection)
     {
         var handshake = new byte[1024];
         var length = await connection.ReceiveAsync(handshake, SocketFlags.Peek);
         return Ports
             .Index()
             .Where(port => handshake.AsSpan(0, length).IndexOf(Encode(port.Item)) >= 0)
-            .Select(port => (Party?)Party.Store(port.Index + 1))
+            .Select(port => (NetworkEndpoint?)NetworkEndpoint.Store(port.Index + 1))
             .FirstOrDefault();
     }
 

@@ -12,10 +12,10 @@ internal sealed class StoreRelay : IAsyncDisposable
 {
     private const int BufferBytes = 64 * 1024;
 
-    private readonly Network _network;
-    private readonly Party _store;
+    private readonly SimulatedNetwork _network;
+    private readonly NetworkEndpoint _store;
     private readonly IPEndPoint _target;
-    private readonly Func<Socket, Task<Party?>> _ownerOf;
+    private readonly Func<Socket, Task<NetworkEndpoint?>> _ownerOf;
     private readonly TcpListener _listener;
     private readonly CancellationTokenSource _stop = new();
     private readonly CancellationToken _stopped;
@@ -25,11 +25,17 @@ internal sealed class StoreRelay : IAsyncDisposable
 
     /// <param name="ownerOf">Returns the party that opened a connection.</param>
     /// <param name="port">0: any free one.</param>
-    public StoreRelay(Network network, int store, int targetPort, Func<Socket, Task<Party?>> ownerOf, int port = 0)
+    public StoreRelay(
+        SimulatedNetwork network,
+        int store,
+        int targetPort,
+        Func<Socket, Task<NetworkEndpoint?>> ownerOf,
+        int port = 0
+    )
     {
         _network = network;
         _stopped = _stop.Token;
-        _store = Party.Store(store);
+        _store = NetworkEndpoint.Store(store);
         _target = new IPEndPoint(IPAddress.Loopback, targetPort);
         _ownerOf = ownerOf;
         _listener = new TcpListener(IPAddress.Loopback, port);
@@ -58,7 +64,7 @@ internal sealed class StoreRelay : IAsyncDisposable
             return [.. _connections];
     }
 
-    private void OnCut(NetworkCut cut)
+    private void OnCut(NetworkPartition cut)
     {
         if (!cut.Resets)
             return;
@@ -116,7 +122,7 @@ internal sealed class StoreRelay : IAsyncDisposable
     /// Copies data until the sender closes its side, and forwards the close. During a partition, the close is delayed
     /// like the data.
     /// </summary>
-    private async Task PumpAsync(Socket from, Socket to, Party? sender, Party? receiver)
+    private async Task PumpAsync(Socket from, Socket to, NetworkEndpoint? sender, NetworkEndpoint? receiver)
     {
         var buffer = new byte[BufferBytes];
         DelayLine? line = null;
@@ -167,7 +173,7 @@ internal sealed class StoreRelay : IAsyncDisposable
         public Socket Upstream { get; } =
             Prepare(new Socket(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp));
 
-        public Party? Client { get; set; }
+        public NetworkEndpoint? Client { get; set; }
 
         public void Reset()
         {

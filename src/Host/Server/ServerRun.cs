@@ -42,7 +42,7 @@ internal sealed class ServerRun(ServerOptions options, Output output)
         await using var probes = options.Probes is { } probe
             ? await ProbeServer.StartAsync(node, probe.Host, probe.Port + options.PortOffset)
             : null;
-        node.Restarting += reason => output.Alert($"the actor system starts again: {reason.Why}");
+        node.Restarting += reason => output.Alert($"the actor system starts again: {reason.Reason}");
         try
         {
             if (await ReadyAsync(node, cancellation))
@@ -60,7 +60,7 @@ internal sealed class ServerRun(ServerOptions options, Output output)
         catch (OperationCanceledException) when (cancellation.IsCancellationRequested)
         {
             await WaitUntilSafeAsync(node);
-            output.Message("stopping: this node hands its leaders to other nodes, then leaves the cluster");
+            output.Message("stopping: this node transfers its leaders to other nodes, then leaves the cluster");
             output.Flush();
             await node.StopAsync();
         }
@@ -71,8 +71,11 @@ internal sealed class ServerRun(ServerOptions options, Output output)
         if (options.StopWait == TimeSpan.Zero)
             return;
         using var limit = new CancellationTokenSource(options.StopWait);
-        if (await node.WaitUntilSafeToStopAsync(why => Report($"not safe to stop: {why}"), limit.Token) is { } needed)
-            output.Alert($"warning: --stop-wait is over, so this node stops although {needed}");
+        if (
+            await node.WaitUntilSafeToStopAsync(error => Report($"not safe to stop: {error}"), limit.Token) is
+            { } needed
+        )
+            output.Alert($"warning: --stop-wait has expired, so this node stops although {needed}");
     }
 
     /// <summary>
@@ -84,7 +87,7 @@ internal sealed class ServerRun(ServerOptions options, Output output)
         var given = nodeOptions.Config ?? Config.Empty;
         try
         {
-            await NodeNames.WaitAsync(
+            await HostNameResolver.WaitAsync(
                 [nodeOptions.Host, given.GetString("tikv.grpc.host", ""), given.GetString("tikv.management.host", "")],
                 Report,
                 cancellation

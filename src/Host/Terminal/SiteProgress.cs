@@ -61,7 +61,7 @@ internal sealed record SiteProgress(long Replicas, long Leaders, string PdSite, 
     )
     {
         var told = "";
-        var watch = new StallWatch(timeout > _minTimeout ? timeout : _minTimeout, TimeProvider.System);
+        var watch = new StallDetector(timeout > _minTimeout ? timeout : _minTimeout, TimeProvider.System);
         while (
             await ReadAsync(admin, plan.Keyspace is null ? plan.Primary : null, cancellation) is { IsDone: false } now
         )
@@ -92,6 +92,6 @@ internal sealed record SiteProgress(long Replicas, long Leaders, string PdSite, 
         return $"still to move: {string.Join(", ", parts.OfType<string>())}";
 
         static string? Of(string what, long regions) =>
-            regions == 0 ? null : $"the {what} of {Words.Count(regions, "region")}";
+            regions == 0 ? null : $"the {what} of {EnglishText.Count(regions, "region")}";
     }
 }

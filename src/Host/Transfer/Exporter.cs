@@ -39,9 +39,9 @@ internal static class Exporter
 
         async ValueTask<TransferLine?> AnswerAsync()
         {
-            var (pair, answer) = asked.Dequeue();
+            var (pair, response) = asked.Dequeue();
             bytes -= pair.Key.Length + pair.Value.Length;
-            return await answer is { } ttl ? new TransferLine(pair.Key, pair.Value, ttl.Remaining) : null;
+            return await response is { } ttl ? new TransferLine(pair.Key, pair.Value, ttl.Remaining) : null;
         }
     }
 }

@@ -73,8 +73,8 @@ internal readonly record struct TransferLine(byte[] Key, byte[] Value, TimeSpan?
             throw new FormatException("more than one tab; write a tab inside a key or value as \\x09");
         if (!long.TryParse(field[TtlField.Length..], NumberStyles.None, CultureInfo.InvariantCulture, out var seconds))
             throw new FormatException($"{field}: a time to live must be ttl= and a whole number of seconds");
-        return RequestLimits.CheckTtl(seconds) is { } complaint
-            ? throw new FormatException(complaint)
+        return RequestLimits.CheckTtl(seconds) is { } error
+            ? throw new FormatException(error)
             : TimeSpan.FromSeconds(seconds);
     }
 }

@@ -17,7 +17,7 @@ namespace TiKvActors.Hosting.Applications;
 internal sealed class AkkaHostingSetup(TikvNodeOptions options, SharedActorSystem? shared) : Setup
 {
     public const string SecondNode =
-        "the application already has a node: call either AddTiKvActors or WithTikv, and only once";
+        "the application already has a node: call either AddTikvNode or WithTikv, and only once";
 
     private readonly Lock _gate = new();
     private TikvService? _service;
@@ -34,7 +34,7 @@ internal sealed class AkkaHostingSetup(TikvNodeOptions options, SharedActorSyste
                 : services?.GetService<TikvService>()
         )
             ?? throw new InvalidOperationException(
-                $"the application of the actor system \"{system.Name}\" has no node: call WithTikv or AddTiKvActors"
+                $"the application of the actor system \"{system.Name}\" has no node: call WithTikv or AddTikvNode"
             );
     }
 
@@ -60,7 +60,7 @@ internal sealed class AkkaHostingSetup(TikvNodeOptions options, SharedActorSyste
         // Akka.Hosting terminates a shared system among the host's services, so the node must wait before they stop.
 #pragma warning disable VSTHRD002 // The event's handlers can't await.
         if (shared is not null)
-            lifetime?.ApplicationStopping.Register(() => node.WaitUntilSparedAsync().GetAwaiter().GetResult());
+            lifetime?.ApplicationStopping.Register(() => node.WaitUntilSafeToStopAsync().GetAwaiter().GetResult());
 #pragma warning restore VSTHRD002
         // The event never comes if the host fails to start, or is disposed of without being stopped.
         system.RegisterOnTermination(() =>

@@ -23,7 +23,7 @@ internal sealed class ApplicationSite
     private static readonly object _adminKey = new();
 
     /// <summary>The application decides to which host names it responds.</summary>
-    private static readonly BrowserGuard _browsers = new(["*"]);
+    private static readonly CrossSiteGuard _browsers = new(["*"]);
 
     private readonly IServiceProvider _services;
     private readonly TikvManagementOptions _options;

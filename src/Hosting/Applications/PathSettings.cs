@@ -12,7 +12,7 @@ internal static class PathSettings
     private static readonly string[] _keys =
     [
         DirectoryKey,
-        "tikv.tls.authority-file",
+        "tikv.tls.ca-file",
         "tikv.tls.certificate-file",
         "tikv.tls.key-file",
     ];

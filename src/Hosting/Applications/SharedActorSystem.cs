@@ -60,7 +60,7 @@ internal sealed class SharedActorSystem(NodeConfig node, SerializationSetup? ser
         );
         var serializers = AddSerializerCheck(builder, node.Hocon);
         if (!builder.Setups.OfType<LogFilterSetup>().Any())
-            builder.AddSetup(RemotingLog.WithoutLostConnections);
+            builder.AddSetup(RemotingLogFilter.WithoutLostConnections);
         return new SharedActorSystem(node, serializers);
     }
 

@@ -138,7 +138,7 @@ internal sealed class AllowedTypes
         if (type == typeof(IActorRef) || type == typeof(TikvBytes) || !_seen.Add(type))
             return;
         if (depth > MaxFieldDepth)
-            throw new ArgumentException($"{path.Split('.')[0]} has fields of ever new generic types");
+            throw new ArgumentException($"{path.Split('.')[0]} has fields whose generic types expand without end");
         foreach (var (part, name) in PartsOf(type, path))
             Add(part, name, depth + 1);
         if (!type.IsAbstract && Nullable.GetUnderlyingType(type) is null)

@@ -78,8 +78,8 @@ internal sealed class HyperionCodec
         // Hyperion doesn't validate its input, so bad bytes cause all kinds of exceptions.
         catch (Exception e)
         {
-            var why = e.Message.Length > shown ? e.Message[..shown] + "..." : e.Message;
-            throw new SerializationException($"Hyperion can't read the message: {why}", e);
+            var reason = e.Message.Length > shown ? e.Message[..shown] + "..." : e.Message;
+            throw new SerializationException($"Hyperion can't read the message: {reason}", e);
         }
 
         if (message is null || !_allowed.Messages.Contains(message.GetType()))

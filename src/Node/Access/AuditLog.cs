@@ -16,7 +16,12 @@ namespace TiKvActors.Node.Access;
 /// <c>audit</c>. Each of the two kinds has files of its own, so a flood of refusals pushes out no change. Thread-safe.
 /// </summary>
 /// <param name="directory">The node's data directory; empty if it has none.</param>
-internal sealed partial class AuditLog(Func<ActorSystem> system, string directory, FileWrites files, TimeProvider time)
+internal sealed partial class AuditLog(
+    Func<ActorSystem> system,
+    string directory,
+    BackgroundFileWriter files,
+    TimeProvider time
+)
 {
     /// <summary>
     /// Above the largest body that PD's endpoints accept, so that no padding pushes a parameter out of its record.

@@ -22,12 +22,12 @@ internal sealed class NodeAccess : IAsyncDisposable
         "access control is on, but the node has no TLS, so it lets every client do everything. Set tikv.tls";
     private const string Stale =
         "the node refuses all users, because PD has not confirmed their grants within tikv.access.max-staleness. "
-        + "Until PD answers, use another node, or a node's certificate";
+        + "Until PD responds, use another node, or a node's certificate";
 
     /// <summary>How long a user's call waits for the rules at a node that has just started.</summary>
     private static readonly TimeSpan _rulesTimeout = TimeSpan.FromSeconds(2);
 
-    private static readonly TimeSpan _pacePause = TimeSpan.FromMilliseconds(50);
+    private static readonly TimeSpan _throttleDelay = TimeSpan.FromMilliseconds(50);
 
     private readonly Func<ActorSystem> _system;
     private readonly TimeProvider _time = TimeProvider.System;
@@ -35,11 +35,11 @@ internal sealed class NodeAccess : IAsyncDisposable
     private readonly TaskCompletionSource _known = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly TaskCompletionSource _confirmed = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly PolicyAge _age;
-    private readonly ConcurrentDictionary<StreamPermit, byte> _streams = new();
+    private readonly ConcurrentDictionary<StreamAuthorization, byte> _streams = new();
     private readonly ConcurrentDictionary<string, byte> _warnings = new();
-    private readonly PdPace _pace = new();
-    private readonly StoreGuard _store;
-    private readonly FileWrites _files;
+    private readonly PdRateLimiter _rateLimiter = new();
+    private readonly StoreAuthorizer _store;
+    private readonly BackgroundFileWriter _files;
     private readonly PolicyFile? _policyFile;
     private readonly bool _hasTls;
     private volatile AccessRules _rules = AccessRules.Open;
@@ -55,8 +55,8 @@ internal sealed class NodeAccess : IAsyncDisposable
         _system = system;
         _hasTls = hasTls;
         _age = new PolicyAge(maxStaleness);
-        _store = new StoreGuard(new GuardedStore(system));
-        _files = new FileWrites((file, cause) => Log.FileNotWritten(file, cause));
+        _store = new StoreAuthorizer(new GuardedStore(system));
+        _files = new BackgroundFileWriter((file, cause) => Log.FileNotWritten(file, cause));
         Audit = new AuditLog(system, directory, _files, _time);
         _policyFile = _hasTls && directory.Length > 0 ? new PolicyFile(directory) : null;
         if (_policyFile?.Read() is { } saved)
@@ -98,19 +98,19 @@ internal sealed class NodeAccess : IAsyncDisposable
     private ILoggingAdapter Log => Logging.GetLogger(_system(), "access");
 
     /// <summary>Returns whether the sender of a request may do everything.</summary>
-    public bool IsAdmin(HttpContext http) => Rules.Allow(Callers.Of(http), Level.Admin);
+    public bool IsAdmin(HttpContext http) => Rules.Allow(CallerIdentification.Of(http), AccessLevel.Admin);
 
     /// <summary>
     /// Returns the name of the user who has sent a request; null for a node's certificate, and without TLS.
     /// </summary>
     public static string? UserOf(HttpContext http) =>
-        Callers.Of(http) is { Kind: CallerKind.User } user ? user.Name : null;
+        CallerIdentification.Of(http) is { Kind: CallerKind.User } user ? user.Name : null;
 
     /// <summary>Records a change that an HTTP request has asked for.</summary>
     /// <param name="action">What was to be changed, without keys or values.</param>
     /// <param name="outcome">For example "done".</param>
     public void RecordChange(HttpContext http, string action, string outcome) =>
-        Audit.RecordChange(Callers.Of(http), action, request: null, outcome);
+        Audit.RecordChange(CallerIdentification.Of(http), action, request: null, outcome);
 
     /// <summary>Finishes the writes to the audit log.</summary>
     public ValueTask DisposeAsync() => new(_files.CloseAsync());
@@ -174,7 +174,7 @@ internal sealed class NodeAccess : IAsyncDisposable
         return _saved?.Version ?? 0;
     }
 
-    /// <inheritdoc cref="StoreGuard.Sizes"/>
+    /// <inheritdoc cref="StoreAuthorizer.Sizes"/>
     internal void LearnSizes(IReadOnlyDictionary<uint, ulong> sizes) => _store.Sizes = sizes;
 
     /// <summary>Waits until the node knows a policy, if the caller's rights depend on it.</summary>
@@ -188,17 +188,17 @@ internal sealed class NodeAccess : IAsyncDisposable
         await _confirmed.Task.WaitAsync(_rulesTimeout).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         if (!_known.Task.IsCompleted)
             throw new RpcException(
-                new Status(StatusCode.Unavailable, "the node has not learned the users' grants: PD does not answer")
+                new Status(StatusCode.Unavailable, "the node has not learned the users' grants: PD does not respond")
             );
         if (IsStale)
             throw new RpcException(new Status(StatusCode.Unavailable, Stale));
     }
 
-    /// <summary>Delays a request to PD while its user exceeds the rate limit of <see cref="PdPace"/>.</summary>
-    internal async ValueTask PaceAsync(Caller caller, object request, CancellationToken cancellation)
+    /// <summary>Delays a request to PD while its user exceeds the rate limit of <see cref="PdRateLimiter"/>.</summary>
+    internal async ValueTask ThrottleAsync(Caller caller, object request, CancellationToken cancellation)
     {
-        while (!_pace.TryAdmit(Rules, caller, request, Now))
-            await Task.Delay(_pacePause, cancellation).ConfigureAwait(false);
+        while (!_rateLimiter.TryAdmit(Rules, caller, request, Now))
+            await Task.Delay(_throttleDelay, cancellation).ConfigureAwait(false);
     }
 
     /// <summary>Checks a permission, and records a refusal.</summary>
@@ -220,29 +220,29 @@ internal sealed class NodeAccess : IAsyncDisposable
         // Metrics and the slow log omit the nodes' own requests, which never come this way.
         request.Context.Sender = RequestSender.Client;
         var arrivedAt = _time.GetTimestamp();
-        var (answer, denial) = _store.Check(Rules, caller, request, _time.GetElapsedTime(_origin, arrivedAt));
+        var (response, denial) = _store.Check(Rules, caller, request, _time.GetElapsedTime(_origin, arrivedAt));
         if (denial is not null)
             Audit.RecordRefusal(caller, request.Descriptor.Name, denial);
-        else if (answer is null && StoreRequest.IsAudited(request))
+        else if (response is null && StoreRequest.IsAudited(request))
             Audit.RecordChange(caller, request.Descriptor.Name, request.ToString(), "passed to the store");
-        if (answer is not null)
+        if (response is not null)
         {
             var monitor = Tikv.Get(_system()).RequestMonitor;
             if (monitor.Begin(request, arrivedAt) is { } watched)
-                monitor.End(watched, answer);
+                monitor.End(watched, response);
         }
-        return answer;
+        return response;
     }
 
     /// <summary>Starts tracking a stream. The caller disposes the permit when the stream has ended.</summary>
-    internal StreamPermit Follow(Caller caller, string method)
+    internal StreamAuthorization Follow(Caller caller, string method)
     {
-        var permit = new StreamPermit(this, caller, method);
+        var permit = new StreamAuthorization(this, caller, method);
         _streams[permit] = 0;
         return permit;
     }
 
-    internal void Forget(StreamPermit permit) => _streams.TryRemove(permit, out _);
+    internal void Forget(StreamAuthorization permit) => _streams.TryRemove(permit, out _);
 
     /// <summary>
     /// Warns once of a client's certificate that expires soon, or that gives a user more than the grants do.

@@ -89,7 +89,7 @@ internal sealed record ClientPortSettings(
                 ReceiveMemory = new MemoryQuota(receiving),
                 CompressesResponses = config.Switch("compress-responses"),
                 Tls = TlsSettings.From(system),
-                Browsers = BrowserGuard.Of(system),
+                Browsers = CrossSiteGuard.Of(system),
             }
         )
         {

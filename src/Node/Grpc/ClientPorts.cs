@@ -32,7 +32,7 @@ namespace TiKvActors.Node.Grpc;
 /// </summary>
 internal sealed class ClientPorts : IAsyncDisposable
 {
-    private const string WhyClosed = "the node is starting";
+    private const string ClosedReason = "the node is starting";
 
     /// <summary>How long a new node waits for PD, and for its calls to itself, before it serves.</summary>
     private static readonly TimeSpan _startTimeout = TimeSpan.FromSeconds(10);
@@ -49,14 +49,14 @@ internal sealed class ClientPorts : IAsyncDisposable
     private static readonly TimeSpan _pollInterval = TimeSpan.FromMilliseconds(50);
 
     private readonly CancellationTokenSource _closing = new();
-    private readonly Redirections _redirections = new(TimeProvider.System);
+    private readonly LeaderRedirectTracker _redirections = new(TimeProvider.System);
     private readonly Lock _gate = new();
     private readonly List<GrpcServer> _otherServers = [];
     private readonly Func<ActorSystem> _system;
     private readonly ClientPortSettings _settings;
-    private readonly StoreCallRules _rules;
-    private readonly LargeMessages _largeBatches;
-    private readonly LargeMessages _largeCalls;
+    private readonly StoreCallLimits _rules;
+    private readonly LargeMessageLimiter _largeBatches;
+    private readonly LargeMessageLimiter _largeCalls;
     private readonly NodeAccess _access;
 
     /// <summary>The client for chunks of backups and restores.</summary>
@@ -75,11 +75,11 @@ internal sealed class ClientPorts : IAsyncDisposable
         _system = system;
         _settings = settings;
         _access = access;
-        _largeBatches = new LargeMessages(settings.LargeBatchesBytes, TimeProvider.System);
-        _largeCalls = new LargeMessages(Tikv.Get(system()).MaxRequestsBytes, TimeProvider.System);
+        _largeBatches = new LargeMessageLimiter(settings.LargeBatchesBytes, TimeProvider.System);
+        _largeCalls = new LargeMessageLimiter(Tikv.Get(system()).MaxRequestsBytes, TimeProvider.System);
         // This mode doesn't remember a failure, such as a certificate being replaced.
         _client = new Lazy<TikvClient>(createClient, LazyThreadSafetyMode.PublicationOnly);
-        _rules = new StoreCallRules(settings.MaxResponseBytes, _redirections);
+        _rules = new StoreCallLimits(settings.MaxResponseBytes, _redirections);
     }
 
     /// <summary>Completes when TiKV's clients are served. It never fails.</summary>
@@ -151,7 +151,7 @@ internal sealed class ClientPorts : IAsyncDisposable
             try
             {
                 var response = await new PdMembers(actors)
-                    .AskAsync(new CallTime(_attemptTimeout, cancellation))
+                    .AskAsync(new CallDeadline(_attemptTimeout, cancellation))
                     .ConfigureAwait(false);
                 return
                 [
@@ -172,12 +172,12 @@ internal sealed class ClientPorts : IAsyncDisposable
 
     private async Task OpenPortsAsync()
     {
-        var actors = new NodeActors(_system) { WhyClosed = WhyClosed };
+        var actors = new NodeActors(_system) { ClosedReason = ClosedReason };
         var hasStore = actors.Node.Settings.StoreEnabled;
         var isServer = actors.Node.KeepsData;
         if (hasStore)
         {
-            var worker = new BackupWorkerService(actors, _client, new PieceAudit(_access.Audit));
+            var worker = new BackupWorkerService(actors, _client, new BackupAccessAudit(_access.Audit));
             _store = await ListenAsync(
                     _settings.StorePort,
                     "tikv.grpc.port",
@@ -185,7 +185,7 @@ internal sealed class ClientPorts : IAsyncDisposable
                         .. StoreServices(actors, _access),
                         new(BackupWorker.Descriptor, binder => BackupWorker.BindService(binder, worker)),
                     ],
-                    _ => Task.FromResult(actors is { WhyClosed: null, Node.Health: not null }),
+                    _ => Task.FromResult(actors is { ClosedReason: null, Node.Health: not null }),
                     endpoints: null
                 )
                 .ConfigureAwait(false);
@@ -280,7 +280,7 @@ internal sealed class ClientPorts : IAsyncDisposable
             await Task.WhenAny(PrepareAsync(own, hasStore), Task.Delay(timeout, _closing.Token)).ConfigureAwait(false);
         }
 
-        actors.WhyClosed = null;
+        actors.ClosedReason = null;
     }
 
     /// <summary>Waits for PD, then warms up. If either fails, the node serves anyway.</summary>

@@ -22,7 +22,7 @@ internal sealed class GrpcServer : IAsyncDisposable
     /// How long calls in progress may still take when the server stops. Their deadlines may be far away, and the actors
     /// that should answer may be gone.
     /// </summary>
-    private static readonly TimeSpan _lastAnswersTimeout = TimeSpan.FromSeconds(2);
+    private static readonly TimeSpan _lastResponsesTimeout = TimeSpan.FromSeconds(2);
 
     private readonly WebApplication _web;
 
@@ -71,7 +71,7 @@ internal sealed class GrpcServer : IAsyncDisposable
             web.Use(new UnaryAdmission(services.Select(s => s.Descriptor), turns, settings.Access).ServeAsync);
         web.Use(serve => context => MeteredBody.ServeAsync(context, serve, settings.ReceiveMemory));
         web.Use(serve => context => ServeUntilSentAsync(context, serve));
-        var guard = settings.Access is { } access ? new CallGuard(access) : null;
+        var guard = settings.Access is { } access ? new GrpcAuthorizer(access) : null;
         foreach (var service in services)
             web.MapGrpcService(service.Define(guard, web.Lifetime.ApplicationStopping));
         web.MapGrpcHealthChecksService();
@@ -89,9 +89,9 @@ internal sealed class GrpcServer : IAsyncDisposable
     {
         if (settings.Access is not { } access)
             return web;
-        var guard = new EndpointGuard(access);
+        var guard = new HttpAuthorizer(access);
         web.UseWhen(
-            http => http.GetEndpoint()?.Metadata.GetMetadata<EndpointGuard>() is not null,
+            http => http.GetEndpoint()?.Metadata.GetMetadata<HttpAuthorizer>() is not null,
             endpoints =>
                 endpoints.Use(settings.Browsers.CheckUnlessProbeAsync).Use(guard.CheckAsync).Use(guard.RecordAsync)
         );
@@ -127,7 +127,7 @@ internal sealed class GrpcServer : IAsyncDisposable
     /// </summary>
     public async ValueTask DisposeAsync()
     {
-        using var timeout = new CancellationTokenSource(_lastAnswersTimeout);
+        using var timeout = new CancellationTokenSource(_lastResponsesTimeout);
         await _web.StopAsync(timeout.Token).ConfigureAwait(false);
         await _web.DisposeAsync().ConfigureAwait(false);
     }
@@ -173,8 +173,8 @@ internal sealed class GrpcServer : IAsyncDisposable
     private static void Limit(KestrelServerLimits limits, GrpcSettings settings)
     {
         limits.Http2.MaxStreamsPerConnection = 1024;
-        // A stream that waits unread (LargeMessages) must leave room for other calls, such as a client's health checks.
-        // Kestrel renews a window only after half of it was read.
+        // A stream that waits unread (LargeMessageLimiter) must leave room for other calls, such as a client's health
+        // checks. Kestrel renews a window only after half of it was read.
         limits.Http2.InitialConnectionWindowSize = 5 * limits.Http2.InitialStreamWindowSize;
         limits.Http2.KeepAlivePingDelay = settings.KeepAliveTime;
         limits.Http2.KeepAlivePingTimeout = TimeSpan.FromSeconds(3);

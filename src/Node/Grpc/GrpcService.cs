@@ -13,10 +13,10 @@ internal sealed record GrpcService(ServiceDescriptor Descriptor, Action<ServiceB
 {
     /// <param name="guard">Checks every call; null if the server checks no access.</param>
     /// <param name="stopping">Cancelled when the server stops, which ends all streams.</param>
-    public ServerServiceDefinition Define(CallGuard? guard, CancellationToken stopping)
+    public ServerServiceDefinition Define(GrpcAuthorizer? guard, CancellationToken stopping)
     {
         var definition = ServerServiceDefinition.CreateBuilder();
-        Bind(new Binder(definition, guard, new StreamEnds(guard, stopping)));
+        Bind(new Binder(definition, guard, new StreamCanceller(guard, stopping)));
         return definition.Build();
     }
 
@@ -24,7 +24,7 @@ internal sealed record GrpcService(ServiceDescriptor Descriptor, Action<ServiceB
     /// Replaces the generated parsing of requests. That trusts the lengths in nested messages, so a hostile message can
     /// make it allocate gigabytes.
     /// </summary>
-    private sealed class Binder(ServerServiceDefinition.Builder definition, CallGuard? guard, StreamEnds ends)
+    private sealed class Binder(ServerServiceDefinition.Builder definition, GrpcAuthorizer? guard, StreamCanceller ends)
         : ServiceBinderBase
     {
         public override void AddMethod<TRequest, TResponse>(

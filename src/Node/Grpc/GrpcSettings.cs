@@ -24,11 +24,11 @@ internal sealed record GrpcSettings(string Host, int Port)
     public TlsSettings? Tls { get; init; }
 
     /// <summary>Keeps other web sites from the port's HTTP endpoints.</summary>
-    internal BrowserGuard Browsers { get; init; } = new([]);
+    internal CrossSiteGuard Browsers { get; init; } = new([]);
 
     /// <summary>The access control of the node; null for a port that only the node's own process can reach.</summary>
     internal NodeAccess? Access { get; init; }
 
     /// <summary>Limits the large unary requests to regions; null for no limit.</summary>
-    internal LargeMessages? LargeCalls { get; init; }
+    internal LargeMessageLimiter? LargeCalls { get; init; }
 }

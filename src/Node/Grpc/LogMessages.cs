@@ -8,7 +8,7 @@ internal static class LogMessages
     public static void PortFailed(this ILoggingAdapter log, string problem, Exception? cause) =>
         log.Error(
             cause,
-            "TKA901 Error at a port for clients: {Reason}",
+            "TKA901 Error at a client port: {Reason}",
             cause is null ? problem : $"{problem}: {cause.Message}"
         );
 }

@@ -21,7 +21,7 @@ internal static class ConfigJson
         var keys = new SortedDictionary<string, object>(StringComparer.Ordinal);
         foreach (var (name, settings) in sections)
             keys.Add(name, settings);
-        foreach (var (name, value) in ShownSettings.Of(system))
+        foreach (var (name, value) in SettingRedaction.Of(system))
             keys.TryAdd(name, value);
         return JsonSerializer.Serialize(keys, _options);
     }

@@ -61,7 +61,7 @@ internal sealed class ActorSystemFactory(NodeConfig node)
     private static ActorSystem Create(Config config, Setup[] setups)
     {
         var all = setups.Aggregate(
-            BootstrapSetup.Create().WithConfig(config).And(RemotingLog.WithoutLostConnections),
+            BootstrapSetup.Create().WithConfig(config).And(RemotingLogFilter.WithoutLostConnections),
             (others, setup) => others.And(setup)
         );
         try
@@ -102,7 +102,7 @@ internal sealed class ActorSystemFactory(NodeConfig node)
     {
         if (StoreEngines.PeekMetaMembership(directory) is not { } membership)
             return StoreEngines.PeekIdent(directory) is null && join.MayBootstrap;
-        return MemberCache.Peek(directory) is not { } book
-            || MemberTable.Find(book.Table, membership.MemberId) is not { Removed: true };
+        return MemberCache.Peek(directory) is not { } memberList
+            || MemberTable.Find(memberList.Table, membership.MemberId) is not { Removed: true };
     }
 }

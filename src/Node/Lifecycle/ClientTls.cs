@@ -17,7 +17,7 @@ internal static class ClientTls
             ? null
             : new TikvTlsOptions
             {
-                AuthorityFile = server.ClientAuthorityFile,
+                CaFile = server.ClientCaFile,
                 CertificateFile = server.CertificateFile,
                 KeyFile = server.KeyFile,
             };

@@ -84,13 +84,17 @@ internal sealed class NodeBackupClient(Func<TikvClient> createClient) : IBackupC
         await opened.DeleteAsync(name, cancellationToken).ConfigureAwait(false);
     }
 
-    public async Task RunFeedAsync(FeedRecord feed, Action<FeedProgress> report, CancellationToken cancellationToken)
+    public async Task RunLogBackupAsync(
+        LogBackupRecord task,
+        Action<LogBackupProgress> report,
+        CancellationToken cancellationToken
+    )
     {
-        var key = BackupKey.FromSource(feed.Spec.KeyFile, feed.Spec.KeyVariable);
-        using var location = BackupLocation.Open(feed.Spec.Location);
+        var key = BackupKey.FromSource(task.Spec.KeyFile, task.Spec.KeyVariable);
+        using var location = BackupLocation.Open(task.Spec.Location);
         var client = createClient();
         await using (client.ConfigureAwait(false))
-            await new LogJob(new BulkClient(client), location, feed, key, report)
+            await new LogBackupJob(new BulkClient(client), location, task, key, report)
                 .RunAsync(cancellationToken)
                 .ConfigureAwait(false);
     }

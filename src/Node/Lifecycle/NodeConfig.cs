@@ -27,7 +27,7 @@ internal sealed record NodeConfig(Config Hocon, IReadOnlyList<Setup> Setups, Cli
     {
         try
         {
-            return Create(await NodeNames.WithAddressFamilyAsync(config).ConfigureAwait(false), setups);
+            return Create(await HostNameResolver.WithAddressFamilyAsync(config).ConfigureAwait(false), setups);
         }
         catch (Exception e) when (e is ArgumentException or FormatException)
         {
@@ -46,12 +46,12 @@ internal sealed record NodeConfig(Config Hocon, IReadOnlyList<Setup> Setups, Cli
             setups = setups.Concat(tls.ForActors());
         }
         else if (grpc.Enabled)
-            PortSecurity.CheckPlaintext(config, grpc.Common.Host, "the ports for clients (tikv.grpc)");
+            PortSecurity.CheckPlaintext(config, grpc.Common.Host, "the client ports (tikv.grpc)");
         var origins = (setups.OfType<SettingOrigins>().LastOrDefault() ?? SettingOrigins.OfApplication)
             .WithDefaults(NodeOptions.Defaults)
             .WithDefaults(_withTls)
             .WithDefaults(JsonLogger.AkkaConfig);
-        setups = [.. setups.Where(setup => setup is not SettingOrigins), origins, new NodeRecords()];
+        setups = [.. setups.Where(setup => setup is not SettingOrigins), origins, new NodeMonitoringData()];
         return new NodeConfig(config, grpc.Enabled ? [.. setups, grpc.Advertised] : [.. setups], grpc);
     }
 }

@@ -26,7 +26,7 @@ internal sealed record NodeReadiness(bool StorageOpen, bool MemberUp, bool PdKno
     /// <summary>
     /// The reason why the node can neither join an existing cluster nor form a new one at the moment; empty if none.
     /// </summary>
-    public string Obstacle { get; init; } = "";
+    public string Blocker { get; init; } = "";
 
     /// <summary>
     /// What the node's replicas have yet to catch up with since it started, or which regions still lack a voter; empty
@@ -56,11 +56,11 @@ internal sealed record NodeReadiness(bool StorageOpen, bool MemberUp, bool PdKno
                         MemberUp switch
                         {
                             true => null,
-                            false when Obstacle.Length > 0 => $"not a member of the cluster: {Obstacle}",
+                            false when Blocker.Length > 0 => $"not a member of the cluster: {Blocker}",
                             false => "not a member of the cluster yet (that needs a majority of the PD nodes; "
                                 + "if their directories are lost, see docs/operating/recovery.md)",
                         },
-                        PdKnown || !MemberUp ? null : "PD does not answer",
+                        PdKnown || !MemberUp ? null : "PD does not respond",
                         PdKnown && !Accepted && Refusals.Count == 0
                             ? "PD has not registered the node's store yet, "
                                 + "or the meta group has not accepted its member"
@@ -104,7 +104,7 @@ internal sealed class ReadinessCheck
         {
             Refusals = tikv.Refusals,
             Outages = NodeOutages.Of(tikv),
-            Obstacle = tikv.Membership.Obstacle,
+            Blocker = tikv.Membership.Blocker,
         };
         if (!now.IsReady)
             return now;
@@ -117,17 +117,17 @@ internal sealed class ReadinessCheck
             .ConfigureAwait(false);
         if (status is null && asksForRestoration)
             return now with { PdKnown = false };
-        var restoration = status?.Restoration ?? new Restoration();
-        _isRestored |= restoration is { Pending: 0, Stuck: 0 };
+        var replicaRepair = status?.ReplicaRepair ?? new ReplicaRepair();
+        _isRestored |= replicaRepair is { Pending: 0, Stuck: 0 };
         return now with
         {
             CatchingUp =
-                restoration.Pending > 0
-                    ? $"PD is still adding the missing replicas of {Words.Count(restoration.Pending, "region")}"
+                replicaRepair.Pending > 0
+                    ? $"PD is still adding the missing replicas of {EnglishText.Count(replicaRepair.Pending, "region")}"
                     : catchingUp,
             Warnings =
             [
-                .. DescribeStuck(restoration),
+                .. DescribeStuck(replicaRepair),
                 .. status?.Replication?.Warnings ?? [],
                 .. tikv.Membership.Warnings,
                 .. NodeOutages.Warnings(tikv),
@@ -135,13 +135,13 @@ internal sealed class ReadinessCheck
         };
     }
 
-    private static IEnumerable<string> DescribeStuck(Restoration restoration)
+    private static IEnumerable<string> DescribeStuck(ReplicaRepair replicaRepair)
     {
-        if (restoration.Stuck == 0)
+        if (replicaRepair.Stuck == 0)
             yield break;
-        var more = restoration.Stuck > restoration.Obstacles.Count ? "; ..." : "";
-        yield return $"PD cannot add the missing replicas of {Words.Count(restoration.Stuck, "region")}, "
-            + $"so stop no other node ({string.Join("; ", restoration.Obstacles)}{more})";
+        var more = replicaRepair.Stuck > replicaRepair.Blockers.Count ? "; ..." : "";
+        yield return $"PD cannot add the missing replicas of {EnglishText.Count(replicaRepair.Stuck, "region")}, "
+            + $"so stop no other node ({string.Join("; ", replicaRepair.Blockers)}{more})";
     }
 
     /// <returns>Null if PD does not respond, or returns an error.</returns>
@@ -151,8 +151,11 @@ internal sealed class ReadinessCheck
         request.Header = new RequestHeader { ClusterId = clusterId };
         try
         {
-            var answer = await system.ActorSelection("/user/tikv/pd").Ask<T>(request, _pdTimeout).ConfigureAwait(false);
-            return answer.Header?.Error is null ? answer : null;
+            var response = await system
+                .ActorSelection("/user/tikv/pd")
+                .Ask<T>(request, _pdTimeout)
+                .ConfigureAwait(false);
+            return response.Header?.Error is null ? response : null;
         }
         catch (AskTimeoutException)
         {

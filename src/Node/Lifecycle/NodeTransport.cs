@@ -20,12 +20,12 @@ internal sealed class NodeTransport(TikvClientOptions options, Func<ClientPorts?
     private const string Placeholder = "embedded-node:2379";
 
     private readonly GrpcTransport _network = new(options);
-    private readonly PendingLimit _pending = new(options.MaxPendingRequests);
+    private readonly PendingRequestLimiter _pending = new(options.MaxPendingRequests);
     private readonly CancellationTokenSource _closed = new();
     private volatile string? _pd;
     private volatile string? _failedPd;
 
-    public ICallerQueue Callers => _network.Callers;
+    public IContinuationQueue Callers => _network.Callers;
 
     public FeedConnections Feeds => _network.Feeds;
 
@@ -48,14 +48,14 @@ internal sealed class NodeTransport(TikvClientOptions options, Func<ClientPorts?
     public Task<IRegionResponse> SendAsync(
         string address,
         IRegionRequest request,
-        Delivery delivery,
+        DeliveryState delivery,
         CallAttempt attempt
     ) =>
         !_closed.IsCancellationRequested && ports()?.LocalStore is { } store && store.Address == address
             ? SendLocallyAsync(store, request, delivery, attempt)
             : _network.SendAsync(address, request, delivery, attempt);
 
-    public async Task<IMessage> AskAsync(string address, IMessage request, Delivery delivery, CallAttempt attempt)
+    public async Task<IMessage> AskAsync(string address, IMessage request, DeliveryState delivery, CallAttempt attempt)
     {
         if (address != Placeholder)
             return await _network.AskAsync(address, request, delivery, attempt).ConfigureAwait(false);
@@ -81,14 +81,14 @@ internal sealed class NodeTransport(TikvClientOptions options, Func<ClientPorts?
     private async Task<IRegionResponse> SendLocallyAsync(
         LocalStore store,
         IRegionRequest request,
-        Delivery delivery,
+        DeliveryState delivery,
         CallAttempt attempt
     )
     {
         if (!_pending.TryEnter())
         {
-            var why = $"{options.MaxPendingRequests} requests are already waiting for this store";
-            throw new NodeUnreachableException(store.Address, why, isBusy: true);
+            var reason = $"{options.MaxPendingRequests} requests are already waiting for this store";
+            throw new NodeUnreachableException(store.Address, reason, isBusy: true);
         }
 
         try
@@ -126,10 +126,10 @@ internal sealed class NodeTransport(TikvClientOptions options, Func<ClientPorts?
         return all.Count > 0
             ? all[(all.IndexOf(_failedPd ?? "") + 1) % all.Count]
             : throw Unavailable(
-                "PD does not answer this node, or no PD node has ports for gRPC clients (tikv.grpc.enabled)"
+                "PD does not respond to this node, or no PD node has gRPC client ports (tikv.grpc.enabled)"
             );
     }
 
-    private static NodeUnreachableException Unavailable(string why) =>
-        new(Placeholder, why) { Status = StatusCode.Unavailable };
+    private static NodeUnreachableException Unavailable(string reason) =>
+        new(Placeholder, reason) { Status = StatusCode.Unavailable };
 }

@@ -81,7 +81,7 @@ internal sealed class TikvNode : IAsyncDisposable
     /// </exception>
     public Task Ended { get; private set; } = Task.CompletedTask;
 
-    /// <summary>Starts a node. Its host names must resolve: see <see cref="NodeNames"/>.</summary>
+    /// <summary>Starts a node. Its host names must resolve: see <see cref="HostNameResolver"/>.</summary>
     /// <param name="hocon">The result of <see cref="NodeOptions.ToConfig"/>.</param>
     /// <param name="restarted">Runs after each restart of the actor system. If it fails, the node stops.</param>
     /// <returns>The node, once its engines and ports are open. It may not have joined its cluster yet.</returns>
@@ -165,7 +165,8 @@ internal sealed class TikvNode : IAsyncDisposable
         return actors;
     }
 
-    private void StartAccessControl() => Tikv.Get(_system).AddActor(AccessKeeper.Props(Access), AccessKeeper.Name);
+    private void StartAccessControl() =>
+        Tikv.Get(_system).AddActor(AccessPolicyUpdater.Props(Access), AccessPolicyUpdater.Name);
 
     private async Task OpenPortsAsync()
     {
@@ -190,7 +191,7 @@ internal sealed class TikvNode : IAsyncDisposable
     private TikvClient CreateClient(string? keyspace) =>
         _config.Ports.Enabled
             ? NodeTransport.CreateClient(new TikvClientOptions { Keyspace = keyspace }, _config.Ports, () => _ports)
-            : throw new InvalidRequestException("this node has no ports for gRPC clients (tikv.grpc.enabled)");
+            : throw new InvalidRequestException("this node has no gRPC client ports (tikv.grpc.enabled)");
 
     /// <summary>
     /// Waits until the node has joined its cluster, PD has registered its store, its replicas have caught up, and its
@@ -263,7 +264,7 @@ internal sealed class TikvNode : IAsyncDisposable
         if (_factory is null)
         {
             throw new InvalidOperationException(
-                $"this actor system cannot be a member of the cluster any more: {reason.Why}. "
+                $"this actor system cannot be a member of the cluster any more: {reason.Reason}. "
                     + "Start the application again to rejoin"
             );
         }
@@ -282,7 +283,7 @@ internal sealed class TikvNode : IAsyncDisposable
         try
         {
             // A new actor system can't listen until its host name resolves. Meanwhile the old one keeps serving.
-            await NodeNames.WaitAsync(_config.Hocon, _system.Log.NameAwaited, _stop.Token).ConfigureAwait(false);
+            await HostNameResolver.WaitAsync(_config.Hocon, _system.Log.NameAwaited, _stop.Token).ConfigureAwait(false);
         }
         catch (OperationCanceledException) when (_stop.IsCancellationRequested)
         {
@@ -308,7 +309,7 @@ internal sealed class TikvNode : IAsyncDisposable
     /// <returns>Null if the node may stop; otherwise why the cluster still needs it.</returns>
     public async Task<string?> WaitUntilSafeToStopAsync(Action<string>? report, CancellationToken giveUp)
     {
-        var reason = "the other nodes have not said whether they can spare it";
+        var reason = "the other nodes have not confirmed that it is safe to stop";
         try
         {
             while (!Ended.IsCompleted)

@@ -115,7 +115,7 @@ internal sealed class ManagementSite(
 
     private async Task<IResult> SafeToStopAsync()
     {
-        var reasons = await Tikv.Get(node.System).WhyUnsafeToStopAsync().ConfigureAwait(false);
+        var reasons = await Tikv.Get(node.System).CheckSafeToStopAsync().ConfigureAwait(false);
         return Json(ClusterJson.Text(json => ClusterJson.WriteSafeToStop(json, reasons)), reasons.Count == 0);
     }
 
@@ -140,12 +140,12 @@ internal sealed class ManagementSite(
         };
         if (change == ClusterChangeRequest.Types.Change.None)
             return Text("operation must be leave or down", StatusCodes.Status400BadRequest);
-        var why = ClusterAdministration.Change(
+        var reason = ClusterAdministration.Change(
             AkkaCluster.Get(node.System),
             new ClusterChangeRequest { Change = change, Address = address }
         );
-        if (why.Length > 0)
-            return Text(why, StatusCodes.Status404NotFound);
+        if (reason.Length > 0)
+            return Text(reason, StatusCodes.Status404NotFound);
         var action =
             change == ClusterChangeRequest.Types.Change.Leave ? $"Make {address} leave" : $"Mark {address} as down";
         node.Access.RecordChange(http, action, "begun over HTTP");

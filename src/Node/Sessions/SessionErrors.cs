@@ -16,7 +16,7 @@ internal static class SessionErrors
         if (failure is ObjectDisposedException)
             return Of(
                 Kind.Unavailable,
-                "this node is stopping and has not carried out the request: send it to another node"
+                "this node is stopping and has not executed the request: send it to another node"
             );
         var error = Of(KindOf(failure), failure.Message);
         error.Key = failure switch

@@ -56,7 +56,7 @@ internal sealed class SessionHost(ActorSystem system, SessionSettings settings)
         {
             _client ??= CreateClient?.Invoke()
                 ?? throw new ConnectionFailedException(
-                    "transaction sessions need the node's ports for gRPC clients, "
+                    "transaction sessions need the node's gRPC client ports, "
                         + "which are not open (tikv.grpc.enabled)"
                 );
             return _client.Transactions;
@@ -107,7 +107,7 @@ internal sealed class SessionHost(ActorSystem system, SessionSettings settings)
             left = [.. _open];
         Logging.GetLogger(system, typeof(SessionHost)).SessionsRolledBack(left.Count, settings.DrainTimeout);
         foreach (var session in left)
-            session.Tell(Session.NodeLeaves.Instance, ActorRefs.NoSender);
+            session.Tell(TxnSessionActor.NodeLeaves.Instance, ActorRefs.NoSender);
         await EndsWithinAsync(_endGrace).ConfigureAwait(false);
     }
 

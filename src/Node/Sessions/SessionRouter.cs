@@ -19,7 +19,7 @@ internal sealed class SessionRouter(SessionHost host, IActorRef region) : Untype
     /// <param name="Begin">The request, with the name of the new session.</param>
     private sealed record Placed(IActorRef Caller, TxnBeginRequest Begin);
 
-    private int _questions;
+    private int _lookups;
 
     public static Props Props(SessionHost host, IActorRef region) =>
         Akka.Actor.Props.Create(() => new SessionRouter(host, region));
@@ -41,19 +41,19 @@ internal sealed class SessionRouter(SessionHost host, IActorRef region) : Untype
             case ITxnSessionRequest:
                 region.Forward(message);
                 break;
-            case TxnOutcomeRequest when _questions >= MaxLookups:
+            case TxnOutcomeRequest when _lookups >= MaxLookups:
                 Sender.Tell(new TxnOutcomeResponse { Error = Busy });
                 break;
             case TxnOutcomeRequest outcome:
-                _questions++;
+                _lookups++;
                 FindOutcome(outcome, Sender);
                 break;
             case Answered answered:
-                _questions--;
+                _lookups--;
                 answered.Caller.Tell(answered.Response);
                 break;
             case Placed placed:
-                _questions--;
+                _lookups--;
                 region.Tell(placed.Begin, placed.Caller);
                 break;
             default:
@@ -83,11 +83,11 @@ internal sealed class SessionRouter(SessionHost host, IActorRef region) : Untype
             begin.Session = SessionIds.OnAnyNode(begin.Id);
             region.Forward(begin);
         }
-        else if (_questions >= MaxLookups)
+        else if (_lookups >= MaxLookups)
             Sender.Tell(new TxnBeginResponse { Error = Busy });
         else
         {
-            _questions++;
+            _lookups++;
             var caller = Sender;
             PlaceAsync(begin)
                 .PipeTo(
@@ -122,10 +122,10 @@ internal sealed class SessionRouter(SessionHost host, IActorRef region) : Untype
         }
     }
 
-    private void Refuse(ITxnSessionRequest request, string why)
+    private void Refuse(ITxnSessionRequest request, string reason)
     {
         var response = request.NewResponse();
-        response.Error = SessionErrors.Of(Kind.Invalid, why);
+        response.Error = SessionErrors.Of(Kind.Invalid, reason);
         Sender.Tell(response);
     }
 }

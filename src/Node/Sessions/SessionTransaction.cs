@@ -149,7 +149,7 @@ internal sealed class SessionTransaction(ITransaction transaction, string name, 
                 if (commit.Writes != _writes)
                     throw new TxnRetryableException(
                         $"the commit says that there were {commit.Writes} put, delete and lock requests, "
-                            + $"but the session has carried out {_writes}: "
+                            + $"but the session has executed {_writes}: "
                             + "a request was lost, or the caller miscounted; the transaction is rolled back"
                     );
                 await transaction.CommitAsync(CancellationToken.None).ConfigureAwait(false);

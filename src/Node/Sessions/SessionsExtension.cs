@@ -57,9 +57,9 @@ internal sealed class SessionsExtension : IExtension
                 .Get(system)
                 .StartAsync(
                     TypeName,
-                    name => Session.Props(_host, name),
+                    name => TxnSessionActor.Props(_host, name),
                     new SessionIds.Extractor(),
-                    Session.Stop.Instance,
+                    TxnSessionActor.Stop.Instance,
                     // Sessions have their own timeouts.
                     settings => settings.WithPassivateIdleAfter(TimeSpan.Zero)
                 )

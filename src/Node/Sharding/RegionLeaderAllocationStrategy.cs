@@ -67,7 +67,7 @@ internal sealed class RegionLeaderAllocationStrategy(string typeName) : IActorSy
                 members,
                 new RegionLeaders(pd, _clock, _retryInterval),
                 new ShardMoves(_moveTimeout),
-                LiveLog.Of(system, typeof(RegionLeaderAllocationStrategy))
+                DynamicLevelLog.Of(system, typeof(RegionLeaderAllocationStrategy))
             );
     }
 

@@ -78,7 +78,7 @@ internal sealed class ShardingExtension : IExtension
         }
         catch (AskTimeoutException)
         {
-            return $"{oldest} did not answer within {timeout.TotalSeconds:0.#} s";
+            return $"{oldest} did not respond within {timeout.TotalSeconds:0.#} s";
         }
     }
 

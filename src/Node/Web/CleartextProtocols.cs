@@ -47,11 +47,11 @@ internal sealed class CleartextProtocols
             switch (await Http2Preface.BeginsAsync(connection))
             {
                 case true:
-                    connection.Transport = IdleResets.Ignore(connection.Transport);
+                    connection.Transport = IdleStreamResetFilter.Ignore(connection.Transport);
                     await http2(connection);
                     break;
                 case false:
-                    connection.Transport = ZeroEscapes.Allow(connection.Transport);
+                    connection.Transport = NulEscapeRewriter.Allow(connection.Transport);
                     var http1 = new Http1Connection(connection);
                     if (_http1.Writer.TryWrite(http1))
                         await http1.Disposed;

@@ -44,7 +44,7 @@ internal sealed class ConnectionLimit(SocketTransportFactory sockets, Connection
                 ActivatorUtilities.CreateInstance<SocketTransportFactory>(provider),
                 kind
             ))
-            .AddSingleton<IStartupFilter, RequestNotes>();
+            .AddSingleton<IStartupFilter, FirstRequestTracker>();
 
     public bool CanBind(EndPoint endpoint) => sockets.CanBind(endpoint);
 
@@ -105,7 +105,7 @@ internal sealed class ConnectionLimit(SocketTransportFactory sockets, Connection
         }
     }
 
-    private sealed class RequestNotes : IStartupFilter
+    private sealed class FirstRequestTracker : IStartupFilter
     {
         public Action<IApplicationBuilder> Configure(Action<IApplicationBuilder> next) =>
             application =>

@@ -12,7 +12,7 @@ internal sealed class ErrorLog(Action<string, Exception?> report) : ILoggerProvi
     /// How Kestrel's errors begin if another thread completes a response in the middle of a write. They have no type of
     /// their own.
     /// </summary>
-    private static readonly string[] _endedAnswers =
+    private static readonly string[] _endedResponses =
     [
         "Invalid ordering of calling StartAsync or CompleteAsync and Advance",
         "Writing is not allowed after writer was completed",
@@ -55,6 +55,6 @@ internal sealed class ErrorLog(Action<string, Exception?> report) : ILoggerProvi
         && (
             eventId.Name == DeadlineEvent
             || exception.Source == "System.IO.Pipelines"
-            || _endedAnswers.Any(start => exception.Message.StartsWith(start, StringComparison.Ordinal))
+            || _endedResponses.Any(start => exception.Message.StartsWith(start, StringComparison.Ordinal))
         );
 }

@@ -66,7 +66,7 @@ internal sealed class TlsFiles
                     if (errors != SslPolicyErrors.None || shown is not X509Certificate2 certificate)
                         return false;
                     var peer = new PeerCertificate(certificate, sent);
-                    accepted(certificate, peer, peer.WhyNotOfNode(loaded) is null);
+                    accepted(certificate, peer, peer.ValidateAsNode(loaded) is null);
                     return true;
                 },
             // With a resumed session, the client's certificate would not be checked against CAs that have changed.
@@ -109,14 +109,14 @@ internal sealed class TlsFiles
         new(
             File.ReadAllText(settings.CertificateFile),
             File.ReadAllText(settings.KeyFile),
-            settings.ClientAuthorityFile is { } file ? File.ReadAllText(file) : null
+            settings.ClientCaFile is { } file ? File.ReadAllText(file) : null
         );
 
     private static NodeCertificates Load(Contents contents)
     {
         var certificate = PemCertificate.WithKey(contents.Certificate, contents.Key);
         var context = SslStreamCertificateContext.Create(certificate, ChainOf(contents), offline: true);
-        return new NodeCertificates(context, contents.ClientAuthority is { } pem ? ClientPolicy(pem) : null);
+        return new NodeCertificates(context, contents.ClientCa is { } pem ? ClientPolicy(pem) : null);
     }
 
     private static X509Certificate2Collection ChainOf(Contents contents)
@@ -138,7 +138,7 @@ internal sealed class TlsFiles
         policy.ApplicationPolicy.Add(new Oid(ClientAuthOid));
         return policy.CustomTrustStore.Count > 0
             ? policy
-            : throw new CryptographicException("the authority file contains no certificate");
+            : throw new CryptographicException("the CA file contains no certificate");
     }
 
     private static bool IsFileError(Exception e) =>
@@ -146,7 +146,7 @@ internal sealed class TlsFiles
 
     private static string Describe(TlsSettings settings, Exception e) =>
         $"cannot use TLS with certificate {settings.CertificateFile}, key {settings.KeyFile}"
-        + $"{(settings.ClientAuthorityFile is { } file ? $", authorities {file}" : "")}: {e.Message}";
+        + $"{(settings.ClientCaFile is { } file ? $", CAs {file}" : "")}: {e.Message}";
 
-    private sealed record Contents(string Certificate, string Key, string? ClientAuthority);
+    private sealed record Contents(string Certificate, string Key, string? ClientCa);
 }

@@ -7,10 +7,10 @@ namespace TiKvActors.Node.Web;
 /// <summary>The certificate files, in PEM. They are read again after a change.</summary>
 /// <param name="CertificateFile">The server's certificate, followed by those of the intermediate CAs.</param>
 /// <param name="KeyFile">The certificate's private key, not encrypted.</param>
-/// <param name="ClientAuthorityFile">
+/// <param name="ClientCaFile">
 /// The CAs that may sign clients' certificates. Null: clients need no certificate.
 /// </param>
-internal sealed record TlsSettings(string CertificateFile, string KeyFile, string? ClientAuthorityFile)
+internal sealed record TlsSettings(string CertificateFile, string KeyFile, string? ClientCaFile)
 {
     /// <summary>Returns the setups that make an actor system use the files for its actor protocol, too.</summary>
     /// <exception cref="IOException">The files cannot be used.</exception>
@@ -22,7 +22,7 @@ internal sealed record TlsSettings(string CertificateFile, string KeyFile, strin
         return [tls, tls.ForAkka];
     }
 
-    private static readonly string[] _keys = ["certificate-file", "key-file", "authority-file"];
+    private static readonly string[] _keys = ["certificate-file", "key-file", "ca-file"];
 
     /// <summary>Reads <c>tikv.tls</c>, which secures all ports of a node.</summary>
     /// <returns>Null if TLS is not configured.</returns>
@@ -34,7 +34,7 @@ internal sealed record TlsSettings(string CertificateFile, string KeyFile, strin
         if (missing.Count == _keys.Length)
             return null;
         return missing.Count == 0
-            ? new TlsSettings(files["certificate-file"], files["key-file"], files["authority-file"])
+            ? new TlsSettings(files["certificate-file"], files["key-file"], files["ca-file"])
             : throw new ConfigurationException(
                 $"tikv.tls.{missing[0]} is not set: TLS needs {string.Join(", ", _keys)}"
             );

@@ -36,7 +36,8 @@ internal static class WebServer
 
     /// <summary>
     /// Makes a port speak TLS. A client that offers both versions of HTTP gets HTTP/1.1, because only that can have
-    /// <see cref="ZeroEscapes"/>. Some gRPC clients offer both, and then speak HTTP/2 anyway: the first bytes decide.
+    /// <see cref="NulEscapeRewriter"/>. Some gRPC clients offer both, and then speak HTTP/2 anyway: the first bytes
+    /// decide.
     /// </summary>
     /// <param name="access">Is told of the clients' certificates; null if the port checks no access.</param>
     /// <param name="report">
@@ -64,7 +65,7 @@ internal static class WebServer
             var tls = files.ForHandshake(
                 (certificate, peer, isOfNode) =>
                 {
-                    var caller = Callers.Of(certificate, isOfNode, connection.RemoteEndPoint);
+                    var caller = CallerIdentification.Of(certificate, isOfNode, connection.RemoteEndPoint);
                     connection.Features.Set(caller);
                     connection.Features.Set(peer);
                     access?.NoteCertificate(caller, certificate);
@@ -79,10 +80,10 @@ internal static class WebServer
             if (await Http2Preface.BeginsAsync(connection) is not { } isHttp2)
                 return;
             var protocol = isHttp2 ? SslApplicationProtocol.Http2 : SslApplicationProtocol.Http11;
-            connection.Features.Set<ITlsApplicationProtocolFeature>(new SpokenProtocol(protocol.Protocol));
+            connection.Features.Set<ITlsApplicationProtocolFeature>(new NegotiatedProtocol(protocol.Protocol));
             connection.Transport = isHttp2
-                ? IdleResets.Ignore(connection.Transport)
-                : ZeroEscapes.Allow(connection.Transport);
+                ? IdleStreamResetFilter.Ignore(connection.Transport)
+                : NulEscapeRewriter.Allow(connection.Transport);
             var serving = next(connection);
             _ = connection
                 .Features.Get<PeerCertificate>()
@@ -169,5 +170,5 @@ internal static class WebServer
         public Task StopAsync(CancellationToken cancellationToken) => Task.CompletedTask;
     }
 
-    private sealed record SpokenProtocol(ReadOnlyMemory<byte> ApplicationProtocol) : ITlsApplicationProtocolFeature;
+    private sealed record NegotiatedProtocol(ReadOnlyMemory<byte> ApplicationProtocol) : ITlsApplicationProtocolFeature;
 }

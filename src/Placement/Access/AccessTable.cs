@@ -72,9 +72,9 @@ internal sealed class AccessTable(
             Change.Limit => SetLimit(next, request.Limit),
             _ => "the request names no change",
         };
-        if ((problem ?? WhyUnusable(next, request.RequestedBy)) is { } why)
+        if ((problem ?? CheckUsable(next, request.RequestedBy)) is { } reason)
         {
-            call.Fail(ErrorType.InvalidValue, why);
+            call.Fail(ErrorType.InvalidValue, reason);
             return;
         }
 
@@ -85,7 +85,7 @@ internal sealed class AccessTable(
         call.Events.Add(next);
     }
 
-    private static string? WhyUnusable(AccessPolicy policy, string requestedBy)
+    private static string? CheckUsable(AccessPolicy policy, string requestedBy)
     {
         if (policy.Grants.Count + policy.Limits.Count > MaxEntries)
             return $"a cluster can have at most {MaxEntries} grants and limits";
@@ -104,8 +104,8 @@ internal sealed class AccessTable(
     private string? Add(AccessPolicy policy, Grant given)
     {
         var grant = given.Clone();
-        if (Complete(grant) is { } why)
-            return why;
+        if (Complete(grant) is { } reason)
+            return reason;
         var all = policy
             .Grants.Append(grant)
             .Distinct()
@@ -124,8 +124,8 @@ internal sealed class AccessTable(
     private string? Revoke(AccessPolicy policy, Grant given)
     {
         var grant = given.Clone();
-        if (Complete(grant) is { } why)
-            return why;
+        if (Complete(grant) is { } reason)
+            return reason;
         var held = policy.Grants.Where(g => g.User == grant.User).Select(Describe).ToList();
         if (policy.Grants.Remove(grant))
             return null;

@@ -40,7 +40,7 @@ internal sealed class KeyspaceSizes(RegionTable regions)
         return Sum(Within(new RawKeySpace(mode, id)).Concat(Within(new TxnKeySpace(mode, id))));
     }
 
-    private IEnumerable<RegionInfo> Within(KeySpace keys)
+    private IEnumerable<TrackedRegion> Within(KeySpace keys)
     {
         var start = keys.ToRegionKey(keys.ToRequestStart([]));
         var end = keys.ToRegionKey(keys.ToRequestEnd([]));
@@ -48,6 +48,6 @@ internal sealed class KeyspaceSizes(RegionTable regions)
         return regions.Scan(start, end, limit: 0).Where(info => KeyRanges.Compare(info.Region.StartKey, start) >= 0);
     }
 
-    private static ulong Sum(IEnumerable<RegionInfo> all) =>
+    private static ulong Sum(IEnumerable<TrackedRegion> all) =>
         all.Aggregate(0ul, (sum, info) => sum + info.Statistics.ApproximateSize);
 }

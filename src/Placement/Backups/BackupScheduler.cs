@@ -59,8 +59,8 @@ internal sealed class BackupScheduler(
     public void Add(AddBackupScheduleRequest request, PdCall<BackupScheduleResponse> call)
     {
         var spec = request.Spec;
-        if (BackupValidation.WhyInvalid(spec, call.Wall) is { } why)
-            call.Fail(ErrorType.InvalidValue, why);
+        if (BackupValidation.Validate(spec, call.Wall) is { } reason)
+            call.Fail(ErrorType.InvalidValue, reason);
         else if (
             spec.Keyspace.Length > 0
             && (cluster.ApiVersion != APIVersion.V2 || keyspaces.Find(spec.Keyspace) is null)
@@ -71,7 +71,7 @@ internal sealed class BackupScheduler(
         else if (existing is not null)
             call.Fail(
                 ErrorType.DuplicatedEntry,
-                $"backup schedule {spec.Name} exists already: to change it, remove it and add it again"
+                $"backup schedule {spec.Name} already exists: to change it, remove it and add it again"
             );
         else if (_schedules.Count >= MaxSchedules)
             call.Fail(ErrorType.InvalidValue, $"a cluster can have at most {MaxSchedules} backup schedules");
@@ -142,9 +142,9 @@ internal sealed class BackupScheduler(
     }
 
     /// <summary>Returns the attempts that the node has to stop, and those that it has to start.</summary>
-    public IReadOnlyList<BackupOrder> TakeOrders(long wall)
+    public IReadOnlyList<BackupDirective> TakeOrders(long wall)
     {
-        List<BackupOrder> orders = [.. Stopping.Select(name => new StopBackup(name))];
+        List<BackupDirective> orders = [.. Stopping.Select(name => new StopBackup(name))];
         var waiting = All.Where(s => s.Current is { } run && !_running.ContainsKey(run.Name) && wall >= s.RetryAt);
         foreach (
             var schedule in waiting
@@ -204,7 +204,7 @@ internal sealed class BackupScheduler(
 
     /// <summary>Returns PD's time at which a schedule is due next. A cron expression uses wall-clock time.</summary>
     private long NextTime(string cron, long after) =>
-        Math.Min(CronTimes.Never, CronTimes.Next(cron, after - timeline.Lead) + timeline.Lead);
+        Math.Min(CronSchedule.Never, CronSchedule.Next(cron, after - timeline.Lead) + timeline.Lead);
 
     /// <summary>Returns a series in which jumps of PD's clock don't count towards the age of backups.</summary>
     private BackupSeries SeriesOf(BackupScheduleSpec spec, long wall)
@@ -214,19 +214,19 @@ internal sealed class BackupScheduler(
     }
 
     /// <summary>Returns a copy for display, with wall-clock times instead of PD's times.</summary>
-    private BackupScheduleRecord WithTimesOfDay(BackupScheduleRecord schedule)
+    private BackupScheduleRecord WithWallClockTimes(BackupScheduleRecord schedule)
     {
         var known = timeline.Read();
-        var shown = new BackupScheduleRecord(schedule) { AddedAt = TimeOfDay(schedule.AddedAt) };
+        var shown = new BackupScheduleRecord(schedule) { AddedAt = WallClockTime(schedule.AddedAt) };
         foreach (var run in shown.History.Append(shown.Current).Append(shown.LastGood).OfType<BackupRun>())
         {
-            run.StartedAt = TimeOfDay(run.StartedAt);
-            run.EndedAt = TimeOfDay(run.EndedAt);
+            run.StartedAt = WallClockTime(run.StartedAt);
+            run.EndedAt = WallClockTime(run.EndedAt);
         }
 
         return shown;
 
-        long TimeOfDay(long pdTime) => known.TimeOf(Timeline.FirstTimestampOf(pdTime));
+        long WallClockTime(long pdTime) => known.TimeOf(Timeline.FirstTimestampOf(pdTime));
     }
 
     private static bool IsDue(BackupScheduleRecord schedule, long wall) =>
@@ -294,7 +294,7 @@ internal sealed class BackupScheduler(
             nextAt = Math.Max(schedule.RetryAt, wall);
         return new BackupScheduleStatus
         {
-            Record = WithTimesOfDay(schedule),
+            Record = WithWallClockTimes(schedule),
             State = state,
             Progress = progress,
             MissingBackup = Equals(schedule.LastGood, recorded.LastGood) ? "" : recorded.LastGood.Name,

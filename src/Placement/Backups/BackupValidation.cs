@@ -12,7 +12,7 @@ internal static partial class BackupValidation
     private const int MaxBytes = 4096;
     private const long MaxKeepMillis = 36_500 * TimeSpan.MillisecondsPerDay;
 
-    public static string? WhyInvalid(BackupScheduleSpec? spec, long wall)
+    public static string? Validate(BackupScheduleSpec? spec, long wall)
     {
         if (spec is null || !Name().IsMatch(spec.Name))
             return "the name of a backup schedule must have 1 to 40 letters, digits, - and _, "
@@ -23,42 +23,43 @@ internal static partial class BackupValidation
             return "the retention and the rate must not be negative";
         if (spec.KeepMillis > MaxKeepMillis)
             return "the retention must be less than 100 years";
-        return WhyInvalidLocation(spec.Location)
-            ?? WhyInvalidKey(spec.KeyFile, spec.KeyVariable)
-            ?? CronTimes.WhyInvalid(spec.Cron, wall);
+        return ValidateLocation(spec.Location)
+            ?? ValidateKey(spec.KeyFile, spec.KeyVariable)
+            ?? CronSchedule.Validate(spec.Cron, wall);
     }
 
-    public static string? WhyInvalid(FeedSpec? spec)
+    public static string? Validate(LogBackupSpec? spec)
     {
         if (spec is null || !Name().IsMatch(spec.Name))
-            return "the name of a feed must have 1 to 40 letters, digits, - and _, and begin with a letter or a digit";
+            return "the name of a log backup task must have 1 to 40 letters, digits, - and _, "
+                + "and begin with a letter or a digit";
         if (spec.CalculateSize() > MaxBytes)
-            return $"a feed may have at most {MaxBytes} bytes";
+            return $"a log backup task may have at most {MaxBytes} bytes";
         if (spec is not { KeepMillis: >= 10_000 and <= MaxKeepMillis, MaxGcLagMillis: >= 0 and <= MaxKeepMillis })
             return "the retention must be from 10 seconds to 100 years, and the limit of the lag from 0 to 100 years";
-        return WhyInvalidLocation(spec.Location) ?? WhyInvalidKey(spec.KeyFile, spec.KeyVariable);
+        return ValidateLocation(spec.Location) ?? ValidateKey(spec.KeyFile, spec.KeyVariable);
     }
 
-    public static string? WhyInvalid(BackupAddress backup)
+    public static string? Validate(BackupAddress backup)
     {
         if (backup.CalculateSize() > MaxBytes)
             return $"the address of a backup may have at most {MaxBytes} bytes";
-        return WhyInvalidLocation(backup.Location) ?? WhyInvalidKey(backup.KeyFile, backup.KeyVariable);
+        return ValidateLocation(backup.Location) ?? ValidateKey(backup.KeyFile, backup.KeyVariable);
     }
 
-    private static string? WhyInvalidLocation(string location)
+    private static string? ValidateLocation(string location)
     {
         if (!location.StartsWith("s3://", StringComparison.Ordinal))
             return IsAbsolutePath(location)
                 ? null
-                : "the location must be s3://BUCKET/PREFIX, or the absolute path of a folder";
+                : "the location must be s3://BUCKET/PREFIX, or the absolute path of a directory";
         return S3Url().IsMatch(Uri.UnescapeDataString(location))
             ? null
             : "the location must be s3://BUCKET/PREFIX, with no parameters but endpoint=URL and region=REGION, "
                 + "and without credentials: the PD nodes read those from their environment";
     }
 
-    private static string? WhyInvalidKey(string keyFile, string keyVariable) =>
+    private static string? ValidateKey(string keyFile, string keyVariable) =>
         (keyFile, keyVariable) switch
         {
             ("", "") => null,

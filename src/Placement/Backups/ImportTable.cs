@@ -40,16 +40,16 @@ internal sealed class ImportTable
     public void Begin(BeginImportRequest request, PdCall<ImportResponse> call)
     {
         var import = request.Import;
-        if (WhyInvalid(import) is { } why)
+        if (Validate(import) is { } reason)
         {
-            call.Fail(ErrorType.InvalidValue, why);
+            call.Fail(ErrorType.InvalidValue, reason);
         }
         else if (_imports.TryGetValue(import.Id, out var existing))
         {
             if (existing.Source == import.Source && existing.Ranges.Equals(import.Ranges))
                 call.Response.Import = existing;
             else
-                call.Fail(ErrorType.DuplicatedEntry, $"import {import.Id} exists already, with other rows or ranges");
+                call.Fail(ErrorType.DuplicatedEntry, $"import {import.Id} already exists, with other rows or ranges");
         }
         else if (import.CalculateSize() + All.Sum(i => i.CalculateSize()) > MaxBytes)
         {
@@ -70,7 +70,7 @@ internal sealed class ImportTable
             var begun = import.Clone();
             begun.State = ImportState.Closing;
             begun.CommitTs = 0;
-            begun.DonePieces = 0;
+            begun.DoneChunks = 0;
             begun.DoneBytes = 0;
             Record(begun, call);
         }
@@ -103,7 +103,7 @@ internal sealed class ImportTable
                 changed.ChangedAt = call.Wall;
                 break;
             case (ImportState.Writing, ImportState.Writing or ImportState.Committed):
-                changed.DonePieces = Math.Max(import.DonePieces, request.DonePieces);
+                changed.DoneChunks = Math.Max(import.DoneChunks, request.DoneChunks);
                 changed.DoneBytes = Math.Max(import.DoneBytes, request.DoneBytes);
                 break;
             case (ImportState.Closing or ImportState.Writing, ImportState.Aborted):
@@ -131,7 +131,7 @@ internal sealed class ImportTable
     }
 
     /// <summary>Returns cleanup tasks for abandoned imports, except those with rows, which can be resumed.</summary>
-    public IReadOnlyList<BackupOrder> TakeOrders(long wall)
+    public IReadOnlyList<BackupDirective> TakeOrders(long wall)
     {
         if (wall < _nextFinish)
             return [];
@@ -169,7 +169,7 @@ internal sealed class ImportTable
             right.Ranges.Any(r => l.Kind == r.Kind && KeyRanges.Overlaps(l.StartKey, l.EndKey, r.StartKey, r.EndKey))
         );
 
-    private static string? WhyInvalid(Import? import)
+    private static string? Validate(Import? import)
     {
         if (import is not { Id: not 0 })
             return "an import needs an id";

@@ -28,11 +28,11 @@ internal sealed class LocationMonitor(ClusterInfo cluster, TimelineTable timelin
 
     public List<CheckLocation> TakeOrders(
         IReadOnlyCollection<BackupScheduleRecord> schedules,
-        IEnumerable<FeedRecord> feeds,
+        IEnumerable<LogBackupRecord> logBackups,
         long wall
     )
     {
-        var used = schedules.Select(s => s.Spec.Location).Union(feeds.Select(f => f.Spec.Location)).ToList();
+        var used = schedules.Select(s => s.Spec.Location).Union(logBackups.Select(f => f.Spec.Location)).ToList();
         foreach (var unused in _locations.Keys.Except(used).ToList())
             _locations.Remove(unused);
         foreach (var added in used.Except(_locations.Keys).ToList())

@@ -19,21 +19,21 @@ internal sealed class LeaderChecker
     private readonly Queue<(ulong RegionId, ulong StoreId, TimeSpan At)> _byAge = [];
 
     /// <summary>Returns the stores that can lead the region now, and that its rules prefer to the leader's.</summary>
-    public static List<ulong> FindBetter(RegionInfo info, ClusterView view) =>
+    public static List<ulong> FindBetter(TrackedRegion info, ClusterView view) =>
         view.RulesOf(info.Region) is { PreferLeaders: true } rules
         && info.Leader is { } leader
         && view.LeaderRank(leader.StoreId, rules) is > 0 and var rank
             ?
             [
                 .. info
-                    .Voters.Where(id => view.LeaderRank(id, rules) < rank && view.WhyCannotLead(id, info).Length == 0)
+                    .Voters.Where(id => view.LeaderRank(id, rules) < rank && view.CheckCanLead(id, info).Length == 0)
                     .Order(),
             ]
             : [];
 
     /// <param name="goal">The target of the region's pending operator; null if none.</param>
     /// <returns>Null if the leader stays.</returns>
-    public RegionStep? Next(RegionInfo info, RegionGoal? goal, ClusterView view)
+    public OperatorStep? Next(TrackedRegion info, OperatorGoal? goal, ClusterView view)
     {
         var region = info.Region;
         var better = FindBetter(info, view);
@@ -56,6 +56,6 @@ internal sealed class LeaderChecker
         _recent.Add((region.Id, target));
         _byAge.Enqueue((region.Id, target, view.Now));
         var peer = region.Peers.First(p => p.StoreId == target);
-        return new RegionStep(new TransferLeader { Peer = peer, Peers = { peer } });
+        return new OperatorStep(new TransferLeader { Peer = peer, Peers = { peer } });
     }
 }

@@ -37,32 +37,32 @@ internal sealed class MergeChecker(long splitBytes, long splitRows)
     }
 
     /// <summary>Returns why the two regions can't merge, whatever their sizes; null if they can.</summary>
-    internal static string? WhyIncompatible(Region source, Region target, ClusterView view)
+    internal static string? CheckCompatible(Region source, Region target, ClusterView view)
     {
         var (left, right) =
             KeyRanges.Compare(source.StartKey, target.StartKey) < 0 ? (source, target) : (target, source);
         if (left.EndKey.IsEmpty || !left.EndKey.Equals(right.StartKey))
             return "they are not adjacent";
-        return view.IsBorder(left.EndKey)
+        return view.IsBoundary(left.EndKey)
             ? "their keys belong to different keyspaces, are of different kinds, or have different placement rules"
             : null;
     }
 
-    internal Proposal Check(RegionInfo info, ClusterView view)
+    internal SchedulerProposal Check(TrackedRegion info, ClusterView view)
     {
-        if (WhyNot(info, view) is { Length: > 0 } why)
-            return Proposal.Nothing(why);
+        if (CheckMergeSource(info, view) is { Length: > 0 } reason)
+            return SchedulerProposal.Nothing(reason);
         var left = view.Regions.FindPrevious(info.Region.StartKey);
         var right = info.Region.EndKey.IsEmpty ? null : view.Regions.FindByKey(info.Region.EndKey);
-        var notLeft = WhyNotInto(info, left, info.Region.StartKey, view);
-        var notRight = WhyNotInto(info, right, info.Region.EndKey, view);
+        var notLeft = CheckMergeTarget(info, left, info.Region.StartKey, view);
+        var notRight = CheckMergeTarget(info, right, info.Region.EndKey, view);
         var prefersLeft = notLeft.Length == 0 && (notRight.Length > 0 || SizeOf(left!) <= SizeOf(right!));
         var target = prefersLeft ? left : right;
         if (notLeft.Length > 0 && notRight.Length > 0)
-            return Proposal.Nothing(
+            return SchedulerProposal.Nothing(
                 $"the region is small, but cannot merge. To the left: {notLeft}. To the right: {notRight}"
             );
-        var goal = new RegionGoal(
+        var goal = new OperatorGoal(
             info.Region.Id,
             Name,
             $"it has only {SizeOf(info) >> 20} MiB, and region {target!.Region.Id} {SizeOf(target) >> 20} MiB",
@@ -72,13 +72,16 @@ internal sealed class MergeChecker(long splitBytes, long splitRows)
             MergeInto = target.Region.Id,
             OriginalStores = [.. info.Region.Peers.Select(p => p.StoreId)],
         };
-        return new Proposal(goal, $"the region merges into region {target.Region.Id}, if no other regions come first");
+        return new SchedulerProposal(
+            goal,
+            $"the region merges into region {target.Region.Id}, if no other regions have priority"
+        );
     }
 
-    private static ulong SizeOf(RegionInfo info) => info.Statistics.ApproximateSize;
+    private static ulong SizeOf(TrackedRegion info) => info.Statistics.ApproximateSize;
 
     /// <summary>Returns why the region doesn't merge into any other; empty if it may.</summary>
-    private string WhyNot(RegionInfo info, ClusterView view)
+    private string CheckMergeSource(TrackedRegion info, ClusterView view)
     {
         var config = view.Config;
         if (
@@ -94,18 +97,18 @@ internal sealed class MergeChecker(long splitBytes, long splitRows)
         if (view.Stores.Uptime(view.Now) < config.SplitMergeInterval)
             return "PD merges no regions until it has run for split-merge-interval, "
                 + "because it does not know earlier splits";
-        if (WhyNotReady(info, view) is { Length: > 0 } why)
-            return $"the region does not merge: {why}";
+        if (CheckReady(info, view) is { Length: > 0 } reason)
+            return $"the region does not merge: {reason}";
         if (new ReplicaChecker(view).Check(info) is { } repair)
             return $"the region does not merge: {repair.Reason}";
         return "";
     }
 
     /// <summary>Returns why the region can't take part in a merge now; empty if it can.</summary>
-    private string WhyNotReady(RegionInfo info, ClusterView view)
+    private string CheckReady(TrackedRegion info, ClusterView view)
     {
-        if (view.WhyNotMovable(info) is { Length: > 0 } why)
-            return why;
+        if (view.CheckMovable(info) is { Length: > 0 } reason)
+            return reason;
         if (info.Region.IsImporting)
             return "an import has closed it";
         if (!info.IsSizeKnown)
@@ -119,12 +122,12 @@ internal sealed class MergeChecker(long splitBytes, long splitRows)
         return "";
     }
 
-    /// <param name="border">The region key at which the two regions meet.</param>
-    private string WhyNotInto(RegionInfo info, RegionInfo? target, ByteString border, ClusterView view)
+    /// <param name="boundary">The region key at which the two regions meet.</param>
+    private string CheckMergeTarget(TrackedRegion info, TrackedRegion? target, ByteString boundary, ClusterView view)
     {
         if (target is null)
             return "there is no region";
-        if (view.IsBorder(border))
+        if (view.IsBoundary(boundary))
             return $"the keys of region {target.Region.Id} belong to another keyspace, are of another kind, "
                 + "or have another placement rule";
         if (
@@ -132,9 +135,9 @@ internal sealed class MergeChecker(long splitBytes, long splitRows)
             || info.Statistics.ApproximateKeys + target.Statistics.ApproximateKeys > MaxPart * splitRows
         )
             return $"with region {target.Region.Id} it would soon be split again";
-        if (WhyNotReady(target, view) is { Length: > 0 } why)
-            return $"region {target.Region.Id} is not ready: {why}";
-        if (view.WhyNoSpace(info.Region, target.Region) is { Length: > 0 } full)
+        if (CheckReady(target, view) is { Length: > 0 } reason)
+            return $"region {target.Region.Id} is not ready: {reason}";
+        if (view.CheckDiskSpace(info.Region, target.Region) is { Length: > 0 } full)
             return full;
         if (new ReplicaChecker(view).Check(target) is { } repair)
             return $"region {target.Region.Id} is not ready: {repair.Reason}";

@@ -20,18 +20,18 @@ internal sealed class ReplicaChecker(ClusterView view)
     public const string ImproveLocation = "improve-location";
 
     /// <returns>The target of the repair; null if the region needs none.</returns>
-    public RegionGoal? Check(RegionInfo info)
+    public OperatorGoal? Check(TrackedRegion info)
     {
         var region = info.Region;
         var rules = view.RulesOf(region);
-        var unfit = view.Health.UnfitOf(region);
-        if ((unfit.Count == 0 && IsHealthy(region, rules)) || region.IsJoint())
+        var unhealthy = view.Health.UnhealthyOf(region);
+        if ((unhealthy.Count == 0 && IsHealthy(region, rules)) || region.IsJoint())
             return null;
         var learners = view.WantedLearners(info);
         var voters = region.Peers.Where(p => p.Role == PeerRole.Voter).Select(p => p.StoreId).Order().ToList();
         var goal = CheckVoters(info, view.VoterFit(region), voters, learners);
-        if (goal is not null && unfit.Count > 0)
-            goal = new UnfitReplicas(view).Complete(info, goal, unfit);
+        if (goal is not null && unhealthy.Count > 0)
+            goal = new UnhealthyReplicaRepair(view).Complete(info, goal, unhealthy);
         return goal is { Learners.Count: 0 } ? goal with { Learners = [.. learners.Except(goal.Stores)] } : goal;
     }
 
@@ -39,7 +39,7 @@ internal sealed class ReplicaChecker(ClusterView view)
     /// Returns whether isolation-level would leave no store that can take the region's voter from this one. Stores that
     /// are unresponsive or full count, because they may recover.
     /// </summary>
-    public bool IsolationNeeds(RegionInfo info, ulong storeId)
+    public bool IsolationNeeds(TrackedRegion info, ulong storeId)
     {
         var fit = view.VoterFit(info.Region);
         var voters = info.Voters.ToList();
@@ -60,12 +60,12 @@ internal sealed class ReplicaChecker(ClusterView view)
         return chosen.Count < needed && others.Count >= needed;
     }
 
-    private RegionGoal? CheckVoters(RegionInfo info, RuleFit fit, List<ulong> voters, List<ulong> learners)
+    private OperatorGoal? CheckVoters(TrackedRegion info, RuleFit fit, List<ulong> voters, List<ulong> learners)
     {
         var region = info.Region;
         var staying = fit.Keep(
             voters
-                .Except(view.Health.UnfitOf(region).Select(p => p.StoreId))
+                .Except(view.Health.UnhealthyOf(region).Select(p => p.StoreId))
                 .Where(id => !MustEvacuate(id))
                 .OrderBy(id => !view.IsUp(id) || IsPending(info, id))
         );
@@ -79,7 +79,7 @@ internal sealed class ReplicaChecker(ClusterView view)
             region.Peers.Any(p =>
                 p.Role == PeerRole.Learner
                 && !learners.Contains(p.StoreId)
-                && (view.Config.RemoveExtraReplica || MustEvacuate(p.StoreId) || view.Health.IsUnfit(p))
+                && (view.Config.RemoveExtraReplica || MustEvacuate(p.StoreId) || view.Health.IsUnhealthy(p))
             )
         )
         {
@@ -124,11 +124,11 @@ internal sealed class ReplicaChecker(ClusterView view)
         return ReplaceMisplaced;
     }
 
-    private static RegionGoal Goal(Region region, string kind, string reason, IReadOnlyList<ulong> stores) =>
+    private static OperatorGoal Goal(Region region, string kind, string reason, IReadOnlyList<ulong> stores) =>
         new(region.Id, kind, reason, OperatorLimit.Replica) { Stores = stores, IsRepair = true };
 
-    private RegionGoal AddVoters(
-        RegionInfo info,
+    private OperatorGoal AddVoters(
+        TrackedRegion info,
         RuleFit fit,
         List<ulong> voters,
         List<ulong> staying,
@@ -140,7 +140,7 @@ internal sealed class ReplicaChecker(ClusterView view)
         var chosen = new List<ulong>(staying);
         var learners = region
             .Peers.Where(p => p.Role == PeerRole.Learner && !wantedLearners.Contains(p.StoreId))
-            .Where(p => !MustEvacuate(p.StoreId) && !view.Health.IsUnfit(p))
+            .Where(p => !MustEvacuate(p.StoreId) && !view.Health.IsUnhealthy(p))
             .OrderBy(p => !view.IsUp(p.StoreId))
             .ThenBy(p => info.Pending.Any(q => q.Id == p.Id))
             .Select(p => p.StoreId)
@@ -153,14 +153,14 @@ internal sealed class ReplicaChecker(ClusterView view)
         // A voter matters more than a learner that a rule wants. Another store gets a learner afterwards, if there is
         // one.
         Promote(wantedLearners.Where(view.IsUp));
-        var waits = chosen.Count > staying.Count ? "" : WhyNoStore(region, fit, staying);
+        var waits = chosen.Count > staying.Count ? "" : NoStoreReason(region, fit, staying);
         var leaving = voters.Except(staying).ToList();
         // Keep the voters that can't be replaced yet, preferring live ones.
         chosen.AddRange(leaving.OrderBy(id => !view.Stores.IsAlive(id, view.Now)).Take(needed - chosen.Count));
         var goal =
             leaving.Count == 0
                 ? Goal(region, AddReplica, $"it has {staying.Count} of {needed} voters", chosen)
-                : Goal(region, KindOf(leaving), WhyLeave(leaving.MaxBy(MustEvacuate), fit, staying), chosen);
+                : Goal(region, KindOf(leaving), RemovalReason(leaving.MaxBy(MustEvacuate), fit, staying), chosen);
         // A voter on a store that its rule doesn't allow is as good as any other until it has moved.
         return voters.Count < needed || leaving.Exists(MustEvacuate)
             ? goal with
@@ -186,35 +186,35 @@ internal sealed class ReplicaChecker(ClusterView view)
 
     /// <summary>Returns why no store can take a new peer of the region, and how to fix it.</summary>
     /// <param name="others">The stores of the other peers with the same role.</param>
-    private string WhyNoStore(Region region, RuleFit fit, List<ulong> others)
+    private string NoStoreReason(Region region, RuleFit fit, List<ulong> others)
     {
         var free = view
             .UpStores.Where(id => fit.HasRoom(id, others) && region.Peers.All(p => p.StoreId != id))
             .ToList();
         if (free.Count == 0)
             return $"every store that is up {Allowed(fit)}already has a peer of the region: start another store";
-        return view.WhyNoSpace(region, free.Where(id => fit.Takes(id, others))) is { Length: > 0 } full
+        return view.CheckDiskSpace(region, free.Where(id => fit.Takes(id, others))) is { Length: > 0 } full
             ? full
             : $"every store that is up {Allowed(fit)}{fit.IsolationConflict}: "
                 + $"start a store in a {fit.IsolationLevel} that has none";
     }
 
-    private static string Allowed(RuleFit fit) => fit.HasConstraints ? $"and that suits {fit.Names} " : "";
+    private static string Allowed(RuleFit fit) => fit.HasConstraints ? $"and that matches {fit.Names} " : "";
 
-    private string WhyLeave(ulong storeId, RuleFit fit, List<ulong> staying)
+    private string RemovalReason(ulong storeId, RuleFit fit, List<ulong> staying)
     {
         if (view.Stores.IsRemoved(storeId))
             return $"store {storeId} is being removed";
         if (MustEvacuate(storeId))
             return $"store {storeId} is down";
-        return $"it has a replica on store {storeId}, but {fit.WhyNoRoom(storeId, staying)}";
+        return $"it has a replica on store {storeId}, but {fit.CheckFits(storeId, staying)}";
     }
 
     /// <summary>
     /// Returns the target with one more learner. If only stores with a voter may have the learner, one voter moves to
     /// another store and leaves a learner behind.
     /// </summary>
-    private RegionGoal AddLearner(RegionInfo info, List<ulong> staying, List<ulong> learners)
+    private OperatorGoal AddLearner(TrackedRegion info, List<ulong> staying, List<ulong> learners)
     {
         var fit = view.LearnerFit(info.Region);
         var goal = Goal(
@@ -242,7 +242,7 @@ internal sealed class ReplicaChecker(ClusterView view)
 
         return goal with
         {
-            WaitReason = WhyNoStore(info.Region, fit, learners),
+            WaitReason = NoStoreReason(info.Region, fit, learners),
         };
     }
 
@@ -251,7 +251,7 @@ internal sealed class ReplicaChecker(ClusterView view)
     /// space left, is a last resort.
     /// </summary>
     private (double, bool, bool, bool, double, ulong) BySuitability(
-        RegionInfo info,
+        TrackedRegion info,
         RuleFit fit,
         List<ulong> others,
         ulong storeId
@@ -261,8 +261,8 @@ internal sealed class ReplicaChecker(ClusterView view)
         return (
             -fit.Distance(storeId, others),
             !isPlanned,
-            view.WhyTakesNoPeers(storeId).Length > 0,
-            view.WhyThrottled(storeId, info.BalancedSize).Length > 0,
+            view.CheckAcceptsPeers(storeId).Length > 0,
+            view.CheckStoreLimit(storeId, info.BalancedSize).Length > 0,
             isPlanned ? 0 : view.RegionScore(storeId),
             storeId
         );
@@ -270,7 +270,7 @@ internal sealed class ReplicaChecker(ClusterView view)
 
     /// <summary>Returns the best store for a new peer that its rule allows; null if none.</summary>
     /// <param name="others">The stores of the other peers with the same role.</param>
-    private ulong? BestStore(RegionInfo info, List<ulong> others, RuleFit fit)
+    private ulong? BestStore(TrackedRegion info, List<ulong> others, RuleFit fit)
     {
         var candidates = view
             .UpStores.Where(id =>
@@ -287,7 +287,7 @@ internal sealed class ReplicaChecker(ClusterView view)
     /// Returns the target without one voter. A voter that doesn't respond or has not caught up goes first. If all are
     /// healthy, it is the one closest to the others, and among equals the one on the fullest store.
     /// </summary>
-    private RegionGoal RemoveVoter(RegionInfo info, RuleFit fit, List<ulong> staying, int needed)
+    private OperatorGoal RemoveVoter(TrackedRegion info, RuleFit fit, List<ulong> staying, int needed)
     {
         var dropped = staying
             .Where(id => id != info.Leader?.StoreId)
@@ -307,9 +307,9 @@ internal sealed class ReplicaChecker(ClusterView view)
         );
     }
 
-    private static bool IsPending(RegionInfo info, ulong storeId) => info.Pending.Any(p => p.StoreId == storeId);
+    private static bool IsPending(TrackedRegion info, ulong storeId) => info.Pending.Any(p => p.StoreId == storeId);
 
-    private RegionGoal? Spread(RegionInfo info, RuleFit fit, List<ulong> staying)
+    private OperatorGoal? Spread(TrackedRegion info, RuleFit fit, List<ulong> staying)
     {
         var group = string.Join(' ', staying.Select(id => $"{id}").Append(fit.Names));
         if (view.WellPlaced.Contains(group))
@@ -322,7 +322,7 @@ internal sealed class ReplicaChecker(ClusterView view)
             var others = staying.Where(s => s != id).ToList();
             if (
                 BestStore(info, others, fit) is { } better
-                && view.WhyTakesNoPeers(better).Length == 0
+                && view.CheckAcceptsPeers(better).Length == 0
                 && (
                     fit.Distance(better, others) > fit.Distance(id, others)
                     || fit.CountIsolated([.. others, better]) > isolated

@@ -30,10 +30,10 @@ internal sealed class EtcdServer<TCaller>(EtcdStore store, ResponseHeader header
     private static readonly TimeSpan _takeoverGrace = TimeSpan.FromSeconds(5);
 
     private readonly Queue<(TCaller Caller, EtcdRequest Request)> _queue = new();
-    private readonly Dictionary<long, (TCaller Caller, EventPoll Poll, TimeSpan Until)> _polls = [];
-    private List<(TCaller Caller, EtcdResponse Response)> _answers = [];
+    private readonly Dictionary<long, (TCaller Caller, WatchEventPoll Poll, TimeSpan Until)> _polls = [];
+    private List<(TCaller Caller, EtcdResponse Response)> _responses = [];
     private long _queuedBytes;
-    private long _answerBytes;
+    private long _responseBytes;
     private bool _isInRound;
 
     /// <summary>
@@ -45,7 +45,7 @@ internal sealed class EtcdServer<TCaller>(EtcdStore store, ResponseHeader header
 
     public bool NeedsTicks => store.Leases.Count > 0 || _polls.Count > 0;
 
-    private bool HasRoom => store.ChangedBytes + _answerBytes < RoundBytes;
+    private bool HasRoom => store.ChangedBytes + _responseBytes < RoundBytes;
 
     /// <returns>The refusal, to be sent immediately; null if the request waits for a round.</returns>
     public EtcdResponse? Enqueue(TCaller caller, EtcdRequest request)
@@ -54,7 +54,7 @@ internal sealed class EtcdServer<TCaller>(EtcdStore store, ResponseHeader header
         if (request.KeepAlive is { } renewal)
             store.Leases.Renew(renewal.ID);
         var size = request.CalculateSize();
-        if (size > RequestRules.MaxBytes)
+        if (size > EtcdRequestRules.MaxBytes)
             return new EtcdResponse { Error = EtcdError.RequestTooLarge };
         if (
             _queue.Count + (request.Poll is null ? 0 : _polls.Count) >= MaxRequests
@@ -79,7 +79,7 @@ internal sealed class EtcdServer<TCaller>(EtcdStore store, ResponseHeader header
             return false;
         store.Leases.AdvanceTo(now);
         changes = _mustFence ? SkipRevisions() : ExecuteRound(now);
-        return _isInRound = changes is not null || _answers.Count > 0;
+        return _isInRound = changes is not null || _responses.Count > 0;
     }
 
     /// <summary>
@@ -92,14 +92,14 @@ internal sealed class EtcdServer<TCaller>(EtcdStore store, ResponseHeader header
         if (_mustFence)
             store.Leases.RenewAll(_takeoverGrace);
         // Clients count a TTL from the response.
-        foreach (var id in _answers.Select(a => a.Response.Grant?.ID ?? a.Response.KeepAlive?.ID).OfType<long>())
+        foreach (var id in _responses.Select(a => a.Response.Grant?.ID ?? a.Response.KeepAlive?.ID).OfType<long>())
             store.Leases.Renew(id);
-        var answers = _answers;
-        _answers = [];
-        _answerBytes = 0;
+        var responses = _responses;
+        _responses = [];
+        _responseBytes = 0;
         _isInRound = false;
         _mustFence = false;
-        return answers;
+        return responses;
     }
 
     /// <summary>Returns the errors for all callers that wait. The server must not be used afterwards.</summary>
@@ -108,7 +108,7 @@ internal sealed class EtcdServer<TCaller>(EtcdStore store, ResponseHeader header
             .Select(q => q.Caller)
             .Concat(_polls.Values.Select(p => p.Caller))
             .Select(caller => (caller, new EtcdResponse { Error = EtcdError.NotServing }))
-            .Concat(_answers.Select(a => (a.Caller, new EtcdResponse { Error = EtcdError.Undetermined })));
+            .Concat(_responses.Select(a => (a.Caller, new EtcdResponse { Error = EtcdError.Undetermined })));
 
     private EtcdChanged SkipRevisions()
     {
@@ -130,7 +130,7 @@ internal sealed class EtcdServer<TCaller>(EtcdStore store, ResponseHeader header
             if (next.Request.Poll is { } poll)
                 BeginPoll(next.Caller, poll, now);
             else
-                Answer(next.Caller, store.Execute(next.Request));
+                Respond(next.Caller, store.Execute(next.Request));
         }
 
         AnswerPolls(now);
@@ -141,12 +141,12 @@ internal sealed class EtcdServer<TCaller>(EtcdStore store, ResponseHeader header
     private void BeginPoll(TCaller caller, EtcdPoll request, TimeSpan now)
     {
         if (_polls.Remove(request.WaitId, out var replaced))
-            Answer(replaced.Caller, new EtcdResponse { Events = replaced.Poll.Found });
-        var poll = new EventPoll(request);
+            Respond(replaced.Caller, new EtcdResponse { Events = replaced.Poll.Found });
+        var poll = new WatchEventPoll(request);
         if (poll.Search(store.Keys) || request.WaitId == 0)
-            Answer(caller, new EtcdResponse { Events = poll.Found });
+            Respond(caller, new EtcdResponse { Events = poll.Found });
         else
-            _polls.Add(request.WaitId, (caller, poll, now + EventPoll.MaxWait));
+            _polls.Add(request.WaitId, (caller, poll, now + WatchEventPoll.MaxWait));
     }
 
     private void AnswerPolls(TimeSpan now)
@@ -156,15 +156,15 @@ internal sealed class EtcdServer<TCaller>(EtcdStore store, ResponseHeader header
             if (!poll.Search(store.Keys) && now < until)
                 continue;
             _polls.Remove(id);
-            Answer(caller, new EtcdResponse { Events = poll.Found });
+            Respond(caller, new EtcdResponse { Events = poll.Found });
         }
     }
 
-    private void Answer(TCaller caller, EtcdResponse response)
+    private void Respond(TCaller caller, EtcdResponse response)
     {
         if (response.Error == EtcdError.None)
             response.Header = new ResponseHeader(header) { Revision = store.Keys.Revision };
-        _answers.Add((caller, response));
-        _answerBytes += response.CalculateSize();
+        _responses.Add((caller, response));
+        _responseBytes += response.CalculateSize();
     }
 }

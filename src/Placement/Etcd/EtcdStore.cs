@@ -16,7 +16,7 @@ internal sealed class EtcdStore(EtcdConfig config, Random random)
 
     private EtcdChanged _changes = new();
 
-    public KeyTable Keys { get; } = new();
+    public EtcdKeyTable Keys { get; } = new();
 
     internal LeaseTable Leases { get; } = new();
 
@@ -81,7 +81,7 @@ internal sealed class EtcdStore(EtcdConfig config, Random random)
             foreach (var change in Keys.EventsFrom(revision + 1))
             {
                 _changes.Keys.Add(change.Kv);
-                ChangedBytes += KeyTable.SizeOf(change.Kv);
+                ChangedBytes += EtcdKeyTable.SizeOf(change.Kv);
             }
 
             return response;
@@ -113,7 +113,7 @@ internal sealed class EtcdStore(EtcdConfig config, Random random)
             {
                 KeepAlive = new() { ID = id, TTL = Leases.Find(id)?.TtlSeconds ?? 0 },
             },
-            { TimeToLive: { } question } => new() { TimeToLive = Describe(question) },
+            { TimeToLive: { } query } => new() { TimeToLive = Describe(query) },
             { Leases: not null } => new()
             {
                 Leases = new() { Leases = { Leases.All.Select(lease => new LeaseStatus { ID = lease.Id }) } },
@@ -123,9 +123,9 @@ internal sealed class EtcdStore(EtcdConfig config, Random random)
 
     private ResponseOp Transact(RequestOp operation)
     {
-        RequestRules.Check(operation);
+        EtcdRequestRules.Check(operation);
         var usedBefore = UsedBytes;
-        var response = new KeyTransaction(Keys, Leases).Execute(operation);
+        var response = new EtcdTransaction(Keys, Leases).Execute(operation);
         // The quota may have been lowered. Requests that need no more space are always accepted.
         ThrowIf(UsedBytes > Math.Max(config.QuotaBytes, usedBefore), EtcdError.NoSpace);
         return response;

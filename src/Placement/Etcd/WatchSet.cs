@@ -66,10 +66,10 @@ internal sealed class WatchSet(long streamId)
 
     /// <summary>Advances the watches by the response to a poll, and returns the responses for the client.</summary>
     /// <param name="age">How long the stream has been open.</param>
-    public List<WatchResponse> Deliver(EtcdResponse answer, TimeSpan age)
+    public List<WatchResponse> Deliver(EtcdResponse reply, TimeSpan age)
     {
-        var found = answer.Events;
-        var header = answer.Header;
+        var found = reply.Events;
+        var header = reply.Header;
         var responses = new List<WatchResponse>();
         foreach (var id in found.CompactedWatchIds)
         {
@@ -121,14 +121,14 @@ internal sealed class WatchSet(long streamId)
         // Keys are never empty, so etcd treats an empty key as the smallest one.
         if (watch.Key.IsEmpty)
             watch.Key = ByteString.CopyFrom(0);
-        if (WhyRefused(watch) is { } why)
+        if (RefusalReason(watch) is { } reason)
             return new WatchResponse
             {
                 Header = header,
                 WatchId = NoWatch,
                 Created = true,
                 Canceled = true,
-                CancelReason = why,
+                CancelReason = reason,
             };
         if (watch.WatchId == 0)
         {
@@ -148,7 +148,7 @@ internal sealed class WatchSet(long streamId)
         };
     }
 
-    private string? WhyRefused(WatchCreateRequest watch)
+    private string? RefusalReason(WatchCreateRequest watch)
     {
         if (new KeyInterval(watch.Key, watch.RangeEnd).IsEmpty)
             return "the watch's range is empty";
@@ -156,7 +156,7 @@ internal sealed class WatchSet(long streamId)
             return $"the stream already has a watch with id {watch.WatchId}";
         return
             _watches.Count == MaxWatches || _watches.Values.Append(watch).Sum(w => (long)w.CalculateSize()) > MaxBytes
-            ? $"a stream can have {MaxWatches} watches, with {MaxBytes >> 10} KiB of keys in all"
+            ? $"a stream can have {MaxWatches} watches, with {MaxBytes >> 10} KiB of keys in total"
             : null;
     }
 }

@@ -53,13 +53,13 @@ internal sealed class ClusterInfo(
 
     internal void GetIdentity(GetClusterIdentityRequest request, PdCall<GetClusterIdentityResponse> call)
     {
-        var answer = call.Response;
-        answer.ApiVersion = ApiVersion;
-        answer.Bootstrapped = IsBootstrapped;
-        answer.KeyKind = KeyKind;
-        answer.LeaderUrl = clientUrl;
-        answer.SplitBytes = splitBytes;
-        answer.SplitRows = splitRows;
+        var response = call.Response;
+        response.ApiVersion = ApiVersion;
+        response.Bootstrapped = IsBootstrapped;
+        response.KeyKind = KeyKind;
+        response.LeaderUrl = clientUrl;
+        response.SplitBytes = splitBytes;
+        response.SplitRows = splitRows;
     }
 
     internal void GetBootstrapped(IsBootstrappedRequest request, PdCall<IsBootstrappedResponse> call)

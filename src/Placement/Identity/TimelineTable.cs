@@ -6,7 +6,7 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Placement.Identity;
 
 /// <summary>Records the cluster's <see cref="Timeline"/> (docs/internals/timeline.md).</summary>
-internal sealed class TimelineTable(Incarnations incarnations)
+internal sealed class TimelineTable(PdIncarnations incarnations)
 {
     /// <summary>
     /// The number of eras, and of spans, that are kept. Older positions and wall-clock times are refused.
@@ -95,7 +95,7 @@ internal sealed class TimelineTable(Incarnations incarnations)
     {
         Saved.LastTime = window.Time;
         var era = Saved.Eras[^1];
-        era.SureUntil = window.NextTimestamp;
+        era.ConfirmedUntil = window.NextTimestamp;
         foreach (var span in window.Spans)
         {
             if (era.Begin == 0)
@@ -108,7 +108,7 @@ internal sealed class TimelineTable(Incarnations incarnations)
     public void ApplyRelease()
     {
         if (Saved.Eras is [.., var era])
-            era.SureUntil = ulong.MaxValue;
+            era.ConfirmedUntil = ulong.MaxValue;
     }
 
     public void ApplyMark() => Saved.Eras[^1].Marks++;
@@ -121,7 +121,7 @@ internal sealed class TimelineTable(Incarnations incarnations)
             {
                 Id = last.Id + 2,
                 Begin = last.Begin == 0 ? 0 : WindowEnd,
-                SureUntil = last.SureUntil,
+                ConfirmedUntil = last.ConfirmedUntil,
                 FollowsLoss = true,
             }
         );

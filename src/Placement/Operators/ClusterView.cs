@@ -31,12 +31,12 @@ internal sealed class ClusterView(
     StoreLimits limits,
     SchedulingConfig config,
     PlacementRules placement,
-    RegionBorders borders,
+    RequiredSplitKeys boundaries,
     ReplicaHealth health,
     LeaderRules rules,
     HashSet<string> wellPlaced,
     TimeSpan now,
-    ExpectedChanges? expected = null
+    OperatorInfluence? expected = null
 )
 {
     /// <summary>A store with less than this fraction of its capacity available gets no peers at all.</summary>
@@ -48,7 +48,7 @@ internal sealed class ClusterView(
     /// <summary>The score of a store that is not empty but has weight 0. Short enough to be read in messages.</summary>
     public const double HighestScore = 1e12;
 
-    private ExpectedChanges? _expected = expected;
+    private OperatorInfluence? _expected = expected;
     private double _meanCapacity;
     private double? _meanLeaderScore;
     private double? _meanRegionScore;
@@ -156,22 +156,22 @@ internal sealed class ClusterView(
                 .Average();
 
     private (double Leaders, double Peers, double Size) Expected(ulong storeId) =>
-        (_expected ??= new ExpectedChanges(operators, regions)).On(storeId);
+        (_expected ??= new OperatorInfluence(operators, regions)).On(storeId);
 
     // ---- Whether a store can get peers and leaders
 
     /// <summary>Returns why the store can't get a new peer to balance the cluster; empty if it can.</summary>
-    public string WhyCannotAddPeer(ulong storeId, Region region, ulong size, bool isBalancing = false)
+    public string CheckCanAddPeer(ulong storeId, Region region, ulong size, bool isBalancing = false)
     {
         if (region.Peers.Any(p => p.StoreId == storeId))
             return "it has a peer of the region";
-        if (WhyTakesNoPeers(storeId) is { Length: > 0 } why)
-            return why;
-        return WhyThrottled(storeId, size, isBalancing);
+        if (CheckAcceptsPeers(storeId) is { Length: > 0 } reason)
+            return reason;
+        return CheckStoreLimit(storeId, size, isBalancing);
     }
 
     /// <summary>Returns why the store gets no new peers at all to balance the cluster; empty if it does.</summary>
-    public string WhyTakesNoPeers(ulong storeId)
+    public string CheckAcceptsPeers(ulong storeId)
     {
         if (!IsUp(storeId))
             return "it is not up";
@@ -187,10 +187,10 @@ internal sealed class ClusterView(
     }
 
     /// <summary>Returns why the store has to wait for its next new peer; empty if it doesn't have to.</summary>
-    public string WhyThrottled(ulong storeId, ulong size, bool isBalancing = false)
+    public string CheckStoreLimit(ulong storeId, ulong size, bool isBalancing = false)
     {
         if (!limits.Allows(storeId, LimitOf(storeId), size, now))
-            return $"store {storeId} gets only {LimitOf(storeId):0.##} new peers a minute";
+            return $"store {storeId} gets only {LimitOf(storeId):0.##} new peers per minute";
         var window = StoreLimits.WindowOf(stores.StatsOf(storeId), isBalancing);
         if (StoreLimits.CostOf(size) > 0 && limits.IncomingBytes(storeId) >= window)
             return $"store {storeId} is still receiving other peers";
@@ -213,7 +213,7 @@ internal sealed class ClusterView(
     /// Returns why a full disk keeps the region from having a peer on each of these stores, and how to fix it; empty if
     /// none does.
     /// </summary>
-    public string WhyNoSpace(Region region, IEnumerable<ulong> storeIds) =>
+    public string CheckDiskSpace(Region region, IEnumerable<ulong> storeIds) =>
         storeIds.FirstOrDefault(id => IsFull(id) && region.Peers.All(p => p.StoreId != id)) is not 0 and var full
             ? $"the disk of store {full} is full, so it takes no new replicas: "
                 + "free some space there, or use another store"
@@ -223,25 +223,26 @@ internal sealed class ClusterView(
     /// Returns why a full disk keeps the region from moving to the stores of the target for a merge; empty if none
     /// does.
     /// </summary>
-    public string WhyNoSpace(Region region, Region target) => WhyNoSpace(region, target.Peers.Select(p => p.StoreId));
+    public string CheckDiskSpace(Region region, Region target) =>
+        CheckDiskSpace(region, target.Peers.Select(p => p.StoreId));
 
     /// <summary>Returns the available fraction of the store's capacity; 1 if unknown.</summary>
     public double FreeRatio(ulong storeId) =>
         stores.StatsOf(storeId) is { Capacity: > 0 } stats ? (double)stats.Available / stats.Capacity : 1;
 
     /// <summary>Returns why the store can't lead the region; empty if it can.</summary>
-    public string WhyCannotLead(ulong storeId, RegionInfo info)
+    public string CheckCanLead(ulong storeId, TrackedRegion info)
     {
-        var why = WhyUnableToLead(storeId, info);
+        var reason = CheckLeaderEligible(storeId, info);
         var applied = RulesOf(info.Region);
-        if (why.Length > 0 || !applied.PreferLeaders)
-            return why;
+        if (reason.Length > 0 || !applied.PreferLeaders)
+            return reason;
         var leaderRank = info.Leader is { } leader ? LeaderRank(leader.StoreId, applied) : 0;
         if (IsTooEarly(storeId))
             return "it has only just returned";
         var better = info.Voters.FirstOrDefault(id =>
             LeaderRank(id, applied) < LeaderRank(storeId, applied)
-            && WhyUnableToLead(id, info).Length == 0
+            && CheckLeaderEligible(id, info).Length == 0
             && !IsTooEarly(id)
         );
         return better == 0 ? "" : $"the placement rules prefer store {better}";
@@ -252,7 +253,7 @@ internal sealed class ClusterView(
     /// <inheritdoc cref="RegionRules.LeaderRank"/>
     public int LeaderRank(ulong storeId, RegionRules applied) => applied.LeaderRank(storeId, stores);
 
-    private string WhyUnableToLead(ulong storeId, RegionInfo info)
+    private string CheckLeaderEligible(ulong storeId, TrackedRegion info)
     {
         if (!IsUp(storeId))
             return "it is not up";
@@ -260,10 +261,10 @@ internal sealed class ClusterView(
             return "it has no voter of the region";
         if (info.Pending.Any(p => p.Id == peer.Id))
             return "its peer has not caught up";
-        if (health.IsUnfit(peer))
+        if (health.IsUnhealthy(peer))
             return "its replica has to be replaced";
-        if (rules.Evicted.TryGetValue(storeId, out var why))
-            return why;
+        if (rules.Evicted.TryGetValue(storeId, out var reason))
+            return reason;
         if (stores.PolicyOf(storeId).LeaderWeight <= 0)
             return "its leader weight is 0";
         return "";
@@ -272,15 +273,15 @@ internal sealed class ClusterView(
     // ---- Placement rules
 
     /// <summary>
-    /// Returns whether the region's leader may move now. <see cref="WhyLeaderStays"/> has the conditions.
+    /// Returns whether the region's leader may move now. <see cref="CheckLeaderMovable"/> has the conditions.
     /// </summary>
-    public bool IsLeaderMovable(RegionInfo info) => WhyLeaderStays(info).Length == 0;
+    public bool IsLeaderMovable(TrackedRegion info) => CheckLeaderMovable(info).Length == 0;
 
     /// <summary>
     /// Returns why no scheduler can transfer the region's leader now; empty if one can. A transfer needs only the old
     /// and the new leader, so the state of the other peers doesn't matter.
     /// </summary>
-    public string WhyLeaderStays(RegionInfo info)
+    public string CheckLeaderMovable(TrackedRegion info)
     {
         if (info.Leader is not { } leader || !Stores.IsAlive(leader.StoreId, Now))
             return "its leader has not reported";
@@ -297,16 +298,16 @@ internal sealed class ClusterView(
     }
 
     /// <summary>
-    /// Returns whether the region's peers may move or merge now. <see cref="WhyNotMovable"/> has the conditions.
+    /// Returns whether the region's peers may move or merge now. <see cref="CheckMovable"/> has the conditions.
     /// </summary>
-    public bool IsMovable(RegionInfo info) => WhyNotMovable(info).Length == 0;
+    public bool IsMovable(TrackedRegion info) => CheckMovable(info).Length == 0;
 
-    public string WhyNotMovable(RegionInfo info)
+    public string CheckMovable(TrackedRegion info)
     {
-        if (WhyLeaderStays(info) is { Length: > 0 } why)
-            return why;
-        if (health.UnfitOf(info.Region) is [var unfit, ..])
-            return $"its replica on store {unfit.StoreId} has to be replaced";
+        if (CheckLeaderMovable(info) is { Length: > 0 } reason)
+            return reason;
+        if (health.UnhealthyOf(info.Region) is [var unhealthy, ..])
+            return $"its replica on store {unhealthy.StoreId} has to be replaced";
         if (Operators.Merges.FirstOrDefault(o => o.Goal.MergeInto == info.Region.Id) is { } merge)
             return $"region {merge.Goal.RegionId} merges into it";
         if (info.Pending.Count > 0)
@@ -324,7 +325,7 @@ internal sealed class ClusterView(
     public RegionRules RulesOf(Region region) => placement.Of(region);
 
     /// <summary>Returns whether PD splits regions at this region key, so that they must not merge across it.</summary>
-    public bool IsBorder(ByteString key) => borders.Contains(key);
+    public bool IsBoundary(ByteString key) => boundaries.Contains(key);
 
     public RuleFit VoterFit(Region region) => new(RulesOf(region).Voters, stores, config);
 
@@ -333,7 +334,7 @@ internal sealed class ClusterView(
     /// <summary>
     /// Returns the voter rules and the other voters' stores if the store has a voter; else the same for learners.
     /// </summary>
-    public (RuleFit Fit, List<ulong> Others) RoleOf(RegionInfo info, ulong storeId) =>
+    public (RuleFit Fit, List<ulong> Others) RoleOf(TrackedRegion info, ulong storeId) =>
         info.Voters.Contains(storeId)
             ? (VoterFit(info.Region), [.. info.Voters.Where(id => id != storeId)])
             : (LearnerFit(info.Region), [.. info.Learners.Where(id => id != storeId)]);
@@ -342,7 +343,7 @@ internal sealed class ClusterView(
     /// Returns the stores whose learners the region should have by its rules. Other learners are about to become
     /// voters, or are left over from a move.
     /// </summary>
-    public List<ulong> WantedLearners(RegionInfo info)
+    public List<ulong> WantedLearners(TrackedRegion info)
     {
         var fit = LearnerFit(info.Region);
         if (fit.Wanted == 0)
@@ -353,7 +354,7 @@ internal sealed class ClusterView(
                 p.Role == PeerRole.Learner
                 && goal?.Stores.Contains(p.StoreId) != true
                 && !stores.MustEvacuate(p.StoreId, now)
-                && !health.IsUnfit(p)
+                && !health.IsUnhealthy(p)
             )
             .OrderBy(p => info.Pending.Any(q => q.Id == p.Id))
             .ThenBy(p => IsLeaving(p.StoreId))

@@ -5,7 +5,7 @@ using TiKvActors.Protocol.Pdpb;
 namespace TiKvActors.Placement.Operators;
 
 /// <summary>An operator: a change of one region that PD has started, with its target and its progress.</summary>
-internal sealed class RegionOperator(RegionGoal goal, TimeSpan began)
+internal sealed class RegionOperator(OperatorGoal goal, TimeSpan began)
 {
     /// <summary>How long an operator survives without a heartbeat from the region's leader.</summary>
     private static readonly TimeSpan _silenceLimit = TimeSpan.FromMinutes(1);
@@ -13,7 +13,7 @@ internal sealed class RegionOperator(RegionGoal goal, TimeSpan began)
     private static readonly TimeSpan _leaderTime = TimeSpan.FromSeconds(30);
     private static readonly TimeSpan _peerTime = TimeSpan.FromMinutes(10);
 
-    public RegionGoal Goal { get; set; } = goal;
+    public OperatorGoal Goal { get; set; } = goal;
 
     public TimeSpan Began { get; private set; } = began;
 
@@ -98,7 +98,7 @@ internal sealed class OperatorTable
 
     public int Count(OperatorLimit limit) => _counts.GetValueOrDefault(limit);
 
-    public RegionOperator Begin(RegionGoal goal, TimeSpan now)
+    public RegionOperator Begin(OperatorGoal goal, TimeSpan now)
     {
         End(goal.RegionId, OperatorStatus.Replace, $"{goal.Kind} has replaced it", now);
         var begun = new RegionOperator(goal, now);
@@ -171,7 +171,7 @@ internal sealed class OperatorTable
                 End(
                     id,
                     OperatorStatus.Timeout,
-                    running.Detail.Length > 0 ? running.Detail : "the region's leader has not carried out the step",
+                    running.Detail.Length > 0 ? running.Detail : "the region's leader has not executed the step",
                     now
                 );
             else if (running.IsStuck(now))

@@ -20,7 +20,7 @@ internal sealed record RecoveryPlan(
     IReadOnlyList<Region> Regions,
     IReadOnlyList<Region> Others,
     IReadOnlyList<KeyRange> LostRanges,
-    IReadOnlyList<Leftover> Leftovers
+    IReadOnlyList<StalePeer> Leftovers
 )
 {
     public static readonly RecoveryPlan Empty = new([], [], [], []);
@@ -28,7 +28,7 @@ internal sealed record RecoveryPlan(
     /// <summary>
     /// The store whose learner takes over, for each region without a voter. That learner has applied the most.
     /// </summary>
-    public IReadOnlyDictionary<ulong, ulong> Heirs { get; private init; } = new Dictionary<ulong, ulong>();
+    public IReadOnlyDictionary<ulong, ulong> Successors { get; private init; } = new Dictionary<ulong, ulong>();
 
     /// <param name="peers">
     /// The regions that have a peer on each of the remaining stores, as that peer knows them.
@@ -75,28 +75,29 @@ internal sealed record RecoveryPlan(
         var leftovers = peers.SelectMany(s => LeftoversOn(s.Key, s.Value, table)).ToList();
         return new RecoveryPlan([.. byMajority[false]], [.. byMajority[true]], [.. GapsBetween(regions)], leftovers)
         {
-            Heirs = best.Where(own => !HasVote(own.Peer)).ToDictionary(own => own.Region.Id, own => own.Peer.StoreId),
+            Successors = best.Where(own => !HasVote(own.Peer))
+                .ToDictionary(own => own.Region.Id, own => own.Peer.StoreId),
         };
     }
 
     /// <summary>Returns true also for a voter that a joint change is about to demote.</summary>
     public static bool HasVote(Peer peer) => peer.Role != PeerRole.Learner;
 
-    private static IEnumerable<Leftover> LeftoversOn(ulong storeId, IReadOnlyList<Region> known, RegionTable table)
+    private static IEnumerable<StalePeer> LeftoversOn(ulong storeId, IReadOnlyList<Region> known, RegionTable table)
     {
         var ids = known.Select(r => r.Id).ToHashSet();
         foreach (var region in known)
         {
             if (table.Find(region.Id) is not { Region: var newest })
-                yield return new Leftover(
+                yield return new StalePeer(
                     storeId,
                     region,
-                    IsReplaced(region, ids, table) ? LeftoverKind.Obsolete : LeftoverKind.Abandoned
+                    IsReplaced(region, ids, table) ? StalePeerKind.Obsolete : StalePeerKind.Abandoned
                 );
             else if (region.RegionEpoch.IsOlderThan(newest.RegionEpoch) && newest.Peers.All(p => p.StoreId != storeId))
-                yield return new Leftover(storeId, region, LeftoverKind.Obsolete);
+                yield return new StalePeer(storeId, region, StalePeerKind.Obsolete);
             else if (!region.StartKey.Equals(newest.StartKey) || !region.EndKey.Equals(newest.EndKey))
-                yield return new Leftover(storeId, region, LeftoverKind.Late);
+                yield return new StalePeer(storeId, region, StalePeerKind.Late);
         }
     }
 
@@ -139,9 +140,9 @@ internal sealed record RecoveryPlan(
 
 /// <summary>A peer on a remaining store that doesn't match the regions of the <see cref="RecoveryPlan"/>.</summary>
 /// <param name="Region">The region as the peer knows it.</param>
-internal sealed record Leftover(ulong StoreId, Region Region, LeftoverKind Kind);
+internal sealed record StalePeer(ulong StoreId, Region Region, StalePeerKind Kind);
 
-internal enum LeftoverKind
+internal enum StalePeerKind
 {
     /// <summary>The peer is a member of its region, but has yet to apply a split or a merge.</summary>
     Late,

@@ -48,7 +48,7 @@ internal sealed class UnsafeRecovery(
     /// <summary>
     /// The stores of the learners that were told to take over, by region. A second successor would make a second group.
     /// </summary>
-    private IReadOnlyDictionary<ulong, ulong> _heirs = RecoveryPlan.Empty.Heirs;
+    private IReadOnlyDictionary<ulong, ulong> _successors = RecoveryPlan.Empty.Successors;
     private TimeSpan? _lastRequestAt;
 
     /// <summary>The lost stores for which this incarnation has recorded that writes are lost.</summary>
@@ -58,12 +58,12 @@ internal sealed class UnsafeRecovery(
     /// Returns whether a caller is recovering regions. The stores report at different times, so their reports fit
     /// together only while regions neither merge nor move.
     /// </summary>
-    public bool IsUnderWay(TimeSpan now) => now - _lastRequestAt < _callerTimeout;
+    public bool IsInProgress(TimeSpan now) => now - _lastRequestAt < _callerTimeout;
 
     public void ReportPeers(StorePeersRequest request, PdCall<StorePeersResponse> call)
     {
         if (
-            request.Regions.Select(RegionValidation.WhyInvalidRange).FirstOrDefault(why => why is not null) is
+            request.Regions.Select(RegionValidation.ValidateRange).FirstOrDefault(reason => reason is not null) is
             { } invalid
         )
             call.Fail(ErrorType.InvalidValue, invalid);
@@ -73,14 +73,14 @@ internal sealed class UnsafeRecovery(
 
     public void Recover(RecoverRegionsRequest request, PdCall<RecoverRegionsResponse> call)
     {
-        var answer = call.Response;
+        var response = call.Response;
         var events = call.Events;
         var now = call.Now;
         var lost = stores.All.Where(StoreTable.IsGone).Select(s => s.Id).Concat(request.StoreIds).ToHashSet();
         var survivors = stores.All.Where(s => !lost.Contains(s.Id)).ToList();
-        if (WhyCannotRecover(request, survivors, now) is { } why)
+        if (CheckCanRecover(request, survivors, now) is { } reason)
         {
-            call.Fail(ErrorType.InvalidValue, why);
+            call.Fail(ErrorType.InvalidValue, reason);
             return;
         }
 
@@ -99,18 +99,20 @@ internal sealed class UnsafeRecovery(
             replicas.MakeExplicit(events);
         }
 
-        answer.WaitsForStoreIds.AddRange(survivors.Where(s => _reports.Find(s.Id, now) is null).Select(s => s.Id));
+        response.WaitsForStoreIds.AddRange(survivors.Where(s => _reports.Find(s.Id, now) is null).Select(s => s.Id));
         var plan = RecoveryPlan.Empty;
-        if (answer.WaitsForStoreIds.Count == 0)
+        if (response.WaitsForStoreIds.Count == 0)
         {
             plan = RecoveryPlan.Make(
                 survivors.ToDictionary(s => s.Id, s => _reports.Find(s.Id, now)!),
                 lost.Contains,
                 (store, region) =>
-                    _heirs.GetValueOrDefault(region) == store ? ulong.MaxValue : _reports.LearnerIndex(store, region)
+                    _successors.GetValueOrDefault(region) == store
+                        ? ulong.MaxValue
+                        : _reports.LearnerIndex(store, region)
             );
             if (request.Confirmed)
-                _heirs = plan.Heirs;
+                _successors = plan.Successors;
         }
 
         if (request.Confirmed && plan.Regions.Count + plan.LostRanges.Count > 0 && !_recordedLoss.SetEquals(lost))
@@ -119,16 +121,16 @@ internal sealed class UnsafeRecovery(
             _recordedLoss = lost;
         }
 
-        answer.HeardAt.Add(FindLastContacts(plan, lost));
-        answer.Regions.AddRange(plan.Regions.Take(MaxListed));
-        answer.LostRanges.AddRange(plan.LostRanges.Take(MaxListed));
-        answer.RegionsWithoutLeader = (uint)
+        response.HeardAt.Add(FindLastContacts(plan, lost));
+        response.Regions.AddRange(plan.Regions.Take(MaxListed));
+        response.LostRanges.AddRange(plan.LostRanges.Take(MaxListed));
+        response.RegionsWithoutLeader = (uint)
             plan.Others.Count(r => LeaderOf(r) is not { } leader || lost.Contains(leader.StoreId));
-        var givenUp = new HashSet<Leftover>();
+        var givenUp = new HashSet<StalePeer>();
         if (request.Confirmed)
         {
             ForgetLeaders(plan.Regions, lost);
-            givenUp.UnionWith(plan.Leftovers.Where(l => l.Kind == LeftoverKind.Obsolete));
+            givenUp.UnionWith(plan.Leftovers.Where(l => l.Kind == StalePeerKind.Obsolete));
         }
 
         var created = new List<Region>();
@@ -144,7 +146,7 @@ internal sealed class UnsafeRecovery(
 
         // The caller has to wait for these stores: they can accept no replicas of the new regions until they have
         // destroyed the old peers.
-        answer.WaitsForStoreIds.AddRange(givenUp.Select(l => l.StoreId).Distinct());
+        response.WaitsForStoreIds.AddRange(givenUp.Select(l => l.StoreId).Distinct());
         var calls = new List<StoreCall>();
         foreach (var store in survivors)
         {
@@ -162,15 +164,15 @@ internal sealed class UnsafeRecovery(
                             RegionId = r.Id,
                             Epoch = r.RegionEpoch,
                             MinVersion = MinVersion(r),
-                            IsHeir = plan.Heirs.GetValueOrDefault(r.Id) == store.Id,
+                            IsSuccessor = plan.Successors.GetValueOrDefault(r.Id) == store.Id,
                         })
                 );
                 message.Created.AddRange(created.Where(r => HasPeerOn(r, store.Id)));
-                message.GivenUp.AddRange(
+                message.PeersToAbandon.AddRange(
                     givenUp
                         .Where(l => l.StoreId == store.Id)
                         .Take(MaxRecovered)
-                        .Select(l => new PeerToGiveUp { RegionId = l.Region.Id, Epoch = l.Region.RegionEpoch })
+                        .Select(l => new PeerToAbandon { RegionId = l.Region.Id, Epoch = l.Region.RegionEpoch })
                 );
             }
 
@@ -204,7 +206,7 @@ internal sealed class UnsafeRecovery(
         foreach (var region in plan.Regions)
         {
             var voters = region.Peers.Where(RecoveryPlan.HasVote).Select(p => p.StoreId).ToLookup(lost.Contains);
-            var left = plan.Heirs.TryGetValue(region.Id, out var heir) ? [heir] : voters[false];
+            var left = plan.Successors.TryGetValue(region.Id, out var successor) ? [successor] : voters[false];
             foreach (var gone in voters[true])
                 contacts[gone] = Math.Min(
                     contacts.GetValueOrDefault(gone, long.MaxValue),
@@ -218,7 +220,7 @@ internal sealed class UnsafeRecovery(
     private static bool HasPeerOn(Region region, ulong storeId) => region.Peers.Any(p => p.StoreId == storeId);
 
     /// <returns>Null if the regions can be recovered.</returns>
-    private string? WhyCannotRecover(RecoverRegionsRequest request, List<Store> survivors, TimeSpan now)
+    private string? CheckCanRecover(RecoverRegionsRequest request, List<Store> survivors, TimeSpan now)
     {
         if (request.StoreIds.Count == 0)
             return "name the stores that are destroyed";
@@ -230,14 +232,14 @@ internal sealed class UnsafeRecovery(
             {
                 return $"store {id} may be alive: PD heard from it, or started, "
                     + $"{stores.SilenceOf(id, now).TotalSeconds:0} s ago. If the store is destroyed, "
-                    + $"try again when it has been silent for {stores.DisconnectTime.TotalSeconds:0} s";
+                    + $"try again when it has been unresponsive for {stores.DisconnectTime.TotalSeconds:0} s";
             }
         }
 
         if (survivors.Count == 0)
             return "no store would be left";
         return survivors.Find(s => !stores.IsAlive(s.Id, now)) is { } silent
-            ? $"store {silent.Id} at {silent.Address} is silent, and may have newer data than the others. "
+            ? $"store {silent.Id} at {silent.Address} is unresponsive, and may have newer data than the others. "
                 + "Start it, or name it, too, if it is destroyed"
             : null;
     }
@@ -297,8 +299,8 @@ internal sealed class UnsafeRecovery(
         KeyRange range,
         List<Store> survivors,
         HashSet<ulong> lost,
-        IReadOnlyList<Leftover> leftovers,
-        HashSet<Leftover> givenUp,
+        IReadOnlyList<StalePeer> leftovers,
+        HashSet<StalePeer> givenUp,
         List<IMessage> events
     )
     {
@@ -322,7 +324,7 @@ internal sealed class UnsafeRecovery(
         var free = survivors.Where(s => !overlapping.Exists(l => l.StoreId == s.Id)).ToList();
         if (free.Count == 0)
         {
-            givenUp.UnionWith(overlapping.Where(l => l.Kind == LeftoverKind.Abandoned));
+            givenUp.UnionWith(overlapping.Where(l => l.Kind == StalePeerKind.Abandoned));
             return null;
         }
 

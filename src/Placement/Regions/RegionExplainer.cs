@@ -14,7 +14,7 @@ namespace TiKvActors.Placement.Regions;
 /// Tells an administrator what the checkers and the balancing schedulers would do with a region, and why.
 /// </summary>
 internal sealed class RegionExplainer(
-    ClusterViews views,
+    ClusterViewFactory views,
     RegionInspector inspector,
     PlacementRuleService rules,
     OperatorController controller,
@@ -31,31 +31,31 @@ internal sealed class RegionExplainer(
             return;
         }
 
-        var answer = call.Response;
-        answer.Region = inspector.Describe(info, call.Now);
-        answer.Findings.Add(ExplainRepair(info, view));
+        var response = call.Response;
+        response.Region = inspector.Describe(info, call.Now);
+        response.Findings.Add(ExplainRepair(info, view));
         if (rules.Of(info.Region).PreferLeaders && info.Leader is { } leader)
-            answer.Findings.Add(
+            response.Findings.Add(
                 new RegionFinding { Kind = "leader", Conclusion = ExplainLeader(info, leader.StoreId, view) }
             );
         if (view.Health.FindingOf(info.Region.Id) is { } found)
-            answer.Findings.Add(new RegionFinding { Kind = "verify", Conclusion = ReplicaHealth.Describe(found) });
-        answer.Findings.Add(
+            response.Findings.Add(new RegionFinding { Kind = "verify", Conclusion = ReplicaHealth.Describe(found) });
+        response.Findings.Add(
             new RegionFinding { Kind = MergeChecker.Name, Conclusion = merges.Check(info, view).Finding }
         );
-        answer.Findings.AddRange(
+        response.Findings.AddRange(
             schedulers
                 .All.Where(s => s.Algorithm is BalanceLeader or BalanceRegion)
                 .Select(s => ExplainBalance(info, view, movesLeader: s.Algorithm is BalanceLeader))
         );
     }
 
-    private RegionFinding ExplainRepair(RegionInfo info, ClusterView view)
+    private RegionFinding ExplainRepair(TrackedRegion info, ClusterView view)
     {
         var conclusion = "the region has the replicas that it needs";
         if (new ReplicaChecker(view).Check(info) is { } goal)
         {
-            var waits = controller.WhyRepairWaits(info, view.Now);
+            var waits = controller.RepairWaitReason(info, view.Now);
             conclusion = $"{goal.Kind}, because {goal.Reason}{(waits.Length > 0 ? $". It waits: {waits}" : "")}";
         }
 
@@ -66,27 +66,27 @@ internal sealed class RegionExplainer(
         return new RegionFinding { Kind = "replicas", Conclusion = string.Join(". By ", texts.Prepend(conclusion)) };
     }
 
-    private static string ExplainLeader(RegionInfo info, ulong leader, ClusterView view)
+    private static string ExplainLeader(TrackedRegion info, ulong leader, ClusterView view)
     {
         var applied = view.RulesOf(info.Region);
         var rank = view.LeaderRank(leader, applied);
         var better = info
             .Voters.Where(id => view.LeaderRank(id, applied) < rank)
             .Select(id =>
-                $"store {id}: {(view.WhyCannotLead(id, info) is { Length: > 0 } why ? why : "it can take over")}"
+                $"store {id}: {(view.CheckCanLead(id, info) is { Length: > 0 } reason ? reason : "it can take over")}"
             )
             .DefaultIfEmpty("none of them has a voter yet");
         return rank == 0
-            ? $"store {leader} leads, as the placement rules want"
+            ? $"store {leader} leads, as the placement rules require"
             : $"store {leader} leads, but the placement rules prefer others ({string.Join("; ", better)})";
     }
 
-    private static RegionFinding ExplainBalance(RegionInfo info, ClusterView view, bool movesLeader)
+    private static RegionFinding ExplainBalance(TrackedRegion info, ClusterView view, bool movesLeader)
     {
         var finding = new RegionFinding { Kind = movesLeader ? BalanceLeader.Name : BalanceRegion.Name };
-        if ((movesLeader ? view.WhyLeaderStays(info) : view.WhyNotMovable(info)) is { Length: > 0 } why)
+        if ((movesLeader ? view.CheckLeaderMovable(info) : view.CheckMovable(info)) is { Length: > 0 } reason)
         {
-            finding.Conclusion = $"the region stays where it is: {why}";
+            finding.Conclusion = $"the region stays where it is: {reason}";
             return finding;
         }
 
@@ -98,10 +98,10 @@ internal sealed class RegionExplainer(
                 {
                     StoreId = s.Id,
                     Score = movesLeader ? view.LeaderScore(s.Id) : view.RegionScore(s.Id),
-                    Obstacle = ObstacleOf(s.Id),
+                    Blocker = BlockerOf(s.Id),
                 })
         );
-        var able = finding.Candidates.Where(c => c.Obstacle.Length == 0).ToList();
+        var able = finding.Candidates.Where(c => c.Blocker.Length == 0).ToList();
         finding.Conclusion =
             able.Count == 0
                 ? "no store is better than the current ones"
@@ -109,16 +109,16 @@ internal sealed class RegionExplainer(
                     + "if no other region is chosen first";
         return finding;
 
-        string ObstacleOf(ulong target)
+        string BlockerOf(ulong target)
         {
             if (target == source)
                 return $"it has the {(movesLeader ? "leader" : "peer")} that would move";
-            var obstacle = movesLeader
-                ? view.WhyCannotLead(target, info)
-                : BalanceRegion.WhyCannotMove(view, info, source, target);
-            if (obstacle.Length > 0)
-                return obstacle;
-            if (HotRegions.WhyTooBusy(view, info, source, target, areReads: movesLeader) is { Length: > 0 } busy)
+            var blocker = movesLeader
+                ? view.CheckCanLead(target, info)
+                : BalanceRegion.CheckCanMove(view, info, source, target);
+            if (blocker.Length > 0)
+                return blocker;
+            if (HotRegions.CheckTargetLoad(view, info, source, target, areReads: movesLeader) is { Length: > 0 } busy)
                 return busy;
             var isWorthIt = movesLeader
                 ? BalanceLeader.IsWorthIt(view, source, target)

@@ -29,7 +29,7 @@ internal sealed class RegionInspector(
     public void List(ListRegionsRequest request, PdCall<ListRegionsResponse> call)
     {
         var limit = request.Limit is 0 or > MaxListed ? MaxListed : (int)request.Limit;
-        Func<RegionInfo, double>? order = request.Order switch
+        Func<TrackedRegion, double>? order = request.Order switch
         {
             RegionOrder.BySize => r => r.Statistics.ApproximateSize,
             RegionOrder.ByKeys => r => r.Statistics.ApproximateKeys,
@@ -37,10 +37,10 @@ internal sealed class RegionInspector(
             RegionOrder.ByReads => r => r.ReadLoad,
             _ => null,
         };
-        var found = new List<RegionInfo>();
+        var found = new List<TrackedRegion>();
         VisitInSlices(call, request.StartKey, request.EndKey, Visit, Complete, call.Now);
 
-        bool Visit(RegionInfo info, TimeSpan now)
+        bool Visit(TrackedRegion info, TimeSpan now)
         {
             if (
                 (request.StoreId != 0 && info.Region.Peers.All(p => p.StoreId != request.StoreId))
@@ -75,7 +75,7 @@ internal sealed class RegionInspector(
         var voterSets = request.WithVoterSets ? new VoterSets() : null;
         VisitInSlices(call, ByteString.Empty, ByteString.Empty, Visit, Complete, call.Now);
 
-        bool Visit(RegionInfo info, TimeSpan now)
+        bool Visit(TrackedRegion info, TimeSpan now)
         {
             voterSets?.Add(info);
             foreach (var problem in ProblemsOf(info, now))
@@ -102,7 +102,7 @@ internal sealed class RegionInspector(
         }
     }
 
-    public RegionStatus Describe(RegionInfo info, TimeSpan now) =>
+    public RegionStatus Describe(TrackedRegion info, TimeSpan now) =>
         new()
         {
             Region = info.Region,
@@ -125,7 +125,7 @@ internal sealed class RegionInspector(
         PdCall call,
         ByteString startKey,
         ByteString endKey,
-        Func<RegionInfo, TimeSpan, bool> visit,
+        Func<TrackedRegion, TimeSpan, bool> visit,
         Action<TimeSpan> complete,
         TimeSpan now,
         ulong last = 0
@@ -139,7 +139,7 @@ internal sealed class RegionInspector(
             complete(now);
     }
 
-    private IEnumerable<RegionProblem> ProblemsOf(RegionInfo info, TimeSpan now)
+    private IEnumerable<RegionProblem> ProblemsOf(TrackedRegion info, TimeSpan now)
     {
         var peers = info.Region.Peers;
         var applied = rules.Of(info.Region);
@@ -168,7 +168,7 @@ internal sealed class RegionInspector(
         var finding = health.FindingOf(info.Region.Id);
         if (finding?.Verdict == Verdict.Different)
             yield return RegionProblem.InconsistentPeer;
-        if (finding?.Verdict == Verdict.Unreadable || health.UnfitOf(info.Region).Any(health.IsDamaged))
+        if (finding?.Verdict == Verdict.Unreadable || health.UnhealthyOf(info.Region).Any(health.IsDamaged))
             yield return RegionProblem.DamagedPeer;
         if (info.Statistics.ApproximateSize < RegionTable.SmallestSize)
             yield return RegionProblem.EmptyRegion;

@@ -12,31 +12,31 @@ namespace TiKvActors.Placement.Regions;
 internal sealed class RegionQueries(RegionTable regions)
 {
     public void GetByKey(GetRegionRequest request, PdCall<GetRegionResponse> call) =>
-        Answer(call.Response, regions.FindByKey(request.RegionKey));
+        Respond(call.Response, regions.FindByKey(request.RegionKey));
 
     public void GetPrevious(GetPrevRegionRequest request, PdCall<GetRegionResponse> call) =>
-        Answer(call.Response, regions.FindPrevious(request.RegionKey));
+        Respond(call.Response, regions.FindPrevious(request.RegionKey));
 
     public void GetById(GetRegionByIDRequest request, PdCall<GetRegionResponse> call) =>
-        Answer(call.Response, regions.Find(request.RegionId));
+        Respond(call.Response, regions.Find(request.RegionId));
 
     public void Query(QueryRegionRequest request, PdCall<QueryRegionResponse> call)
     {
-        var answer = call.Response;
-        answer.KeyIdMap.AddRange(request.Keys.Select(key => Add(regions.FindByKey(key))));
-        answer.PrevKeyIdMap.AddRange(request.PrevKeys.Select(key => Add(regions.FindPrevious(key))));
+        var response = call.Response;
+        response.KeyIdMap.AddRange(request.Keys.Select(key => Add(regions.FindByKey(key))));
+        response.PrevKeyIdMap.AddRange(request.PrevKeys.Select(key => Add(regions.FindPrevious(key))));
         foreach (var id in request.Ids)
         {
             if (Add(regions.Find(id)) == 0)
-                answer.RegionsById[id] = new RegionResponse();
+                response.RegionsById[id] = new RegionResponse();
         }
 
-        ulong Add(RegionInfo? info)
+        ulong Add(TrackedRegion? info)
         {
             if (info is null)
                 return 0;
-            if (!answer.RegionsById.ContainsKey(info.Region.Id))
-                answer.RegionsById.Add(
+            if (!response.RegionsById.ContainsKey(info.Region.Id))
+                response.RegionsById.Add(
                     info.Region.Id,
                     new RegionResponse { Region = info.Region, Leader = info.LeaderAmongPeers }
                 );
@@ -46,13 +46,13 @@ internal sealed class RegionQueries(RegionTable regions)
 
     public void Scan(ScanRegionsRequest request, PdCall<ScanRegionsResponse> call)
     {
-        var answer = call.Response;
+        var response = call.Response;
         foreach (var info in regions.Scan(request.StartKey, request.EndKey, request.Limit))
         {
             var leader = info.LeaderAmongPeers;
-            answer.Regions.Add(new Region { Region_ = info.Region, Leader = leader });
-            answer.RegionMetas.Add(info.Region);
-            answer.Leaders.Add(leader ?? new MetaPeer());
+            response.Regions.Add(new Region { Region_ = info.Region, Leader = leader });
+            response.RegionMetas.Add(info.Region);
+            response.Leaders.Add(leader ?? new MetaPeer());
         }
     }
 
@@ -64,28 +64,28 @@ internal sealed class RegionQueries(RegionTable regions)
             return;
         }
 
-        var answer = call.Response;
+        var response = call.Response;
         foreach (var range in request.Ranges)
         {
-            if (!AddRegionsOf(range, request.Limit, answer) && request.ContainAllKeyRange)
+            if (!AddRegionsOf(range, request.Limit, response) && request.ContainAllKeyRange)
             {
                 call.Fail(
                     ErrorType.RegionsNotContainAllKeyRange,
                     "some keys of the ranges are not in any region that has reported"
                 );
-                answer.Regions.Clear();
+                response.Regions.Clear();
                 return;
             }
 
-            if (request.Limit > 0 && answer.Regions.Count == request.Limit)
+            if (request.Limit > 0 && response.Regions.Count == request.Limit)
                 return;
         }
     }
 
-    private static void Answer(GetRegionResponse answer, RegionInfo? info)
+    private static void Respond(GetRegionResponse response, TrackedRegion? info)
     {
-        answer.Region = info?.Region;
-        answer.Leader = info?.LeaderAmongPeers;
+        response.Region = info?.Region;
+        response.Leader = info?.LeaderAmongPeers;
     }
 
     private static bool AreInOrder(IEnumerable<KeyRange> ranges)
@@ -107,7 +107,7 @@ internal sealed class RegionQueries(RegionTable regions)
     /// Adds the regions of a range, up to the limit. Skips the first region if the previous range ended in it.
     /// </summary>
     /// <returns>Whether regions cover the whole range, or its part up to the limit, without gaps.</returns>
-    private bool AddRegionsOf(KeyRange range, int limit, BatchScanRegionsResponse answer)
+    private bool AddRegionsOf(KeyRange range, int limit, BatchScanRegionsResponse response)
     {
         var covered = range.StartKey;
         var isWhole = true;
@@ -115,9 +115,9 @@ internal sealed class RegionQueries(RegionTable regions)
         {
             isWhole &= KeyRanges.Compare(info.Region.StartKey, covered) <= 0;
             covered = info.Region.EndKey;
-            if (answer.Regions.LastOrDefault()?.Region_.Id != info.Region.Id)
-                answer.Regions.Add(new Region { Region_ = info.Region, Leader = info.LeaderAmongPeers });
-            if (covered.IsEmpty || answer.Regions.Count == limit)
+            if (response.Regions.LastOrDefault()?.Region_.Id != info.Region.Id)
+                response.Regions.Add(new Region { Region_ = info.Region, Leader = info.LeaderAmongPeers });
+            if (covered.IsEmpty || response.Regions.Count == limit)
                 return isWhole;
         }
 

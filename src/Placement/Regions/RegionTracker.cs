@@ -12,9 +12,9 @@ namespace TiKvActors.Placement.Regions;
 /// Processes the heartbeats and splits that leaders report, and answers each heartbeat with the region's next step.
 /// </summary>
 internal sealed class RegionTracker(
-    Incarnations incarnations,
+    PdIncarnations incarnations,
     RegionTable regions,
-    ClusterViews views,
+    ClusterViewFactory views,
     IdAllocator ids,
     OperatorController controller,
     MergeChecker merges
@@ -69,25 +69,25 @@ internal sealed class RegionTracker(
             return;
         }
 
-        if (RegionValidation.WhyInvalid(region) is { } why)
+        if (RegionValidation.Validate(region) is { } reason)
         {
-            call.Fail(ErrorType.InvalidValue, why);
+            call.Fail(ErrorType.InvalidValue, reason);
             return;
         }
 
-        var answer = call.Response;
-        answer.RegionId = region.Id;
-        answer.RegionEpoch = region.RegionEpoch;
-        answer.TargetPeer = leader;
+        var response = call.Response;
+        response.RegionId = region.Id;
+        response.RegionEpoch = region.RegionEpoch;
+        response.TargetPeer = leader;
         var (stale, changed, replaced) = regions.CompareReport(region);
         if (stale)
             return;
         _pending[region.Id] = request;
         if (changed || replaced.Count > 0)
             call.AddReport(new RegionTableChanged { Regions = { region }, RemovedRegionIds = { replaced } });
-        var known = regions.Find(region.Id) ?? new RegionInfo(region, leader, request.Term);
+        var known = regions.Find(region.Id) ?? new TrackedRegion(region, leader, request.Term);
         var reported = known with { Region = region, Leader = leader, Pending = request.PendingPeers };
-        controller.WriteNextStep(reported, answer, call.Events, call.Now);
+        controller.WriteNextStep(reported, response, call.Events, call.Now);
         if (call.Events.Count == 0)
             ApplyPendingHeartbeats();
     }
@@ -170,9 +170,9 @@ internal sealed class RegionTracker(
     /// <summary>Records the regions of a split before their leaders send heartbeats of their own.</summary>
     public void ReportSplit(ReportBatchSplitRequest request, PdCall<ReportBatchSplitResponse> call)
     {
-        if (RegionValidation.WhyInvalid(request.Regions) is { } why)
+        if (RegionValidation.Validate(request.Regions) is { } reason)
         {
-            call.Fail(ErrorType.InvalidValue, why);
+            call.Fail(ErrorType.InvalidValue, reason);
             return;
         }
 
@@ -205,7 +205,7 @@ internal sealed class RegionTracker(
     /// Returns the region's new size and load. Values that the leader has not measured stay as they are known.
     /// </summary>
     /// <returns>Null if the leader has measured nothing yet.</returns>
-    private static RegionStatistics? StatisticsOf(RegionHeartbeatRequest report, RegionInfo known)
+    private static RegionStatistics? StatisticsOf(RegionHeartbeatRequest report, TrackedRegion known)
     {
         if (report is { ApproximateSize: 0, Interval: null })
             return null;

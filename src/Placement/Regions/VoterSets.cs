@@ -17,7 +17,7 @@ internal sealed class VoterSets
 
     public IEnumerable<VoterSet> All => _sets.Values.Concat(_joint);
 
-    public void Add(RegionInfo info)
+    public void Add(TrackedRegion info)
     {
         var stores = info.Voters.ToArray();
         Array.Sort(stores);

@@ -6,7 +6,7 @@ namespace TiKvActors.Placement.Requests;
 internal sealed record StoreCall(string Address, IMessage Message);
 
 /// <summary>The result of a command: the events to persist, and the response to send once they are durable.</summary>
-internal readonly record struct PdDecision(IMessage Answer, IReadOnlyList<IMessage> Events)
+internal readonly record struct PdDecision(IMessage Response, IReadOnlyList<IMessage> Events)
 {
     /// <summary>The host:port of a store that PD has to ask for a liveness signal; null if none.</summary>
     public string? StoreToProbe { get; init; }
@@ -26,7 +26,7 @@ internal readonly record struct PdDecision(IMessage Answer, IReadOnlyList<IMessa
     /// </summary>
     public bool IsReport { get; init; }
 
-    public static PdDecision Reply(IMessage answer) => new(answer, []);
+    public static PdDecision Reply(IMessage response) => new(response, []);
 
     public static PdDecision Continue(Func<TimeSpan, PdDecision> continuation) =>
         new(null!, []) { Continuation = continuation };

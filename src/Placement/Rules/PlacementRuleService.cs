@@ -29,7 +29,7 @@ internal sealed class PlacementRuleService(
     public uint CountOf(params PlacementRule[] rules) =>
         (uint)Math.Min(rules.Sum(r => (long)r.CountOr(replicas.Current)), int.MaxValue);
 
-    public bool LacksVoters(RegionInfo info) =>
+    public bool LacksVoters(TrackedRegion info) =>
         RegionTable.VotersOf(info.Region) < CountOf(placement.Of(info.Region).Voters);
 
     /// <summary>Returns whether one of the region's peers fits no rule for its role.</summary>
@@ -41,18 +41,18 @@ internal sealed class PlacementRuleService(
 
     /// <summary>Returns for example <c>5 voters on stores with disk=ssd</c>.</summary>
     public string Describe(PlacementRule rule) =>
-        Words.Count(CountOf(rule), rule.RoleName)
+        EnglishText.Count(CountOf(rule), rule.RoleName)
         + (rule.Constraints.Count == 0 ? "" : $" on stores with {RuleFit.Describe(rule)}")
         + (rule.IsolationLevel.Length == 0 ? "" : $", each in another {rule.IsolationLevel}");
 
     /// <summary>
     /// Returns why rules that have enough stores now would have too few without this one; null if none.
     /// </summary>
-    public string? WhyStoreIsNeeded(ulong storeId) =>
+    public string? CheckRulesWithout(ulong storeId) =>
         placement
-            .Combinations.Where(r => WhyTooFewStores(r) is null)
-            .Select(r => WhyTooFewStores(r, leaving: storeId))
-            .FirstOrDefault(why => why is not null);
+            .Combinations.Where(r => CheckEnoughStores(r) is null)
+            .Select(r => CheckEnoughStores(r, leaving: storeId))
+            .FirstOrDefault(reason => reason is not null);
 
     public void List(ListPlacementRulesRequest request, PdCall<ListPlacementRulesResponse> call)
     {
@@ -88,14 +88,14 @@ internal sealed class PlacementRuleService(
 
         var added = next.All.Except(placement.All).ToHashSet();
         var problems = request
-            .Changes.Select(WhyInvalid)
-            .Concat(added.Select(rule => WhyUnclear(rule, next)))
+            .Changes.Select(Validate)
+            .Concat(added.Select(rule => CheckUnambiguous(rule, next)))
             .Concat(
                 next.Combinations.Select(rules =>
-                    WhyNoLeader(rules) ?? (added.Overlaps(rules.All) ? WhyTooFewStores(rules) : null)
+                    CheckLeaderRule(rules) ?? (added.Overlaps(rules.All) ? CheckEnoughStores(rules) : null)
                 )
             );
-        if (problems.FirstOrDefault(why => why is not null) is { } problem)
+        if (problems.FirstOrDefault(reason => reason is not null) is { } problem)
         {
             call.Fail(ErrorType.InvalidValue, problem);
             return;
@@ -111,18 +111,18 @@ internal sealed class PlacementRuleService(
     private static bool IsName(string name) =>
         name.Length > 0 && name.All(c => char.IsAsciiLetterOrDigit(c) || c is '-' or '_' or '.');
 
-    private static string? WhyInvalid(PlacementRuleChanged change)
+    private static string? Validate(PlacementRuleChanged change)
     {
         if ((change.Rule is null) == (change.Group is null))
             return "a change must have either a rule or a group";
         if (change.Rule is { } rule)
-            return change.Removed ? null : WhyInvalid(rule);
+            return change.Removed ? null : Validate(rule);
         if (IsName(change.Group!.Id))
             return null;
-        return $"\"{change.Group.Id}\" can't be the id of a group of rules: use letters, digits, and -_.";
+        return $"\"{change.Group.Id}\" can't be the id of a rule group: use letters, digits, and -_.";
     }
 
-    private static string? WhyInvalid(PlacementRule rule)
+    private static string? Validate(PlacementRule rule)
     {
         if (rule is { Group: "", Id: PlacementRule.DefaultId })
         {
@@ -158,9 +158,9 @@ internal sealed class PlacementRuleService(
                 + "in and not-in need values, exists and not-exists have none";
     }
 
-    private static string? WhyUnclear(PlacementRule rule, PlacementRules rules)
+    private static string? CheckUnambiguous(PlacementRule rule, PlacementRules rules)
     {
-        if (rules.FindRival(rule) is not { } other)
+        if (rules.FindConflictingRule(rule) is not { } other)
             return null;
         var overlap =
             other.StartKey.Equals(rule.StartKey) && other.EndKey.Equals(rule.EndKey)
@@ -171,7 +171,7 @@ internal sealed class PlacementRuleService(
             + $"or remove it: tkv ctl placement remove {other.Name}";
     }
 
-    private static string? WhyNoLeader(RegionRules rules)
+    private static string? CheckLeaderRule(RegionRules rules)
     {
         if (Array.TrueForAll(rules.Voters, r => r.Leadership == RuleLeadership.Follows))
             return "some keys would have no rule for a leader or for voters";
@@ -195,12 +195,13 @@ internal sealed class PlacementRuleService(
     /// <returns>
     /// Null if there are enough stores for all of the rules together. The default rule alone is not checked.
     /// </returns>
-    private string? WhyTooFewStores(RegionRules rules, ulong leaving = 0)
+    private string? CheckEnoughStores(RegionRules rules, ulong leaving = 0)
     {
         if (rules.AreDefault)
             return null;
         if (
-            rules.All.Select(rule => WhyTooFewStores(rule, leaving)).FirstOrDefault(why => why is not null) is { } alone
+            rules.All.Select(rule => CheckEnoughStores(rule, leaving)).FirstOrDefault(reason => reason is not null) is
+            { } alone
         )
             return alone;
         var fit = FitOf([.. rules.All]);
@@ -215,7 +216,7 @@ internal sealed class PlacementRuleService(
                 + ". Start more nodes, or let a rule want fewer replicas";
     }
 
-    private string? WhyTooFewStores(PlacementRule rule, ulong leaving)
+    private string? CheckEnoughStores(PlacementRule rule, ulong leaving)
     {
         var allowed = AllowedStores(rule, leaving);
         if (allowed.Count >= CountOf(rule))

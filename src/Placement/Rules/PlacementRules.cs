@@ -130,7 +130,7 @@ internal sealed class PlacementRules
     /// <summary>
     /// Returns a rule whose precedence over this one is ambiguous, because neither range is narrower.
     /// </summary>
-    public PlacementRule? FindRival(PlacementRule rule) =>
+    public PlacementRule? FindConflictingRule(PlacementRule rule) =>
         !rule.Override
             ? null
             : All.FirstOrDefault(r =>

@@ -30,7 +30,7 @@ internal readonly struct RuleFit(PlacementRule[] rules, StoreTable stores, Sched
 
     /// <summary>A string such as "placement rules a, b".</summary>
     public string Names =>
-        $"placement {Words.Plural(rules.Length, "rule")} {string.Join(", ", rules.Select(r => r.Name))}";
+        $"placement {EnglishText.Plural(rules.Length, "rule")} {string.Join(", ", rules.Select(r => r.Name))}";
 
     public bool HasConstraints => Array.Exists(rules, r => r.Constraints.Count > 0);
 
@@ -82,7 +82,7 @@ internal readonly struct RuleFit(PlacementRule[] rules, StoreTable stores, Sched
         );
 
     /// <summary>Returns why <see cref="HasRoom"/> is false; empty if it is true.</summary>
-    public string WhyNoRoom(ulong storeId, IEnumerable<ulong> others)
+    public string CheckFits(ulong storeId, IEnumerable<ulong> others)
     {
         if (HasRoom(storeId, others))
             return "";

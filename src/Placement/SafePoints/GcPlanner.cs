@@ -23,7 +23,12 @@ internal sealed record GcEnded(string Problem);
 /// stored only in the safe points, so another worker can continue at any moment.
 /// </summary>
 /// <param name="policy">Null: PD doesn't run GC.</param>
-internal sealed class GcPlanner(GcPolicy? policy, ClusterInfo cluster, Incarnations incarnations, SafePointTable points)
+internal sealed class GcPlanner(
+    GcPolicy? policy,
+    ClusterInfo cluster,
+    PdIncarnations incarnations,
+    SafePointTable points
+)
 {
     private string _problem = "";
 
@@ -61,19 +66,19 @@ internal sealed class GcPlanner(GcPolicy? policy, ClusterInfo cluster, Incarnati
     /// <param name="wall">Unix milliseconds.</param>
     public PdDecision BeginRun(TimeSpan uptime, long wall)
     {
-        var answer = new AdvanceTxnSafePointResponse { Header = cluster.OkHeader() };
+        var response = new AdvanceTxnSafePointResponse { Header = cluster.OkHeader() };
         if (
             !incarnations.IsServing
             || !cluster.IsBootstrapped
             || !cluster.HasTransactions
             || NextTarget(uptime, wall) is not { } target
         )
-            return PdDecision.Reply(answer);
+            return PdDecision.Reply(response);
 
         var decision = points.AdvanceTxn(Math.Max(target, points.Txn), wall);
         // If a barrier blocks the advance, and everything up to the barrier has been collected, there is nothing to do.
-        answer.NewTxnSafePoint = decision.Txn > points.Gc ? decision.Txn : 0;
-        return new PdDecision(answer, decision.Event is { } change ? [change] : []);
+        response.NewTxnSafePoint = decision.Txn > points.Gc ? decision.Txn : 0;
+        return new PdDecision(response, decision.Event is { } change ? [change] : []);
     }
 
     private ulong? NextTarget(TimeSpan uptime, long wall)
@@ -90,12 +95,12 @@ internal sealed class GcPlanner(GcPolicy? policy, ClusterInfo cluster, Incarnati
     }
 
     /// <summary>Adds the policy, and the problem of the last run, to a response.</summary>
-    public void AddStatus(GetGCStateResponse answer)
+    public void AddStatus(GetGCStateResponse response)
     {
-        answer.Problem = IsLeftToTidb && !FinishesRunsOfTidb ? "" : _problem;
+        response.Problem = IsLeftToTidb && !FinishesRunsOfTidb ? "" : _problem;
         if (policy is null || IsLeftToTidb)
             return;
-        answer.LifeTimeMillis = (ulong)policy.LifeTime.TotalMilliseconds;
-        answer.RunIntervalMillis = (ulong)policy.Interval.TotalMilliseconds;
+        response.LifeTimeMillis = (ulong)policy.LifeTime.TotalMilliseconds;
+        response.RunIntervalMillis = (ulong)policy.Interval.TotalMilliseconds;
     }
 }

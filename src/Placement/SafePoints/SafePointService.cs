@@ -14,7 +14,7 @@ namespace TiKvActors.Placement.SafePoints;
 internal sealed class SafePointService(
     SafePointTable points,
     KeyspaceTable keyspaces,
-    Incarnations incarnations,
+    PdIncarnations incarnations,
     GcPlanner gc
 )
 {
@@ -183,8 +183,8 @@ internal sealed class SafePointService(
     /// <returns>False if the decision is a refusal.</returns>
     private static bool Record(SafePointDecision decision, PdCall call)
     {
-        if (decision.Refusal is { } why)
-            call.Fail(ErrorType.Unknown, why);
+        if (decision.Refusal is { } reason)
+            call.Fail(ErrorType.Unknown, reason);
         else if (decision.Event is { } change)
             call.Events.Add(change);
         return !call.HasFailed;

@@ -113,8 +113,8 @@ internal sealed class SafePointTable
     /// </summary>
     public SafePointDecision SetBarrier(string id, ulong ts, long ttlSeconds, long wall)
     {
-        if (WhyInvalidBarrierId(id) is { } why)
-            return Refuse(why);
+        if (ValidateBarrierId(id) is { } reason)
+            return Refuse(reason);
         if (ttlSeconds <= 0)
             return Refuse($"barrier {id} has a TTL of {ttlSeconds} s, which must be positive");
         if (ts < Txn)
@@ -130,7 +130,7 @@ internal sealed class SafePointTable
 
     /// <summary>Removes a barrier, if it exists. Always persists an event, as <see cref="SetBarrier"/> does.</summary>
     public SafePointDecision RemoveBarrier(string id) =>
-        WhyInvalidBarrierId(id) is { } why ? Refuse(why) : new(Txn, Gc, Changed(Txn, Gc, removed: [id]));
+        ValidateBarrierId(id) is { } reason ? Refuse(reason) : new(Txn, Gc, Changed(Txn, Gc, removed: [id]));
 
     public void Apply(SafePointsChanged change)
     {
@@ -155,7 +155,7 @@ internal sealed class SafePointTable
 
     private static bool IsExpired(GcBarrier barrier, long wall) => barrier.ExpiresAt != 0 && wall > barrier.ExpiresAt;
 
-    private static string? WhyInvalidBarrierId(string id) =>
+    private static string? ValidateBarrierId(string id) =>
         id switch
         {
             "" => "a barrier needs an id",
@@ -183,5 +183,5 @@ internal sealed class SafePointTable
         return change;
     }
 
-    public SafePointDecision Refuse(string why) => new(Txn, Gc, Refusal: why);
+    public SafePointDecision Refuse(string reason) => new(Txn, Gc, Refusal: reason);
 }

@@ -20,7 +20,7 @@ internal sealed class BalanceLeader : IScheduler
 
     public OperatorLimit Limit => OperatorLimit.Leader;
 
-    public Proposal Next(ClusterView view, Random random)
+    public SchedulerProposal Next(ClusterView view, Random random)
     {
         // A store with the weight 0 that leads nothing would seem to lack leaders.
         var stores = view
@@ -29,7 +29,7 @@ internal sealed class BalanceLeader : IScheduler
             .OrderByDescending(id => view.LeaderScore(id))
             .ToList();
         if (stores.Count < 2)
-            return Proposal.Nothing("fewer than two stores can lead regions");
+            return SchedulerProposal.Nothing("fewer than two stores can lead regions");
         for (var i = 0; i < Math.Min(stores.Count, MaxStores); i++)
         {
             // The leaders of the first stores may have to stay there. So in a large cluster, half of the attempts are
@@ -43,13 +43,13 @@ internal sealed class BalanceLeader : IScheduler
             var move = (givesLeaders ? MoveLeaderFrom(view, source, random) : null)
                 ?? (getsLeaders ? MoveLeaderTo(view, target, random) : null);
             if (move is { } goal)
-                return new Proposal(goal, goal.Reason);
+                return new SchedulerProposal(goal, goal.Reason);
         }
 
         var scores =
             $"store {stores[0]} has the highest score, {view.LeaderScore(stores[0]):0.#}, "
             + $"and store {stores[^1]} the lowest, {view.LeaderScore(stores[^1]):0.#}";
-        return Proposal.Nothing(
+        return SchedulerProposal.Nothing(
             IsWorthIt(view, stores[0], stores[^1])
                 ? $"not balanced: {scores}. {view.ExplainLeader(stores[0], "it has enough leaders or load")}"
                 : $"balanced: {scores}"
@@ -57,15 +57,15 @@ internal sealed class BalanceLeader : IScheduler
     }
 
     /// <summary>Returns a target that moves a leader off the store; null if none.</summary>
-    private RegionGoal? MoveLeaderFrom(ClusterView view, ulong source, Random random) =>
+    private OperatorGoal? MoveLeaderFrom(ClusterView view, ulong source, Random random) =>
         view.PickLeaders(view.Regions.On(source).Leaders, random)
             .Select(info => view.BestLeader(info) is { } target ? Propose(view, info, source, target) : null)
             .FirstOrDefault(g => g is not null);
 
     /// <summary>Returns a target that moves a leader to the store; null if none.</summary>
-    private RegionGoal? MoveLeaderTo(ClusterView view, ulong target, Random random) =>
+    private OperatorGoal? MoveLeaderTo(ClusterView view, ulong target, Random random) =>
         view.PickLeaders(view.Regions.On(target).Peers, random)
-            .Where(info => info.Leader!.StoreId != target && view.WhyCannotLead(target, info).Length == 0)
+            .Where(info => info.Leader!.StoreId != target && view.CheckCanLead(target, info).Length == 0)
             .Select(info => Propose(view, info, info.Leader!.StoreId, target))
             .FirstOrDefault(g => g is not null);
 
@@ -77,11 +77,11 @@ internal sealed class BalanceLeader : IScheduler
             && view.LeaderScore(source) > view.LeaderScore(target) + Tolerance * view.MeanLeaderScore
         );
 
-    private RegionGoal? Propose(ClusterView view, RegionInfo info, ulong source, ulong target) =>
+    private OperatorGoal? Propose(ClusterView view, TrackedRegion info, ulong source, ulong target) =>
         view.Rules.Granted.Contains(source)
         || view.Rules.Granted.Contains(target)
         || !IsWorthIt(view, source, target)
-        || HotRegions.WhyTooBusy(view, info, source, target, areReads: true).Length > 0
+        || HotRegions.CheckTargetLoad(view, info, source, target, areReads: true).Length > 0
             ? null
             : this.TransferGoal(
                 Name,

@@ -17,18 +17,18 @@ internal sealed class BalanceRegion : IScheduler
 
     public OperatorLimit Limit => OperatorLimit.Region;
 
-    public Proposal Next(ClusterView view, Random random)
+    public SchedulerProposal Next(ClusterView view, Random random)
     {
         var stores = view
             .UpStores.Select(id => (Id: id, Score: view.RegionScore(id)))
             .OrderByDescending(s => s.Score)
             .ToList();
         if (stores.Count < 2)
-            return Proposal.Nothing("fewer than two stores are up");
+            return SchedulerProposal.Nothing("fewer than two stores are up");
         var tolerance = ToleranceOf(view);
         var highest = stores[0];
         var lowest = stores[^1];
-        var targets = stores.Where(s => view.WhyTakesNoPeers(s.Id).Length == 0).OrderBy(s => s.Score).ToList();
+        var targets = stores.Where(s => view.CheckAcceptsPeers(s.Id).Length == 0).OrderBy(s => s.Score).ToList();
         // Most stores may have reached their limits, which are the same for all regions of the same cost.
         var open = new Dictionary<double, List<(ulong Id, double Score)>>();
         foreach (var (source, score) in stores.TakeWhile(s => s.Score > lowest.Score + tolerance))
@@ -45,8 +45,8 @@ internal sealed class BalanceRegion : IScheduler
                     .TakeWhile(s => score > s.Score + tolerance)
                     .Select(s => s.Id)
                     .FirstOrDefault(id =>
-                        WhyCannotMove(view, info, source, id).Length == 0
-                        && HotRegions.WhyTooBusy(view, info, source, id, areReads: false).Length == 0
+                        CheckCanMove(view, info, source, id).Length == 0
+                        && HotRegions.CheckTargetLoad(view, info, source, id, areReads: false).Length == 0
                     );
                 if (target == 0 || !IsWorthIt(view, info, source, target, tolerance))
                     continue;
@@ -57,7 +57,7 @@ internal sealed class BalanceRegion : IScheduler
                     target,
                     $"store {source} has the score {score:0}, and store {target} has {view.RegionScore(target):0}"
                 );
-                return new Proposal(goal, goal.Reason);
+                return new SchedulerProposal(goal, goal.Reason);
             }
         }
 
@@ -66,15 +66,15 @@ internal sealed class BalanceRegion : IScheduler
         var scores =
             $"store {highest.Id} has the highest score, {highest.Score:0}, and store {lowest.Id} the lowest, "
             + $"{lowest.Score:0}";
-        return Proposal.Nothing(
-            FindObstacle(view, highest.Id, lowest.Id, tolerance) is { } obstacle
-                ? $"not balanced: {scores}. {obstacle}"
+        return SchedulerProposal.Nothing(
+            FindBlocker(view, highest.Id, lowest.Id, tolerance) is { } blocker
+                ? $"not balanced: {scores}. {blocker}"
                 : $"balanced: {scores}"
         );
     }
 
     /// <summary>Explains why a region that should move between the stores is blocked; null if none is found.</summary>
-    private static string? FindObstacle(ClusterView view, ulong source, ulong target, double tolerance) =>
+    private static string? FindBlocker(ClusterView view, ulong source, ulong target, double tolerance) =>
         view
             .Regions.On(source)
             .Peers.All.Take(SchedulerExtensions.Samples)
@@ -84,15 +84,15 @@ internal sealed class BalanceRegion : IScheduler
             )
             .Select(info =>
             {
-                if (view.WhyNotMovable(info) is { Length: > 0 } stays)
+                if (view.CheckMovable(info) is { Length: > 0 } stays)
                     return $"Region {info.Region.Id}: {stays}";
-                if (WhyCannotMove(view, info, source, target) is { Length: > 0 } why)
-                    return $"Store {target} cannot take region {info.Region.Id}: {why}";
-                if (HotRegions.WhyTooBusy(view, info, source, target, areReads: false) is { Length: > 0 } busy)
+                if (CheckCanMove(view, info, source, target) is { Length: > 0 } reason)
+                    return $"Store {target} cannot take region {info.Region.Id}: {reason}";
+                if (HotRegions.CheckTargetLoad(view, info, source, target, areReads: false) is { Length: > 0 } busy)
                     return $"Store {target} cannot take region {info.Region.Id}: {busy}";
                 return null;
             })
-            .FirstOrDefault(obstacle => obstacle is not null);
+            .FirstOrDefault(blocker => blocker is not null);
 
     /// <summary>Returns the stores that can get a peer of this size now.</summary>
     private static List<(ulong Id, double Score)> UnthrottledTargets(
@@ -105,7 +105,7 @@ internal sealed class BalanceRegion : IScheduler
         var waits = false;
         foreach (var target in targets)
         {
-            if (view.WhyThrottled(target.Id, size, isBalancing: true).Length == 0)
+            if (view.CheckStoreLimit(target.Id, size, isBalancing: true).Length == 0)
                 open.Add(target);
             else
                 waits |= target.Score < view.MeanRegionScore;
@@ -120,7 +120,7 @@ internal sealed class BalanceRegion : IScheduler
     public static double ToleranceOf(ClusterView view) => Tolerance * view.MeanRegionScore;
 
     /// <summary>Returns whether a peer should move. A store with weight 0 is drained.</summary>
-    public static bool IsWorthIt(ClusterView view, RegionInfo info, ulong source, ulong target, double tolerance) =>
+    public static bool IsWorthIt(ClusterView view, TrackedRegion info, ulong source, ulong target, double tolerance) =>
         view.RegionScore(source) >= ClusterView.HighestScore
         || (
             view.RegionScore(source, -(double)info.BalancedSize) >= view.RegionScore(target, info.BalancedSize)
@@ -132,19 +132,19 @@ internal sealed class BalanceRegion : IScheduler
     /// A small region moves only to a store with fewer peers. Otherwise PD would move dozens of small regions to
     /// balance one large region, and move them back when they have grown, as during an import.
     /// </summary>
-    private static bool IsSmall(ClusterView view, RegionInfo info) => info.BalancedSize < view.MeanPeerSize / 2;
+    private static bool IsSmall(ClusterView view, TrackedRegion info) => info.BalancedSize < view.MeanPeerSize / 2;
 
     /// <summary>Returns why the region's peer can't move from one store to another; empty if it can.</summary>
-    public static string WhyCannotMove(ClusterView view, RegionInfo info, ulong source, ulong target)
+    public static string CheckCanMove(ClusterView view, TrackedRegion info, ulong source, ulong target)
     {
-        if (view.WhyCannotAddPeer(target, info.Region, info.BalancedSize, isBalancing: true) is { Length: > 0 } why)
-            return why;
+        if (view.CheckCanAddPeer(target, info.Region, info.BalancedSize, isBalancing: true) is { Length: > 0 } reason)
+            return reason;
         var (fit, others) = view.RoleOf(info, source);
-        if (fit.WhyNoRoom(target, others) is { Length: > 0 } forbidden)
+        if (fit.CheckFits(target, others) is { Length: > 0 } forbidden)
             return forbidden;
         // The operator would be replaced immediately.
         if (info.Voters.Count() < view.VoterFit(info.Region).Wanted)
-            return "the region lacks a replica, which comes first";
+            return "the region lacks a replica, which has priority";
         return !fit.Takes(target, others) || fit.Distance(target, others) < fit.Distance(source, others)
             ? "it is closer to the region's other stores"
             : "";

@@ -19,7 +19,7 @@ internal sealed class HotRegions(bool areReads) : IScheduler
 
     private string Kind => areReads ? Reads : Writes;
 
-    public Proposal Next(ClusterView view, Random random)
+    public SchedulerProposal Next(ClusterView view, Random random)
     {
         // The leaders of a store with grant-leader would come back immediately.
         var stores = view
@@ -27,12 +27,12 @@ internal sealed class HotRegions(bool areReads) : IScheduler
             .OrderByDescending(id => LoadOf(view, id))
             .ToList();
         if (stores.Count < 2)
-            return Proposal.Nothing("fewer than two stores are up");
+            return SchedulerProposal.Nothing("fewer than two stores are up");
         // The effect of a move shows only in later heartbeats.
         if (view.Operators.Running.Any(o => o.Goal.Kind == Kind))
-            return Proposal.Nothing("a busy region is moving");
+            return SchedulerProposal.Nothing("a busy region is moving");
         if (!view.Regions.Busy.Any())
-            return Proposal.Nothing("no region is busy");
+            return SchedulerProposal.Nothing("no region is busy");
         var source = stores[0];
         foreach (
             var (info, load) in view
@@ -54,10 +54,10 @@ internal sealed class HotRegions(bool areReads) : IScheduler
             var goal = areReads
                 ? this.TransferGoal(Kind, info, target, reason)
                 : this.MoveGoal(Kind, info, source, target, reason);
-            return new Proposal(goal, reason);
+            return new SchedulerProposal(goal, reason);
         }
 
-        return Proposal.Nothing(
+        return SchedulerProposal.Nothing(
             $"store {source} has the highest load, "
                 + "but none of its busy regions can move to a store where the load would be lower"
         );
@@ -68,7 +68,13 @@ internal sealed class HotRegions(bool areReads) : IScheduler
     /// became busier than the old one, the region would soon return.
     /// </summary>
     /// <param name="areReads">Whether the leader would move, which serves the reads. Otherwise a peer would.</param>
-    public static string WhyTooBusy(ClusterView view, RegionInfo info, ulong source, ulong target, bool areReads)
+    public static string CheckTargetLoad(
+        ClusterView view,
+        TrackedRegion info,
+        ulong source,
+        ulong target,
+        bool areReads
+    )
     {
         var load = areReads ? info.ReadLoad : info.WriteLoad;
         var mustLeave = (areReads ? view.LeaderScore(source) : view.RegionScore(source)) >= ClusterView.HighestScore;
@@ -90,16 +96,15 @@ internal sealed class HotRegions(bool areReads) : IScheduler
 
     private double LoadOf(ClusterView view, ulong storeId) => LoadOf(view, storeId, areReads);
 
-    private bool IsOn(RegionInfo info, ulong storeId) =>
+    private bool IsOn(TrackedRegion info, ulong storeId) =>
         areReads ? info.Leader?.StoreId == storeId : info.Region.Peers.Any(p => p.StoreId == storeId);
 
-    private ulong? TargetOf(ClusterView view, RegionInfo info, ulong source, List<ulong> stores) =>
+    private ulong? TargetOf(ClusterView view, TrackedRegion info, ulong source, List<ulong> stores) =>
         stores
             .Where(id =>
                 id != source
-                && (
-                    areReads ? view.WhyCannotLead(id, info) : BalanceRegion.WhyCannotMove(view, info, source, id)
-                ).Length == 0
+                && (areReads ? view.CheckCanLead(id, info) : BalanceRegion.CheckCanMove(view, info, source, id)).Length
+                    == 0
             )
             .Select(id => (ulong?)id)
             .MinBy(id => LoadOf(view, id!.Value));

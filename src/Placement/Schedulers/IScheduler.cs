@@ -11,7 +11,7 @@ internal interface IScheduler
 {
     OperatorLimit Limit { get; }
 
-    Proposal Next(ClusterView view, Random random);
+    SchedulerProposal Next(ClusterView view, Random random);
 }
 
 internal static class SchedulerExtensions
@@ -20,12 +20,12 @@ internal static class SchedulerExtensions
     public const int Samples = 16;
 
     /// <summary>Returns some regions that can be moved now, in random order.</summary>
-    public static IEnumerable<RegionInfo> Pick(this ClusterView view, RandomIdSet regions, Random random) =>
+    public static IEnumerable<TrackedRegion> Pick(this ClusterView view, RandomIdSet regions, Random random) =>
         regions.Pick(random, Samples).Select(id => view.Regions.Find(id)!).Where(view.IsMovable);
 
     /// <summary>Returns some regions whose leaders can move now, in random order.</summary>
     /// <param name="samples">How many regions are looked at.</param>
-    public static IEnumerable<RegionInfo> PickLeaders(
+    public static IEnumerable<TrackedRegion> PickLeaders(
         this ClusterView view,
         RandomIdSet regions,
         Random random,
@@ -38,39 +38,39 @@ internal static class SchedulerExtensions
     {
         if (view.Regions.On(storeId).Leaders.All.Select(view.Regions.Find).FirstOrDefault() is not { } info)
             return "";
-        var obstacles = info
+        var blockers = info
             .Region.Peers.Select(p => p.StoreId)
             .Where(id => id != storeId)
             .Select(id =>
-                $"store {id}: {(view.WhyCannotLead(id, info) is { Length: > 0 } obstacle ? obstacle : otherwise)}"
+                $"store {id}: {(view.CheckCanLead(id, info) is { Length: > 0 } blocker ? blocker : otherwise)}"
             )
             .DefaultIfEmpty("it has no other replica");
         return $"Region {info.Region.Id}: "
-            + $"{(view.WhyLeaderStays(info) is { Length: > 0 } why ? why : string.Join("; ", obstacles))}";
+            + $"{(view.CheckLeaderMovable(info) is { Length: > 0 } error ? error : string.Join("; ", blockers))}";
     }
 
     /// <summary>Returns the store with the fewest leaders that can take over the region; null if none.</summary>
-    public static ulong? BestLeader(this ClusterView view, RegionInfo info) =>
+    public static ulong? BestLeader(this ClusterView view, TrackedRegion info) =>
         info
             .Region.Peers.Select(p => (ulong?)p.StoreId)
-            .Where(id => id != info.Leader!.StoreId && view.WhyCannotLead(id!.Value, info).Length == 0)
+            .Where(id => id != info.Leader!.StoreId && view.CheckCanLead(id!.Value, info).Length == 0)
             .MinBy(id => view.LeaderScore(id!.Value));
 
-    public static RegionGoal TransferGoal(
+    public static OperatorGoal TransferGoal(
         this IScheduler scheduler,
         string kind,
-        RegionInfo info,
+        TrackedRegion info,
         ulong storeId,
         string reason
     ) => new(info.Region.Id, kind, reason, scheduler.Limit) { Leader = storeId };
 
     /// <summary>Returns a target that moves the region's peer between two stores.</summary>
-    public static RegionGoal MoveGoal(
+    public static OperatorGoal MoveGoal(
         this IScheduler scheduler,
         string kind,
-        RegionInfo info,
+        TrackedRegion info,
         ulong from,
         ulong to,
         string reason
-    ) => new RegionGoal(info.Region.Id, kind, reason, scheduler.Limit).Moving(info, from, to);
+    ) => new OperatorGoal(info.Region.Id, kind, reason, scheduler.Limit).Moving(info, from, to);
 }

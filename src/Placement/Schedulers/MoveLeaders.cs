@@ -12,22 +12,22 @@ internal sealed class EvictLeader(string kind, Func<ClusterView, ulong?> choose)
 
     public OperatorLimit Limit => OperatorLimit.Leader;
 
-    public Proposal Next(ClusterView view, Random random)
+    public SchedulerProposal Next(ClusterView view, Random random)
     {
         if (choose(view) is not { } storeId)
-            return Proposal.Nothing(SlowStores.WhyNone(view.Stores, view.Now));
+            return SchedulerProposal.Nothing(SlowStores.NoEvictionReason(view.Stores, view.Now));
         var leaders = view.Regions.On(storeId).Leaders;
         // All regions are looked at, so that those that must stay don't hide the last ones that can move.
         foreach (var info in view.PickLeaders(leaders, random, leaders.Count))
         {
             if (view.BestLeader(info) is { } target)
             {
-                var goal = this.TransferGoal(kind, info, target, $"store {storeId} shall lead no region");
-                return new Proposal(goal, $"store {storeId} still leads regions");
+                var goal = this.TransferGoal(kind, info, target, $"store {storeId} must not lead any region");
+                return new SchedulerProposal(goal, $"store {storeId} still leads regions");
             }
         }
 
-        return Proposal.Nothing(
+        return SchedulerProposal.Nothing(
             leaders.Count == 0
                 ? $"store {storeId} leads no region"
                 : $"store {storeId} leads {leaders.Count} regions, and none can move now. "
@@ -43,19 +43,19 @@ internal sealed class GrantLeader(ulong storeId) : IScheduler
 
     public OperatorLimit Limit => OperatorLimit.Leader;
 
-    public Proposal Next(ClusterView view, Random random)
+    public SchedulerProposal Next(ClusterView view, Random random)
     {
         foreach (var info in view.PickLeaders(view.Regions.On(storeId).Peers, random))
         {
             // Two stores with this scheduler would take the leaders from each other forever.
-            if (!view.Rules.Granted.Contains(info.Leader!.StoreId) && view.WhyCannotLead(storeId, info).Length == 0)
+            if (!view.Rules.Granted.Contains(info.Leader!.StoreId) && view.CheckCanLead(storeId, info).Length == 0)
             {
-                var goal = this.TransferGoal(Name, info, storeId, $"store {storeId} shall lead");
-                return new Proposal(goal, $"store {storeId} gets more leaders");
+                var goal = this.TransferGoal(Name, info, storeId, $"store {storeId} should lead");
+                return new SchedulerProposal(goal, $"store {storeId} gets more leaders");
             }
         }
 
-        return Proposal.Nothing($"store {storeId} leads {view.Regions.On(storeId).Leaders.Count} regions");
+        return SchedulerProposal.Nothing($"store {storeId} leads {view.Regions.On(storeId).Leaders.Count} regions");
     }
 }
 
@@ -66,7 +66,7 @@ internal sealed class ShuffleLeader : IScheduler
 
     public OperatorLimit Limit => OperatorLimit.Leader;
 
-    public Proposal Next(ClusterView view, Random random)
+    public SchedulerProposal Next(ClusterView view, Random random)
     {
         var stores = view.UpStores.ToArray();
         random.Shuffle(stores);
@@ -74,12 +74,15 @@ internal sealed class ShuffleLeader : IScheduler
         {
             foreach (var info in view.PickLeaders(view.Regions.On(storeId).Peers, random))
             {
-                if (info.Leader!.StoreId != storeId && view.WhyCannotLead(storeId, info).Length == 0)
-                    return new Proposal(this.TransferGoal(Name, info, storeId, "chance"), "it moves leaders at random");
+                if (info.Leader!.StoreId != storeId && view.CheckCanLead(storeId, info).Length == 0)
+                    return new SchedulerProposal(
+                        this.TransferGoal(Name, info, storeId, "chance"),
+                        "it moves leaders at random"
+                    );
             }
         }
 
-        return Proposal.Nothing("no leader can move now");
+        return SchedulerProposal.Nothing("no leader can move now");
     }
 }
 
@@ -90,7 +93,7 @@ internal sealed class ShuffleRegion : IScheduler
 
     public OperatorLimit Limit => OperatorLimit.Region;
 
-    public Proposal Next(ClusterView view, Random random)
+    public SchedulerProposal Next(ClusterView view, Random random)
     {
         var stores = view.UpStores.ToArray();
         random.Shuffle(stores);
@@ -99,17 +102,17 @@ internal sealed class ShuffleRegion : IScheduler
             foreach (var info in view.Pick(view.Regions.On(source).Peers, random))
             {
                 if (
-                    Array.Find(stores, id => BalanceRegion.WhyCannotMove(view, info, source, id).Length == 0)
+                    Array.Find(stores, id => BalanceRegion.CheckCanMove(view, info, source, id).Length == 0)
                     is not 0
                         and var target
                 )
-                    return new Proposal(
+                    return new SchedulerProposal(
                         this.MoveGoal(Name, info, source, target, "chance"),
                         "it moves peers at random"
                     );
             }
         }
 
-        return Proposal.Nothing("no peer can move now");
+        return SchedulerProposal.Nothing("no peer can move now");
     }
 }

@@ -14,7 +14,7 @@ internal sealed class RandomMerge : IScheduler
 
     public OperatorLimit Limit => OperatorLimit.Merge;
 
-    public Proposal Next(ClusterView view, Random random)
+    public SchedulerProposal Next(ClusterView view, Random random)
     {
         var stores = view.UpStores.ToArray();
         random.Shuffle(stores);
@@ -26,33 +26,33 @@ internal sealed class RandomMerge : IScheduler
         {
             var region = source.Region;
             var targets = Neighbours(view, source)
-                .Where(t => IsHealthy(view, t) && view.WhyNoSpace(region, t.Region).Length == 0)
+                .Where(t => IsHealthy(view, t) && view.CheckDiskSpace(region, t.Region).Length == 0)
                 .ToList();
             if (targets.Count == 0)
                 continue;
-            var goal = new RegionGoal(region.Id, Name, "chance", Limit)
+            var goal = new OperatorGoal(region.Id, Name, "chance", Limit)
             {
                 MergeInto = targets[random.Next(targets.Count)].Region.Id,
                 OriginalStores = [.. region.Peers.Select(p => p.StoreId)],
             };
-            return new Proposal(goal, "it merges regions at random");
+            return new SchedulerProposal(goal, "it merges regions at random");
         }
 
-        return Proposal.Nothing("no region can merge now");
+        return SchedulerProposal.Nothing("no region can merge now");
     }
 
     /// <summary>Returns the adjacent regions that no boundary separates from this one.</summary>
-    private static IEnumerable<RegionInfo> Neighbours(ClusterView view, RegionInfo info)
+    private static IEnumerable<TrackedRegion> Neighbours(ClusterView view, TrackedRegion info)
     {
         var start = info.Region.StartKey;
         var end = info.Region.EndKey;
-        if (!view.IsBorder(start) && view.Regions.FindPrevious(start) is { } left)
+        if (!view.IsBoundary(start) && view.Regions.FindPrevious(start) is { } left)
             yield return left;
-        if (!end.IsEmpty && !view.IsBorder(end) && view.Regions.FindByKey(end) is { } right)
+        if (!end.IsEmpty && !view.IsBoundary(end) && view.Regions.FindByKey(end) is { } right)
             yield return right;
     }
 
-    private static bool IsHealthy(ClusterView view, RegionInfo info) =>
+    private static bool IsHealthy(ClusterView view, TrackedRegion info) =>
         view.IsMovable(info)
         && info.Region.Peers.All(p => view.IsUp(p.StoreId))
         && new ReplicaChecker(view).Check(info) is null;

@@ -17,7 +17,7 @@ internal sealed class Scatterer
     private readonly Dictionary<ulong, int> _leaders = [];
     private TimeSpan _lastAt;
 
-    public RegionGoal Place(ClusterView view, RegionInfo info, string kind, OperatorLimit limit)
+    public OperatorGoal Place(ClusterView view, TrackedRegion info, string kind, OperatorLimit limit)
     {
         if (view.Now - _lastAt > _memory)
         {
@@ -36,7 +36,7 @@ internal sealed class Scatterer
                 .UpStores.Where(id =>
                     !chosen.Contains(id)
                     && fit.Takes(id, chosen)
-                    && (before.Contains(id) || view.WhyCannotAddPeer(id, info.Region, info.BalancedSize).Length == 0)
+                    && (before.Contains(id) || view.CheckCanAddPeer(id, info.Region, info.BalancedSize).Length == 0)
                 )
                 .Select(id => (ulong?)id)
                 .MinBy(id =>
@@ -59,7 +59,7 @@ internal sealed class Scatterer
         foreach (var id in chosen)
             _peers[id] = _peers.GetValueOrDefault(id) + 1;
         _leaders[leader] = _leaders.GetValueOrDefault(leader) + 1;
-        return new RegionGoal(info.Region.Id, kind, "regions are scattered", limit)
+        return new OperatorGoal(info.Region.Id, kind, "regions are scattered", limit)
         {
             Stores = chosen,
             OriginalStores = before,
@@ -81,11 +81,11 @@ internal sealed class ScatterRange(Google.Protobuf.ByteString startKey, Google.P
 
     public OperatorLimit Limit => OperatorLimit.Region;
 
-    public Proposal Next(ClusterView view, Random random)
+    public SchedulerProposal Next(ClusterView view, Random random)
     {
         var regions = view.Regions.Scan(startKey, endKey, MaxRegions);
         if (view.Operators.Running.Any(o => o.Goal.Kind == Name))
-            return Proposal.Nothing("a region of the range is moving");
+            return SchedulerProposal.Nothing("a region of the range is moving");
         var peers = regions.SelectMany(r => r.Region.Peers).CountBy(p => p.StoreId).ToDictionary();
         var leaders = regions.Where(r => r.Leader is not null).CountBy(r => r.Leader!.StoreId).ToDictionary();
         var fewest = view.UpStores.Select(id => peers.GetValueOrDefault(id)).DefaultIfEmpty().Min();
@@ -99,11 +99,11 @@ internal sealed class ScatterRange(Google.Protobuf.ByteString startKey, Google.P
             )
             {
                 var target = view
-                    .UpStores.Where(id => BalanceRegion.WhyCannotMove(view, info, source, id).Length == 0)
+                    .UpStores.Where(id => BalanceRegion.CheckCanMove(view, info, source, id).Length == 0)
                     .Select(id => (ulong?)id)
                     .MinBy(id => peers.GetValueOrDefault(id!.Value));
                 if (target is { } to && peers[source] >= peers.GetValueOrDefault(to) + 2)
-                    return new Proposal(
+                    return new SchedulerProposal(
                         this.MoveGoal(Name, info, source, to, "the range is scattered"),
                         "peers of the range are moving"
                     );
@@ -114,11 +114,11 @@ internal sealed class ScatterRange(Google.Protobuf.ByteString startKey, Google.P
                 continue;
             var leader = info
                 .Region.Peers.Select(p => p.StoreId)
-                .Where(id => view.WhyCannotLead(id, info).Length == 0)
+                .Where(id => view.CheckCanLead(id, info).Length == 0)
                 .Select(id => (ulong?)id)
                 .MinBy(id => leaders.GetValueOrDefault(id!.Value));
             if (leader is { } next && leaders[info.Leader.StoreId] >= leaders.GetValueOrDefault(next) + 2)
-                return new Proposal(
+                return new SchedulerProposal(
                     this.TransferGoal(Name, info, next, "the range is scattered"),
                     "leaders of the range are moving"
                 );
@@ -126,16 +126,16 @@ internal sealed class ScatterRange(Google.Protobuf.ByteString startKey, Google.P
 
         if (regions.FindAll(r => !view.IsMovable(r)) is [var first, ..] stuck)
         {
-            return Proposal.Nothing(
+            return SchedulerProposal.Nothing(
                 $"{stuck.Count} of the {regions.Count} regions of the range cannot move now. "
-                    + $"Region {first.Region.Id}: {view.WhyNotMovable(first)}"
+                    + $"Region {first.Region.Id}: {view.CheckMovable(first)}"
             );
         }
 
-        return Proposal.Nothing(
+        return SchedulerProposal.Nothing(
             regions.Count < MaxRegions
                 ? $"the {regions.Count} regions of the range are scattered"
-                : $"the first {MaxRegions} regions of the range are scattered, and no others are looked at: "
+                : $"the first {MaxRegions} regions of the range are scattered, and no others are checked: "
                     + "add the rest as a range of its own"
         );
     }

@@ -26,7 +26,7 @@ internal sealed class ActiveScheduler(Scheduler description, IScheduler algorith
     public string Finding { get; private set; } = "it has not run yet";
 
     /// <summary>Records why the scheduler may not run. It stays due.</summary>
-    public void RecordWait(string why) => Finding = why;
+    public void RecordWait(string reason) => Finding = reason;
 
     /// <summary>Records a run. A scheduler that has nothing to do runs less often.</summary>
     public void RecordRun(string finding, bool hasWork, TimeSpan now)
@@ -129,7 +129,7 @@ internal sealed class SchedulerTable
         };
 
     /// <returns>Why the scheduler can't be added; null if it can.</returns>
-    public static string? WhyInvalid(Scheduler? scheduler, Func<ulong, bool> isStore)
+    public static string? Validate(Scheduler? scheduler, Func<ulong, bool> isStore)
     {
         if (scheduler is null || !Names.Contains(scheduler.Name))
             return $"there is no scheduler {scheduler?.Name}: use {string.Join(", ", Names)}";

@@ -22,7 +22,7 @@ internal static class SlowStores
         All(stores, before, now) is [var only] ? only : null;
 
     /// <summary>Returns why <see cref="Find"/> finds no store.</summary>
-    public static string WhyNone(StoreTable stores, TimeSpan now) =>
+    public static string NoEvictionReason(StoreTable stores, TimeSpan now) =>
         All(stores, before: 0, now) is { Count: > 1 } slow
             ? $"stores {string.Join(", ", slow)} are slow, so the reason is not one store's disk or network, "
                 + "and no leaders move"

@@ -14,9 +14,9 @@ internal sealed class Coordinator(
     RegionTable regions,
     OperatorTable operators,
     SchedulerTable schedulers,
-    ClusterViews views,
+    ClusterViewFactory views,
     OperatorController controller,
-    Patrol patrol
+    RegionPatrol patrol
 )
 {
     /// <summary>The maximum number of operators that a scheduler begins in one run.</summary>
@@ -51,8 +51,8 @@ internal sealed class Coordinator(
         views.LeaderRules = schedulers.LeaderRulesAt(stores, views.LeaderRules.SlowStore ?? 0, now, wall);
         foreach (var scheduler in schedulers.All.Where(s => s.PausedUntil <= wall && s.DueAt <= now))
         {
-            if (WhyWaits(scheduler.Algorithm, isRecovering, now) is { } why)
-                scheduler.RecordWait(why);
+            if (WaitReason(scheduler.Algorithm, isRecovering, now) is { } reason)
+                scheduler.RecordWait(reason);
             else
                 Run(scheduler, events, now, random);
         }
@@ -75,7 +75,7 @@ internal sealed class Coordinator(
     }
 
     /// <returns>Null if the scheduler may run.</returns>
-    private string? WhyWaits(IScheduler scheduler, bool isRecovering, TimeSpan now)
+    private string? WaitReason(IScheduler scheduler, bool isRecovering, TimeSpan now)
     {
         if (isRecovering && scheduler.Limit != OperatorLimit.Leader)
             return "it waits for the end of an unsafe recovery";

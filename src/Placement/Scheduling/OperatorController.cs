@@ -15,7 +15,7 @@ namespace TiKvActors.Placement.Scheduling;
 /// Steps for regions whose leaders are on the same store. They are sent without waiting for a heartbeat.
 /// </summary>
 /// <param name="Address">The host:port of the store.</param>
-internal sealed record PdPush(string Address, RegionHeartbeatsResponse Steps);
+internal sealed record OperatorStepBatch(string Address, RegionHeartbeatsResponse Steps);
 
 /// <summary>
 /// Drives each region towards its operator's target. A region's next step is decided whenever its leader reports, and
@@ -28,8 +28,8 @@ internal sealed class OperatorController(
     StoreTable stores,
     RegionTable regions,
     OperatorTable operators,
-    ClusterViews views,
-    RegionBorders borders,
+    ClusterViewFactory views,
+    RequiredSplitKeys boundaries,
     MergeChecker merges
 )
 {
@@ -38,7 +38,7 @@ internal sealed class OperatorController(
     private readonly LeaderChecker _leaders = new();
 
     /// <summary>Starts an operator, and sends its first step.</summary>
-    public RegionOperator Begin(RegionGoal goal, List<IMessage> events, TimeSpan now)
+    public RegionOperator Begin(OperatorGoal goal, List<IMessage> events, TimeSpan now)
     {
         var begun = operators.Begin(goal, now);
         var info = regions.Find(goal.RegionId)!;
@@ -48,43 +48,48 @@ internal sealed class OperatorController(
     }
 
     /// <summary>Returns whether the region is not as it should be, even if its next step has to wait.</summary>
-    internal bool NeedsStep(RegionInfo info, ClusterView view) =>
+    internal bool NeedsStep(TrackedRegion info, ClusterView view) =>
         operators.Find(info.Region.Id) is not null
         || new ReplicaChecker(view).Check(info) is not null
         || LeaderChecker.FindBetter(info, view).Count > 0
-        || borders.In(info.Region).Count > 0;
+        || boundaries.In(info.Region).Count > 0;
 
     /// <summary>Decides a region's next step, and writes it into the response to its leader's heartbeat.</summary>
-    internal void WriteNextStep(RegionInfo info, RegionHeartbeatResponse answer, List<IMessage> events, TimeSpan now)
+    internal void WriteNextStep(
+        TrackedRegion info,
+        RegionHeartbeatResponse response,
+        List<IMessage> events,
+        TimeSpan now
+    )
     {
         var step = Advance(info, events, now);
-        answer.TransferLeader = step.Transfer;
-        answer.ChangePeerV2 = step.Change;
-        answer.Merge = step.Merge;
-        if (!HasStep(answer) && borders.In(info.Region) is { Count: > 0 } keys)
-            answer.SplitRegion = new SplitRegion { Policy = CheckPolicy.Usekey, Keys = { keys } };
+        response.TransferLeader = step.Transfer;
+        response.ChangePeerV2 = step.Change;
+        response.Merge = step.Merge;
+        if (!HasStep(response) && boundaries.In(info.Region) is { Count: > 0 } keys)
+            response.SplitRegion = new SplitRegion { Policy = CheckPolicy.Usekey, Keys = { keys } };
     }
 
     /// <summary>Decides the next step of a region with a known leader.</summary>
     /// <returns>The message for the leader; null if there is no step.</returns>
-    internal RegionHeartbeatResponse? NextStep(RegionInfo info, List<IMessage> events, TimeSpan now)
+    internal RegionHeartbeatResponse? NextStep(TrackedRegion info, List<IMessage> events, TimeSpan now)
     {
-        var answer = new RegionHeartbeatResponse
+        var response = new RegionHeartbeatResponse
         {
             Header = cluster.OkHeader(),
             RegionId = info.Region.Id,
             RegionEpoch = info.Region.RegionEpoch,
             TargetPeer = info.Leader,
         };
-        WriteNextStep(info, answer, events, now);
-        return HasStep(answer) ? answer : null;
+        WriteNextStep(info, response, events, now);
+        return HasStep(response) ? response : null;
     }
 
     /// <summary>
     /// Decides a region's next step without waiting for a heartbeat. <see cref="TakePushes"/> returns it.
     /// </summary>
     /// <returns>False if there is no step now.</returns>
-    internal bool PushNextStep(RegionInfo info, List<IMessage> events, TimeSpan now)
+    internal bool PushNextStep(TrackedRegion info, List<IMessage> events, TimeSpan now)
     {
         var running = operators.Find(info.Region.Id);
         var seenAt = running?.SeenAt;
@@ -102,14 +107,14 @@ internal sealed class OperatorController(
     /// <summary>
     /// Returns the steps to send to stores. Called after the events of the last decision are applied.
     /// </summary>
-    public IReadOnlyList<PdPush> TakePushes()
+    public IReadOnlyList<OperatorStepBatch> TakePushes()
     {
         if (_unsent.Count == 0)
             return [];
         var pushes = _unsent
             .GroupBy(s => s.StoreId, s => s.Step)
             .Where(g => stores.Find(g.Key) is not null)
-            .Select(g => new PdPush(
+            .Select(g => new OperatorStepBatch(
                 stores.Find(g.Key)!.Address,
                 new RegionHeartbeatsResponse { Header = cluster.OkHeader(), Steps = { g } }
             ))
@@ -121,7 +126,7 @@ internal sealed class OperatorController(
     /// <summary>
     /// Returns why the next step of the region's repair has to wait; empty if it doesn't, or if there is no repair.
     /// </summary>
-    internal string WhyRepairWaits(RegionInfo info, TimeSpan now)
+    internal string RepairWaitReason(TrackedRegion info, TimeSpan now)
     {
         if (!info.Region.IsMajority(p => stores.IsAlive(p.StoreId, now)))
         {
@@ -131,7 +136,11 @@ internal sealed class OperatorController(
                 .Order()
                 .ToList();
             return $"region {info.Region.Id}: it has no majority while "
-                + (silent is [var only] ? $"store {only} is silent" : $"stores {string.Join(", ", silent)} are silent");
+                + (
+                    silent is [var only]
+                        ? $"store {only} is unresponsive"
+                        : $"stores {string.Join(", ", silent)} are unresponsive"
+                );
         }
 
         if (info.Leader is not { } leader)
@@ -149,7 +158,7 @@ internal sealed class OperatorController(
                 id =>
                     running is null && view.Config.ReplicaScheduleLimit == 0
                         ? "PD repairs no regions, because replica-schedule-limit is 0"
-                        : WhyThrottled(id, info, running, view),
+                        : CheckStoreLimit(id, info, running, view),
                 () => 0,
                 now
             );
@@ -157,32 +166,36 @@ internal sealed class OperatorController(
         return waits.Length > 0 ? $"region {info.Region.Id}: {waits}" : "";
     }
 
-    private static string WhyThrottled(ulong storeId, RegionInfo info, RegionOperator? running, ClusterView view) =>
-        running?.CountedStore == storeId ? "" : view.WhyThrottled(storeId, info.BalancedSize);
+    private static string CheckStoreLimit(
+        ulong storeId,
+        TrackedRegion info,
+        RegionOperator? running,
+        ClusterView view
+    ) => running?.CountedStore == storeId ? "" : view.CheckStoreLimit(storeId, info.BalancedSize);
 
-    private static bool HasStep(RegionHeartbeatResponse answer) =>
-        answer.TransferLeader is not null
-        || answer.ChangePeerV2 is not null
-        || answer.SplitRegion is not null
-        || answer.Merge is not null;
+    private static bool HasStep(RegionHeartbeatResponse response) =>
+        response.TransferLeader is not null
+        || response.ChangePeerV2 is not null
+        || response.SplitRegion is not null
+        || response.Merge is not null;
 
-    private RegionPlanner PlannerFor(RegionInfo info, ClusterView view) =>
+    private OperatorStepPlanner PlannerFor(TrackedRegion info, ClusterView view) =>
         new(stores, view.Config.RemoveExtraReplica, id =>
             view.Rules.Evicted.ContainsKey(id) ? RegionRules.NoRank + 1 : view.LeaderRank(id, view.RulesOf(info.Region))
         );
 
-    private RegionStep Advance(RegionInfo info, List<IMessage> events, TimeSpan now)
+    private OperatorStep Advance(TrackedRegion info, List<IMessage> events, TimeSpan now)
     {
         var region = info.Region;
         var running = operators.Find(region.Id);
         running?.SeenAt = now;
         if (info.Leader is not { } leader || region.IsJoint())
-            return RegionStep.None;
+            return OperatorStep.None;
         var view = views.Cached(now);
         var repair = new ReplicaChecker(view).Check(info);
-        if (running is not null && WhyMustEnd(running, repair, region, view) is { } end)
+        if (running is not null && CancelReason(running, repair, region, view) is { } end)
         {
-            operators.End(region.Id, end.Status, end.Why, now);
+            operators.End(region.Id, end.Status, end.Reason, now);
             running = null;
         }
 
@@ -195,7 +208,7 @@ internal sealed class OperatorController(
                     Reason = running.Goal.Reason,
                 };
         if ((running?.Goal ?? repair) is not { } goal)
-            return _leaders.Next(info, null, view) ?? RegionStep.None;
+            return _leaders.Next(info, null, view) ?? OperatorStep.None;
         var target = regions.Find(goal.MergeInto)?.Region;
         if (target is not null)
         {
@@ -218,15 +231,15 @@ internal sealed class OperatorController(
                 leader,
                 info.Pending,
                 goal,
-                id => !mayBegin ? "other regions come first" : WhyThrottled(id, info, running, view),
+                id => !mayBegin ? "other regions have priority" : CheckStoreLimit(id, info, running, view),
                 () => ids.Take(1, events),
                 now
             );
         if (running is null && limit == 0 && step.Change is not null)
-            step = RegionStep.Wait("replica-schedule-limit is 0");
+            step = OperatorStep.Wait("replica-schedule-limit is 0");
         // A replica in the same site might be the wrong one.
         if (step.Change is { Changes: [{ Peer: var added }] } && !region.Peers.Contains(added))
-            added.CopiesLeader = goal.Unfit.Count > 0 || view.Health.FindingOf(region.Id) is not null;
+            added.CopiesLeader = goal.Unhealthy.Count > 0 || view.Health.FindingOf(region.Id) is not null;
         // The operator ends when the region is gone.
         if (step.IsDone && running is not null && target is not null)
             step = MergeStep(running, region, target);
@@ -242,22 +255,22 @@ internal sealed class OperatorController(
         return step.IsDone || step.WaitReason.Length > 0 ? _leaders.Next(info, goal, view) ?? step : step;
     }
 
-    private RegionStep MergeStep(RegionOperator merge, Region region, Region target)
+    private OperatorStep MergeStep(RegionOperator merge, Region region, Region target)
     {
         // The region would stop serving, only to wait for this replica.
         if (merge.MergeStartVersion == 0 && regions.Find(target.Id) is { Pending: [var pending, ..] })
-            return RegionStep.Wait($"the replica of region {target.Id} on store {pending.StoreId} has not caught up");
+            return OperatorStep.Wait($"the replica of region {target.Id} on store {pending.StoreId} has not caught up");
         if (merge.MergeStartVersion == 0)
             merge.MergeStartVersion = region.RegionEpoch.Version;
-        return new RegionStep(Merge: new Merge { Target = target });
+        return new OperatorStep(Merge: new Merge { Target = target });
     }
 
     /// <summary>
     /// Returns why a running operator has to end before its region's next step; null if it continues.
     /// </summary>
-    private (OperatorStatus Status, string Why)? WhyMustEnd(
+    private (OperatorStatus Status, string Reason)? CancelReason(
         RegionOperator running,
-        RegionGoal? repair,
+        OperatorGoal? repair,
         Region region,
         ClusterView view
     )
@@ -266,15 +279,15 @@ internal sealed class OperatorController(
         // The remaining work may have a stable target. It then gets its own operator and deadline.
         if (goal.IsRepair)
             return repair is not { IsRepair: true } ? (OperatorStatus.Success, "") : null;
-        if (goal.MergeInto != 0 && WhyMergeMustEnd(running, region, view) is { } why)
-            return (OperatorStatus.Cancel, why);
+        if (goal.MergeInto != 0 && MergeCancelReason(running, region, view) is { } reason)
+            return (OperatorStatus.Cancel, reason);
         // A leader transfer takes a moment and touches no peers. A repair that no store can take must not keep
         // administrators from other moves.
         var movesPeers = goal.Stores.Count > 0 || goal.MergeInto != 0;
         if (movesPeers && repair is { IsUrgent: true, WaitReason: "" })
             return (OperatorStatus.Replace, $"{repair.Kind} comes first");
         // The disk may have filled up since the operator began.
-        if (view.WhyNoSpace(region, goal.Stores.Concat(goal.Learners)) is { Length: > 0 } full)
+        if (view.CheckDiskSpace(region, goal.Stores.Concat(goal.Learners)) is { Length: > 0 } full)
             return (OperatorStatus.Cancel, full);
         var silent = goal
             .Stores.Where(id => region.Peers.All(p => p.StoreId != id || p.Role == PeerRole.Learner))
@@ -284,16 +297,16 @@ internal sealed class OperatorController(
         return silent != 0 ? (OperatorStatus.Cancel, $"store {silent} is not up") : null;
     }
 
-    private string? WhyMergeMustEnd(RegionOperator merge, Region region, ClusterView view)
+    private string? MergeCancelReason(RegionOperator merge, Region region, ClusterView view)
     {
         if (regions.Find(merge.Goal.MergeInto)?.Region is not { } target)
             return $"region {merge.Goal.MergeInto} no longer exists";
         // Otherwise the region would drop a replica to be on the same stores.
         if (RegionTable.VotersOf(target) < RegionTable.VotersOf(region))
             return $"region {target.Id} has fewer replicas";
-        if (MergeChecker.WhyIncompatible(region, target, view) is { } why)
-            return why;
-        if (view.WhyNoSpace(region, target) is { Length: > 0 } noSpace)
+        if (MergeChecker.CheckCompatible(region, target, view) is { } reason)
+            return reason;
+        if (view.CheckDiskSpace(region, target) is { Length: > 0 } noSpace)
             return noSpace;
         // A merge raises the version when it begins, and again when it is rolled back.
         if (merge.MergeStartVersion == 0 || region.RegionEpoch.Version <= merge.MergeStartVersion + 1)
@@ -307,10 +320,10 @@ internal sealed class OperatorController(
     /// Updates the region's operator after a step. A repair becomes an operator when it changes the region's peers.
     /// </summary>
     private void UpdateOperator(
-        RegionInfo info,
+        TrackedRegion info,
         RegionOperator? running,
-        RegionGoal goal,
-        RegionStep step,
+        OperatorGoal goal,
+        OperatorStep step,
         ClusterView view
     )
     {
@@ -324,11 +337,11 @@ internal sealed class OperatorController(
         }
 
         // PD may have restarted after a repair had added its learner.
-        var isUnderWay =
+        var isInProgress =
             goal.IsRepair
             && step.WaitReason.Length > 0
             && region.Peers.Any(p => p.Role == PeerRole.Learner && goal.Stores.Contains(p.StoreId));
-        if (running is null && (step.Change is not null || isUnderWay))
+        if (running is null && (step.Change is not null || isInProgress))
         {
             running = operators.Begin(goal, view.Now);
             views.Expect(goal, info);

@@ -13,7 +13,7 @@ namespace TiKvActors.Placement.Scheduling;
 internal sealed class OperatorService(
     RegionTable regions,
     OperatorTable operators,
-    ClusterViews views,
+    ClusterViewFactory views,
     OperatorController controller
 )
 {
@@ -38,11 +38,11 @@ internal sealed class OperatorService(
             return;
         }
 
-        var answer = call.Response;
-        answer.RegionId = request.RegionId;
-        answer.Desc = ByteString.CopyFromUtf8(found.Goal.Kind);
-        answer.Kind = ByteString.CopyFromUtf8(found.Goal.Stores.Count > 0 ? "region" : "leader");
-        answer.Status = found.Status;
+        var response = call.Response;
+        response.RegionId = request.RegionId;
+        response.Desc = ByteString.CopyFromUtf8(found.Goal.Kind);
+        response.Kind = ByteString.CopyFromUtf8(found.Goal.Stores.Count > 0 ? "region" : "leader");
+        response.Status = found.Status;
     }
 
     public void Add(AddOperatorRequest request, PdCall<AddOperatorResponse> call)
@@ -54,9 +54,9 @@ internal sealed class OperatorService(
         }
 
         var view = views.Exact(call.Now, ignoresPauses: true);
-        if (WhyCannotBegin(request, info, view) is { } why)
+        if (CheckCanBegin(request, info, view) is { } reason)
         {
-            call.Fail(ErrorType.InvalidValue, why);
+            call.Fail(ErrorType.InvalidValue, reason);
             return;
         }
 
@@ -110,12 +110,17 @@ internal sealed class OperatorService(
         call.Response.FinishedPercentage = (ulong)(100 * (ids.Count - failed.Count) / ids.Count);
     }
 
-    private RegionGoal GoalOf(AddOperatorRequest request, RegionInfo info, ClusterView view)
+    private OperatorGoal GoalOf(AddOperatorRequest request, TrackedRegion info, ClusterView view)
     {
         if (request.Scatter)
-            return _scatterer.Place(view, info, RegionGoal.Admin, OperatorLimit.None);
+            return _scatterer.Place(view, info, OperatorGoal.Admin, OperatorLimit.None);
         var voters = info.Voters.ToList();
-        var goal = new RegionGoal(request.RegionId, RegionGoal.Admin, "an administrator wants it", OperatorLimit.None)
+        var goal = new OperatorGoal(
+            request.RegionId,
+            OperatorGoal.Admin,
+            "an administrator requested it",
+            OperatorLimit.None
+        )
         {
             Leader = request.LeaderStoreId,
             MergeInto = request.MergeIntoRegionId,
@@ -126,7 +131,7 @@ internal sealed class OperatorService(
     }
 
     /// <returns>Null if the operator can begin.</returns>
-    private string? WhyCannotBegin(AddOperatorRequest request, RegionInfo info, ClusterView view)
+    private string? CheckCanBegin(AddOperatorRequest request, TrackedRegion info, ClusterView view)
     {
         var isTransfer = request.LeaderStoreId != 0;
         var isMove = request.FromStoreId != 0 || request.ToStoreId != 0;
@@ -136,20 +141,20 @@ internal sealed class OperatorService(
         if (info.Leader is null)
             return $"no leader of region {info.Region.Id} has reported since PD started";
         if (isTransfer)
-            return WhyCannotTransfer(info, request.LeaderStoreId, view);
+            return CheckCanTransfer(info, request.LeaderStoreId, view);
         if (isMove)
-            return WhyCannotMove(info, request.FromStoreId, request.ToStoreId, view);
+            return CheckCanMove(info, request.FromStoreId, request.ToStoreId, view);
         if (isMerge)
-            return WhyCannotMerge(info, request.MergeIntoRegionId, view);
+            return CheckCanMerge(info, request.MergeIntoRegionId, view);
         return null;
     }
 
-    private static string? WhyCannotTransfer(RegionInfo info, ulong storeId, ClusterView view) =>
-        view.WhyCannotLead(storeId, info) is { Length: > 0 } why
-            ? $"store {storeId} cannot lead region {info.Region.Id}: {why}"
+    private static string? CheckCanTransfer(TrackedRegion info, ulong storeId, ClusterView view) =>
+        view.CheckCanLead(storeId, info) is { Length: > 0 } reason
+            ? $"store {storeId} cannot lead region {info.Region.Id}: {reason}"
             : null;
 
-    private static string? WhyCannotMove(RegionInfo info, ulong from, ulong to, ClusterView view)
+    private static string? CheckCanMove(TrackedRegion info, ulong from, ulong to, ClusterView view)
     {
         if (!info.Voters.Concat(view.WantedLearners(info)).Contains(from))
             return $"region {info.Region.Id} has no peer on store {from}, or only a learner that no rule wants";
@@ -157,27 +162,27 @@ internal sealed class OperatorService(
             return $"region {info.Region.Id} already has a peer on store {to}";
         if (!view.IsUp(to))
             return $"store {to} is not up";
-        if (view.WhyNoSpace(info.Region, [to]) is { Length: > 0 } full)
+        if (view.CheckDiskSpace(info.Region, [to]) is { Length: > 0 } full)
             return full;
         var (fit, others) = view.RoleOf(info, from);
-        if (fit.WhyNoRoom(to, others) is { Length: > 0 } forbidden)
+        if (fit.CheckFits(to, others) is { Length: > 0 } forbidden)
             return forbidden;
         if (!fit.Takes(to, others))
             return $"store {to} {fit.IsolationConflict}";
         return null;
     }
 
-    private string? WhyCannotMerge(RegionInfo info, ulong targetId, ClusterView view)
+    private string? CheckCanMerge(TrackedRegion info, ulong targetId, ClusterView view)
     {
         var refusal = $"region {info.Region.Id} cannot merge into region {targetId}";
         if (regions.Find(targetId) is not { } target)
             return $"{refusal}, which doesn't exist";
-        if (MergeChecker.WhyIncompatible(info.Region, target.Region, view) is { } incompatible)
+        if (MergeChecker.CheckCompatible(info.Region, target.Region, view) is { } incompatible)
             return $"{refusal}: {incompatible}";
-        if (view.WhyNoSpace(info.Region, target.Region) is { Length: > 0 } full)
+        if (view.CheckDiskSpace(info.Region, target.Region) is { Length: > 0 } full)
             return $"{refusal}: {full}";
-        return view.WhyNotMovable(target) is { Length: > 0 } why
-            ? $"{refusal} while that region is not ready: {why}"
+        return view.CheckMovable(target) is { Length: > 0 } reason
+            ? $"{refusal} while that region is not ready: {reason}"
             : null;
     }
 }

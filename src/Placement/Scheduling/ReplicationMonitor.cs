@@ -12,12 +12,12 @@ namespace TiKvActors.Placement.Scheduling;
 /// </summary>
 internal sealed class ReplicationMonitor(
     ClusterInfo cluster,
-    PdMembers members,
+    PdMemberUrls members,
     StoreTable stores,
     RegionTable regions,
     ReplicaCount replicas,
     PlacementRuleService rules,
-    Patrol patrol,
+    RegionPatrol patrol,
     OperatorController controller
 )
 {
@@ -34,7 +34,7 @@ internal sealed class ReplicationMonitor(
             Replicas = rules.GeneralVoters,
             Regions = (uint)regions.Count,
             Incomplete = (uint)incomplete,
-            WaitsFor = incomplete > 0 && FindIncomplete() is { } region ? controller.WhyRepairWaits(region, now) : "",
+            WaitsFor = incomplete > 0 && FindIncomplete() is { } region ? controller.RepairWaitReason(region, now) : "",
         };
         status.Warnings.AddRange(Warnings(status));
         return status;
@@ -43,7 +43,7 @@ internal sealed class ReplicationMonitor(
     /// <summary>
     /// Returns a region that lacks a replica; null if none is among the first ones, and the patrol has found none.
     /// </summary>
-    private RegionInfo? FindIncomplete() =>
+    private TrackedRegion? FindIncomplete() =>
         new[] { regions.Find(patrol.LastIncompleteRegion) }
             .Concat(regions.All.Take(MaxExamined))
             .FirstOrDefault(r => r is not null && rules.LacksVoters(r));

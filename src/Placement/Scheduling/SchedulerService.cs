@@ -31,7 +31,7 @@ internal sealed class SchedulerService(SchedulerTable schedulers, StoreTable sto
     {
         var active = request.Scheduler is null ? null : schedulers.Find(request.Scheduler);
         var pauses = request.Change == SchedulerChange.Pause;
-        var why = SchedulerTable.WhyInvalid(request.Scheduler, id => stores.Find(id) is not null)
+        var reason = SchedulerTable.Validate(request.Scheduler, id => stores.Find(id) is not null)
             ?? (Enum.IsDefined(request.Change) ? null : "a scheduler can be added, removed, paused or resumed")
             ?? (
                 request.Change != SchedulerChange.Add && active is null
@@ -43,10 +43,10 @@ internal sealed class SchedulerService(SchedulerTable schedulers, StoreTable sto
                     ? "the pause must be between 1 ms and 10 years"
                     : null
             )
-            ?? WhyInvalidRangeName(request, active);
-        if (why is not null)
+            ?? ValidateRangeName(request, active);
+        if (reason is not null)
         {
-            call.Fail(ErrorType.InvalidValue, why);
+            call.Fail(ErrorType.InvalidValue, reason);
             return;
         }
 
@@ -67,7 +67,7 @@ internal sealed class SchedulerService(SchedulerTable schedulers, StoreTable sto
     }
 
     /// <returns>Null if the request names no range, or may use the name.</returns>
-    private string? WhyInvalidRangeName(ChangeSchedulerRequest request, ActiveScheduler? active)
+    private string? ValidateRangeName(ChangeSchedulerRequest request, ActiveScheduler? active)
     {
         if (request.RangeName.Length == 0)
             return null;

@@ -46,7 +46,7 @@ internal sealed class ReplicaCount(ClusterInfo cluster, StoreTable stores, uint 
     /// </summary>
     public uint Enforced => Explicit != 0 || Current >= Safe ? Current : 0;
 
-    public static string Describe(uint replicas) => Words.Count(replicas, "replica");
+    public static string Describe(uint replicas) => EnglishText.Count(replicas, "replica");
 
     /// <summary>
     /// Adds the event that sets the current replica count, unless one is set already. PD enforces it from then on.

@@ -76,9 +76,9 @@ internal sealed class RuntimeSettings(SchedulingConfig initial, StoreTable store
         {
             call.FailNoStore(request.StoreId);
         }
-        else if (WhyInvalid(request) is { } why)
+        else if (Validate(request) is { } reason)
         {
-            call.Fail(ErrorType.InvalidValue, why);
+            call.Fail(ErrorType.InvalidValue, reason);
         }
         else if (_values.GetValueOrDefault((request.StoreId, request.Name), "") != request.Value)
         {
@@ -94,7 +94,7 @@ internal sealed class RuntimeSettings(SchedulingConfig initial, StoreTable store
     }
 
     /// <returns>Null if the setting exists and may have this value.</returns>
-    private string? WhyInvalid(ChangeSettingRequest request)
+    private string? Validate(ChangeSettingRequest request)
     {
         try
         {

@@ -10,11 +10,11 @@ namespace TiKvActors.Placement.Stores;
 /// Describes the stores for administrators: their condition, their scores, and the progress of removals.
 /// </summary>
 internal sealed class StoreInspector(
-    ClusterViews views,
+    ClusterViewFactory views,
     StoreRemoval removal,
     ReplicationMonitor replication,
     ReplicaReplacement replacement,
-    RestorationCheck restoration
+    ReplicaRepairCheck replicaRepair
 )
 {
     public void GetStatus(GetStoreStatusRequest request, PdCall<GetStoreStatusResponse> call)
@@ -24,7 +24,7 @@ internal sealed class StoreInspector(
         call.Response.Replication.Warnings.AddRange(replacement.Warnings(now));
         var view = views.Exact(now);
         if (request.StartingNode.Length > 0)
-            call.Response.Restoration = restoration.Run(request.StartingNode, call);
+            call.Response.ReplicaRepair = replicaRepair.Run(request.StartingNode, call);
         foreach (var store in view.Stores.All.Where(s => request.StoreId == 0 || s.Id == request.StoreId))
         {
             var load = view.Regions.On(store.Id);
@@ -36,7 +36,7 @@ internal sealed class StoreInspector(
                     SilentMillis = (ulong)Math.Max(0, view.Stores.SilenceOf(store.Id, now).TotalMilliseconds),
                     Regions = (uint)load.Peers.Count,
                     Leaders = (uint)load.Leaders.Count,
-                    WaitsFor = store.State == StoreState.Offline ? removal.WhyWaits(store, now) : "",
+                    WaitsFor = store.State == StoreState.Offline ? removal.WaitReason(store, now) : "",
                     RemainingMillis = (ulong)removal.RemainingTime(store.Id, now).TotalMilliseconds,
                     LeaderScore = store.State == StoreState.Up ? view.LeaderScore(store.Id) : 0,
                     RegionScore = store.State == StoreState.Up ? view.RegionScore(store.Id) : 0,

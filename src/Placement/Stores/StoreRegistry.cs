@@ -26,7 +26,7 @@ internal sealed class StoreRegistry(
     /// </summary>
     private static readonly TimeSpan _moveTime = TimeSpan.FromSeconds(3);
 
-    private readonly StoreProcesses _processes = new(_moveTime);
+    private readonly DuplicateStoreDetector _processes = new(_moveTime);
 
     /// <summary>
     /// Stores that have left their registered address but can't register at their new one yet. Other stores may take
@@ -109,7 +109,7 @@ internal sealed class StoreRegistry(
     /// <summary>
     /// Records that a store has answered PD's probe from this address. Ignored unless the store is registered there.
     /// </summary>
-    public void StoreAnswered(ulong storeId, string address, TimeSpan now)
+    public void StoreResponded(ulong storeId, string address, TimeSpan now)
     {
         if (stores.Find(storeId)?.Address == address)
             stores.NoteAlive(storeId, now);

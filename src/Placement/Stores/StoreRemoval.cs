@@ -17,12 +17,12 @@ namespace TiKvActors.Placement.Stores;
 /// </summary>
 internal sealed class StoreRemoval(
     ClusterInfo cluster,
-    PdMembers members,
+    PdMemberUrls members,
     StoreTable stores,
     RegionTable regions,
     ReplicaCount replicas,
     PlacementRuleService rules,
-    ClusterViews views,
+    ClusterViewFactory views,
     OperatorController controller
 )
 {
@@ -47,9 +47,9 @@ internal sealed class StoreRemoval(
             return;
         }
 
-        if (WhyCannotRemove(store, request.PhysicallyDestroyed, call.Now) is { } why)
+        if (CheckCanRemove(store, request.PhysicallyDestroyed, call.Now) is { } reason)
         {
-            call.Fail(ErrorType.InvalidValue, why);
+            call.Fail(ErrorType.InvalidValue, reason);
             return;
         }
 
@@ -61,9 +61,9 @@ internal sealed class StoreRemoval(
     public string? TryRemoveLost(Store store, PdCall call)
     {
         if (stores.IsAlive(store.Id, call.Now))
-            return $"PD replaces it once it has been silent for {stores.DisconnectTime.TotalSeconds:0} s";
-        if (WhyCannotRemove(store, isDestroyed: true, call.Now) is { } why)
-            return why;
+            return $"PD replaces it once it has been unresponsive for {stores.DisconnectTime.TotalSeconds:0} s";
+        if (CheckCanRemove(store, isDestroyed: true, call.Now) is { } reason)
+            return reason;
         Begin(store, isDestroyed: true, call);
         return null;
     }
@@ -153,11 +153,11 @@ internal sealed class StoreRemoval(
     }
 
     /// <summary>Returns why the store's removal has to wait, such as a blocked region; empty if it doesn't.</summary>
-    public string WhyWaits(Store store, TimeSpan now)
+    public string WaitReason(Store store, TimeSpan now)
     {
         foreach (var info in regions.On(store.Id).Peers.All.Take(MaxExamined).Select(id => regions.Find(id)!))
         {
-            if (controller.WhyRepairWaits(info, now) is { Length: > 0 } waits)
+            if (controller.RepairWaitReason(info, now) is { Length: > 0 } waits)
                 return waits;
         }
 
@@ -172,10 +172,10 @@ internal sealed class StoreRemoval(
     }
 
     /// <returns>Null if the store can be removed.</returns>
-    private string? WhyCannotRemove(Store store, bool isDestroyed, TimeSpan now)
+    private string? CheckCanRemove(Store store, bool isDestroyed, TimeSpan now)
     {
         if (store.State == StoreState.Tombstone)
-            return $"store {store.Id} has been removed already";
+            return $"store {store.Id} has already been removed";
         var others = stores.All.Count(s => s.Id != store.Id && s.State == StoreState.Up);
         if (others == 0)
             return $"store {store.Id} cannot be removed: no other store would be left that its regions could move to";
@@ -194,13 +194,13 @@ internal sealed class StoreRemoval(
                 + $"stores, and only {others} would be left. Add one first";
         }
 
-        if (isAlive && rules.WhyStoreIsNeeded(store.Id) is { } needed)
+        if (isAlive && rules.CheckRulesWithout(store.Id) is { } needed)
             return $"store {store.Id} cannot be removed: without it, {needed}";
-        if (isAlive && WhyIsolationNeeds(store.Id, now) is { } isolated)
+        if (isAlive && CheckIsolationWithout(store.Id, now) is { } isolated)
             return $"store {store.Id} cannot be removed: {isolated}";
         if (isDestroyed && FindRegionLosingMajority(store.Id) is { } region)
         {
-            return $"without store {store.Id}, region {region.Id} would lose the majority of its voters for good. "
+            return $"without store {store.Id}, region {region.Id} would lose the majority of its voters permanently. "
                 + $"If the store is only unreachable, start it again. If it is destroyed, too, use "
                 + $"tkv ctl unsafe recover {store.Id}";
         }
@@ -209,7 +209,7 @@ internal sealed class StoreRemoval(
     }
 
     /// <returns>Null if isolation-level lets every replica of the store move to another one.</returns>
-    private string? WhyIsolationNeeds(ulong storeId, TimeSpan now)
+    private string? CheckIsolationWithout(ulong storeId, TimeSpan now)
     {
         var view = views.Cached(now);
         if (view.Config.IsolationLevel is not { Length: > 0 } level)

@@ -80,7 +80,7 @@ internal sealed class KeyspaceTable
     /// Null if the name is valid for a new keyspace; otherwise the error message. Doesn't check whether the name is
     /// taken.
     /// </returns>
-    public static string? WhyInvalidName(string name)
+    public static string? ValidateName(string name)
     {
         if (name.Length is 0 or > MaxNameLength)
             return $"the name has {name.Length} characters: it must have 1 to {MaxNameLength}";
@@ -107,7 +107,7 @@ internal sealed class KeyspaceTable
     }
 
     /// <returns>Null if the keyspace may change to this state or has it already; otherwise the error message.</returns>
-    public static string? WhyNotChange(KeyspaceMeta keyspace, KeyspaceState to)
+    public static string? ValidateStateChange(KeyspaceMeta keyspace, KeyspaceState to)
     {
         var from = keyspace.State;
         if (keyspace.Id == KeyspaceId.Default.Value)

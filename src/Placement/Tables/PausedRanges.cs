@@ -37,6 +37,6 @@ internal sealed class PausedRanges
         if (_byId.Count < MaxCount || _byId.ContainsKey(range.Id))
             _byId[range.Id] = (range, call.Now + TimeSpan.FromSeconds(range.TtlSeconds));
         else
-            call.Fail(ErrorType.InvalidValue, $"{MaxCount} ranges are paused already");
+            call.Fail(ErrorType.InvalidValue, $"{MaxCount} ranges are already paused");
     }
 }

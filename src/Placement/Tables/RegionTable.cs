@@ -9,7 +9,7 @@ namespace TiKvActors.Placement.Tables;
 /// A region as its leader last reported it. <see cref="Leader"/> is null until a leader has reported. Only
 /// <see cref="RegionTable"/> changes the properties of the regions in it.
 /// </summary>
-internal sealed record RegionInfo(Region Region, Peer? Leader, ulong Term)
+internal sealed record TrackedRegion(Region Region, Peer? Leader, ulong Term)
 {
     private static readonly RegionStatistics _none = new();
 
@@ -80,16 +80,16 @@ internal sealed class StoreLoad
     /// </summary>
     public RandomIdSet Unsettled { get; } = new();
 
-    /// <summary>The sum of <see cref="RegionInfo.BalancedSize"/>.</summary>
+    /// <summary>The sum of <see cref="TrackedRegion.BalancedSize"/>.</summary>
     public long Size { get; set; }
 
     /// <summary>The part of <see cref="Size"/> of the regions that the store leads.</summary>
     public long LeadersSize { get; set; }
 
-    /// <summary>The sum of <see cref="RegionInfo.ReadLoad"/> of the regions that the store leads.</summary>
+    /// <summary>The sum of <see cref="TrackedRegion.ReadLoad"/> of the regions that the store leads.</summary>
     public double Reads { get; set; }
 
-    /// <summary>The sum of <see cref="RegionInfo.WriteLoad"/> of all regions with a peer on the store.</summary>
+    /// <summary>The sum of <see cref="TrackedRegion.WriteLoad"/> of all regions with a peer on the store.</summary>
     public double Writes { get; set; }
 
     /// <summary>The part of <see cref="Writes"/> of the regions that are not busy.</summary>
@@ -105,7 +105,7 @@ internal sealed class RegionTable
 {
     // Invariant: neighbours do not overlap; gaps are possible.
     private readonly SortedRegions _byStart = new();
-    private readonly Dictionary<ulong, RegionInfo> _byId = [];
+    private readonly Dictionary<ulong, TrackedRegion> _byId = [];
     private readonly Dictionary<ulong, StoreLoad> _stores = [];
     private readonly HashSet<ulong> _busy = [];
 
@@ -129,7 +129,7 @@ internal sealed class RegionTable
     /// <summary>Grows whenever the size or the range of a region changes.</summary>
     public long SizesVersion { get; private set; }
 
-    internal IEnumerable<RegionInfo> All => _byStart.From(ByteString.Empty);
+    internal IEnumerable<TrackedRegion> All => _byStart.From(ByteString.Empty);
 
     internal StoreLoad On(ulong storeId)
     {
@@ -154,35 +154,35 @@ internal sealed class RegionTable
     public int CountWithLeader => _stores.Values.Sum(s => s.Leaders.Count);
 
     /// <summary>The hot regions.</summary>
-    internal IEnumerable<RegionInfo> Busy => _busy.Select(id => _byId[id]);
+    internal IEnumerable<TrackedRegion> Busy => _busy.Select(id => _byId[id]);
 
     /// <summary>Whether every key belongs to a known region. If not, some regions have not reported yet.</summary>
     public bool CoversAllKeys =>
         _byStart is { First.Region.StartKey.IsEmpty: true, Last.Region.EndKey.IsEmpty: true }
         && _adjacentPairs == _byStart.Count - 1;
 
-    internal RegionInfo? Find(ulong regionId) => _byId.GetValueOrDefault(regionId);
+    internal TrackedRegion? Find(ulong regionId) => _byId.GetValueOrDefault(regionId);
 
-    internal RegionInfo? FindByKey(ByteString key) =>
+    internal TrackedRegion? FindByKey(ByteString key) =>
         _byStart.AtOrBefore(key) is { } info && KeyRanges.Contains(info.Region, key) ? info : null;
 
     /// <summary>The region left of the one that holds <paramref name="key"/>; null if none or a gap.</summary>
-    internal RegionInfo? FindPrevious(ByteString key) =>
+    internal TrackedRegion? FindPrevious(ByteString key) =>
         FindByKey(key) is { } info && _byStart.Before(info.Region.StartKey) is { } left && Adjacency(left, info) == 1
             ? left
             : null;
 
     /// <summary>Returns the region that holds the key, and all after it.</summary>
-    internal IEnumerable<RegionInfo> From(ByteString key) =>
+    internal IEnumerable<TrackedRegion> From(ByteString key) =>
         _byStart
             .From(key)
             .SkipWhile(info => !info.Region.EndKey.IsEmpty && KeyRanges.Compare(info.Region.EndKey, key) <= 0);
 
     /// <param name="endKey">Exclusive; empty means unbounded.</param>
     /// <param name="limit">0 or less means all.</param>
-    internal List<RegionInfo> Scan(ByteString startKey, ByteString endKey, int limit)
+    internal List<TrackedRegion> Scan(ByteString startKey, ByteString endKey, int limit)
     {
-        var found = new List<RegionInfo>();
+        var found = new List<TrackedRegion>();
         foreach (var info in From(startKey))
         {
             if (
@@ -227,12 +227,12 @@ internal sealed class RegionTable
     /// </summary>
     public void Put(params IReadOnlyList<Region> regions)
     {
-        var moved = new List<RegionInfo>();
+        var moved = new List<TrackedRegion>();
         foreach (var region in regions)
         {
             if (Find(region.Id) is not { } known)
             {
-                moved.Add(new RegionInfo(region, null, 0));
+                moved.Add(new TrackedRegion(region, null, 0));
             }
             else if (known.Region.StartKey.Equals(region.StartKey) && known.Region.EndKey.Equals(region.EndKey))
             {
@@ -298,13 +298,13 @@ internal sealed class RegionTable
     }
 
     /// <summary>Adds a region to <see cref="StoreLoad.Unsettled"/>. Every report does that, too.</summary>
-    internal void Unsettle(RegionInfo info)
+    internal void Unsettle(TrackedRegion info)
     {
         if (info.Leader is { } leader)
             On(leader.StoreId).Unsettled.Add(info.Region.Id);
     }
 
-    internal void Settle(RegionInfo info)
+    internal void Settle(TrackedRegion info)
     {
         if (info.Leader is { } leader)
             On(leader.StoreId).Unsettled.Remove(info.Region.Id);
@@ -330,7 +330,7 @@ internal sealed class RegionTable
         Subtract(known);
     }
 
-    private void Insert(RegionInfo info)
+    private void Insert(TrackedRegion info)
     {
         _byId.Add(info.Region.Id, info);
         Add(info);
@@ -339,7 +339,7 @@ internal sealed class RegionTable
     }
 
     /// <summary>Returns 1 if the second region begins where the first one ends; otherwise 0.</summary>
-    private static int Adjacency(RegionInfo? left, RegionInfo? right) =>
+    private static int Adjacency(TrackedRegion? left, TrackedRegion? right) =>
         left is not null
         && right is not null
         && !left.Region.EndKey.IsEmpty
@@ -347,7 +347,7 @@ internal sealed class RegionTable
             ? 1
             : 0;
 
-    private void Add(RegionInfo info)
+    private void Add(TrackedRegion info)
     {
         var voters = VotersOf(info.Region);
         _voters[voters] = _voters.GetValueOrDefault(voters) + 1;
@@ -359,7 +359,7 @@ internal sealed class RegionTable
         AddLoad(info, 1);
     }
 
-    private void Subtract(RegionInfo info)
+    private void Subtract(TrackedRegion info)
     {
         _voters[VotersOf(info.Region)]--;
         foreach (var peer in info.Region.Peers)
@@ -372,7 +372,7 @@ internal sealed class RegionTable
 
     /// <summary>Adds the region's size and load to those of its stores, or subtracts them.</summary>
     /// <param name="sign">1 or -1.</param>
-    private void AddLoad(RegionInfo info, int sign)
+    private void AddLoad(TrackedRegion info, int sign)
     {
         foreach (var peer in info.Region.Peers)
         {

@@ -9,7 +9,7 @@ namespace TiKvActors.Placement.Tables;
 internal static class RegionValidation
 {
     /// <returns>Null if the region has an id, an epoch, and a range with keys.</returns>
-    public static string? WhyInvalidRange(Region region)
+    public static string? ValidateRange(Region region)
     {
         if (region.Id == 0)
             return "a region needs an id other than 0";
@@ -20,11 +20,11 @@ internal static class RegionValidation
         return null;
     }
 
-    /// <returns>Null if <see cref="WhyInvalidRange"/> is null, and the region's peers can be a Raft group.</returns>
-    public static string? WhyInvalid(Region region)
+    /// <returns>Null if <see cref="ValidateRange"/> is null, and the region's peers can be a Raft group.</returns>
+    public static string? Validate(Region region)
     {
-        if (WhyInvalidRange(region) is { } why)
-            return why;
+        if (ValidateRange(region) is { } reason)
+            return reason;
         var peers = region.Peers;
         for (var i = 0; i < peers.Count; i++)
         {
@@ -41,9 +41,9 @@ internal static class RegionValidation
     }
 
     /// <returns>Null if all regions are valid, and can exist concurrently.</returns>
-    public static string? WhyInvalid(IReadOnlyCollection<Region> regions)
+    public static string? Validate(IReadOnlyCollection<Region> regions)
     {
-        if (regions.Select(WhyInvalid).FirstOrDefault(why => why is not null) is { } invalid)
+        if (regions.Select(Validate).FirstOrDefault(reason => reason is not null) is { } invalid)
             return invalid;
         if (regions.DistinctBy(r => r.Id).Count() < regions.Count)
             return "two regions have the same id";

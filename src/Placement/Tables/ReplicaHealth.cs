@@ -15,12 +15,12 @@ namespace TiKvActors.Placement.Tables;
 internal sealed class ReplicaHealth
 {
     /// <param name="IsDamaged">True if its store has reported it; false if an administrator has chosen it.</param>
-    private readonly record struct Unfit(ulong RegionId, ulong StoreId, bool IsDamaged);
+    private readonly record struct Unhealthy(ulong RegionId, ulong StoreId, bool IsDamaged);
 
     private readonly SortedDictionary<ulong, RegionVerification> _findings = [];
 
     /// <summary>The unhealthy replicas by peer id.</summary>
-    private readonly Dictionary<ulong, Unfit> _unfit = [];
+    private readonly Dictionary<ulong, Unhealthy> _unhealthy = [];
 
     /// <summary>
     /// The last consistency check of each of the <see cref="Suspects"/>, unless one of its replicas has become
@@ -41,10 +41,10 @@ internal sealed class ReplicaHealth
         _findings.Select(f => new VerdictChanged { RegionId = f.Key, Verification = f.Value });
 
     /// <summary>The ids of the regions with an unhealthy replica.</summary>
-    public IEnumerable<ulong> WithUnfit => _unfit.Values.Select(u => u.RegionId).Distinct();
+    public IEnumerable<ulong> WithUnhealthy => _unhealthy.Values.Select(u => u.RegionId).Distinct();
 
     /// <summary>The ids of the regions with an unhealthy replica or a finding.</summary>
-    public IEnumerable<ulong> Suspects => WithUnfit.Union(_findings.Keys);
+    public IEnumerable<ulong> Suspects => WithUnhealthy.Union(_findings.Keys);
 
     // ---- Findings
 
@@ -95,19 +95,21 @@ internal sealed class ReplicaHealth
         return $"its replicas differ: {string.Join(" against ", groups.Select(Stores))}";
 
         static string Stores(IEnumerable<ReplicaHash> replicas) =>
-            $"{Words.Plural(replicas.Count(), "store")} {string.Join(", ", replicas.Select(r => r.Peer.StoreId))}";
+            $"{EnglishText.Plural(replicas.Count(), "store")} "
+            + $"{string.Join(", ", replicas.Select(r => r.Peer.StoreId))}";
     }
 
     // ---- Unhealthy replicas
 
-    public bool IsUnfit(Peer peer) => _unfit.ContainsKey(peer.Id);
+    public bool IsUnhealthy(Peer peer) => _unhealthy.ContainsKey(peer.Id);
 
-    public bool IsDamaged(Peer peer) => _unfit.GetValueOrDefault(peer.Id).IsDamaged;
+    public bool IsDamaged(Peer peer) => _unhealthy.GetValueOrDefault(peer.Id).IsDamaged;
 
     /// <summary>
     /// Returns the region's unhealthy replicas. This is cheap if there are none, because it runs for each heartbeat.
     /// </summary>
-    public IReadOnlyList<Peer> UnfitOf(Region region) => _unfit.Count == 0 ? [] : [.. region.Peers.Where(IsUnfit)];
+    public IReadOnlyList<Peer> UnhealthyOf(Region region) =>
+        _unhealthy.Count == 0 ? [] : [.. region.Peers.Where(IsUnhealthy)];
 
     /// <summary>Returns whether the store has had another damaged replica of the region before this one.</summary>
     public bool IsDamagedAgain(ulong regionId, Peer peer) =>
@@ -118,10 +120,10 @@ internal sealed class ReplicaHealth
     public List<ulong> SetDamaged(ulong storeId, IReadOnlyList<(ulong RegionId, Peer Peer)> replicas)
     {
         var added = replicas.Where(r => !IsDamaged(r.Peer)).Select(r => r.RegionId).ToList();
-        RemoveUnfit((_, unfit) => unfit.IsDamaged && unfit.StoreId == storeId);
+        RemoveUnhealthy((_, unhealthy) => unhealthy.IsDamaged && unhealthy.StoreId == storeId);
         foreach (var (regionId, peer) in replicas)
         {
-            _unfit[peer.Id] = new Unfit(regionId, storeId, IsDamaged: true);
+            _unhealthy[peer.Id] = new Unhealthy(regionId, storeId, IsDamaged: true);
             _firstDamaged.TryAdd((regionId, storeId), peer.Id);
         }
 
@@ -132,18 +134,18 @@ internal sealed class ReplicaHealth
     /// <summary>Replaces an administrator's choice of the region's replicas that are to be replaced.</summary>
     public void SetChosen(ulong regionId, IEnumerable<Peer> peers)
     {
-        RemoveUnfit((_, unfit) => !unfit.IsDamaged && unfit.RegionId == regionId);
+        RemoveUnhealthy((_, unhealthy) => !unhealthy.IsDamaged && unhealthy.RegionId == regionId);
         foreach (var peer in peers)
-            _unfit.TryAdd(peer.Id, new Unfit(regionId, peer.StoreId, IsDamaged: false));
+            _unhealthy.TryAdd(peer.Id, new Unhealthy(regionId, peer.StoreId, IsDamaged: false));
         _last.Remove(regionId);
     }
 
-    private void RemoveUnfit(Func<ulong, Unfit, bool> matches)
+    private void RemoveUnhealthy(Func<ulong, Unhealthy, bool> matches)
     {
-        foreach (var (peerId, unfit) in _unfit)
+        foreach (var (peerId, unhealthy) in _unhealthy)
         {
-            if (matches(peerId, unfit))
-                _unfit.Remove(peerId);
+            if (matches(peerId, unhealthy))
+                _unhealthy.Remove(peerId);
         }
     }
 
@@ -165,7 +167,9 @@ internal sealed class ReplicaHealth
     /// </summary>
     public void Prune(RegionTable regions)
     {
-        RemoveUnfit((peerId, unfit) => regions.Find(unfit.RegionId)?.Region.Peers.Any(p => p.Id == peerId) != true);
+        RemoveUnhealthy(
+            (peerId, unhealthy) => regions.Find(unhealthy.RegionId)?.Region.Peers.Any(p => p.Id == peerId) != true
+        );
         foreach (var id in _last.Keys.Except(Suspects).ToList())
             _last.Remove(id);
     }

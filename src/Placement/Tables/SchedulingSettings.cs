@@ -72,13 +72,13 @@ internal static class SchedulingSettings
         ),
         new(
             "store-limit",
-            "new peers that a store gets in a minute",
+            "new peers that a store gets per minute",
             c => Text(c.StoreLimit),
             (c, v) => c with { StoreLimit = Positive(v) }
         ),
         new(
             "max-store-down-time",
-            "silence after which a store's peers are replaced",
+            "time without heartbeats after which a store's peers are replaced",
             c => Text(c.MaxStoreDownTime),
             (c, v) => c with { MaxStoreDownTime = Time(v) }
         ),
@@ -108,7 +108,7 @@ internal static class SchedulingSettings
         ),
         new(
             "verify-rate",
-            "the most that a store reads for these comparisons in a second, on average",
+            "the maximum bytes per second that a store reads for these comparisons, on average",
             c => Size(c.VerifyRate),
             (c, v) => c with { VerifyRate = Size(v) }
         ),
@@ -137,7 +137,7 @@ internal static class SchedulingSettings
         ),
         new(
             "limit",
-            "new peers that the store gets in a minute, in place of store-limit",
+            "new peers that the store gets per minute, in place of store-limit",
             p => p.Limit is { } limit ? Text(limit) : "",
             (p, v) => p with { Limit = Positive(v) }
         ),
@@ -239,5 +239,5 @@ internal static class SchedulingSettings
     private static string Text(TimeSpan time) => Durations.Text(time);
 
     private static TimeSpan Time(string value) =>
-        Durations.TryParse(value == "0" ? "0s" : value) ?? throw Invalid(value, "a time such as 30m or 1h30m");
+        Durations.TryParse(value == "0" ? "0s" : value) ?? throw Invalid(value, "a duration such as 30m or 1h30m");
 }

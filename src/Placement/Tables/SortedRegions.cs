@@ -12,26 +12,26 @@ internal sealed class SortedRegions
     private const int MaxChunk = 1024;
 
     // No chunk is empty, unless there are no regions.
-    private readonly List<List<RegionInfo>> _chunks =
+    private readonly List<List<TrackedRegion>> _chunks =
     [
         [],
     ];
 
     public int Count { get; private set; }
 
-    public RegionInfo? First => _chunks[0].FirstOrDefault();
+    public TrackedRegion? First => _chunks[0].FirstOrDefault();
 
-    public RegionInfo? Last => _chunks[^1].LastOrDefault();
+    public TrackedRegion? Last => _chunks[^1].LastOrDefault();
 
     /// <summary>Returns the last region that starts at the key or before it; null if none.</summary>
-    public RegionInfo? AtOrBefore(ByteString key)
+    public TrackedRegion? AtOrBefore(ByteString key)
     {
         var (chunk, index) = EndOf(key, isInclusive: true);
         return index == 0 ? null : _chunks[chunk][index - 1];
     }
 
     /// <summary>Returns the last region that starts before the key; null if none.</summary>
-    public RegionInfo? Before(ByteString key)
+    public TrackedRegion? Before(ByteString key)
     {
         var (chunk, index) = EndOf(key, isInclusive: false);
         return index == 0 ? null : _chunks[chunk][index - 1];
@@ -40,7 +40,7 @@ internal sealed class SortedRegions
     /// <summary>
     /// Returns the regions that start at the key or after it, preceded by the last one that starts before it.
     /// </summary>
-    public IEnumerable<RegionInfo> From(ByteString key)
+    public IEnumerable<TrackedRegion> From(ByteString key)
     {
         var (chunk, index) = EndOf(key, isInclusive: true);
         for (index = Math.Max(index - 1, 0); chunk < _chunks.Count; chunk++, index = 0)
@@ -51,7 +51,7 @@ internal sealed class SortedRegions
     }
 
     /// <returns>The neighbours of the inserted region; null where it has none.</returns>
-    public (RegionInfo? Left, RegionInfo? Right) Insert(RegionInfo info)
+    public (TrackedRegion? Left, TrackedRegion? Right) Insert(TrackedRegion info)
     {
         var (chunk, index) = EndOf(info.Region.StartKey, isInclusive: false);
         var neighbours = (index == 0 ? null : _chunks[chunk][index - 1], At(chunk, index));
@@ -68,10 +68,10 @@ internal sealed class SortedRegions
     }
 
     /// <returns>The regions that were the neighbours of the removed one; null where it had none.</returns>
-    public (RegionInfo? Left, RegionInfo? Right) Remove(RegionInfo info)
+    public (TrackedRegion? Left, TrackedRegion? Right) Remove(TrackedRegion info)
     {
         var (chunk, end) = EndOf(info.Region.StartKey, isInclusive: true);
-        RegionInfo? left = null;
+        TrackedRegion? left = null;
         if (end > 1)
             left = _chunks[chunk][end - 2];
         else if (chunk > 0)
@@ -84,7 +84,7 @@ internal sealed class SortedRegions
         return (left, right);
     }
 
-    private RegionInfo? At(int chunk, int index)
+    private TrackedRegion? At(int chunk, int index)
     {
         if (index < _chunks[chunk].Count)
             return _chunks[chunk][index];
@@ -128,7 +128,7 @@ internal sealed class SortedRegions
         return (low - 1, from);
     }
 
-    private static bool IsBefore(RegionInfo info, ByteString key, bool isInclusive)
+    private static bool IsBefore(TrackedRegion info, ByteString key, bool isInclusive)
     {
         var order = KeyRanges.Compare(info.Region.StartKey, key);
         return (order < 0 || (isInclusive && order == 0));

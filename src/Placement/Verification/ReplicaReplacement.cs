@@ -41,7 +41,7 @@ internal sealed class ReplicaReplacement(
             BeginRepair(regions.Find(regionId)!, call);
     }
 
-    private void BeginRepair(RegionInfo info, PdCall call)
+    private void BeginRepair(TrackedRegion info, PdCall call)
     {
         if (info.Leader is not null)
             controller.PushNextStep(info, call.Events, call.Now);
@@ -55,9 +55,9 @@ internal sealed class ReplicaReplacement(
             return;
         }
 
-        if (WhyCannotReplace(info.Region, request.StoreIds) is { } why)
+        if (CheckCanReplace(info.Region, request.StoreIds) is { } reason)
         {
-            call.Fail(ErrorType.InvalidValue, why);
+            call.Fail(ErrorType.InvalidValue, reason);
             return;
         }
 
@@ -65,7 +65,7 @@ internal sealed class ReplicaReplacement(
         BeginRepair(info, call);
     }
 
-    private string? WhyCannotReplace(Protocol.Metapb.Region region, IReadOnlyList<ulong> storeIds)
+    private string? CheckCanReplace(Protocol.Metapb.Region region, IReadOnlyList<ulong> storeIds)
     {
         if (storeIds.Count == 0)
             return "name the stores whose replicas are to be replaced";
@@ -90,7 +90,7 @@ internal sealed class ReplicaReplacement(
 
         var suspects = health
             .Suspects.Select(regions.Find)
-            .OfType<RegionInfo>()
+            .OfType<TrackedRegion>()
             .OrderBy(info => health.FindingOf(info.Region.Id)?.Verdict != Verdict.Different)
             .ToList();
         foreach (var warning in suspects.Take(MaxWarnings).SelectMany(info => WarningsOf(info, now)))
@@ -100,18 +100,22 @@ internal sealed class ReplicaReplacement(
                 + "tkv ctl region check";
     }
 
-    private IEnumerable<string> WarningsOf(RegionInfo info, TimeSpan now)
+    private IEnumerable<string> WarningsOf(TrackedRegion info, TimeSpan now)
     {
         var id = info.Region.Id;
-        var unfit = health.UnfitOf(info.Region);
-        if (health.FindingOf(id) is { } finding && (finding.Verdict == Verdict.Different || unfit.Count == 0))
+        var unhealthy = health.UnhealthyOf(info.Region);
+        if (health.FindingOf(id) is { } finding && (finding.Verdict == Verdict.Different || unhealthy.Count == 0))
             yield return $"region {id}: "
-                + $"{ReplicaHealth.Describe(finding)}{(unfit.Count == 0 ? $". {Remedy(id, finding)}" : "")}";
-        foreach (var peer in unfit)
+                + $"{ReplicaHealth.Describe(finding)}{(unhealthy.Count == 0 ? $". {Remedy(id, finding)}" : "")}";
+        foreach (var peer in unhealthy)
         {
             yield return $"region {id}: PD replaces its {(health.IsDamaged(peer) ? "damaged " : "")}replica on store "
                 + $"{peer.StoreId}"
-                + (controller.WhyRepairWaits(info, now) is { Length: > 0 } why ? $", but has to wait. {why}" : "");
+                + (
+                    controller.RepairWaitReason(info, now) is { Length: > 0 } reason
+                        ? $", but has to wait. {reason}"
+                        : ""
+                );
         }
     }
 

@@ -52,7 +52,7 @@ internal static class RaftCommandCodec
         if (data[0] != Version)
             throw new InvalidDataException(
                 $"unknown Raft command version {data[0]}, this program knows version {Version}: "
-                    + "a newer program may have used the data directory"
+                    + "a newer release may have used the data directory"
             );
         return RaftCmdRequest.Parser.Parse(data[1..]);
     }

@@ -184,7 +184,7 @@ internal static class RegionErrors
             Message =
                 Text(
                     $"region {regionId} does not accept import {importId}: it has ended, or a later import has used the region"
-                ) + Text($". After an unsafe recovery, run 'tkv ctl import abort {importId}' and begin again"),
+                ) + Text($". After an unsafe recovery, run 'tkv ctl import abort {importId}' and start again"),
             FlashbackNotPrepared = new FlashbackNotPrepared { RegionId = regionId },
         };
 

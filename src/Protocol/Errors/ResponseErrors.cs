@@ -8,17 +8,17 @@ internal static class ResponseErrors
     /// <summary>
     /// Puts the reason why a request has failed into the field that this kind of response has for it.
     /// </summary>
-    public static IRegionResponse WithError(this IRegionResponse response, string why)
+    public static IRegionResponse WithError(this IRegionResponse response, string reason)
     {
         switch (response)
         {
             case IErrorTextResponse text:
-                text.Error = why;
+                text.Error = reason;
                 return response;
             case IKeyErrorResponse or IKeyErrorsResponse or IPairsResponse:
-                return response.WithError(new KeyError { Abort = why });
+                return response.WithError(new KeyError { Abort = reason });
             default:
-                response.RegionError = RegionErrors.Other(why);
+                response.RegionError = RegionErrors.Other(reason);
                 return response;
         }
     }

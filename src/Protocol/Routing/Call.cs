@@ -15,7 +15,7 @@ internal sealed class Call
     private bool _hadFreeRetry;
 
     public Call(
-        Operation operation,
+        CallDescription operation,
         CallKind kind,
         TimeSpan timeout,
         CallEnvironment environment,
@@ -122,7 +122,7 @@ internal sealed class Call
     }
 
     /// <summary>Records why the last attempt failed; the final exception quotes it.</summary>
-    public void Failed(Problem problem, string text, Protocol.Errorpb.Error? error = null)
+    public void Failed(FailureKind problem, string text, Protocol.Errorpb.Error? error = null)
     {
         Interlocked.Increment(ref _shared.FailedAttempts);
         _shared.Last = new CallFailure(problem, text, error);
@@ -130,24 +130,24 @@ internal sealed class Call
     }
 
     /// <summary>True if the last attempt failed because of another transaction's lock.</summary>
-    public bool FailedOnLock => _shared.Last.Problem == Problem.Locked;
+    public bool FailedOnLock => _shared.Last.Problem == FailureKind.Locked;
 
     /// <summary>True if the last attempt failed because of a certificate.</summary>
-    public bool FailedOnTls => _shared.Last.Problem == Problem.Tls;
+    public bool FailedOnTls => _shared.Last.Problem == FailureKind.Tls;
 
     /// <summary>
     /// True if the last attempt failed because a store refused more work, or because its response would have been too
     /// large.
     /// </summary>
-    public bool FailedOnBusyStore => _shared.Last.Problem == Problem.ServerIsBusy;
+    public bool FailedOnBusyStore => _shared.Last.Problem == FailureKind.ServerIsBusy;
 
-    public ReplicaAnswers ReplicaAnswers => LazyInitializer.EnsureInitialized(ref _shared.ReplicaAnswers);
+    public ReplicaResponses ReplicaResponses => LazyInitializer.EnsureInitialized(ref _shared.ReplicaResponses);
 
     /// <summary>Records that the response to a request was lost.</summary>
     /// <exception cref="Exception">
     /// The request was a write that must not be repeated (<see cref="CallEnvironment.Undetermined"/>).
     /// </exception>
-    public void RecordLostAnswer(string text)
+    public void RecordLostResponse(string text)
     {
         MarkUndeterminedUnlessRead();
         if (_kind == CallKind.ConditionalWrite)
@@ -159,7 +159,7 @@ internal sealed class Call
         if (!IsWrite)
             return;
         _shared.MayHaveHappened = true;
-        _shared.Environment.OnAnswerLost();
+        _shared.Environment.OnResponseLost();
     }
 
     /// <exception cref="OperationCanceledException">The caller cancelled the call during the pause.</exception>
@@ -223,25 +223,25 @@ internal sealed class Call
         );
         return _shared.MayHaveHappened
             ? Undetermined(
-                $"no answer within {limit}, {FailedAttemptsText}; last: "
-                    + (ReplicaAnswers.LacksQuorum ? ReplicaAnswers.ToString() : _shared.Last.Text)
+                $"no response within {limit}, {FailedAttemptsText}; last: "
+                    + (ReplicaResponses.LacksQuorum ? ReplicaResponses.ToString() : _shared.Last.Text)
             )
             : _shared.Environment.TimedOut(
-                new CallTimeout(_shared.Operation, limit, FailedAttemptsText, _shared.Last, ReplicaAnswers)
+                new CallTimeout(_shared.Operation, limit, FailedAttemptsText, _shared.Last, ReplicaResponses)
             );
     }
 
-    private string FailedAttemptsText => Words.Count(_shared.FailedAttempts, "failed attempt");
+    private string FailedAttemptsText => EnglishText.Count(_shared.FailedAttempts, "failed attempt");
 
     private sealed class Shared(
-        Operation operation,
+        CallDescription operation,
         TimeSpan timeout,
         long start,
         CallEnvironment environment,
         CancellationToken cancellation
     )
     {
-        public readonly Operation Operation = operation;
+        public readonly CallDescription Operation = operation;
         public readonly TimeSpan Timeout = timeout;
         public readonly long Start = start;
         public readonly CallEnvironment Environment = environment;
@@ -249,7 +249,7 @@ internal sealed class Call
         public readonly ByteString TraceId = environment.NextTraceId();
 
         /// <summary>Created on the first failure, because nearly all calls succeed immediately.</summary>
-        public ReplicaAnswers? ReplicaAnswers;
+        public ReplicaResponses? ReplicaResponses;
         public int FailedAttempts;
         public volatile bool MayHaveHappened;
         public volatile CallFailure Last = CallFailure.None;
@@ -257,7 +257,7 @@ internal sealed class Call
 }
 
 /// <summary>The kind of the last failure. It selects the exception that the call throws at its deadline.</summary>
-internal enum Problem
+internal enum FailureKind
 {
     Other,
     NoLeader,

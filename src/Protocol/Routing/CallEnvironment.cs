@@ -34,10 +34,10 @@ internal abstract class CallEnvironment(TimeProvider time, RoutingLimits limits)
     public virtual void OnSending(Context context, string address) { }
 
     /// <summary>Called when an attempt has failed, whether or not another one follows.</summary>
-    public virtual void OnAttemptFailed(Operation operation, Problem problem, string text) { }
+    public virtual void OnAttemptFailed(CallDescription operation, FailureKind problem, string text) { }
 
     /// <summary>Called when the response to a write was lost, so that the write may have had an effect.</summary>
-    public virtual void OnAnswerLost() { }
+    public virtual void OnResponseLost() { }
 
     /// <summary>
     /// Returns why a store refused the request itself, so that the call fails; null if it did not. Each response has
@@ -47,11 +47,11 @@ internal abstract class CallEnvironment(TimeProvider time, RoutingLimits limits)
 
     /// <summary>Creates the exception for an error that a retry would not change.</summary>
     /// <param name="closedBy">The import or flashback that has fenced the region, if that is the reason.</param>
-    public abstract Exception Refused(Operation operation, string text, ulong? closedBy);
+    public abstract Exception Refused(CallDescription operation, string text, ulong? closedBy);
 
-    public abstract Exception Invalid(Operation operation, string text);
+    public abstract Exception Invalid(CallDescription operation, string text);
 
-    public abstract Exception Undetermined(Operation operation, string text);
+    public abstract Exception Undetermined(CallDescription operation, string text);
 
     /// <summary>Returns whether an exception says that the outcome of a write is unknown.</summary>
     public abstract bool IsUndetermined(Exception exception);
@@ -83,18 +83,18 @@ internal sealed record RoutingLimits(
 /// <param name="Limit">The timeout of the call, with its unit.</param>
 /// <param name="Tries">The number of failed attempts, in words.</param>
 /// <param name="Last">The reason why the last attempt failed.</param>
-/// <param name="ReplicaAnswers">What the replicas of the last region answered.</param>
+/// <param name="ReplicaResponses">What the replicas of the last region answered.</param>
 internal sealed record CallTimeout(
-    Operation Operation,
+    CallDescription Operation,
     string Limit,
     string Tries,
     CallFailure Last,
-    ReplicaAnswers ReplicaAnswers
+    ReplicaResponses ReplicaResponses
 );
 
 /// <summary>The reason why an attempt failed.</summary>
 /// <param name="Error">The region error, if a store answered with one.</param>
-internal sealed record CallFailure(Problem Problem, string Text, Error? Error = null)
+internal sealed record CallFailure(FailureKind Problem, string Text, Error? Error = null)
 {
-    public static readonly CallFailure None = new(Problem.Other, "nothing was tried yet");
+    public static readonly CallFailure None = new(FailureKind.Other, "nothing was tried yet");
 }

@@ -16,7 +16,12 @@ internal interface IStoreTransport
     /// The connection failed or broke, or too much waits for it.
     /// </exception>
     /// <exception cref="OperationCanceledException">The attempt ended first.</exception>
-    Task<IRegionResponse> SendAsync(string address, IRegionRequest request, Delivery delivery, CallAttempt attempt);
+    Task<IRegionResponse> SendAsync(
+        string address,
+        IRegionRequest request,
+        DeliveryState delivery,
+        CallAttempt attempt
+    );
 }
 
 /// <summary>Sends requests to PD, with retries. Thread-safe.</summary>
@@ -38,7 +43,7 @@ internal interface IPdCalls
 /// Records whether a request was sent. A sender and a caller that gives up may both use it concurrently; the first of
 /// them decides. Thread-safe.
 /// </summary>
-internal sealed class Delivery
+internal sealed class DeliveryState
 {
     private const int Waiting = 0;
     private const int Sent = 1;

@@ -11,7 +11,7 @@ internal sealed class RegionCache
 {
     private readonly Lock _writing = new();
     private volatile CachedRegion[] _byStart = [];
-    private volatile CachedRegion[] _doubted = [];
+    private volatile CachedRegion[] _stale = [];
 
     public int Count => _byStart.Length;
 
@@ -19,7 +19,7 @@ internal sealed class RegionCache
     public CachedRegion? Find(ByteString requestKey) => Find(_byStart, requestKey);
 
     /// <inheritdoc cref="Find(ByteString)"/>
-    public CachedRegion? FindDoubted(ByteString requestKey) => Find(_doubted, requestKey);
+    public CachedRegion? FindStale(ByteString requestKey) => Find(_stale, requestKey);
 
     private static CachedRegion? Find(CachedRegion[] regions, ByteString requestKey)
     {
@@ -34,7 +34,7 @@ internal sealed class RegionCache
     public CachedRegion? FindBelow(ByteString end) => FindBelow(_byStart, end);
 
     /// <inheritdoc cref="FindBelow(ByteString)"/>
-    public CachedRegion? FindDoubtedBelow(ByteString end) => FindBelow(_doubted, end);
+    public CachedRegion? FindStaleBelow(ByteString end) => FindBelow(_stale, end);
 
     private static CachedRegion? FindBelow(CachedRegion[] regions, ByteString end)
     {
@@ -65,9 +65,9 @@ internal sealed class RegionCache
                 Volatile.Write(ref _byStart[first], region);
             else
                 _byStart = Replace(_byStart, first, count, region);
-            (first, count) = Overlapping(_doubted, region);
+            (first, count) = Overlapping(_stale, region);
             if (count > 0)
-                _doubted = Replace(_doubted, first, count);
+                _stale = Replace(_stale, first, count);
             return true;
         }
     }
@@ -81,8 +81,8 @@ internal sealed class RegionCache
             if (index < 0 || _byStart[index] != region)
                 return;
             _byStart = Replace(_byStart, index, 1);
-            var (first, count) = Overlapping(_doubted, region);
-            _doubted = Replace(_doubted, first, count, region);
+            var (first, count) = Overlapping(_stale, region);
+            _stale = Replace(_stale, first, count, region);
         }
     }
 

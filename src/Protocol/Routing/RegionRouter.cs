@@ -16,8 +16,8 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
         Enumerable.Repeat((byte)0xFF, Protocol.RequestLimits.MaxKeyBytes + 1).ToArray()
     );
 
-    private readonly StoreTable _stores = new(pd, environment);
-    private readonly LoadGate _loads = new();
+    private readonly StoreCache _stores = new(pd, environment);
+    private readonly SingleFlight _loads = new();
 
     public RegionCache Cache { get; } = new();
 
@@ -40,7 +40,7 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
             ? new(known)
             : LoadAsync(call, () => Cache.FindBelow(end), () => AskForBelowAsync(call, end));
 
-    /// <inheritdoc cref="StoreTable.AddressOfAsync"/>
+    /// <inheritdoc cref="StoreCache.AddressOfAsync"/>
     public ValueTask<string?> AddressOfAsync(Call call, ulong storeId) => _stores.AddressOfAsync(call, storeId);
 
     /// <summary>Sends a request about one key, and retries it until it is answered.</summary>
@@ -48,7 +48,7 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
         Call call,
         ByteString requestKey,
         Func<IRegionRequest> build,
-        IReplicaChoice? replicas = null
+        IReplicaSelector? replicas = null
     )
         where TResponse : class, IRegionResponse
     {
@@ -125,7 +125,7 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
         Call call,
         CachedRegion region,
         Func<IRegionRequest> build,
-        IReplicaChoice? replicas = null
+        IReplicaSelector? replicas = null
     )
         where TResponse : class, IRegionResponse
     {
@@ -147,7 +147,7 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
         using var attempt = call.StartStoreAttempt(timeout);
         FillContext(context, call, region, peer, attempt.Timeout);
         environment.OnSending(context, address);
-        var delivery = new Delivery();
+        var delivery = new DeliveryState();
         var sentAt = environment.Time.GetTimestamp();
         IRegionResponse response;
         try
@@ -156,7 +156,7 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
         }
         catch (Exception e) when (e is OperationCanceledException or StoreUnreachableException)
         {
-            await OnNoAnswerAsync(
+            await OnNoResponseAsync(
                     call,
                     region,
                     peer,
@@ -172,7 +172,7 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
         }
 
         if (replicas is not null)
-            _stores.NoteAnswer(peer.StoreId, environment.Time.GetElapsedTime(sentAt));
+            _stores.RecordResponse(peer.StoreId, environment.Time.GetElapsedTime(sentAt));
         if (response.RegionError is { } error)
         {
             await OnRegionErrorAsync(call, error, region, peer).ConfigureAwait(false);
@@ -209,24 +209,24 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
     private async Task OnNoAddressAsync(Call call, CachedRegion region, Protocol.Metapb.Peer peer)
     {
         Cache.Drop(region);
-        call.Failed(Problem.Other, $"PD has no address for store {peer.StoreId}");
+        call.Failed(FailureKind.Other, $"PD has no address for store {peer.StoreId}");
         await call.PauseAsync(BackoffKind.RegionMiss).ConfigureAwait(false);
     }
 
     /// <param name="isCutShort">True if the attempt ended early, because the time of the whole call was over.</param>
-    private async Task OnNoAnswerAsync(
+    private async Task OnNoResponseAsync(
         Call call,
         CachedRegion region,
         Protocol.Metapb.Peer peer,
         string address,
-        Delivery delivery,
+        DeliveryState delivery,
         TimeSpan timeout,
         bool isCutShort,
-        Exception why
+        Exception reason
     )
     {
         string text;
-        switch (why)
+        switch (reason)
         {
             case OperationCanceledException when call.Cancellation.IsCancellationRequested:
                 if (delivery.MayHaveArrived())
@@ -240,41 +240,41 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
                     $"the request could not be sent to store {peer.StoreId} at {address} within "
                     + $"{timeout.TotalSeconds:0.###} s";
                 if (!isCutShort || !call.FailedOnTls)
-                    call.Failed(Problem.ServerIsBusy, $"{text}: too many requests are waiting for that store");
+                    call.Failed(FailureKind.ServerIsBusy, $"{text}: too many requests are waiting for that store");
                 await call.PauseAsync(BackoffKind.ServerIsBusy).ConfigureAwait(false);
                 return;
 
             case StoreUnreachableException { IsBusy: true }:
-                call.Failed(Problem.ServerIsBusy, why.Message);
+                call.Failed(FailureKind.ServerIsBusy, reason.Message);
                 await call.PauseAsync(BackoffKind.ServerIsBusy).ConfigureAwait(false);
                 return;
 
             case StoreUnreachableException:
                 isCutShort = false;
-                text = $"store {peer.StoreId} at {why.Message}";
+                text = $"store {peer.StoreId} at {reason.Message}";
                 break;
 
             default:
-                text = $"store {peer.StoreId} at {address} did not answer within {timeout.TotalSeconds:0.###} s";
+                text = $"store {peer.StoreId} at {address} did not respond within {timeout.TotalSeconds:0.###} s";
                 break;
         }
 
-        var isTlsFailure = why is StoreUnreachableException { IsTlsFailure: true };
+        var isTlsFailure = reason is StoreUnreachableException { IsTlsFailure: true };
         if (isCutShort)
-            call.ReplicaAnswers.RecordUnfinishedAttempt(region.Region, peer.StoreId, text);
+            call.ReplicaResponses.RecordUnfinishedAttempt(region.Region, peer.StoreId, text);
         else
-            call.ReplicaAnswers.Record(region.Region, peer.StoreId, answered: isTlsFailure, text);
+            call.ReplicaResponses.Record(region.Region, peer.StoreId, answered: isTlsFailure, text);
         // A store does not answer while a request waits for a lock there. In that case, keep the lock as the reason of
         // the failure.
         if (!isCutShort || !(call.FailedOnLock || call.FailedOnTls))
-            call.Failed(isTlsFailure ? Problem.Tls : Problem.NoLeader, text);
+            call.Failed(isTlsFailure ? FailureKind.Tls : FailureKind.NoLeader, text);
         _stores.MarkSilent(peer.StoreId);
         _stores.RefreshInBackground();
         NoteFailure(region);
         // Before LostAnswer, which ends the call of a write: the next write must not go to the same peer again.
         region.SwitchToNextVoter(peer, _stores.SiteOf);
         if (delivery.MayHaveArrived())
-            call.RecordLostAnswer(text);
+            call.RecordLostResponse(text);
         await call.PauseAsync(BackoffKind.Unreachable).ConfigureAwait(false);
     }
 
@@ -290,19 +290,19 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
         var text = $"region {region.Region.Id} on store {peer.StoreId}: {error.Message}";
         var reaction = RegionErrorPolicy.React(error, region, peer, Cache, keys);
         call.Failed(reaction.Problem, text, error);
-        call.ReplicaAnswers.Record(region.Region, peer.StoreId, answered: true, error.Message);
+        call.ReplicaResponses.Record(region.Region, peer.StoreId, answered: true, error.Message);
         if (reaction.DropStore)
             _stores.Drop(peer.StoreId);
         if (reaction.Pause is not (null or BackoffKind.ServerIsBusy))
             NoteFailure(region);
         switch (reaction.Verdict)
         {
-            case RegionVerdict.OutcomeUnknown:
-                call.RecordLostAnswer(text);
+            case RegionErrorOutcome.OutcomeUnknown:
+                call.RecordLostResponse(text);
                 break;
-            case RegionVerdict.Invalid:
+            case RegionErrorOutcome.Invalid:
                 throw call.Invalid(text);
-            case RegionVerdict.Refused:
+            case RegionErrorOutcome.Refused:
                 throw call.Refused(text, error.FlashbackInProgress?.FlashbackStartTs);
         }
         if (reaction.Pause is { } pause)
@@ -324,7 +324,7 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
     private async Task RefreshAsync(CachedRegion region)
     {
         var call = new Call(
-            new Operation("looking up a region"),
+            new CallDescription("looking up a region"),
             CallKind.Read,
             environment.Limits.PdAttemptTimeout,
             environment,
@@ -375,7 +375,7 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
         {
             if (await _loads.FindOrAskAsync(call, find, ask).ConfigureAwait(false) is { } region)
                 return region;
-            call.Failed(Problem.Other, "PD knows no region for this key yet");
+            call.Failed(FailureKind.Other, "PD knows no region for this key yet");
             await call.PauseAsync(BackoffKind.RegionMiss).ConfigureAwait(false);
         }
     }
@@ -383,13 +383,13 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
     private async Task<CachedRegion?> AskForAsync(Call call, ByteString requestKey)
     {
         var start = keys.ToRegionKey(requestKey);
-        var doubted = Cache.FindDoubted(requestKey);
-        var response = await AskAsync<ScanRegionsResponse>(call, doubted, () =>
+        var stale = Cache.FindStale(requestKey);
+        var response = await AskAsync<ScanRegionsResponse>(call, stale, () =>
                 new ScanRegionsRequest { StartKey = start, Limit = environment.Limits.RegionsPerLoad }
             )
             .ConfigureAwait(false);
         if (response is null)
-            return RestoreToCache(doubted!);
+            return RestoreToCache(stale!);
         CachedRegion? found = null;
         foreach (var info in response.Regions)
             if (AddToCache(call, info.Region_, info.Leader) is { } region && region.Contains(requestKey))
@@ -400,11 +400,11 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
     private async Task<CachedRegion?> AskForBelowAsync(Call call, ByteString end)
     {
         var key = end.IsEmpty ? AboveAllKeys : keys.ToRegionKey(end);
-        var doubted = Cache.FindDoubtedBelow(end);
-        var response = await AskAsync<GetRegionResponse>(call, doubted, () => new GetRegionRequest { RegionKey = key })
+        var stale = Cache.FindStaleBelow(end);
+        var response = await AskAsync<GetRegionResponse>(call, stale, () => new GetRegionRequest { RegionKey = key })
             .ConfigureAwait(false);
         if (response is null)
-            return RestoreToCache(doubted!);
+            return RestoreToCache(stale!);
         if (AddToCache(call, response.Region, response.Leader) is { } holding && holding.ContainsBelow(end))
             return holding;
         response = await pd.AskAsync<GetRegionResponse>(call, () =>
@@ -420,17 +420,17 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
     /// Asks PD about a region. While PD is unavailable, stores continue to work, and the client uses the regions that
     /// it knew last. Errors from the stores correct these as far as possible.
     /// </summary>
-    /// <returns>Null if PD is unavailable and <paramref name="doubted"/> can be used instead.</returns>
-    private async Task<TResponse?> AskAsync<TResponse>(Call call, CachedRegion? doubted, Func<IPdRequest> build)
+    /// <returns>Null if PD is unavailable and <paramref name="stale"/> can be used instead.</returns>
+    private async Task<TResponse?> AskAsync<TResponse>(Call call, CachedRegion? stale, Func<IPdRequest> build)
         where TResponse : class, IPdResponse =>
-        doubted is null
+        stale is null
             ? await pd.AskAsync<TResponse>(call, build).ConfigureAwait(false)
             : await pd.AskOnceAsync<TResponse>(call, build).ConfigureAwait(false);
 
-    private CachedRegion RestoreToCache(CachedRegion doubted)
+    private CachedRegion RestoreToCache(CachedRegion stale)
     {
-        Cache.Insert(doubted);
-        return doubted;
+        Cache.Insert(stale);
+        return stale;
     }
 
     /// <returns>

@@ -51,7 +51,7 @@ internal sealed class TransactionResolver(Action<IReadOnlyList<LockInfo>, TxnSta
     /// </summary>
     private const int TransactionsAtATime = 32;
 
-    private readonly DecidedTransactions _decided = new();
+    private readonly TxnStatusCache _decided = new();
 
     public static async Task ForEachAsync<TKey>(
         IEnumerable<IGrouping<TKey, LockInfo>> transactions,
@@ -236,9 +236,9 @@ internal sealed class TransactionResolver(Action<IReadOnlyList<LockInfo>, TxnSta
             .SendAllAsync(
                 primary.Secondaries,
                 share => new CheckSecondaryLocksRequest { Keys = { share }, StartVersion = primary.LockVersion },
-                (answer, keys) =>
+                (reply, keys) =>
                 {
-                    var response = (CheckSecondaryLocksResponse)answer;
+                    var response = (CheckSecondaryLocksResponse)reply;
                     lock (gate)
                     {
                         isTwoPhase |= response.Locks.Any(l => !l.UseAsyncCommit);

@@ -48,7 +48,7 @@ internal readonly record struct TxnStatus(
 /// proof of identity: a client can use that of a transaction in another keyspace, to have its own outcome applied
 /// there. Thread-safe.
 /// </summary>
-internal sealed class DecidedTransactions
+internal sealed class TxnStatusCache
 {
     private const int Capacity = 2048;
 

@@ -21,9 +21,9 @@ internal readonly ref struct PackedRow
         var at = 0;
         var keyBytes = ReadVarint(rows, ref at);
         var valueBytes = ReadVarint(rows, ref at);
-        LivesUntil = ReadVarint(rows, ref at);
+        ValidUntil = ReadVarint(rows, ref at);
         if (keyBytes > rows.Length - at || valueBytes > rows.Length - at - keyBytes)
-            throw new InvalidDataException("a packed row is cut short");
+            throw new InvalidDataException("a packed row is truncated");
         Key = rows.Slice(at, (int)keyBytes);
         Value = rows.Slice(at + Key.Length, (int)valueBytes);
         Bytes = rows[..(at + Key.Length + Value.Length)];
@@ -35,12 +35,12 @@ internal readonly ref struct PackedRow
     public ReadOnlySpan<byte> Value { get; }
 
     /// <summary>The last millisecond of the row's life, since 1970 UTC; 0 if it never expires.</summary>
-    public long LivesUntil { get; }
+    public long ValidUntil { get; }
 
     /// <summary>The whole row.</summary>
     public ReadOnlySpan<byte> Bytes { get; }
 
-    public bool IsAliveAt(long unixMilliseconds) => LivesUntil == 0 || LivesUntil >= unixMilliseconds;
+    public bool IsAliveAt(long unixMilliseconds) => ValidUntil == 0 || ValidUntil >= unixMilliseconds;
 
     /// <summary>Enumerates rows. A step throws an <see cref="InvalidDataException"/> if its row is malformed.</summary>
     public static Enumerator All(ReadOnlySpan<byte> rows) => new(rows);
@@ -50,14 +50,14 @@ internal readonly ref struct PackedRow
         ArrayBufferWriter<byte> rows,
         ReadOnlySpan<byte> key,
         ReadOnlySpan<byte> value,
-        long livesUntil
+        long validUntil
     )
     {
         var row = rows.GetSpan(MaxHeaderBytes + key.Length + value.Length);
         var at = 0;
         at += Varint.Write(row[at..], (ulong)key.Length);
         at += Varint.Write(row[at..], (ulong)value.Length);
-        at += Varint.Write(row[at..], (ulong)livesUntil);
+        at += Varint.Write(row[at..], (ulong)validUntil);
         key.CopyTo(row[at..]);
         value.CopyTo(row[(at + key.Length)..]);
         rows.Advance(at + key.Length + value.Length);

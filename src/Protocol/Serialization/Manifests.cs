@@ -246,11 +246,11 @@ internal static class Manifests
         ("pBC", ChangeBackupScheduleRequest.Descriptor),
         ("pBL", ListBackupSchedulesRequest.Descriptor),
         ("pBLr", ListBackupSchedulesResponse.Descriptor),
-        ("pFA", CreateFeedRequest.Descriptor),
-        ("pFAr", FeedResponse.Descriptor),
-        ("pFC", ChangeFeedRequest.Descriptor),
-        ("pFL", ListFeedsRequest.Descriptor),
-        ("pFLr", ListFeedsResponse.Descriptor),
+        ("pFA", CreateLogBackupRequest.Descriptor),
+        ("pFAr", LogBackupResponse.Descriptor),
+        ("pFC", ChangeLogBackupRequest.Descriptor),
+        ("pFL", ListLogBackupsRequest.Descriptor),
+        ("pFLr", ListLogBackupsResponse.Descriptor),
         ("pACG", GetAccessRequest.Descriptor),
         ("pACGr", GetAccessResponse.Descriptor),
         ("pACR", RestoreAccessRequest.Descriptor),
@@ -265,8 +265,8 @@ internal static class Manifests
         ("sSTr", StoreStatistics.Descriptor),
         ("sCO", CompactStoreRequest.Descriptor),
         ("sCOr", CompactStoreResponse.Descriptor),
-        ("sLR", LocklessRangesRequest.Descriptor),
-        ("sLRr", LocklessRangesResponse.Descriptor),
+        ("sLR", RangesWithoutLocksRequest.Descriptor),
+        ("sLRr", RangesWithoutLocksResponse.Descriptor),
         ("mH", MetaHello.Descriptor),
         ("mHr", MetaHelloResponse.Descriptor),
         ("mS", MetaGroupSuperseded.Descriptor),
@@ -283,8 +283,8 @@ internal static class Manifests
         ("cCr", ClusterChangeResponse.Descriptor),
         ("cT", SafeToStopRequest.Descriptor),
         ("cTr", SafeToStopResponse.Descriptor),
-        ("cR", ReplicaSurveyRequest.Descriptor),
-        ("cRr", ReplicaSurveyResponse.Descriptor),
+        ("cR", ReplicaReportsRequest.Descriptor),
+        ("cRr", ReplicaReportsResponse.Descriptor),
         ("nR", NodeReportRequest.Descriptor),
         ("nRr", NodeReport.Descriptor),
         ("nCK", ClockRequest.Descriptor),
@@ -346,7 +346,7 @@ internal static class Manifests
         ("dPR", PlacementRuleChanged.Descriptor),
         ("dIM", ImportChanged.Descriptor),
         ("dBS", BackupScheduleChanged.Descriptor),
-        ("dFD", FeedChanged.Descriptor),
+        ("dFD", LogBackupChanged.Descriptor),
         ("dTM", TimelineMarked.Descriptor),
         ("dWL", WritesLost.Descriptor),
         ("dAP", AccessPolicy.Descriptor),
@@ -378,7 +378,7 @@ internal static class Manifests
         ByManifest.TryGetValue(manifest, out var message)
             ? message
             : throw new ArgumentException(
-                $"unknown manifest \"{manifest}\": the message may come from a newer program",
+                $"unknown manifest \"{manifest}\": the message may come from a newer release",
                 nameof(manifest)
             );
 }

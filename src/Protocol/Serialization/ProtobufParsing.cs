@@ -75,7 +75,7 @@ internal static class ProtobufLengths
     private const int MaximumDepth = 100;
 
     /// <summary>Larger messages always get the full check, because the quick one doesn't cover them.</summary>
-    private const int LargestForQuickLook = 1 << 25;
+    private const int LargestForFastCheck = 1 << 25;
 
     /// <summary>
     /// Returns whether the bytes may contain a length that exceeds 2^31 when a position in them is added. The search is
@@ -84,7 +84,7 @@ internal static class ProtobufLengths
     /// </summary>
     public static bool MayOverflow(ReadOnlySpan<byte> bytes)
     {
-        if (bytes.Length >= LargestForQuickLook)
+        if (bytes.Length >= LargestForFastCheck)
             return true;
         var leastFourthByte = (byte)(0x80 | ((int.MaxValue - bytes.Length) >> 21));
         for (var from = 3; from < bytes.Length - 1; from++)

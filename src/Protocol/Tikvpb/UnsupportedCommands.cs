@@ -16,7 +16,7 @@ internal static class UnsupportedCommands
     /// A response without a case if the command is newer than this binary: an empty message of its case would mean
     /// success.
     /// </returns>
-    public static BatchCommandsResponse.Types.Response Answer(BatchCommandsRequest.Types.Request request)
+    public static BatchCommandsResponse.Types.Response Respond(BatchCommandsRequest.Types.Request request)
     {
         var command = CaseOf(request);
         var body = command switch

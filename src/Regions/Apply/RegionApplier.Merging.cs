@@ -71,8 +71,8 @@ internal sealed partial class RegionApplier
                 + $"cannot commit the merge that region {commit.Source.Id} prepared at entry {commit.Commit}, "
                 + $"because the state of that region on this store is {source?.ToString() ?? "unknown"}"
         );
-        var added = RegionTallies.Of(batch.ReadApplyState(commit.Source.Id));
-        _tally.AddVersions(added.Versions, added.OldestTs, added.NewestTs, index);
+        var added = MvccStatsUpdates.Of(batch.ReadApplyState(commit.Source.Id));
+        _mvccStats.AddVersions(added.Versions, added.OldestTs, added.NewestTs, index);
         var before = Region;
         Region = RegionState.Merge(source!.Region, Region, index);
         // Locks and Cleared don't cover the rows that come from the other region.

@@ -33,13 +33,13 @@ internal sealed partial class RegionApplier(
     private static readonly string _lockFamily = ColumnFamilies.NameOf(ColumnFamily.Lock);
     private static readonly string _writeFamily = ColumnFamilies.NameOf(ColumnFamily.Write);
 
-    private readonly NewLocks _newLocks = new();
+    private readonly UnflushedLocks _newLocks = new();
     private RaftTruncatedState _truncated = truncated;
     private bool _hasPutLocks;
-    private (ulong AppliedIndex, RaftTruncatedState Truncated, RegionTally Tally) _before;
+    private (ulong AppliedIndex, RaftTruncatedState Truncated, MvccStats MvccStats) _before;
 
     /// <summary>Loaded from the engine when the first entries are applied.</summary>
-    private RegionTally _tally = null!;
+    private MvccStats _mvccStats = null!;
 
     public Region Region { get; private set; } = region;
 
@@ -57,7 +57,7 @@ internal sealed partial class RegionApplier(
     internal LockTable? Locks { get; set; }
 
     /// <summary>The ranges without values. They are updated with every write before readers can see it.</summary>
-    public ClearedRanges Cleared { get; } = new();
+    public EmptyRangeCache Cleared { get; } = new();
 
     /// <summary>
     /// True if the region has written locks while <see cref="Locks"/> is null. Setting it would save writes.
@@ -83,9 +83,9 @@ internal sealed partial class RegionApplier(
     /// <param name="effects">Effects are added here, in order.</param>
     internal void Apply(IReadOnlyList<Entry> entries, IRegionBatch batch, List<ApplyEffect> effects)
     {
-        _before = (AppliedIndex, _truncated, _tally);
+        _before = (AppliedIndex, _truncated, _mvccStats);
         _newLocks.Mark();
-        _tally = new RegionTally(_tally ?? RegionTallies.Of(batch.ReadApplyState(Region.Id)));
+        _mvccStats = new MvccStats(_mvccStats ?? MvccStatsUpdates.Of(batch.ReadApplyState(Region.Id)));
         foreach (var entry in entries)
         {
             if (IsRemoved)
@@ -114,7 +114,7 @@ internal sealed partial class RegionApplier(
     /// </summary>
     public void RollBack()
     {
-        (AppliedIndex, _truncated, _tally) = _before;
+        (AppliedIndex, _truncated, _mvccStats) = _before;
         _newLocks.RollBack();
     }
 
@@ -131,7 +131,7 @@ internal sealed partial class RegionApplier(
             {
                 AppliedIndex = AppliedIndex,
                 TruncatedState = _truncated,
-                Tally = _tally,
+                MvccStats = _mvccStats,
             }
         );
     }
@@ -230,7 +230,7 @@ internal sealed partial class RegionApplier(
                     if (request.Put.Cf == _writeFamily)
                     {
                         Cleared.Written(request.Put.Key.Span, index);
-                        _tally.AddVersion(request.Put.Key.Span, index);
+                        _mvccStats.AddVersion(request.Put.Key.Span, index);
                     }
                     var size = request.Put.Key.Length + request.Put.Value.Length;
                     bytes += size;
@@ -251,25 +251,25 @@ internal sealed partial class RegionApplier(
                     bytes += request.Delete.Key.Length;
                     break;
                 case CmdType.DeleteRange:
-                    _tally.CountedSince = index;
+                    _mvccStats.CountedSince = index;
                     _newLocks.MoveTo(batch, _lockFamily);
                     // An empty end key represents the region's own end, which is the one that the epoch check above has
                     // confirmed.
                     batch.DeleteRange(request.DeleteRange.Cf, request.DeleteRange.StartKey, request.DeleteRange.EndKey);
-                    if (request.DeleteRange.CommitTs != 0 || request.DeleteRange.ErasedAt > Region.ErasedAt)
-                        NoteChangedHistory(index, WithErasure(request.DeleteRange), batch, effects);
+                    if (request.DeleteRange.CommitTs != 0 || request.DeleteRange.RangeDeletedAt > Region.RangeDeletedAt)
+                        NoteChangedHistory(index, WithRangeDeletion(request.DeleteRange), batch, effects);
                     if (request.DeleteRange.Cf == _lockFamily)
                         Locks?.DeleteRange(request.DeleteRange.StartKey, request.DeleteRange.EndKey);
                     break;
                 default:
                     throw new InvariantViolationException(
                         $"region {Region.Id}, entry {index}: request type {request.CmdType} is unknown: "
-                            + "a newer program may have written it"
+                            + "a newer release may have written it"
                     );
             }
         }
 
-        _tally.AddRows(stored, deleted);
+        _mvccStats.AddRows(stored, deleted);
         Written = new WrittenTotals(
             Written.Bytes + bytes,
             Written.Rows + command.Requests.Count,
@@ -289,25 +289,25 @@ internal sealed partial class RegionApplier(
             else
                 batch.Put(puts.Cf, row.Key, row.Value);
             if (puts.Cf == _writeFamily)
-                _tally.AddVersion(row.Key, index);
+                _mvccStats.AddVersion(row.Key, index);
             size += new RangeSize(row.Key.Length + row.Value.Length, 1);
         }
 
         return size;
     }
 
-    private Region WithErasure(DeleteRangeRequest range)
+    private Region WithRangeDeletion(DeleteRangeRequest range)
     {
-        var next = Erasures.Add(
+        var next = RangeDeletions.Add(
             Region,
-            new Erasure
+            new RangeDeletion
             {
                 StartKey = range.StartKey,
                 EndKey = range.EndKey,
                 Ts = range.CommitTs,
             }
         );
-        next.ErasedAt = Math.Max(next.ErasedAt, range.ErasedAt);
+        next.RangeDeletedAt = Math.Max(next.RangeDeletedAt, range.RangeDeletedAt);
         return next;
     }
 
@@ -364,7 +364,7 @@ internal sealed partial class RegionApplier(
             case AdminCmdType.FinishGc when Region.Id != MetaRegion.Id:
                 // GC has not seen the rows that a merge has added since it began.
                 if (Merge is null && Region.MergeIndex <= command.AdminRequest.GcResult.BeganAt)
-                    _tally.Collected(command.AdminRequest.GcResult);
+                    _mvccStats.Collected(command.AdminRequest.GcResult);
                 return;
             case AdminCmdType.ComputeHash when Region.Id != MetaRegion.Id:
                 // On some stores the target of the merge may already write to the range.
@@ -377,7 +377,7 @@ internal sealed partial class RegionApplier(
             default:
                 throw new InvariantViolationException(
                     $"region {Region.Id}, entry {entry.Index}: admin command {command.AdminRequest.CmdType} is "
-                        + "unknown: a newer program may have written it"
+                        + "unknown: a newer release may have written it"
                 );
         }
     }
@@ -417,7 +417,7 @@ internal sealed partial class RegionApplier(
         {
             _newLocks.MoveTo(batch, _lockFamily);
             batch.DeleteData(Region);
-            _tally.CountedSince = index;
+            _mvccStats.CountedSince = index;
             Locks?.DeleteRange(Region.StartKey, Region.EndKey);
         }
 
@@ -442,12 +442,12 @@ internal sealed partial class RegionApplier(
         }
 
         if (command.AdminRequest.Ingestion is { } ingestion)
-            NoteChangedHistory(entry.Index, Erasures.Add(Region, ingestion), batch, effects);
+            NoteChangedHistory(entry.Index, RangeDeletions.Add(Region, ingestion), batch, effects);
         var files = RaftCommandCodec.FilesOf(entry)!;
         Cleared.Clear(entry.Index);
         // Imports are for keys that had no values, so these rows turn no others into garbage.
         var stored = new RangeSize(files.RowBytes, files.Rows);
-        _tally.AddRows(stored, deletedRows: 0);
+        _mvccStats.AddRows(stored, deletedRows: 0);
         Written = Written with { Stored = Written.Stored + stored };
     }
 
@@ -488,7 +488,7 @@ internal sealed partial class RegionApplier(
                 continue;
             batch.PutRegionState(new RegionLocalState { State = PeerState.Normal, Region = part });
             var initial = RegionState.InitialApplyState();
-            initial.Tally = _tally.ForNewRegion();
+            initial.MvccStats = _mvccStats.ForNewRegion();
             batch.PutApplyState(part.Id, initial);
             created.Add(part);
         }

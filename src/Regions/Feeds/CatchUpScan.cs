@@ -23,7 +23,7 @@ internal sealed class CatchUpScan(
     /// <summary>The commit timestamps of the rows that were ingested since the checkpoint.</summary>
     private readonly ulong[] _ingested =
     [
-        .. region.Erasures.Where(e => subscription.Wants(e.Ts)).Select(e => e.IngestedTs),
+        .. region.RangeDeletions.Where(e => subscription.Wants(e.Ts)).Select(e => e.IngestedTs),
     ];
 
     private byte[] _start = subscription.Start.ToByteArray();
@@ -33,7 +33,7 @@ internal sealed class CatchUpScan(
     /// <returns>False if the scan has ended.</returns>
     public bool ReadSlice(Func<Row, int> emit, long unixMilliseconds)
     {
-        using var reader = new RowReader(snapshot, mode);
+        using var reader = new EventRowReader(snapshot, mode);
         // The range of an import was empty, and its rows may still be discarded.
         return subscription.IsRaw
             ? !region.IsImporting && ReadValues(reader, emit, unixMilliseconds)
@@ -43,7 +43,7 @@ internal sealed class CatchUpScan(
     public void Dispose() => snapshot.Dispose();
 
     /// <summary>Reads backwards, because a key's versions are stored with the newest one first.</summary>
-    private bool ReadVersions(RowReader reader, Func<Row, int> emit)
+    private bool ReadVersions(EventRowReader reader, Func<Row, int> emit)
     {
         using var cursor = snapshot.OpenCursor(ColumnFamily.Write, _start, _end, fillCache: false);
         var records = 0;
@@ -64,7 +64,7 @@ internal sealed class CatchUpScan(
     }
 
     /// <returns>The size of the rows that were forwarded.</returns>
-    private int ReadVersion(IRangeCursor cursor, ulong commitTs, RowReader reader, Func<Row, int> emit)
+    private int ReadVersion(IRangeCursor cursor, ulong commitTs, EventRowReader reader, Func<Row, int> emit)
     {
         var record = WriteRecord.Decode(cursor.Key, cursor.Value);
         if (!record.ChangesData || (region.IsImporting && record.StartTs == region.ImportId))
@@ -77,7 +77,9 @@ internal sealed class CatchUpScan(
         // The row was ingested after its commit timestamp. So it counts as committed when it was ingested, unless a
         // newer version hid it then.
         var bytes = 0;
-        foreach (var ingestedAt in Erasures.IngestionsOf(region, key.ToArray(), commitTs).Where(subscription.Wants))
+        foreach (
+            var ingestedAt in RangeDeletions.IngestionsOf(region, key.ToArray(), commitTs).Where(subscription.Wants)
+        )
         {
             if (!reader.IsValueAt(key, commitTs, ingestedAt))
                 continue;
@@ -89,7 +91,7 @@ internal sealed class CatchUpScan(
         return bytes;
     }
 
-    private bool ReadValues(RowReader reader, Func<Row, int> emit, long unixMilliseconds)
+    private bool ReadValues(EventRowReader reader, Func<Row, int> emit, long unixMilliseconds)
     {
         using var cursor = snapshot.OpenCursor(ColumnFamily.Default, _start, _end, fillCache: false);
         var records = 0;

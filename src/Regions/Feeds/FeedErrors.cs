@@ -20,6 +20,6 @@ internal static class FeedErrors
     public static Error Collected(ulong safePoint) =>
         new() { HistoryLost = $"old versions were removed up to timestamp {safePoint}, the region's safe point" };
 
-    public static Error Erased(ulong timestamp) =>
+    public static Error RangeDeleted(ulong timestamp) =>
         new() { HistoryLost = $"old versions in a range of keys were deleted or added at timestamp {timestamp}" };
 }

@@ -13,7 +13,8 @@ namespace TiKvActors.Regions.Feeds;
 /// <see cref="Work"/> until that has nothing left to do. Deterministic; not thread-safe; may wait for disk I/O. Compare
 /// TiKV's components/cdc/src/endpoint.rs.
 /// </summary>
-internal sealed class FeedHub(IFeedHost host, ChangeTap tap, StreamTotals totals, FeedSettings settings) : IDisposable
+internal sealed class FeedHub(IFeedHost host, ChangeObserver tap, FeedStreamTotals totals, FeedSettings settings)
+    : IDisposable
 {
     /// <summary>The number of calls of <see cref="Tick"/> in <see cref="FeedSettings.ProgressInterval"/>.</summary>
     public const int TicksPerInterval = 20;
@@ -25,7 +26,7 @@ internal sealed class FeedHub(IFeedHost host, ChangeTap tap, StreamTotals totals
     private readonly Dictionary<ulong, RegionFeed> _feeds = [];
 
     /// <summary>The windows whose subscriptions are not all live, in scheduling order.</summary>
-    private readonly Queue<Window> _starting = [];
+    private readonly Queue<FlowControlWindow> _starting = [];
     private KeyKind _keyKind;
     private long _ticks;
 
@@ -145,7 +146,7 @@ internal sealed class FeedHub(IFeedHost host, ChangeTap tap, StreamTotals totals
             : FeedErrors.Busy($"the store already has {totals.Subscriptions} subscriptions");
     }
 
-    private Error? Register(Window window, ChangeDataRequest request)
+    private Error? Register(FlowControlWindow window, ChangeDataRequest request)
     {
         var regionId = request.RegionId;
         var version = request.RegionEpoch?.Version;
@@ -208,7 +209,7 @@ internal sealed class FeedHub(IFeedHost host, ChangeTap tap, StreamTotals totals
         foreach (var batch in batches)
         {
             using var snapshot = batch.Snapshot;
-            using var reader = new RowReader(snapshot, host.Mode);
+            using var reader = new EventRowReader(snapshot, host.Mode);
             if (
                 _feeds.TryGetValue(batch.Region.Id, out var feed)
                 && Reading(() => feed.Publish(batch, reader)) is { } error
@@ -239,13 +240,13 @@ internal sealed class FeedHub(IFeedHost host, ChangeTap tap, StreamTotals totals
             var window = _starting.Dequeue();
             if (window.Starting is not { } subscription)
                 continue;
-            var canGoOn =
+            var canProceed =
                 (window.HasRoomForScan || subscription.Options.SkipsCatchUp)
                 && subscription.Feed.AppliedIndex >= subscription.Options.MinAppliedIndex;
-            if (canGoOn)
+            if (canProceed)
                 window.ScannedAt = now;
             Error? error = null;
-            if (canGoOn)
+            if (canProceed)
                 error = Reading(() => CatchUp(subscription));
             else if (subscription.HasBegun && now - window.ScannedAt > settings.MaxScanPause)
                 error = FeedErrors.Congested(subscription.Id.RegionId);
@@ -253,7 +254,7 @@ internal sealed class FeedHub(IFeedHost host, ChangeTap tap, StreamTotals totals
                 subscription.Stop(error);
             if (window.Starting is not null)
                 _starting.Enqueue(window);
-            if (canGoOn)
+            if (canProceed)
                 return true;
         }
 
@@ -301,9 +302,9 @@ internal sealed class FeedHub(IFeedHost host, ChangeTap tap, StreamTotals totals
     {
         if (subscription.CheckpointTs < region.GcSafePoint)
             return FeedErrors.Collected(region.GcSafePoint);
-        var erasedAt = Erasures.LastIn(region, subscription.Start, subscription.End);
-        return erasedAt > Math.Max(subscription.CheckpointTs, subscription.Options.KnownErasureTs)
-            ? FeedErrors.Erased(erasedAt)
+        var rangeDeletedAt = RangeDeletions.LastIn(region, subscription.Start, subscription.End);
+        return rangeDeletedAt > Math.Max(subscription.CheckpointTs, subscription.Options.KnownRangeDeletionTs)
+            ? FeedErrors.RangeDeleted(rangeDeletedAt)
             : null;
     }
 

@@ -13,7 +13,7 @@ internal interface IFeedClient
 }
 
 /// <summary>What the streams of a hub share. Other threads may read the numbers.</summary>
-internal sealed class StreamTotals
+internal sealed class FeedStreamTotals
 {
     public int Subscriptions { get; set; }
 
@@ -27,14 +27,14 @@ internal sealed class StreamTotals
 }
 
 /// <summary>A client's stream. It serves its windows round-robin, with one message in flight at a time.</summary>
-internal sealed class FeedStream(IFeedClient client, StreamTotals totals, FeedSettings settings)
+internal sealed class FeedStream(IFeedClient client, FeedStreamTotals totals, FeedSettings settings)
 {
     private const int MaxWaitingWindows = 16;
 
     private readonly Dictionary<(ulong RegionId, ulong RequestId), Subscription> _subscriptions = [];
-    private readonly Dictionary<ulong, Window> _windows = [];
-    private readonly Queue<Window> _turns = [];
-    private readonly HashSet<Window> _inTurn = [];
+    private readonly Dictionary<ulong, FlowControlWindow> _windows = [];
+    private readonly Queue<FlowControlWindow> _turns = [];
+    private readonly HashSet<FlowControlWindow> _inTurn = [];
     private long? _sendingBytes;
     private bool _hasSent;
 
@@ -44,11 +44,12 @@ internal sealed class FeedStream(IFeedClient client, StreamTotals totals, FeedSe
     public long Bytes { get; private set; }
 
     /// <summary>Whether many windows are waiting to send.</summary>
-    public bool IsCrowded => _turns.Count >= MaxWaitingWindows;
+    public bool IsContended => _turns.Count >= MaxWaitingWindows;
 
-    public Window? FindWindow(ulong id) => _windows.GetValueOrDefault(id);
+    public FlowControlWindow? FindWindow(ulong id) => _windows.GetValueOrDefault(id);
 
-    public Window OpenWindow(ulong id) => FindWindow(id) ?? (_windows[id] = new Window(id, this, settings));
+    public FlowControlWindow OpenWindow(ulong id) =>
+        FindWindow(id) ?? (_windows[id] = new FlowControlWindow(id, this, settings));
 
     /// <param name="regionId">0 for all regions.</param>
     public List<Subscription> Find(ulong regionId, ulong requestId)
@@ -79,7 +80,7 @@ internal sealed class FeedStream(IFeedClient client, StreamTotals totals, FeedSe
     }
 
     /// <summary>Schedules a window if it has events to send, and removes it if it is unused.</summary>
-    public void Review(Window window)
+    public void Review(FlowControlWindow window)
     {
         if (window.IsUnused)
         {

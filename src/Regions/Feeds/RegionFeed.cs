@@ -13,14 +13,14 @@ namespace TiKvActors.Regions.Feeds;
 /// Compare TiKV's components/cdc/src/delegate.rs.
 /// </summary>
 /// <param name="appliedIndex">
-/// An applied index from after the <see cref="ChangeTap"/> began to watch the region.
+/// An applied index from after the <see cref="ChangeObserver"/> began to watch the region.
 /// </param>
 internal sealed class RegionFeed(Region region, ulong appliedIndex, ReadProgress progress)
 {
     private readonly RangeIndex<Subscription> _raw = new();
     private readonly RangeIndex<Subscription> _transactional = new();
     private readonly List<Subscription> _found = [];
-    private readonly Dictionary<RowShape, Row> _rows = [];
+    private readonly Dictionary<EventRowOptions, Row> _rows = [];
 
     /// <summary>A safe timestamp whose entries have not arrived yet.</summary>
     private ReadState? _awaited;
@@ -57,7 +57,7 @@ internal sealed class RegionFeed(Region region, ulong appliedIndex, ReadProgress
     }
 
     /// <returns>The error that ends the feed; null if it continues.</returns>
-    public Error? Publish(AppliedBatch batch, RowReader reader)
+    public Error? Publish(AppliedBatch batch, EventRowReader reader)
     {
         if (batch.Writes is null)
             return FeedErrors.Congested(Region.Id);
@@ -69,7 +69,7 @@ internal sealed class RegionFeed(Region region, ulong appliedIndex, ReadProgress
         if (batch.After != AppliedIndex)
             return FeedErrors.NotLeader(Region.Id);
         // An ingestion has no writes. Subscribers find its rows when they catch up.
-        if (batch.Region.Erasures.Any(e => e.IngestedTs != 0 && !Region.Erasures.Contains(e)))
+        if (batch.Region.RangeDeletions.Any(e => e.IngestedTs != 0 && !Region.RangeDeletions.Contains(e)))
             return FeedErrors.Congested(Region.Id);
 
         Region = batch.Region;
@@ -77,8 +77,8 @@ internal sealed class RegionFeed(Region region, ulong appliedIndex, ReadProgress
         foreach (var write in batch.Writes)
         {
             if (write.DeleteRange is { } range)
-                PublishRange(range, isRaw: !RowReader.IsInWriteFamily(write), batch, reader);
-            else if (!RowReader.IsInWriteFamily(write))
+                PublishRange(range, isRaw: !EventRowReader.IsInWriteFamily(write), batch, reader);
+            else if (!EventRowReader.IsInWriteFamily(write))
                 PublishRaw(write, batch, reader);
             else if (write.Put is { } put && _transactional.All.Count > 0)
                 PublishCommit(put, batch, reader);
@@ -119,7 +119,7 @@ internal sealed class RegionFeed(Region region, ulong appliedIndex, ReadProgress
         return isStalled;
     }
 
-    private void PublishCommit(PutRequest put, AppliedBatch batch, RowReader reader)
+    private void PublishCommit(PutRequest put, AppliedBatch batch, EventRowReader reader)
     {
         var commitTs = MvccKeys.TimestampOf(put.Key.Span);
         var key = MvccKeys.RegionKeyOf(put.Key.Span);
@@ -146,7 +146,7 @@ internal sealed class RegionFeed(Region region, ulong appliedIndex, ReadProgress
         }
     }
 
-    private void PublishRaw(Request write, AppliedBatch batch, RowReader reader)
+    private void PublishRaw(Request write, AppliedBatch batch, EventRowReader reader)
     {
         var key = (write.Put?.Key ?? write.Delete.Key).Span;
         _raw.Find(key, _found);
@@ -166,7 +166,7 @@ internal sealed class RegionFeed(Region region, ulong appliedIndex, ReadProgress
         }
     }
 
-    private void PublishRange(DeleteRangeRequest range, bool isRaw, AppliedBatch batch, RowReader reader)
+    private void PublishRange(DeleteRangeRequest range, bool isRaw, AppliedBatch batch, EventRowReader reader)
     {
         foreach (var subscription in (isRaw ? _raw : _transactional).All)
         {

@@ -15,7 +15,7 @@ namespace TiKvActors.Regions.Feeds;
 internal sealed class Subscription(
     ChangeDataRequest request,
     RegionFeed feed,
-    Window window,
+    FlowControlWindow window,
     ByteString start,
     ByteString end
 ) : IKeyRange
@@ -50,7 +50,7 @@ internal sealed class Subscription(
     /// <summary>False for TiKV's clients, which know no range deletions.</summary>
     public bool TakesRanges => request.Options is not null;
 
-    public RowShape Shape => new(!Options.KeysOnly, request.ExtraOp == ExtraOp.ReadOldValue);
+    public EventRowOptions Shape => new(!Options.KeysOnly, request.ExtraOp == ExtraOp.ReadOldValue);
 
     public bool HasBegun => _begunAt != ulong.MaxValue;
 
@@ -95,7 +95,7 @@ internal sealed class Subscription(
         }
         else if (_held is not null)
         {
-            var bytes = Window.MemoryOf(row);
+            var bytes = FlowControlWindow.MemoryOf(row);
             _held.Add(row);
             _heldBytes += bytes;
             window.Count(bytes);

@@ -13,7 +13,7 @@ internal sealed class PeerLiveness(StoreLiveness store, ulong regionId, ulong pe
     private readonly Lock _gate = new();
 
     /// <summary>It may have been made by an earlier incarnation of the peer.</summary>
-    private Promise? _promise = store.FindPromise(regionId, peerId);
+    private FollowerPromise? _promise = store.FindPromise(regionId, peerId);
     private Member[] _followers = [];
     private volatile bool _isDeposed;
 
@@ -95,5 +95,5 @@ internal sealed class PeerLiveness(StoreLiveness store, ulong regionId, ulong pe
             store.RemoveFollower(member.StoreId, member.Follower);
     }
 
-    private readonly record struct Member(Follower Follower, ulong StoreId, StorePair Pair);
+    private readonly record struct Member(Follower Follower, ulong StoreId, StoreSupportState Pair);
 }

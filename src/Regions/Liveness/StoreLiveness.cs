@@ -29,7 +29,7 @@ internal sealed class StoreLiveness(
 
     private readonly Lock _gate = new();
     private readonly SortedList<ulong, OtherStore> _stores = [];
-    private readonly Dictionary<(ulong RegionId, ulong PeerId), Promise> _promises = [];
+    private readonly Dictionary<(ulong RegionId, ulong PeerId), FollowerPromise> _promises = [];
 
     // The regions whose peers have yet to learn of a change.
     private readonly SortedSet<ulong> _followersToTell = [];
@@ -59,7 +59,7 @@ internal sealed class StoreLiveness(
                 return null;
             var store = StoreOf(storeId);
             store.TicksSinceSent = 0;
-            store.AwaitsAnswer = false;
+            store.AwaitsResponse = false;
             var heartbeat = store.Pair.MakeHeartbeat(now, WallTicks);
             store.Audit.AddTo(heartbeat);
             return heartbeat;
@@ -76,7 +76,7 @@ internal sealed class StoreLiveness(
             var isAccepted = store.Pair.Receive(heartbeat, now);
             if (!isAccepted)
                 return;
-            store.AwaitsAnswer |= wasSilent;
+            store.AwaitsResponse |= wasSilent;
             Release(store.Audit.Receive(heartbeat));
             FollowEpochs(storeId, store);
         }
@@ -104,7 +104,7 @@ internal sealed class StoreLiveness(
 
     private bool IsHeartbeatDue(OtherStore store)
     {
-        if (store.AwaitsAnswer || store.Audit.HasOutput)
+        if (store.AwaitsResponse || store.Audit.HasOutput)
             return true;
 
         // An unresponsive store gets heartbeats only while leaders here need it, so one that was removed is left alone.
@@ -169,7 +169,7 @@ internal sealed class StoreLiveness(
     {
         if (_stores.TryGetValue(storeId, out var known))
             return known;
-        var store = new OtherStore(new StorePair(config, incarnation), new PromiseAudit(config));
+        var store = new OtherStore(new StoreSupportState(config, incarnation), new StalePromiseDetector(config));
         _stores.Add(storeId, store);
         return store;
     }
@@ -178,21 +178,21 @@ internal sealed class StoreLiveness(
 
     internal long WallTicks => wallTicks();
 
-    internal Promise? FindPromise(ulong regionId, ulong peerId)
+    internal FollowerPromise? FindPromise(ulong regionId, ulong peerId)
     {
         lock (_gate)
             return _promises.GetValueOrDefault((regionId, peerId));
     }
 
     /// <returns>Null if this store doesn't support the leader's.</returns>
-    internal Promise? MakePromise(Follower follower, ulong leaderId, ulong leaderStoreId)
+    internal FollowerPromise? MakePromise(Follower follower, ulong leaderId, ulong leaderStoreId)
     {
         lock (_gate)
         {
             EndPromise(follower.RegionId, follower.PeerId);
             if (!_stores.TryGetValue(leaderStoreId, out var store) || store.GivenEpoch == 0)
                 return null;
-            var promise = new Promise(follower, leaderId, leaderStoreId, store.GivenEpoch);
+            var promise = new FollowerPromise(follower, leaderId, leaderStoreId, store.GivenEpoch);
             _promises.Add((follower.RegionId, follower.PeerId), promise);
             store.Audit.Promised.Add(follower);
             return promise;
@@ -210,7 +210,7 @@ internal sealed class StoreLiveness(
         }
     }
 
-    internal StorePair AddFollower(ulong storeId, Follower follower)
+    internal StoreSupportState AddFollower(ulong storeId, Follower follower)
     {
         lock (_gate)
         {
@@ -226,7 +226,7 @@ internal sealed class StoreLiveness(
             _stores[storeId].Audit.Led.Remove(follower);
     }
 
-    private sealed record OtherStore(StorePair Pair, PromiseAudit Audit)
+    private sealed record OtherStore(StoreSupportState Pair, StalePromiseDetector Audit)
     {
         // The epochs on which the peers here have been told to rely.
         public ulong GivenEpoch { get; set; }
@@ -237,12 +237,12 @@ internal sealed class StoreLiveness(
         public long TicksSinceSent { get; set; }
 
         /// <summary>True if the store has sent a heartbeat after being unresponsive.</summary>
-        public bool AwaitsAnswer { get; set; }
+        public bool AwaitsResponse { get; set; }
     }
 }
 
 /// <summary>A follower's promise not to campaign or vote. Thread-safe.</summary>
-internal sealed record Promise(Follower Follower, ulong LeaderId, ulong LeaderStoreId, ulong Epoch)
+internal sealed record FollowerPromise(Follower Follower, ulong LeaderId, ulong LeaderStoreId, ulong Epoch)
 {
     private volatile bool _holds = true;
 

@@ -31,7 +31,7 @@ internal static class MetaStateMachine
             MetaCommand.KindOneofCase.DeleteSnapshots => Delete(command.DeleteSnapshots, rows),
             MetaCommand.KindOneofCase.PutRecord => Put(command.PutRecord, rows),
             _ => throw new InvariantViolationException(
-                "the kind of a command of the meta group is unknown: a newer program may have written it"
+                "the kind of a command of the meta group is unknown: a newer release may have written it"
             ),
         };
 
@@ -48,8 +48,8 @@ internal static class MetaStateMachine
     {
         var id = append.PersistenceId;
         var events = append.Events;
-        if (WhyInvalid(events) is { } why)
-            return Invalid(why);
+        if (Validate(events) is { } reason)
+            return Invalid(reason);
         var head = HeadOf(id, rows);
         if (events[0].SequenceNr != head.Highest + 1)
             return events.All(e => IsStored(id, e, head, rows))
@@ -62,7 +62,7 @@ internal static class MetaStateMachine
         return Done();
     }
 
-    private static string? WhyInvalid(IList<MetaEvent> events)
+    private static string? Validate(IList<MetaEvent> events)
     {
         if (events.Count == 0)
             return "the write has no events";
@@ -199,7 +199,7 @@ internal static class MetaStateMachine
     private static MetaResult Done(bool duplicate = false) =>
         new() { Done = new Result.Done { Duplicate = duplicate } };
 
-    private static MetaResult Invalid(string why) => new() { Invalid = new Result.Invalid { Why = why } };
+    private static MetaResult Invalid(string reason) => new() { Invalid = new Result.Invalid { Reason = reason } };
 
     private static MetaResult Fenced(string id, long refused, MetaJournalHead head, IMetaRows rows) =>
         new()

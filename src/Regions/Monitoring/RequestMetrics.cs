@@ -20,7 +20,7 @@ internal sealed class RequestMetrics : IDisposable
 
     private static readonly Histogram<double> _duration = NewHistogram(
         "tikv.grpc.msg.duration",
-        "Time from the arrival of a client's request to its answer",
+        "Time from the arrival of a client's request to its response",
         5e-5,
         20
     );
@@ -71,13 +71,13 @@ internal sealed class RequestMetrics : IDisposable
             "tikv.requests",
             () => _nodes.Keys.SelectMany(node => node.ObserveResults()),
             unit: null,
-            "Answered requests of clients"
+            "Completed client requests"
         );
         _meter.CreateObservableCounter(
             "tikv.grpc.msg.fail",
             () => _nodes.Keys.SelectMany(node => node.ObserveFailures()),
             unit: null,
-            "Requests of clients that got a region error or were refused"
+            "Client requests that got a region error or were refused"
         );
     }
 

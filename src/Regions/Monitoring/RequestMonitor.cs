@@ -69,22 +69,22 @@ internal sealed class RequestMonitor : IDisposable
     /// <summary>Starts monitoring a request. <see cref="End"/> has to follow when it is answered.</summary>
     /// <param name="arrivedAt">A timestamp of <see cref="Time"/>.</param>
     /// <returns>Null if the request is not monitored: it is internal, or is not about data.</returns>
-    public WatchedRequest? Begin(IRegionRequest request, long arrivedAt)
+    public MonitoredRequest? Begin(IRegionRequest request, long arrivedAt)
     {
         if (request.Context?.Sender == RequestSender.Node || RequestKind.Of(request) is not { } kind)
             return null;
         var trace = RequestTrace.IsEnabled ? StartTrace(kind, request.Context, arrivedAt) : null;
-        return new WatchedRequest(request, kind, new RequestTimeline(Time, arrivedAt, trace));
+        return new MonitoredRequest(request, kind, new RequestTimeline(Time, arrivedAt, trace));
     }
 
-    public void End(WatchedRequest watched, IMessage response)
+    public void End(MonitoredRequest watched, IMessage response)
     {
         var (request, kind, timeline) = watched;
         timeline.End();
         var result = RequestResult.Of(response);
         var seconds = timeline.Seconds;
         // A routed request counts on the node that routes it, but only its parts pass the stages of a region.
-        if (request.Context?.Sender != RequestSender.RoutedPart)
+        if (request.Context?.Sender != RequestSender.LocalSubrequest)
         {
             (kind.IsWrite ? _writes : _reads).Add(seconds);
             if (result.IsFailure)
@@ -112,7 +112,7 @@ internal sealed class RequestMonitor : IDisposable
             context is { TraceParent.Length: > 0 }
             && ActivityContext.TryParse(context.TraceParent, traceState: null, isRemote: true, out parent)
                 ? parent.TraceFlags.HasFlag(ActivityTraceFlags.Recorded)
-                : context?.Sender != RequestSender.RoutedPart
+                : context?.Sender != RequestSender.LocalSubrequest
                     && Random.Shared.NextDouble() < _settings.TraceSampleRatio;
         return isSampled
             ? RequestTrace.Start(
@@ -125,7 +125,7 @@ internal sealed class RequestMonitor : IDisposable
             : null;
     }
 
-    private SlowRequest Describe(WatchedRequest watched, RequestResult result)
+    private SlowRequest Describe(MonitoredRequest watched, RequestResult result)
     {
         var (request, kind, timeline) = watched;
         var (key, startTs) = kind.SubjectOf(request);
@@ -154,4 +154,4 @@ internal sealed class RequestMonitor : IDisposable
 }
 
 /// <summary>A request between <see cref="RequestMonitor.Begin"/> and <see cref="RequestMonitor.End"/>.</summary>
-internal readonly record struct WatchedRequest(IRegionRequest Request, RequestKind Kind, RequestTimeline Timeline);
+internal readonly record struct MonitoredRequest(IRegionRequest Request, RequestKind Kind, RequestTimeline Timeline);

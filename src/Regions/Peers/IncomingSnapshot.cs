@@ -138,10 +138,10 @@ internal sealed class IncomingSnapshot(Replica replica, RaftNode raft, PeerReque
         {
             HardState = ready.HardState,
             Snapshot = new RaftTruncatedState { Index = metadata.Index, Term = metadata.Term },
-            Tally = data.Tally,
+            MvccStats = data.MvccStats,
         };
         // What this store knows about the rows that are replaced doesn't apply to the new ones.
-        record.Tally?.CountedSince = metadata.Index;
+        record.MvccStats?.CountedSince = metadata.Index;
         replica.Out.Install = new InstallTask(record, region, pulled);
     }
 

@@ -85,7 +85,7 @@ internal sealed class LeadershipTransfer(Replica replica, RaftNode raft, PeerReq
     /// responds it continues leading, and serves what it can. The voters are tried in id order, so two damaged replicas
     /// can't keep a good one out.
     /// </summary>
-    public void StepAside()
+    public void YieldLeadership()
     {
         if (!raft.IsLeader || raft.IsTransferring)
             return;

@@ -13,7 +13,7 @@ internal sealed class LogCompaction(
     RaftNode raft,
     LogSegments segments,
     PeerMerge merge,
-    LogSpace logSpace
+    RaftLogSpace logSpace
 )
 {
     /// <summary>No compaction that is applied has removed entries above this index from any replica's log.</summary>

@@ -29,7 +29,7 @@ internal sealed class OutgoingSnapshots(Replica replica, RaftNode raft, PeerConf
     private readonly SortedList<ulong, Request> _requests = [];
 
     /// <summary>A delegate's response to the last request, by the follower's id.</summary>
-    private readonly Dictionary<ulong, DelegatedSnapshot> _answers = [];
+    private readonly Dictionary<ulong, DelegatedSnapshot> _responses = [];
 
     private ulong _lastNumber;
 
@@ -46,13 +46,13 @@ internal sealed class OutgoingSnapshots(Replica replica, RaftNode raft, PeerConf
     /// <see cref="PeerOutput.SnapshotRequests"/>.
     /// </summary>
     /// <param name="region">The region as of <paramref name="index"/>; null if the snapshot could not be made.</param>
-    public void Provide(ulong to, Region? region, ulong index, RegionTally? tally = null)
+    public void Provide(ulong to, Region? region, ulong index, MvccStats? stats = null)
     {
-        OnMade(to, region, index, tally);
-        Announce(to, region, index, tally);
+        OnMade(to, region, index, stats);
+        Announce(to, region, index, stats);
     }
 
-    private void Announce(ulong to, Region? region, ulong index, RegionTally? tally)
+    private void Announce(ulong to, Region? region, ulong index, MvccStats? stats)
     {
         if (region is null || raft.TermAt(index) is not { } term)
         {
@@ -70,7 +70,7 @@ internal sealed class OutgoingSnapshots(Replica replica, RaftNode raft, PeerConf
                     Term = term,
                     ConfState = RegionState.ToConfState(region),
                 },
-                Data = new RaftSnapshotData { Region = region, Tally = tally }.ToByteString(),
+                Data = new RaftSnapshotData { Region = region, MvccStats = stats }.ToByteString(),
             }
         );
     }
@@ -100,15 +100,15 @@ internal sealed class OutgoingSnapshots(Replica replica, RaftNode raft, PeerConf
             .FirstOrDefault(p => p is not null && topology.ShareSite(p.StoreId, follower.StoreId));
         if (near is null)
             return false;
-        var question = new DelegatedSnapshot
+        var query = new DelegatedSnapshot
         {
             ForPeerId = to,
             Term = raft.Term,
             Number = ++_lastNumber,
             Index = raft.AppliedIndex,
         };
-        _requests[to] = new Request(near, question);
-        Send(near, question);
+        _requests[to] = new Request(near, query);
+        Send(near, query);
         return true;
     }
 
@@ -123,7 +123,7 @@ internal sealed class OutgoingSnapshots(Replica replica, RaftNode raft, PeerConf
             var to = _requests.Keys[i];
             var request = _requests.Values[i];
             if (
-                request.Question.Term != raft.Term
+                request.Delegation.Term != raft.Term
                 || !raft.Followers.Any(f => f.Id == to && f.State != ReplicationState.Replicate)
             )
                 _requests.RemoveAt(i);
@@ -135,7 +135,7 @@ internal sealed class OutgoingSnapshots(Replica replica, RaftNode raft, PeerConf
                 if (request.WaitedTicks > MaxElectionTimeouts * config.Raft.ElectionTimeoutTicks + topology.ExtraTicks)
                     End(request, delivered: false);
                 else
-                    Send(request.Delegate, request.Question);
+                    Send(request.Delegate, request.Delegation);
             }
         }
     }
@@ -145,85 +145,89 @@ internal sealed class OutgoingSnapshots(Replica replica, RaftNode raft, PeerConf
         if (message.Term != raft.Term)
             return;
         if (message.State == DelegatedSnapshot.Types.State.Wanted)
-            Answer(from, message);
+            Respond(from, message);
         else if (
             _requests.TryGetValue(message.ForPeerId, out var request)
             && !request.HasEnded
-            && Matches(message, request.Question)
+            && Matches(message, request.Delegation)
         )
-            OnAnswer(request, message);
+            OnResponse(request, message);
     }
 
     /// <param name="region">Null if the snapshot could not be made.</param>
-    private void OnMade(ulong to, Region? region, ulong index, RegionTally? tally)
+    private void OnMade(ulong to, Region? region, ulong index, MvccStats? stats)
     {
-        if (!_answers.TryGetValue(to, out var answer))
+        if (!_responses.TryGetValue(to, out var response))
             return;
         var state = region is null ? DelegatedSnapshot.Types.State.Failed : DelegatedSnapshot.Types.State.Offered;
-        _answers[to] = new DelegatedSnapshot(answer)
+        _responses[to] = new DelegatedSnapshot(response)
         {
             State = state,
             Region = region,
             Index = index,
-            Tally = tally,
+            MvccStats = stats,
         };
     }
 
     private void OnEnded(ulong to, bool delivered)
     {
         var state = delivered ? DelegatedSnapshot.Types.State.Delivered : DelegatedSnapshot.Types.State.Failed;
-        if (_answers.TryGetValue(to, out var answer))
-            _answers[to] = new DelegatedSnapshot(answer) { State = state, Region = null };
+        if (_responses.TryGetValue(to, out var response))
+            _responses[to] = new DelegatedSnapshot(response) { State = state, Region = null };
     }
 
     /// <summary>
     /// Discards the offers, because a peer hears nothing of them while it installs a snapshot itself.
     /// </summary>
-    public void OnSnapshotInstalled() => _answers.Clear();
+    public void OnSnapshotInstalled() => _responses.Clear();
 
     private static bool Matches(DelegatedSnapshot a, DelegatedSnapshot b) => (a.Term, a.Number) == (b.Term, b.Number);
 
-    private void Answer(Protocol.Metapb.Peer leader, DelegatedSnapshot question)
+    private void Respond(Protocol.Metapb.Peer leader, DelegatedSnapshot query)
     {
         if (
-            _answers.TryGetValue(question.ForPeerId, out var known)
-            && known.Term == question.Term
-            && known.Number >= question.Number
+            _responses.TryGetValue(query.ForPeerId, out var known)
+            && known.Term == query.Term
+            && known.Number >= query.Number
         )
         {
             if (known.State != DelegatedSnapshot.Types.State.Wanted)
                 Send(leader, known);
         }
-        else if (raft.AppliedIndex >= question.Index)
+        else if (raft.AppliedIndex >= query.Index)
         {
-            _answers[question.ForPeerId] = question;
+            _responses[query.ForPeerId] = query;
             replica.Out.SnapshotRequests =
             [
                 .. replica.Out.SnapshotRequests,
-                new SnapshotRequest(question.ForPeerId, question.Index),
+                new SnapshotRequest(query.ForPeerId, query.Index),
             ];
         }
     }
 
-    private void OnAnswer(Request request, DelegatedSnapshot answer)
+    private void OnResponse(Request request, DelegatedSnapshot response)
     {
-        if (answer.State != DelegatedSnapshot.Types.State.Offered)
+        if (response.State != DelegatedSnapshot.Types.State.Offered)
         {
             End(
                 request,
-                delivered: answer.State == DelegatedSnapshot.Types.State.Delivered
-                    && answer.Index == request.OfferedIndex
+                delivered: response.State == DelegatedSnapshot.Types.State.Delivered
+                    && response.Index == request.OfferedIndex
             );
             return;
         }
 
-        if (request.OfferedIndex == 0 && answer.Index >= request.Question.Index && answer.Index <= raft.AppliedIndex)
+        if (
+            request.OfferedIndex == 0
+            && response.Index >= request.Delegation.Index
+            && response.Index <= raft.AppliedIndex
+        )
         {
-            request.OfferedIndex = answer.Index;
-            Announce(answer.ForPeerId, answer.Region, answer.Index, answer.Tally);
+            request.OfferedIndex = response.Index;
+            Announce(response.ForPeerId, response.Region, response.Index, response.MvccStats);
         }
 
-        if (answer.Index == request.OfferedIndex)
+        if (response.Index == request.OfferedIndex)
             request.WaitedTicks = 0;
     }
 
@@ -233,7 +237,7 @@ internal sealed class OutgoingSnapshots(Replica replica, RaftNode raft, PeerConf
     private void End(Request request, bool delivered)
     {
         request.HasEnded = true;
-        raft.ReportSnapshot(request.Question.ForPeerId, delivered);
+        raft.ReportSnapshot(request.Delegation.ForPeerId, delivered);
     }
 
     private void Send(Protocol.Metapb.Peer to, DelegatedSnapshot message) =>
@@ -248,7 +252,7 @@ internal sealed class OutgoingSnapshots(Replica replica, RaftNode raft, PeerConf
             }
         );
 
-    private sealed record Request(Protocol.Metapb.Peer Delegate, DelegatedSnapshot Question)
+    private sealed record Request(Protocol.Metapb.Peer Delegate, DelegatedSnapshot Delegation)
     {
         public int WaitedTicks { get; set; }
 

@@ -74,7 +74,7 @@ internal sealed class Peer
         OutgoingSnapshots = new OutgoingSnapshots(Replica, Raft, config, store.Topology);
         _sender = new RaftSender(Replica, Raft, OutgoingSnapshots, initial.Segments);
         Storage = new PeerStorage(Replica, Raft, _sender, initial);
-        _backlog = new PeerBacklog(Raft, store.Pressure, Storage.Segments, store.LogSpace);
+        _backlog = new PeerBacklog(Raft, store.Pressure, Storage.Segments, store.RaftLogSpace);
         Validator = new RequestValidator(Replica, Raft);
         Requests = new PeerRequests(Replica, Raft, Validator, _sender, store, random);
         IncomingSnapshot = new IncomingSnapshot(Replica, Raft, Requests);
@@ -83,7 +83,7 @@ internal sealed class Peer
         Split = new PeerSplit(Replica, Validator, Requests.Proposer);
         Merge = new PeerMerge(Replica, Raft, Validator, Requests.Proposer, Removal, initial.Merge);
         Membership = new PeerMembership(Replica, Raft, Requests.Proposer, Merge);
-        Compaction = new LogCompaction(Replica, Raft, Storage.Segments, Merge, store.LogSpace);
+        Compaction = new LogCompaction(Replica, Raft, Storage.Segments, Merge, store.RaftLogSpace);
     }
 
     public RaftNode Raft { get; }
@@ -153,11 +153,11 @@ internal sealed class Peer
     }
 
     /// <summary>Gives up the peer's leadership and quotas, and fails all requests that still wait.</summary>
-    internal void Stop(string why)
+    internal void Stop(string reason)
     {
         Liveness.StepDown();
         _backlog.Stop();
-        Requests.FailAll(why);
+        Requests.FailAll(reason);
     }
 
     public void Submit(RegionRequest request, TimeSpan now) => Submit(request, now, wasThrottled: false);
@@ -179,7 +179,7 @@ internal sealed class Peer
             return;
         }
 
-        Raft.HurryElection(now);
+        Raft.ExpediteElection(now);
         if (request.Deadline <= now)
         {
             Replica.Reply(request, RegionErrors.DeadlineExceeded());
@@ -201,8 +201,8 @@ internal sealed class Peer
                 Requests.Reads.Submit(read);
                 break;
             case WriteRequest or LatchedRequest or MetaWriteRequest:
-                var mayGoOn = wasThrottled || Requests.Throttle.Admit(request, now);
-                if (mayGoOn)
+                var mayProceed = wasThrottled || Requests.Throttle.Admit(request, now);
+                if (mayProceed)
                     Requests.SubmitWrite(request);
                 break;
             case SplitRequest split:
@@ -232,7 +232,7 @@ internal sealed class Peer
                 Requests.Proposer.Propose([hash], new RaftCmdRequest { AdminRequest = command });
                 break;
             default:
-                throw new InvalidOperationException($"{request.GetType().Name} is no request of a region");
+                throw new InvalidOperationException($"{request.GetType().Name} is not a region request");
         }
     }
 
@@ -242,7 +242,7 @@ internal sealed class Peer
         switch (message)
         {
             case PeerMessage.IgnoreStores lost:
-                Membership.IgnoreStores(lost.Epoch, lost.StoreIds, lost.MinVersion, lost.IsHeir);
+                Membership.IgnoreStores(lost.Epoch, lost.StoreIds, lost.MinVersion, lost.IsSuccessor);
                 return true;
             case PeerMessage.GiveUp last:
                 Removal.GiveUp(last.Epoch);
@@ -310,7 +310,7 @@ internal sealed class Peer
     }
 
     /// <summary>
-    /// Returns the peer's part of a <see cref="Stores.ReplicaSurvey"/>. Followers of a hot region always lack the
+    /// Returns the peer's part of a <see cref="Stores.ReplicaAvailability"/>. Followers of a hot region always lack the
     /// newest entries, so one lags only if it lacks more than the leader keeps in memory.
     /// </summary>
     public Protocol.ReplicaReport Report()

@@ -5,13 +5,13 @@ namespace TiKvActors.Regions.Peers;
 
 /// <summary>
 /// Counts a peer's entries that wait for disk I/O in the <see cref="StorePressure"/>, and its whole log in the
-/// <see cref="LogSpace"/>.
+/// <see cref="RaftLogSpace"/>.
 /// </summary>
-internal sealed class PeerBacklog(RaftNode raft, StorePressure store, LogSegments log, LogSpace logSpace)
+internal sealed class PeerBacklog(RaftNode raft, StorePressure store, LogSegments log, RaftLogSpace logSpace)
 {
-    private readonly TallyShare _logBytes = new(logSpace.UsedBytes);
-    private readonly TallyShare _asLeader = new(store.LeaderBacklog);
-    private readonly TallyShare _asFollower = new(store.FollowerBacklog);
+    private readonly CounterContribution _logBytes = new(logSpace.UsedBytes);
+    private readonly CounterContribution _asLeader = new(store.LeaderBacklog);
+    private readonly CounterContribution _asFollower = new(store.FollowerBacklog);
     private bool _isStopped;
 
     /// <summary>

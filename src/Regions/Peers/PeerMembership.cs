@@ -60,18 +60,18 @@ internal sealed class PeerMembership(Replica replica, RaftNode raft, Proposer pr
     /// <param name="minVersion">
     /// The version that the region needs, so that PD and clients don't consider it older than the lost peers' reports.
     /// </param>
-    /// <param name="isHeir">True for the one learner that takes over a region without any voter.</param>
+    /// <param name="isSuccessor">True for the one learner that takes over a region without any voter.</param>
     public void IgnoreStores(
         RegionEpoch epoch,
         IReadOnlyCollection<ulong> storeIds,
         ulong minVersion,
-        bool isHeir = false
+        bool isSuccessor = false
     )
     {
         // Other learners don't help to elect the leader. It removes them.
         if (
             replica.State != PeerState.Normal
-            || (replica.Self.Role == PeerRole.Learner && !isHeir)
+            || (replica.Self.Role == PeerRole.Learner && !isSuccessor)
             || !epoch.Equals(replica.Region.RegionEpoch)
             || storeIds.Contains(replica.Config.StoreId)
             || replica.Region.IsMajority(p => !storeIds.Contains(p.StoreId))
@@ -83,7 +83,7 @@ internal sealed class PeerMembership(Replica replica, RaftNode raft, Proposer pr
         // A remaining learner may have entries that were committed by the lost voters alone, and so contradict the next
         // leader's log.
         var ignored = replica.Region.Peers.Where(p =>
-            p.Id != replica.Self.Id && (isHeir || storeIds.Contains(p.StoreId) || p.Role == PeerRole.Learner)
+            p.Id != replica.Self.Id && (isSuccessor || storeIds.Contains(p.StoreId) || p.Role == PeerRole.Learner)
         );
         raft.Ignore([.. ignored.Select(p => p.Id)]);
     }

@@ -69,7 +69,7 @@ internal static class PeerMessage
         RegionEpoch Epoch,
         IReadOnlyCollection<ulong> StoreIds,
         ulong MinVersion,
-        bool IsHeir
+        bool IsSuccessor
     );
 
     /// <summary>
@@ -156,7 +156,7 @@ internal static class PeerMessage
     public sealed record Hashed(ApplyEffect.HashWanted Wanted, ReplicaHash Hash, Exception? Failure);
 
     /// <param name="Region">The region as of <paramref name="Index"/>; null if there is no snapshot.</param>
-    internal sealed record SnapshotMade(ulong ToPeer, Region? Region, ulong Index, RegionTally? Tally = null);
+    internal sealed record SnapshotMade(ulong ToPeer, Region? Region, ulong Index, MvccStats? MvccStats = null);
 
     /// <summary>A snapshot for a follower was dropped.</summary>
     /// <param name="Succeeded">Whether the follower has pulled the last chunk.</param>
@@ -165,7 +165,7 @@ internal static class PeerMessage
     /// <summary>All rows of an announced snapshot are staged durably.</summary>
     public sealed record SnapshotStaged(RaftMessage Announcement);
 
-    public sealed record SnapshotPullFailed(RaftMessage Announcement, string Why);
+    public sealed record SnapshotPullFailed(RaftMessage Announcement, string Reason);
 }
 
 /// <summary>The response to <see cref="PeerMessage.GetStatus"/>.</summary>
@@ -206,10 +206,10 @@ internal sealed record PeerStatus(
 /// </summary>
 /// <param name="Timestamp">The timestamp of the <see cref="SafeTimestamps"/> round that needs the response.</param>
 /// <param name="Term">The term in which the leader was elected.</param>
-internal sealed record SafeTsQuestion(ulong RegionId, ulong Timestamp, ulong Term, ulong Bound);
+internal sealed record ResolveTsRequest(ulong RegionId, ulong Timestamp, ulong Term, ulong Bound);
 
 /// <summary>See <see cref="EntryApplier{TPeer}.Resolve"/>.</summary>
-internal sealed record SafeTsAnswer(SafeTsQuestion Question, Protocol.Kvrpcpb.ReadState Limit);
+internal sealed record ResolveTsResponse(ResolveTsRequest Request, Protocol.Kvrpcpb.ReadState Limit);
 
 /// <summary>A job that waits for disk I/O has failed.</summary>
 /// <param name="What">The name of the job in error messages.</param>

@@ -153,7 +153,7 @@ internal readonly record struct PeerReply(RegionRequest Request, Error? Error, o
                 read.Succeed((ulong)Result!);
                 break;
             case LatchedRequest latched when Result is ReadFailure failure:
-                latched.FailRead(failure.Why);
+                latched.FailRead(failure.Reason);
                 break;
             case LatchedRequest latched:
                 latched.Complete();

@@ -109,7 +109,7 @@ internal sealed class PeerReads(
     private void Add(ReadRequest read)
     {
         // The deletion's timestamp may be below the read's, so the read must not see the keys.
-        if (raft.IsLeader && scheduler.IsErasing && read.ReadTs is not (0 or ulong.MaxValue))
+        if (raft.IsLeader && scheduler.IsDeletingRange && read.ReadTs is not (0 or ulong.MaxValue))
         {
             replica.Reply(read, RegionErrors.ReadIndexNotReady(replica.Region.Id, "a range is being deleted"));
             return;
@@ -438,7 +438,8 @@ internal sealed class PeerReads(
     /// </summary>
     public void PublishProgress()
     {
-        var isIdle = CanResolve && raft.LastIndex == replica.AppliedIndex && scheduler.IsIdle && !scheduler.IsErasing;
+        var isIdle =
+            CanResolve && raft.LastIndex == replica.AppliedIndex && scheduler.IsIdle && !scheduler.IsDeletingRange;
         Progress.Publish(replica.Region, raft.Term, raft.LeaderId, replica.AppliedIndex, isIdle);
     }
 
@@ -471,6 +472,6 @@ internal sealed class PeerReads(
         /// <summary>Does nothing: the replica retries its request, or hears from a new leader.</summary>
         public override void Fail(Error error) { }
 
-        public override void FailRead(string why) { }
+        public override void FailRead(string reason) { }
     }
 }

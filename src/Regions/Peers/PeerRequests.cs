@@ -161,11 +161,11 @@ internal sealed class PeerRequests : IReplicatedRegion
     /// Fails every request that still waits, because the peer stops: its store is closing, or the peer is being
     /// destroyed or replaced by a snapshot.
     /// </summary>
-    public void FailAll(string why)
+    public void FailAll(string reason)
     {
         foreach (var request in TakeNeverProposed().Concat(Held.TakeAll()))
             _replica.Reply(request, RegionErrors.NotLeader(_replica.Region.Id, null));
-        Proposals.FailAll(why);
+        Proposals.FailAll(reason);
     }
 
     /// <summary>

@@ -1,6 +1,6 @@
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.RaftServerpb;
-using TiKvActors.Storage.Tables;
+using TiKvActors.Storage.Sst;
 
 namespace TiKvActors.Regions.Peers;
 

@@ -234,7 +234,7 @@ internal sealed class ProposalQueue(Replica replica, RaftNode raft, TxnScheduler
             case LatchedRequest latched:
                 scheduler.EndStep(latched, error);
                 return;
-            case LockTransfer transfer:
+            case PersistLocksRequest transfer:
                 scheduler.EndTransfer(transfer, error);
                 return;
             case SplitRequest or MergeRequest:
@@ -244,8 +244,8 @@ internal sealed class ProposalQueue(Replica replica, RaftNode raft, TxnScheduler
 
         if (error is null && request is WriteRequest written)
             scheduler.Written(written);
-        if (request is EraseRequest erasure)
-            scheduler.EndErasure(erasure);
+        if (request is RangeDeletionRequest rangeDeletion)
+            scheduler.EndRangeDeletion(rangeDeletion);
 
         replica.Reply(request, error, result);
     }
@@ -298,10 +298,10 @@ internal sealed class ProposalQueue(Replica replica, RaftNode raft, TxnScheduler
         }
     }
 
-    public void FailAll(string why)
+    public void FailAll(string reason)
     {
         foreach (var proposal in _proposals)
-            Settle(proposal, RegionErrors.UndeterminedResult(why));
+            Settle(proposal, RegionErrors.UndeterminedResult(reason));
         _proposals.Clear();
     }
 

@@ -100,7 +100,7 @@ internal sealed class Proposer(Replica replica, RaftNode raft, TxnScheduler sche
 
     /// <summary>Proposes to ingest the files of an upload, which this peer must have.</summary>
     /// <param name="ingestion">What watchers are told; null if an import has fenced the region.</param>
-    public ProposeResult ProposeIngestion(UploadRequest request, ImportedFiles files, Erasure? ingestion)
+    public ProposeResult ProposeIngestion(UploadRequest request, ImportedFiles files, RangeDeletion? ingestion)
     {
         scheduler.NoteUnknownWrites(request.CommitTs);
         var command = new RaftCmdRequest

@@ -19,7 +19,7 @@ internal static class ReadExecutor
     {
         try
         {
-            Answer(task, snapshot, clock);
+            Execute(task, snapshot, clock);
             return null;
         }
         catch (Exception e)
@@ -37,7 +37,7 @@ internal static class ReadExecutor
     }
 
     /// <summary>Answers a read. If the snapshot throws an exception, the read stays unanswered.</summary>
-    public static void Answer(ReadTask task, IDataSnapshot snapshot, MonotonicClock clock)
+    public static void Execute(ReadTask task, IDataSnapshot snapshot, MonotonicClock clock)
     {
         var began = clock.Now;
         task.Request.HasNextSlice = false;

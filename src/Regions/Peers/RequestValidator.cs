@@ -42,7 +42,9 @@ internal sealed class RequestValidator(Replica replica, RaftNode raft)
         var bytes = BytesOf(request);
         if (bytes > replica.Config.MaxEntryBytes)
             return RegionErrors.RaftEntryTooLarge(replica.Region.Id, (ulong)bytes, (ulong)replica.Config.MaxEntryBytes);
-        return DiskFull is { } why && AddsData(request) ? RegionErrors.DiskFull(replica.Config.StoreId, why) : null;
+        return DiskFull is { } reason && AddsData(request)
+            ? RegionErrors.DiskFull(replica.Config.StoreId, reason)
+            : null;
     }
 
     /// <summary>Checks again what may have changed in the region while the request waited.</summary>

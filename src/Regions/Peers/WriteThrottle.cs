@@ -12,7 +12,7 @@ internal sealed class WriteThrottle(Replica replica, ProposalQueue proposals, St
     /// <summary>Requests that have had no effect yet. The gateway limits their size.</summary>
     private readonly Queue<Waiting> _waiting = new();
 
-    private WritePace? _splitPace;
+    private WriteRateLimiter? _splitLimiter;
 
     /// <summary>The write pressure from an overdue split, from 0 to 1.</summary>
     public double SplitPressure { get; set; }
@@ -32,10 +32,10 @@ internal sealed class WriteThrottle(Replica replica, ProposalQueue proposals, St
             return false;
         }
 
-        var pace = SlowestPace();
-        var position = pace?.Enqueue(bytes, now) ?? 0;
-        var write = new Waiting(request, pace, position, now + replica.Config.MaxThrottleTime);
-        if (IsEmpty && MayGoOn(write, now))
+        var limiter = SlowestLimiter();
+        var position = limiter?.Enqueue(bytes, now) ?? 0;
+        var write = new Waiting(request, limiter, position, now + replica.Config.MaxThrottleTime);
+        if (IsEmpty && MayProceed(write, now))
             return true;
         request.Timeline?.Enter(RequestStage.Throttle);
         _waiting.Enqueue(write);
@@ -49,7 +49,7 @@ internal sealed class WriteThrottle(Replica replica, ProposalQueue proposals, St
     {
         while (_waiting.TryPeek(out var next))
         {
-            if (MayGoOn(next, now))
+            if (MayProceed(next, now))
                 return _waiting.Dequeue().Request;
             if (now < next.Until)
                 break;
@@ -69,21 +69,22 @@ internal sealed class WriteThrottle(Replica replica, ProposalQueue proposals, St
     private RegionRequest Withdraw()
     {
         var write = _waiting.Dequeue();
-        write.Pace?.Refund(write.Request.AddedBytes);
+        write.RateLimiter?.Refund(write.Request.AddedBytes);
         return write.Request;
     }
 
     /// <returns>Null without pressure, so that the peers of a store that keeps up share no lock.</returns>
-    private WritePace? SlowestPace()
+    private WriteRateLimiter? SlowestLimiter()
     {
         var ofStore = store.Level;
         if (SplitPressure > ofStore)
-            return _splitPace ??= new WritePace(() => SplitPressure);
-        return ofStore > 0 ? store.Pace : null;
+            return _splitLimiter ??= new WriteRateLimiter(() => SplitPressure);
+        return ofStore > 0 ? store.RateLimiter : null;
     }
 
-    private bool MayGoOn(Waiting write, TimeSpan now) =>
-        proposals.HasRoomFor(write.Request) && (write.Pace is null || write.Pace.IsDue(write.Position, now));
+    private bool MayProceed(Waiting write, TimeSpan now) =>
+        proposals.HasRoomFor(write.Request)
+        && (write.RateLimiter is null || write.RateLimiter.IsDue(write.Position, now));
 
     private void Refuse(RegionRequest request) => replica.Reply(request, replica.Busy(Reason()));
 
@@ -96,5 +97,10 @@ internal sealed class WriteThrottle(Replica replica, ProposalQueue proposals, St
             : $"{replica.RegionName} already has {proposals.PendingWriteBytes} bytes of waiting writes";
     }
 
-    private readonly record struct Waiting(RegionRequest Request, WritePace? Pace, double Position, TimeSpan Until);
+    private readonly record struct Waiting(
+        RegionRequest Request,
+        WriteRateLimiter? RateLimiter,
+        double Position,
+        TimeSpan Until
+    );
 }

@@ -17,7 +17,7 @@ internal sealed class CommitTimestamps(PeerConfig config, ProposedWrites propose
     private readonly Dictionary<LatchedRequest, ulong> _asyncCommits = new(ReferenceEqualityComparer.Instance);
     private ulong _highestReadTs;
     private ulong _termOfKnownReads;
-    private KnownWrites? _knownWrites;
+    private RecentWriteFilter? _knownWrites;
 
     /// <summary>No write record that this leader has not proposed itself has a higher timestamp.</summary>
     private ulong _highestUnknownTs;
@@ -34,7 +34,7 @@ internal sealed class CommitTimestamps(PeerConfig config, ProposedWrites propose
             : null;
 
     /// <returns>What the leader knows of write records; null until PD has issued a timestamp for the term.</returns>
-    public KnownWrites? KnownWritesIn(ulong term) => _termOfKnownReads == term ? _knownWrites : null;
+    public RecentWriteFilter? KnownWritesIn(ulong term) => _termOfKnownReads == term ? _knownWrites : null;
 
     /// <param name="term">
     /// The current term, in which this peer already led when it asked PD for <paramref name="timestamp"/>.
@@ -52,7 +52,7 @@ internal sealed class CommitTimestamps(PeerConfig config, ProposedWrites propose
     public void NoteUnknownWrites(ulong timestamp)
     {
         _highestUnknownTs = Math.Max(_highestUnknownTs, timestamp);
-        _knownWrites = new KnownWrites(proposed, _highestUnknownTs);
+        _knownWrites = new RecentWriteFilter(proposed, _highestUnknownTs);
     }
 
     /// <returns>

@@ -9,8 +9,8 @@ namespace TiKvActors.Regions.Scheduler;
 /// </summary>
 internal sealed class LockWaits
 {
-    private readonly Dictionary<ByteString, SortedSet<LockWait>> _byKey = [];
-    private readonly Dictionary<LatchedRequest, LockWait> _waits = new(ReferenceEqualityComparer.Instance);
+    private readonly Dictionary<ByteString, SortedSet<LockWaiter>> _byKey = [];
+    private readonly Dictionary<LatchedRequest, LockWaiter> _waits = new(ReferenceEqualityComparer.Instance);
     private long _lastNumber;
 
     public int Count => _waits.Count;
@@ -18,23 +18,23 @@ internal sealed class LockWaits
     /// <summary>The number of waits that have started.</summary>
     public long Begun => _lastNumber;
 
-    public IReadOnlyCollection<LockWait> All => _waits.Values;
+    public IReadOnlyCollection<LockWaiter> All => _waits.Values;
 
-    public LockWait Add(LatchedRequest request, LatchedStep.Wait wait, TimeSpan since, TimeSpan until)
+    public LockWaiter Add(LatchedRequest request, LatchedStep.Wait wait, TimeSpan since, TimeSpan until)
     {
-        var waiting = new LockWait(request, wait.Key, wait.StartTs, since, until, ++_lastNumber)
+        var waiting = new LockWaiter(request, wait.Key, wait.StartTs, since, until, ++_lastNumber)
         {
             LockTs = wait.LockTs,
         };
         _waits.Add(request, waiting);
         if (!_byKey.TryGetValue(wait.Key, out var queue))
-            _byKey.Add(wait.Key, queue = new SortedSet<LockWait>(LockWait.OldestFirst));
+            _byKey.Add(wait.Key, queue = new SortedSet<LockWaiter>(LockWaiter.OldestFirst));
         queue.Add(waiting);
         return waiting;
     }
 
     /// <summary>Removes and returns the wait of the oldest transaction that waits for the key.</summary>
-    public LockWait? TakeOldest(ByteString key) => _byKey.TryGetValue(key, out var queue) ? Remove(queue.Min!) : null;
+    public LockWaiter? TakeOldest(ByteString key) => _byKey.TryGetValue(key, out var queue) ? Remove(queue.Min!) : null;
 
     /// <summary>
     /// Records that the transaction with the start timestamp <paramref name="lockTs"/> now holds the lock on the key.
@@ -42,7 +42,7 @@ internal sealed class LockWaits
     /// <returns>
     /// All waits for the key, the oldest transaction first; empty if they were known to wait for this transaction.
     /// </returns>
-    public IReadOnlyList<LockWait> ChangeOwner(ByteString key, ulong lockTs)
+    public IReadOnlyList<LockWaiter> ChangeOwner(ByteString key, ulong lockTs)
     {
         if (!_byKey.TryGetValue(key, out var queue) || queue.All(w => w.LockTs == lockTs))
             return [];
@@ -51,7 +51,8 @@ internal sealed class LockWaits
         return [.. queue];
     }
 
-    public LockWait? Remove(LatchedRequest request) => _waits.TryGetValue(request, out var wait) ? Remove(wait) : null;
+    public LockWaiter? Remove(LatchedRequest request) =>
+        _waits.TryGetValue(request, out var wait) ? Remove(wait) : null;
 
     public void Clear()
     {
@@ -59,7 +60,7 @@ internal sealed class LockWaits
         _waits.Clear();
     }
 
-    private LockWait Remove(LockWait wait)
+    private LockWaiter Remove(LockWaiter wait)
     {
         _waits.Remove(wait.Request);
         var queue = _byKey[wait.Key];
@@ -72,7 +73,7 @@ internal sealed class LockWaits
 
 /// <param name="StartTs">The start timestamp of the transaction that waits.</param>
 /// <param name="Since">When the wait began, in monotonic time, like <paramref name="Until"/>.</param>
-internal sealed record LockWait(
+internal sealed record LockWaiter(
     LatchedRequest Request,
     ByteString Key,
     ulong StartTs,
@@ -84,8 +85,8 @@ internal sealed record LockWait(
     /// <summary>The start timestamp of the transaction that holds the lock.</summary>
     public required ulong LockTs { get; set; }
 
-    public static IComparer<LockWait> OldestFirst { get; } =
-        Comparer<LockWait>.Create(
+    public static IComparer<LockWaiter> OldestFirst { get; } =
+        Comparer<LockWaiter>.Create(
             (a, b) => a.StartTs != b.StartTs ? a.StartTs.CompareTo(b.StartTs) : a.Number.CompareTo(b.Number)
         );
 }

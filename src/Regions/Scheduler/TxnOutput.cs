@@ -6,9 +6,9 @@ namespace TiKvActors.Regions.Scheduler;
 internal sealed class TxnOutput
 {
     /// <summary>Lock waits that have started or continue, to report to the deadlock detector.</summary>
-    public List<LockWait> LockWaits { get; } = [];
+    public List<LockWaiter> LockWaits { get; } = [];
 
-    public List<LockWait> EndedLockWaits { get; } = [];
+    public List<LockWaiter> EndedLockWaits { get; } = [];
 
     /// <summary>
     /// True if PD should be asked for a timestamp; then call <see cref="TxnScheduler.TimestampIssued"/>. It is set
@@ -30,4 +30,4 @@ internal readonly record struct ReadTask(ReadRequest Request, Region Region);
 internal readonly record struct DecisionTask(LatchedRequest Request, Region Region);
 
 /// <summary>The result of a latched request whose keys could not be read.</summary>
-internal sealed record ReadFailure(string Why);
+internal sealed record ReadFailure(string Reason);

@@ -14,7 +14,7 @@ internal sealed partial class TxnScheduler
     private readonly LockWaits _lockWaits = new();
 
     // Requests that were woken and have not decided again yet, with their earlier wait.
-    private readonly Dictionary<LatchedRequest, LockWait> _woken = new(ReferenceEqualityComparer.Instance);
+    private readonly Dictionary<LatchedRequest, LockWaiter> _woken = new(ReferenceEqualityComparer.Instance);
     private int _ticksSinceWaitsReported;
 
     /// <summary>
@@ -23,7 +23,7 @@ internal sealed partial class TxnScheduler
     /// </summary>
     private readonly Dictionary<ByteString, int> _awaitingRetry = [];
 
-    public IReadOnlyCollection<LockWait> WaitsForLocks => _lockWaits.All;
+    public IReadOnlyCollection<LockWaiter> WaitsForLocks => _lockWaits.All;
 
     public long LockWaitsBegun => _lockWaits.Begun;
 
@@ -49,7 +49,7 @@ internal sealed partial class TxnScheduler
             Wake(wait);
     }
 
-    private void Wake(LockWait wait)
+    private void Wake(LockWaiter wait)
     {
         ReportEnd(wait);
         _woken.Add(wait.Request, wait);
@@ -94,7 +94,7 @@ internal sealed partial class TxnScheduler
     public void Tick(TimeSpan now)
     {
         EndTimestampWaits(_timestampWaits.TakeExpired(now), now);
-        RefuseExpiredErasures(now);
+        RefuseExpiredRangeDeletions(now);
         if (_lockWaits.Count == 0)
         {
             _awaitingRetry.Clear();
@@ -150,7 +150,7 @@ internal sealed partial class TxnScheduler
     /// <summary>
     /// Ends a wait without the lock. The request is answered with its last decision: that the key is locked.
     /// </summary>
-    private void EndWait(LockWait wait)
+    private void EndWait(LockWaiter wait)
     {
         _lockWaits.Remove(wait.Request);
         ReportEnd(wait);
@@ -161,7 +161,7 @@ internal sealed partial class TxnScheduler
     /// Reports the end of a wait. The detector handles ends before waits, so a report that the same wait continues must
     /// not be sent with it: the detector would mistake the wait for a new one.
     /// </summary>
-    private void ReportEnd(LockWait wait)
+    private void ReportEnd(LockWaiter wait)
     {
         Out.LockWaits.RemoveAll(w => w.Request == wait.Request);
         Out.EndedLockWaits.Add(wait);

@@ -33,12 +33,12 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
     /// <summary>All latched requests, from admission to response.</summary>
     private readonly Dictionary<LatchedRequest, LatchedState> _latched = new(ReferenceEqualityComparer.Instance);
 
-    private readonly OwnLocks _ownLocks = new();
-    private readonly MemoryLocks _memoryLocks = new(config, store.LockMemory);
+    private readonly LeaderLockCache _ownLocks = new();
+    private readonly InMemoryPessimisticLocks _memoryLocks = new(config, store.LockMemory);
     private readonly CommitTimestamps _timestamps = new(config, store.ProposedWrites);
     private readonly TimestampWaits _timestampWaits = new(config.TimestampWaitLimit);
     private readonly RegionSafePoint _safePoint = new();
-    private readonly PendingErasures _erasures = new();
+    private readonly PendingRangeDeletions _rangeDeletions = new();
     private TxnOutput? _output;
 
     /// <summary>The last entry that ingests rows into the unfenced region; 0 once it is applied.</summary>
@@ -73,7 +73,7 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
     public long PendingBytes { get; private set; }
 
     /// <summary>True if no request waits here and no lock is only in memory.</summary>
-    public bool IsIdle => _latched.Count == 0 && _memoryLocks.IsEmpty && !_erasures.HasUnstamped;
+    public bool IsIdle => _latched.Count == 0 && _memoryLocks.IsEmpty && !_rangeDeletions.HasUnstamped;
 
     public bool HasOutput => _output is not null;
 
@@ -117,8 +117,8 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
     {
         // The reader doesn't touch the timeline, because this peer may answer the request meanwhile.
         request.Timeline?.Enter(RequestStage.Read);
-        request.MemoryLocks = _memoryLocks.In(region.Term);
-        request.KnownWrites = _timestamps.KnownWritesIn(region.Term);
+        request.InMemoryPessimisticLocks = _memoryLocks.In(region.Term);
+        request.RecentWriteFilter = _timestamps.KnownWritesIn(region.Term);
         request.KnownLocks = _ownLocks.Of(request.Keys);
         return new DecisionTask(request, RegionWithSafePoint);
     }
@@ -193,7 +193,8 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
         };
 
     /// <summary>Fails a request because the store could not read its keys. Nothing was proposed.</summary>
-    public void DecisionFailed(LatchedRequest request, string why) => EndRequest(request, null, new ReadFailure(why));
+    public void DecisionFailed(LatchedRequest request, string reason) =>
+        EndRequest(request, null, new ReadFailure(reason));
 
     private void ProposeStep(LatchedRequest request, LatchedState state, LatchedStep.Write write)
     {
@@ -304,7 +305,7 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
     public bool MayEndEarly(RegionRequest request) =>
         request switch
         {
-            EraseRequest => false,
+            RangeDeletionRequest => false,
             WriteRequest write => !ChangesLocks(write),
             LatchedRequest latched => _latched.TryGetValue(latched, out var state)
                 && state is { Proposed: not null, Replaced.Count: 0 },
@@ -386,9 +387,9 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
                 continue;
             }
 
-            if (request is EraseRequest erasure)
+            if (request is RangeDeletionRequest rangeDeletion)
             {
-                AwaitTimestamp(erasure);
+                AwaitTimestamp(rangeDeletion);
                 continue;
             }
 
@@ -408,7 +409,7 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
     /// </returns>
     public bool WaitsForLatch(WriteRequest write)
     {
-        if (!_latches.HasHolders && write is not EraseRequest)
+        if (!_latches.HasHolders && write is not RangeDeletionRequest)
             return false;
         var keys = new List<ByteString>();
         var ranges = new List<LatchRange>();
@@ -428,10 +429,10 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
             mustWait |= _latches.IsHeld(key);
         }
 
-        if (write is EraseRequest erasure)
+        if (write is RangeDeletionRequest rangeDeletion)
         {
             if (_latches.Acquire(write, keys, ranges))
-                AwaitTimestamp(erasure);
+                AwaitTimestamp(rangeDeletion);
             return true;
         }
 
@@ -441,35 +442,35 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
     }
 
     /// <summary>True while a range deletion has its latches, and is not applied.</summary>
-    public bool IsErasing => !_erasures.IsEmpty;
+    public bool IsDeletingRange => !_rangeDeletions.IsEmpty;
 
     /// <summary>Asks PD for the timestamp of a range deletion that has its latches.</summary>
-    private void AwaitTimestamp(EraseRequest erasure)
+    private void AwaitTimestamp(RangeDeletionRequest rangeDeletion)
     {
-        erasure.Timeline?.Enter(RequestStage.TimestampWait);
-        _erasures.Add(erasure);
+        rangeDeletion.Timeline?.Enter(RequestStage.TimestampWait);
+        _rangeDeletions.Add(rangeDeletion);
         Out.WantsNewTimestamp = true;
     }
 
     /// <summary>
     /// Proposes the next range deletion. Watchers tell deletions apart by their timestamps, so no two share one.
     /// </summary>
-    private void ProposeErasure(ulong timestamp)
+    private void ProposeRangeDeletion(ulong timestamp)
     {
-        if (_erasures.TakeNextUnstamped() is not { } erasure)
+        if (_rangeDeletions.TakeNextUnstamped() is not { } rangeDeletion)
             return;
-        erasure.Stamp(timestamp);
+        rangeDeletion.Stamp(timestamp);
         // Feeds read the values of earlier commits before the entry of a deletion is applied.
         region.ProposeOpenBatch();
-        region.Write(erasure);
-        Out.WantsNewTimestamp |= _erasures.HasUnstamped;
+        region.Write(rangeDeletion);
+        Out.WantsNewTimestamp |= _rangeDeletions.HasUnstamped;
     }
 
-    private void RefuseExpiredErasures(TimeSpan now)
+    private void RefuseExpiredRangeDeletions(TimeSpan now)
     {
-        foreach (var erasure in _erasures.TakeExpired(now))
+        foreach (var rangeDeletion in _rangeDeletions.TakeExpired(now))
             region.Refuse(
-                erasure,
+                rangeDeletion,
                 RegionErrors.ServerIsBusy("PD has issued no timestamp for the deletion", PeerConfig.BusyBackoff)
             );
     }
@@ -478,10 +479,10 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
     /// Releases the latches of a range deletion that was applied or has failed. Any earlier, a commit could still read
     /// its lock, and would then write a record whose value is gone.
     /// </summary>
-    internal void EndErasure(EraseRequest erasure)
+    internal void EndRangeDeletion(RangeDeletionRequest rangeDeletion)
     {
-        _erasures.Remove(erasure);
-        OnLatchesAcquired(_latches.Release(erasure));
+        _rangeDeletions.Remove(rangeDeletion);
+        OnLatchesAcquired(_latches.Release(rangeDeletion));
     }
 
     /// <summary>
@@ -497,7 +498,9 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
         // Don't ask PD for a timestamp any more: it would not be above the reads that the next leader serves.
         if (_output is not null)
             _output.WantsTimestamp = _output.WantsNewTimestamp = false;
-        var requests = new List<RegionRequest>(_latches.ReleaseAll().OfType<WriteRequest>().Except(_erasures.Proposed));
+        var requests = new List<RegionRequest>(
+            _latches.ReleaseAll().OfType<WriteRequest>().Except(_rangeDeletions.Proposed)
+        );
         foreach (var (request, state) in _latched.Where(l => !inLog.Contains(l.Key)).ToList())
         {
             _latched.Remove(request);
@@ -507,7 +510,7 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
 
         ForgetLockWaits();
         _timestampWaits.TakeAll();
-        _erasures.Clear();
+        _rangeDeletions.Clear();
         _ingestionIndex = 0;
         return requests;
     }
@@ -543,7 +546,7 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
     public ReadTask Prepare(ReadRequest read)
     {
         read.Timeline?.Enter(RequestStage.ReaderWait);
-        read.MemoryLocks = _memoryLocks.In(region.Term);
+        read.InMemoryPessimisticLocks = _memoryLocks.In(region.Term);
         return new ReadTask(read, RegionWithSafePoint);
     }
 
@@ -556,7 +559,7 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
         {
             _timestamps.Issued(term, timestamp, now);
             if (_output is not { WantsNewTimestamp: true })
-                ProposeErasure(timestamp);
+                ProposeRangeDeletion(timestamp);
             EndTimestampWaits(_timestampWaits.TakeAll(), now);
         }
         else if (!_timestampWaits.IsEmpty)
@@ -570,7 +573,7 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
 
     /// <inheritdoc cref="CommitTimestamps.Resolve"/>
     public ulong? Resolve(ulong timestamp) =>
-        _erasures.IsEmpty && _ingestionIndex == 0 ? _timestamps.Resolve(timestamp) : null;
+        _rangeDeletions.IsEmpty && _ingestionIndex == 0 ? _timestamps.Resolve(timestamp) : null;
 
     // ---- locks
 
@@ -617,11 +620,11 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
                 },
             })
         );
-        region.Propose(new LockTransfer(left), command, region.Term);
+        region.Propose(new PersistLocksRequest(left), command, region.Term);
     }
 
     /// <summary>Removes the locks from memory that the rows now have, except those that have changed since.</summary>
-    internal void EndTransfer(LockTransfer transfer, Error? error)
+    internal void EndTransfer(PersistLocksRequest transfer, Error? error)
     {
         if (error is not null)
             return;

@@ -2,7 +2,7 @@ using TiKvActors.Protocol;
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Storage;
 using TiKvActors.Storage.Data;
-using TiKvActors.Storage.Tables;
+using TiKvActors.Storage.Sst;
 
 namespace TiKvActors.Regions.Snapshots;
 
@@ -22,10 +22,10 @@ internal sealed class SnapshotPull : IDisposable
     private readonly ulong _storeId;
     private readonly RaftMessage _announcement;
     private readonly SnapshotKey _key;
-    private readonly FileReceiver _staged;
+    private readonly SstReceiver _staged;
 
     /// <summary>Chunks that have overtaken an earlier one.</summary>
-    private readonly Dictionary<ulong, FileChunk> _early = [];
+    private readonly Dictionary<ulong, SstChunk> _early = [];
     private ulong _requested;
     private int _timeouts;
 
@@ -44,7 +44,7 @@ internal sealed class SnapshotPull : IDisposable
             Term = imported?.Term ?? metadata!.Term,
             IsImport = imported is not null,
         };
-        _staged = new FileReceiver(engine.Staging, StagingId.Of(_key));
+        _staged = new SstReceiver(engine.Staging, StagingId.Of(_key));
     }
 
     public ulong RegionId => _key.RegionId;
@@ -111,7 +111,7 @@ internal sealed class SnapshotPull : IDisposable
             || response.Chunk >= _staged.NextChunk + MaxWindow
             || !_early.TryAdd(
                 response.Chunk,
-                new FileChunk(
+                new SstChunk(
                     response.Chunk,
                     families[0],
                     response.Data,

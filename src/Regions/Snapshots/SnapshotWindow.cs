@@ -13,7 +13,9 @@ internal sealed class SnapshotWindow(TimeSpan roundTrip, long bytesPerSecond)
     /// A response that takes longer has waited in a queue. The round-trip time is capped here, because it may include
     /// queueing, too.
     /// </summary>
-    private readonly TimeSpan _slowAnswer = TimeSpan.FromMilliseconds(Math.Min(roundTrip.TotalMilliseconds, 300) + 150);
+    private readonly TimeSpan _slowResponse = TimeSpan.FromMilliseconds(
+        Math.Min(roundTrip.TotalMilliseconds, 300) + 150
+    );
 
     /// <summary>
     /// The maximum number of chunks in progress. Two let the sender read one while the receiver writes another. A long
@@ -28,12 +30,12 @@ internal sealed class SnapshotWindow(TimeSpan roundTrip, long bytesPerSecond)
 
     public void NoteRequest(ulong chunk, TimeSpan now) => _requests.TryAdd(chunk, (now, Size));
 
-    public void NoteAnswer(ulong chunk, TimeSpan now)
+    public void RecordResponse(ulong chunk, TimeSpan now)
     {
         if (!_requests.Remove(chunk, out var request))
             return;
         // On a busy link, the time of a response is proportional to the window.
-        var fitting = Math.Ceiling(request.Size * _slowAnswer / (now - request.At));
+        var fitting = Math.Ceiling(request.Size * _slowResponse / (now - request.At));
         Size = (int)Math.Min(fitting, Math.Min(Size + 1, _maxSize));
     }
 }

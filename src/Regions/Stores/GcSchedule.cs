@@ -11,7 +11,7 @@ namespace TiKvActors.Regions.Stores;
 /// </summary>
 /// <param name="readState">Returns the stored state of a region; null if it can't be read.</param>
 /// <param name="minWalks">The number of regions that are collected at a time while that is enough.</param>
-internal sealed class GcSchedule(Leaderships leaderships, Func<ulong, RaftApplyState?> readState, int minWalks)
+internal sealed class GcSchedule(LeadershipTable leaderships, Func<ulong, RaftApplyState?> readState, int minWalks)
 {
     /// <summary>A region is worth reading if one in this many of its rows may be garbage.</summary>
     private const int RowsPerGarbage = 16;
@@ -26,7 +26,7 @@ internal sealed class GcSchedule(Leaderships leaderships, Func<ulong, RaftApplyS
     /// <summary>Any garbage is collected once the safe point has passed it by this much.</summary>
     private static readonly TimeSpan _maxDelay = TimeSpan.FromDays(1);
 
-    private readonly Dictionary<ulong, GcWalk> _walks = [];
+    private readonly Dictionary<ulong, RegionGcScan> _walks = [];
 
     /// <summary>The ids of the regions that wait, the one with the oldest garbage first.</summary>
     private readonly PriorityQueue<ulong, ulong> _due = new();
@@ -78,24 +78,24 @@ internal sealed class GcSchedule(Leaderships leaderships, Func<ulong, RaftApplyS
     }
 
     /// <returns>The next GC scan; null if no region is due, or enough scans are running.</returns>
-    public GcWalk? BeginWalk()
+    public RegionGcScan? BeginWalk()
     {
         while (_walks.Count < WalkLimit && _due.Count > 0)
         {
             var regionId = _due.Dequeue();
             if (!leaderships.Contains(regionId) || readState(regionId) is not { } state)
                 continue;
-            var walk = new GcWalk(regionId, _listedAt.SafePoint, state.AppliedIndex);
+            var walk = new RegionGcScan(regionId, _listedAt.SafePoint, state.AppliedIndex);
             _walks.Add(regionId, walk);
             return walk;
         }
         return null;
     }
 
-    public bool IsUnderWay(GcWalk walk) => _walks.GetValueOrDefault(walk.RegionId) == walk;
+    public bool IsInProgress(RegionGcScan walk) => _walks.GetValueOrDefault(walk.RegionId) == walk;
 
     /// <summary>Ends a GC scan. The next <see cref="Update"/> finds any remaining garbage.</summary>
-    public void End(GcWalk walk)
+    public void End(RegionGcScan walk)
     {
         _walks.Remove(walk.RegionId);
         _mustListAgain |= !walk.IsComplete || walk.SafePoint < _listedAt.SafePoint;
@@ -133,18 +133,18 @@ internal sealed class GcSchedule(Leaderships leaderships, Func<ulong, RaftApplyS
             }
             if (readState(leadership.RegionId) is not { } state)
                 continue;
-            var tally = RegionTallies.Of(state);
-            var garbage = tally.GarbageAt(safePoint);
+            var stats = MvccStatsUpdates.Of(state);
+            var garbage = stats.GarbageAt(safePoint);
             var isCheap = rows <= FewRows || rows <= garbage * RowsPerGarbage;
-            if (garbage == 0 || !(isCheap || isDiskFull || IsOverdue(tally, safePoint)))
+            if (garbage == 0 || !(isCheap || isDiskFull || IsOverdue(stats, safePoint)))
                 continue;
             backlog += Math.Min(garbage, rows);
             if (!_walks.ContainsKey(leadership.RegionId))
-                _due.Enqueue(leadership.RegionId, tally.OldestTs);
+                _due.Enqueue(leadership.RegionId, stats.OldestTs);
         }
         return backlog;
     }
 
-    private static bool IsOverdue(RegionTally tally, ulong safePoint) =>
-        TimestampLayout.Physical((long)(safePoint - tally.OldestTs)) >= _maxDelay.TotalMilliseconds;
+    private static bool IsOverdue(MvccStats stats, ulong safePoint) =>
+        TimestampLayout.Physical((long)(safePoint - stats.OldestTs)) >= _maxDelay.TotalMilliseconds;
 }

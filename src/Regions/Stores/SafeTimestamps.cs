@@ -137,16 +137,16 @@ internal sealed class SafeTimestamps(
     }
 
     /// <param name="limit">The applier's response.</param>
-    public void Resolved(SafeTsQuestion question, ReadState limit)
+    public void Resolved(ResolveTsRequest query, ReadState limit)
     {
         if (
-            !_candidates.TryGetValue(question.RegionId, out var candidate)
-            || candidate.Round != question.Timestamp
-            || candidate.Term != question.Term
+            !_candidates.TryGetValue(query.RegionId, out var candidate)
+            || candidate.Round != query.Timestamp
+            || candidate.Term != query.Term
         )
             return;
         candidate.Progress.SetLimit(limit);
-        Accept(question.RegionId, candidate, new ReadState(limit) { SafeTs = Math.Min(question.Bound, limit.SafeTs) });
+        Accept(query.RegionId, candidate, new ReadState(limit) { SafeTs = Math.Min(query.Bound, limit.SafeTs) });
     }
 
     private void Accept(ulong regionId, Candidate candidate, ReadState state)
@@ -181,7 +181,7 @@ internal sealed class SafeTimestamps(
     /// Answers another store's request about its leaders. The request also contains the safe timestamps that the other
     /// store has found for their regions.
     /// </summary>
-    public CheckLeaderResponse Answer(CheckLeaderRequest request)
+    public CheckLeaderResponse Respond(CheckLeaderRequest request)
     {
         foreach (var leader in request.Regions)
         {

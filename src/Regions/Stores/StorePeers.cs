@@ -235,7 +235,7 @@ internal sealed class StorePeers<TPeer>(
         )
             return;
         engine.FailPoints.Hit(MergeFailPoints.MergedRegionCalled);
-        var answer = new RaftMessage
+        var response = new RaftMessage
         {
             RegionId = message.RegionId,
             FromPeer = message.ToPeer,
@@ -243,10 +243,10 @@ internal sealed class StorePeers<TPeer>(
             RegionEpoch = last.RegionEpoch,
         };
         if (RegionState.FindPeer(last, message.FromPeer.Id) is null)
-            answer.IsTombstone = true;
+            response.IsTombstone = true;
         else
-            answer.Merge = new MergeMessage { Step = MergeStep.MergeCommitted, Index = preparedAt };
-        host.Send(answer);
+            response.Merge = new MergeMessage { Step = MergeStep.MergeCommitted, Index = preparedAt };
+        host.Send(response);
     }
 
     /// <summary>

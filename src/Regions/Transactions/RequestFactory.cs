@@ -96,7 +96,7 @@ internal sealed class RequestFactory(
                         m.Algorithm == ChecksumAlgorithm.Crc64Xor
                             ? First(m.Ranges, r => keys.CheckRange(r.StartKey, r.EndKey))
                             : $"checksum algorithm {m.Algorithm} is unknown: only Crc64_Xor is supported",
-                    (m, at) => new RawChecksum(m, at.Deadline, at.Scope)
+                    (m, at) => new RawChecksumRead(m, at.Deadline, at.Scope)
                 ),
                 Raw<RawPutRequest>(
                     (m, keys) =>
@@ -168,14 +168,14 @@ internal sealed class RequestFactory(
                 Txn<MvccGetByStartTsRequest>((_, _) => null, (m, at) => new MvccGetByStartTs(m, at.Deadline, at.Scope)),
                 Txn<DeleteRangeRequest>(
                     (m, keys) => keys.CheckRange(m.StartKey, m.EndKey),
-                    (m, at) => Erase(m, m.StartKey, m.EndKey, at)
+                    (m, at) => CreateRangeDeletion(m, m.StartKey, m.EndKey, at)
                 ),
                 // TiKV's clients send this request to every store, without a region. In TiKV, each store then deletes
                 // its own data without replicating that. Here the request is routed to the regions and replicated like
                 // other writes, so each copy of it deletes the whole range.
                 Txn<UnsafeDestroyRangeRequest>(
                     (m, keys) => keys.CheckRange(m.StartKey, m.EndKey),
-                    (m, at) => Erase(m, m.StartKey, m.EndKey, at)
+                    (m, at) => CreateRangeDeletion(m, m.StartKey, m.EndKey, at)
                 ),
                 .. TxnCommands.Requests.Select(Command),
                 Of<SplitRegionRequest>(KeyKind.Unknown, CheckSplit, (m, at) =>
@@ -269,10 +269,10 @@ internal sealed class RequestFactory(
         if (Check(message, scope.Mode) is { } refusal)
             return (null, refusal);
         var at = new Arrival(deadline, scope, clock.UnixMilliseconds, random, pins);
-        var (request, why) = _all[message.GetType()].Create(message, at);
+        var (request, reason) = _all[message.GetType()].Create(message, at);
         return request is not null && CheckTimestamp(message, request) is { } invalid
             ? (null, invalid)
-            : (request, why);
+            : (request, reason);
     }
 
     /// <returns>The reason why the request is invalid, independently of its region; null if it is valid.</returns>
@@ -324,7 +324,12 @@ internal sealed class RequestFactory(
     private static TxnKeys KeysOf(IRegionRequest message, Arrival at) => new(message.Context, at.Scope.Mode);
 
     /// <summary>If the range also contains data of another API version, that data is kept.</summary>
-    private static EraseRange Erase(IRegionRequest message, ByteString start, ByteString end, Arrival at) =>
+    private static DestroyRange CreateRangeDeletion(
+        IRegionRequest message,
+        ByteString start,
+        ByteString end,
+        Arrival at
+    ) =>
         new(
             message,
             KeysOf(message, at).PartsOf(RegionKeys.FromTxnKey(start), RegionKeys.FromTxnKey(end)),
@@ -336,8 +341,8 @@ internal sealed class RequestFactory(
     {
         foreach (var item in items)
         {
-            if (check(item) is { } complaint)
-                return complaint;
+            if (check(item) is { } error)
+                return error;
         }
 
         return null;

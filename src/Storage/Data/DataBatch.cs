@@ -94,11 +94,11 @@ internal sealed class DataBatch : IDataBatch
     public void DeleteApplyState(ulong regionId)
     {
         Writes.Delete(Keys.ApplyState(regionId), _engine.Handle(ColumnFamily.Raft));
-        Writes.Delete(Keys.Survey(regionId), _engine.Handle(ColumnFamily.Raft));
+        Writes.Delete(Keys.SizeScan(regionId), _engine.Handle(ColumnFamily.Raft));
     }
 
-    public void PutSurvey(ulong regionId, SavedSurvey survey) =>
-        PutLocal(ColumnFamily.Raft, Keys.Survey(regionId), survey);
+    public void PutSizeScan(ulong regionId, SavedSizeScan sizeScan) =>
+        PutLocal(ColumnFamily.Raft, Keys.SizeScan(regionId), sizeScan);
 
     public void SetSavePoint() => Writes.SetSavePoint();
 

@@ -29,8 +29,8 @@ internal sealed partial class DataEngine
 
     /// <summary>Returns null if no size scan of the region was saved.</summary>
     /// <exception cref="CorruptionException"/>
-    public SavedSurvey? ReadSurvey(ulong regionId) =>
-        ReadLocal(ColumnFamily.Raft, Keys.Survey(regionId), SavedSurvey.Parser);
+    public SavedSizeScan? ReadSizeScan(ulong regionId) =>
+        ReadLocal(ColumnFamily.Raft, Keys.SizeScan(regionId), SavedSizeScan.Parser);
 
     /// <summary>Returns the states of all regions, including Tombstones, ordered by region id.</summary>
     /// <exception cref="CorruptionException"/>

@@ -3,7 +3,7 @@ using RocksDbSharp;
 using TiKvActors.Protocol;
 using TiKvActors.Storage.Engines;
 using TiKvActors.Storage.Raw;
-using TiKvActors.Storage.Tables;
+using TiKvActors.Storage.Sst;
 
 namespace TiKvActors.Storage.Data;
 
@@ -14,15 +14,15 @@ namespace TiKvActors.Storage.Data;
 /// </summary>
 internal sealed partial class DataEngine : IDataEngine
 {
-    private readonly UseGate _gate;
+    private readonly EngineRefCount _gate;
     private readonly RocksDb _db;
-    private readonly Watermark _watermark;
+    private readonly SyncWatermark _watermark;
     private readonly ColumnFamilyHandle[] _families;
     private readonly FailPoints _failPoints;
     private readonly string _path;
     private readonly Lock _syncGate = new();
-    private readonly CallWatch _watch;
-    private readonly DamageRecord _damage;
+    private readonly EngineWatchdog _watch;
+    private readonly CorruptionMarker _damage;
     private readonly TaskCompletionSource<EngineFailedException> _failed = new(
         TaskCreationOptions.RunContinuationsAsynchronously
     );
@@ -36,9 +36,9 @@ internal sealed partial class DataEngine : IDataEngine
     {
         _path = path;
         _failPoints = options.FailPoints;
-        _gate = new UseGate($"data engine {path}");
+        _gate = new EngineRefCount($"data engine {path}");
         var settings = options.Settings.Data;
-        MaxOpenTableFiles = EngineOptions.MaxOpenTableFiles(settings);
+        MaxOpenSstFiles = EngineOptions.MaxOpenSstFiles(settings);
         Staging = new Staging(
             new StagingDisk(stagingFolder, this, settings),
             _failPoints,
@@ -54,7 +54,7 @@ internal sealed partial class DataEngine : IDataEngine
             .SetWalRecoveryMode(Recovery.PointInTime)
             .TrackAndVerifyWals();
         var familyOptions = EngineOptions.Family(settings, cache).FilterWriteBuffers();
-        _damage = new DamageRecord(path);
+        _damage = new CorruptionMarker(path);
         familyOptions.SetDisableAutoCompactions(_damage.ExistedAtOpen ? 1 : 0);
         var expiry = new ExpiryFilter();
         expiry.AddTo(familyOptions);
@@ -66,7 +66,7 @@ internal sealed partial class DataEngine : IDataEngine
         );
         try
         {
-            _watermark = new Watermark(_db, path);
+            _watermark = new SyncWatermark(_db, path);
         }
         catch
         {
@@ -75,7 +75,7 @@ internal sealed partial class DataEngine : IDataEngine
         }
         if (_damage.ExistedAtOpen)
             Native.Instance.rocksdb_disable_manual_compaction(_db.Handle);
-        _watch = new CallWatch(options.Settings.DataWriteTimeout, options.Time, age =>
+        _watch = new EngineWatchdog(options.Settings.DataWriteTimeout, options.Time, age =>
             Fail(
                 new EngineFailedException(
                     $"a write to the data engine {path} has taken {age.TotalSeconds:0.#} s "
@@ -97,7 +97,7 @@ internal sealed partial class DataEngine : IDataEngine
             [.. families.Select(f => (ColumnFamilies.NameOf(f), Handle(f)))]
         );
         Backlog = new EngineBacklog(path, Counters);
-        Space = new DataSpace(this, expiry);
+        Space = new SstGarbageScanner(this, expiry);
         Pins = new PinnedSnapshots(this, options.Time);
     }
 
@@ -106,11 +106,11 @@ internal sealed partial class DataEngine : IDataEngine
     public EngineFiles Files { get; }
 
     /// <summary>The number of SST files that the engine may keep open. Reads must reopen any others.</summary>
-    public int MaxOpenTableFiles { get; }
+    public int MaxOpenSstFiles { get; }
 
     public EngineCounters Counters { get; }
 
-    public DataSpace Space { get; }
+    public SstGarbageScanner Space { get; }
 
     public PinnedSnapshots Pins { get; }
 
@@ -238,11 +238,11 @@ internal sealed partial class DataEngine : IDataEngine
 
     internal RocksDb Db => _db;
 
-    internal UseGate Gate => _gate;
+    internal EngineRefCount Gate => _gate;
 
     internal EngineBacklog Backlog { get; }
 
-    /// <inheritdoc cref="CallWatch.Restart"/>
+    /// <inheritdoc cref="EngineWatchdog.Restart"/>
     internal void RestartTimeouts() => _watch.Restart();
 
     /// <exception cref="ObjectDisposedException">The engine is closed. A batch can outlive it.</exception>

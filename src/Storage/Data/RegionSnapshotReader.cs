@@ -1,7 +1,7 @@
 using System.IO.Hashing;
 using Google.Protobuf;
 using TiKvActors.Protocol.RaftServerpb;
-using TiKvActors.Storage.Tables;
+using TiKvActors.Storage.Sst;
 
 namespace TiKvActors.Storage.Data;
 
@@ -26,7 +26,7 @@ internal sealed class RegionSnapshotReader : IDisposable
 
     // The current file. It has no writer once it is finished.
     private readonly XxHash3 _hash = new();
-    private ITableWriter? _writer;
+    private ISstWriter? _writer;
     private long _writtenBytes;
     private long _sentBytes;
 
@@ -64,13 +64,13 @@ internal sealed class RegionSnapshotReader : IDisposable
     /// <summary>The applied index of the rows.</summary>
     public RaftApplyState ApplyState { get; }
 
-    public FileChunk ReadChunk()
+    public SstChunk ReadChunk()
     {
         var index = _nextIndex++;
         if (index == 0)
             FindRow();
         if (!_families.TryPeek(out var family))
-            return new FileChunk(
+            return new SstChunk(
                 index,
                 ColumnFamilies.Of(State.Region.Id)[0],
                 ByteString.Empty,
@@ -90,12 +90,12 @@ internal sealed class RegionSnapshotReader : IDisposable
         _hash.Append(data.Span);
         _sentBytes += data.Length;
         if (_sentBytes < _writtenBytes)
-            return new FileChunk(index, family, data, FileHash: null, Last: false);
+            return new SstChunk(index, family, data, FileHash: null, Last: false);
 
         var hash = _hash.GetCurrentHashAsUInt64();
         DropFile();
         FindRow();
-        return new FileChunk(index, family, data, hash, Last: _families.Count == 0);
+        return new SstChunk(index, family, data, hash, Last: _families.Count == 0);
     }
 
     /// <exception cref="IOException">The current file could not be deleted. Everything else is released.</exception>
@@ -131,7 +131,7 @@ internal sealed class RegionSnapshotReader : IDisposable
         }
     }
 
-    private void WriteRows(IRangeCursor rows, ITableWriter writer)
+    private void WriteRows(IRangeCursor rows, ISstWriter writer)
     {
         for (long bytes = 0; rows.Valid && bytes < _staging.ChunkBytes; rows.Next())
         {

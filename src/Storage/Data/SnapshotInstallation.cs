@@ -1,7 +1,7 @@
 using RocksDbSharp;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.RaftServerpb;
-using TiKvActors.Storage.Tables;
+using TiKvActors.Storage.Sst;
 using PeerState = TiKvActors.Protocol.RaftServerpb.PeerState;
 
 namespace TiKvActors.Storage.Data;
@@ -75,7 +75,7 @@ internal static class SnapshotInstallation
             {
                 AppliedIndex = record.Snapshot.Index,
                 TruncatedState = record.Snapshot,
-                Tally = record.Tally,
+                MvccStats = record.MvccStats,
             }
         );
         batch.DeleteApplyingSnapshot(regionId);

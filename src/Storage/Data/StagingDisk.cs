@@ -3,7 +3,7 @@ using RocksDbSharp;
 using TiKvActors.Protocol.Common;
 using TiKvActors.Storage.Engines;
 using TiKvActors.Storage.Resources;
-using TiKvActors.Storage.Tables;
+using TiKvActors.Storage.Sst;
 
 namespace TiKvActors.Storage.Data;
 
@@ -70,16 +70,16 @@ internal sealed class StagingDisk(string root, DataEngine engine, EngineSettings
         DurableFile.SyncDirectory(root);
     }
 
-    public ITableWriter CreateTable(StagingId folder, string name, ColumnFamily family)
+    public ISstWriter CreateTable(StagingId folder, string name, ColumnFamily family)
     {
         // PD moves regions away from a full store. Their snapshots must not use up its reserve.
-        var fullBytes = Math.Min(settings.TableFileBytes, DiskSpace.FreeBytes(root) / 64);
-        var writer = EngineOptions.NewTableWriter();
+        var fullBytes = Math.Min(settings.SstFileBytes, DiskSpace.FreeBytes(root) / 64);
+        var writer = EngineOptions.NewSstWriter();
         try
         {
             using var path = new NativePaths(PathOf(folder, name));
             Native.Instance.rocksdb_sstfilewriter_open(writer.Handle, path.Pointers[0]);
-            return new TableWriter(writer, family, fullBytes);
+            return new SstWriter(writer, family, fullBytes);
         }
         catch
         {
@@ -96,7 +96,7 @@ internal sealed class StagingDisk(string root, DataEngine engine, EngineSettings
     private FileStream Open(StagingId folder, string name, FileMode mode, FileAccess access) =>
         new(PathOf(folder, name), mode, access, FileShare.ReadWrite | FileShare.Delete, bufferSize: 0);
 
-    private sealed unsafe class TableWriter(SstFileWriter writer, ColumnFamily family, long fullBytes) : ITableWriter
+    private sealed unsafe class SstWriter(SstFileWriter writer, ColumnFamily family, long fullBytes) : ISstWriter
     {
         private readonly ArrayBufferWriter<byte> _key = new();
 
@@ -135,6 +135,6 @@ internal sealed class StagingDisk(string root, DataEngine engine, EngineSettings
         }
 
         /// <summary>Closes the file of an upload whose worker has stopped with its store.</summary>
-        ~TableWriter() => writer.Dispose();
+        ~SstWriter() => writer.Dispose();
     }
 }

@@ -9,14 +9,14 @@ namespace TiKvActors.Storage.Engines;
 internal sealed class EngineCounters
 {
     private readonly RocksDb _db;
-    private readonly UseGate _gate;
+    private readonly EngineRefCount _gate;
     private readonly DbOptions _options;
     private readonly IReadOnlyList<(string Name, ColumnFamilyHandle Handle)> _families;
 
     /// <param name="options">The options with which the engine was opened. They own its tickers.</param>
     internal EngineCounters(
         RocksDb db,
-        UseGate gate,
+        EngineRefCount gate,
         DbOptions options,
         IReadOnlyList<(string, ColumnFamilyHandle)> families
     )
@@ -51,7 +51,7 @@ internal sealed class EngineCounters
     }
 
     /// <summary>Returns the number of SST files; 0 if the engine is closing or closed.</summary>
-    public int CountTableFiles()
+    public int CountSstFiles()
     {
         const int levels = 7;
         return (int)

@@ -17,11 +17,11 @@ internal sealed class EngineFiles
     private static readonly TimeSpan _stopCheckInterval = TimeSpan.FromMilliseconds(20);
 
     private readonly RocksDb _db;
-    private readonly UseGate _gate;
+    private readonly EngineRefCount _gate;
     private readonly string _path;
     private readonly IReadOnlyList<ColumnFamilyHandle> _families;
 
-    internal EngineFiles(RocksDb db, UseGate gate, string path, IReadOnlyList<ColumnFamilyHandle> families)
+    internal EngineFiles(RocksDb db, EngineRefCount gate, string path, IReadOnlyList<ColumnFamilyHandle> families)
     {
         _db = db;
         _gate = gate;
@@ -104,7 +104,7 @@ internal sealed class EngineFiles
             return false;
         if (BackgroundErrors > errors)
             throw new StorageException(
-                $"a compaction in {_path} failed: the disk is full or fails, or a table file is damaged"
+                $"a compaction in {_path} failed: the disk is full or fails, or an SST file is damaged"
             );
         return true;
     }

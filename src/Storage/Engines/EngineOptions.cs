@@ -69,13 +69,13 @@ internal static class EngineOptions
     /// <summary>
     /// Returns how many SST files stay open. RocksDB raises a limit to 20, and keeps 10 for other files.
     /// </summary>
-    public static int MaxOpenTableFiles(EngineSettings settings) =>
+    public static int MaxOpenSstFiles(EngineSettings settings) =>
         settings.MaxOpenFiles < 0 ? int.MaxValue : Math.Max(settings.MaxOpenFiles, 20) - 10;
 
     public static ColumnFamilyOptions Family(EngineSettings settings, SharedBlockCache cache) =>
         new ColumnFamilyOptions()
             .SetBlockBasedTableFactory(Table().SetBlockCache(cache.Cache))
-            .SetTargetFileSizeBase((ulong)settings.TableFileBytes)
+            .SetTargetFileSizeBase((ulong)settings.SstFileBytes)
             .SetWriteBufferSize((ulong)settings.WriteBufferBytes)
             .SetMaxWriteBufferNumber(EngineSettings.MaxWriteBuffers)
             .SetLevel0SlowdownWritesTrigger(StallLevel0Files)
@@ -107,7 +107,7 @@ internal static class EngineOptions
 
     /// <summary>
     /// Makes the MANIFEST record the size of each log that is complete and synced, so that RocksDB refuses to open
-    /// without it. <see cref="Watermark"/> covers only the end of the logs.
+    /// without it. <see cref="SyncWatermark"/> covers only the end of the logs.
     /// </summary>
     private static DbOptions TrackClosedWals(this DbOptions options)
     {
@@ -162,8 +162,8 @@ internal static class EngineOptions
         // RocksDB would create the directory readable for all users, as it does with its files.
         DurableFile.CreatePrivateDirectory(path);
         WriteAheadLog.CheckManifest(path);
-        ManifestMark.Check(path);
-        Watermark.Check(options, path, familyOptions);
+        ManifestTruncationDetector.Check(path);
+        SyncWatermark.Check(options, path, familyOptions);
         var descriptors = new RocksDbSharp.ColumnFamilies(familyOptions);
         foreach (var name in families)
             descriptors.Add(name, familyOptions);
@@ -175,7 +175,7 @@ internal static class EngineOptions
     }
 
     /// <summary>Returns a writer of an SST file that is written outside an engine and then ingested.</summary>
-    public static SstFileWriter NewTableWriter()
+    public static SstFileWriter NewSstWriter()
     {
         var environment = new EnvOptions();
         // Hand the file to disk chunk by chunk. One large sync at the end would delay the journal's syncs.

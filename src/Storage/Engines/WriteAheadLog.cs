@@ -70,12 +70,12 @@ internal static class WriteAheadLog
                 continue;
             if (
                 (
-                    WhyNotTorn(damage)
+                    CheckTornTail(damage)
                     ?? (i < files.Count - 1 ? $"the newer log {Path.GetFileName(files[i + 1])} exists" : null)
                 ) is
-                { } why
+                { } reason
             )
-                throw Refusal(damage, $"{why}: acknowledged entries are lost");
+                throw Refusal(damage, $"{reason}: acknowledged entries are lost");
             DurableFile.Cut(damage.File, damage.Offset);
             return damage;
         }
@@ -132,9 +132,9 @@ internal static class WriteAheadLog
         CutZeroedEnd(manifest);
         if (
             Check(manifest) is { } damage
-            && (WhyNotTorn(damage) ?? (damage.HangsRocksDb ? "its type is damaged" : null)) is { } why
+            && (CheckTornTail(damage) ?? (damage.HangsRocksDb ? "its type is damaged" : null)) is { } reason
         )
-            throw Refusal(damage, $"{why}: it is unknown which files belong to the store");
+            throw Refusal(damage, $"{reason}: it is unknown which files belong to the store");
     }
 
     /// <summary>
@@ -195,7 +195,7 @@ internal static class WriteAheadLog
     }
 
     /// <returns>The reason why the damage can't come from an interrupted write; null if it may.</returns>
-    private static string? WhyNotTorn(LogDamage damage) =>
+    private static string? CheckTornTail(LogDamage damage) =>
         damage switch
         {
             { NextRecord: { } next } => $"another record begins at offset {next}",
@@ -203,8 +203,8 @@ internal static class WriteAheadLog
             _ => null,
         };
 
-    private static CorruptionException Refusal(LogDamage damage, string why) =>
-        new(damage.File, $"offset {damage.Offset}: {damage.What}, and {why}. {CorruptionException.Remedy}");
+    private static CorruptionException Refusal(LogDamage damage, string reason) =>
+        new(damage.File, $"offset {damage.Offset}: {damage.What}, and {reason}. {CorruptionException.Remedy}");
 
     private static List<string> FilesOf(string directory) =>
         Directory.Exists(directory)

@@ -17,7 +17,7 @@ internal sealed class GroupCommit : IDisposable
     private const long KeptBatchBytes = 8L << 20;
 
     /// <summary>A write must end before the circuit breaker of Akka.Persistence times it out.</summary>
-    private static readonly TimeSpan _maxExcusedTime = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan _maxToleratedStall = TimeSpan.FromSeconds(30);
 
     private readonly Action<WriteBatch> _commit;
     private readonly Action<EngineFailedException> _failed;
@@ -92,7 +92,7 @@ internal sealed class GroupCommit : IDisposable
     {
         lock (_gate)
         {
-            if (_committing is not null && _time.GetElapsedTime(_committing.StartedAt) < _maxExcusedTime)
+            if (_committing is not null && _time.GetElapsedTime(_committing.StartedAt) < _maxToleratedStall)
                 _timeoutBegan = _time.GetTimestamp();
         }
     }

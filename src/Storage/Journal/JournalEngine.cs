@@ -22,9 +22,9 @@ internal sealed partial class JournalEngine
     /// </summary>
     private const string WrittenFailPoint = "journal-written";
 
-    private readonly UseGate _gate;
+    private readonly EngineRefCount _gate;
     private readonly RocksDb _db;
-    private readonly Watermark _watermark;
+    private readonly SyncWatermark _watermark;
     private readonly GroupCommit _commits;
     private readonly string _path;
     private readonly FailPoints _failPoints;
@@ -44,7 +44,7 @@ internal sealed partial class JournalEngine
     {
         _path = path;
         _failPoints = options.FailPoints;
-        _gate = new UseGate($"journal {path}");
+        _gate = new EngineRefCount($"journal {path}");
         var settings = options.Settings.Raft;
         // Every write was synced, so only the last record can be torn. Damage before it is an error, and must not be
         // taken for the end of the log.
@@ -59,7 +59,7 @@ internal sealed partial class JournalEngine
         try
         {
             LoadNumbers();
-            _watermark = new Watermark(_db, path);
+            _watermark = new SyncWatermark(_db, path);
             History = BeginIncarnation();
         }
         catch

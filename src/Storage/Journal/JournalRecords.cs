@@ -212,7 +212,7 @@ internal static class JournalRecords
                     record.IsEmpty
                         ? "the record is empty"
                         : $"the record has version {record[0]}, this program knows version {Version}: "
-                            + "a newer program may have written it"
+                            + "a newer release may have written it"
                 );
             _left = record[1..];
         }
@@ -233,7 +233,7 @@ internal static class JournalRecords
                 throw new CorruptionException(
                     _file,
                     _key,
-                    $"a text has {length} bytes, but only {_left.Length} bytes of the record are left"
+                    $"a string has {length} bytes, but only {_left.Length} bytes of the record are left"
                 );
             var text = Encoding.UTF8.GetString(_left[..(int)length]);
             _left = _left[(int)length..];

@@ -4,7 +4,7 @@ using TiKvActors.Storage.Data;
 namespace TiKvActors.Storage.Mvcc;
 
 /// <summary>The outcome of a transaction, as far as the records of one key show it.</summary>
-internal enum TxnFate
+internal enum TxnRecordStatus
 {
     /// <summary>
     /// There is no record of the transaction. It may be undecided, it may not have written this key, or its rollback
@@ -24,7 +24,7 @@ internal enum TxnFate
 /// The commit timestamp of the next put or delete after <paramref name="Overlapped"/>; 0 if none.
 /// </param>
 internal readonly record struct TxnRecord(
-    TxnFate Fate,
+    TxnRecordStatus Status,
     ulong CommitTs = 0,
     WriteRecord? Overlapped = null,
     ulong NewerChangeTs = 0
@@ -48,12 +48,12 @@ internal sealed partial class MvccReader
         {
             if (write.StartTs == startTs)
                 return write.Kind == WriteKind.Rollback
-                    ? new TxnRecord(TxnFate.RolledBack)
-                    : new TxnRecord(TxnFate.Committed, commitTs);
+                    ? new TxnRecord(TxnRecordStatus.RolledBack)
+                    : new TxnRecord(TxnRecordStatus.Committed, commitTs);
             if (commitTs == startTs)
                 return write.HasOverlappedRollback
-                    ? new TxnRecord(TxnFate.RolledBack)
-                    : new TxnRecord(TxnFate.Unknown, Overlapped: write, NewerChangeTs: newerChangeTs);
+                    ? new TxnRecord(TxnRecordStatus.RolledBack)
+                    : new TxnRecord(TxnRecordStatus.Unknown, Overlapped: write, NewerChangeTs: newerChangeTs);
             if (write.ChangesData)
                 newerChangeTs = commitTs;
         }
@@ -71,7 +71,7 @@ internal sealed partial class MvccReader
     public CommittedWrite? FindPut(ReadOnlySpan<byte> key, ulong maxCommitTs, ulong readTs)
     {
         var writes = Seek(key, maxCommitTs);
-        return VersionSearch.IsAt(writes, key) && VersionSearch.MoveToPut(writes, key, readTs, out var put)
+        return VersionSeeker.IsAt(writes, key) && VersionSeeker.MoveToPut(writes, key, readTs, out var put)
             ? new CommittedWrite(MvccKeys.TimestampOf(writes.Key), put.ToRecord())
             : null;
     }
@@ -118,12 +118,12 @@ internal sealed partial class MvccReader
         ByteString end,
         ulong safePoint,
         int limit,
-        int maxLooks,
+        int maxSteps,
         out ulong remaining
     )
     {
         var later = 0ul;
-        var found = FindKeys(start, end, CountGarbage, limit, maxLooks);
+        var found = FindKeys(start, end, CountGarbage, limit, maxSteps);
         remaining = later;
         return found;
 
@@ -132,7 +132,7 @@ internal sealed partial class MvccReader
             var records = 0;
             if (!HasGarbage(cursor, key, safePoint, ref later))
                 return records;
-            for (; records < limit && VersionSearch.IsAt(cursor, key); records++)
+            for (; records < limit && VersionSeeker.IsAt(cursor, key); records++)
                 cursor.Next();
             return records;
         }
@@ -148,10 +148,10 @@ internal sealed partial class MvccReader
         ulong sinceTs,
         ulong untilTs,
         int limit,
-        int maxLooks
+        int maxSteps
     )
     {
-        return FindKeys(start, end, CountBetween, limit, maxLooks);
+        return FindKeys(start, end, CountBetween, limit, maxSteps);
 
         int CountBetween(IRangeCursor cursor, byte[] key)
         {
@@ -164,7 +164,7 @@ internal sealed partial class MvccReader
     /// Returns how much a key adds to the total that is limited; 0 if the key is not wanted. May move the cursor, at
     /// most to the next key.
     /// </param>
-    /// <param name="maxLooks">The maximum number of keys to look at.</param>
+    /// <param name="maxSteps">The maximum number of keys to look at.</param>
     /// <returns>
     /// The keys found, and the last key that was looked at; null instead of the latter if the end of the range was
     /// reached.
@@ -174,7 +174,7 @@ internal sealed partial class MvccReader
         ByteString end,
         Func<IRangeCursor, byte[], int> count,
         int limit,
-        int maxLooks
+        int maxSteps
     )
     {
         var keys = new List<ByteString>();
@@ -188,9 +188,9 @@ internal sealed partial class MvccReader
             if (added > 0)
                 keys.Add(UnsafeByteOperations.UnsafeWrap(key));
             total += added;
-            if (total >= limit || looks == maxLooks)
+            if (total >= limit || looks == maxSteps)
                 return (keys, UnsafeByteOperations.UnsafeWrap(key));
-            VersionSearch.MoveToNextKey(cursor, key);
+            VersionSeeker.MoveToNextKey(cursor, key);
         }
         return (keys, null);
     }
@@ -209,7 +209,7 @@ internal sealed partial class MvccReader
             do
             {
                 cursor.Next();
-                if (!VersionSearch.IsAt(cursor, key))
+                if (!VersionSeeker.IsAt(cursor, key))
                     return false;
                 remaining++;
             } while (MvccKeys.TimestampOf(cursor.Key) > safePoint);
@@ -223,7 +223,7 @@ internal sealed partial class MvccReader
         if (write.Kind != WriteKind.Put || !write.IsNewestFor(safePoint))
             return true;
         cursor.Next();
-        return VersionSearch.IsAt(cursor, key);
+        return VersionSeeker.IsAt(cursor, key);
     }
 
     /// <summary>
@@ -237,7 +237,7 @@ internal sealed partial class MvccReader
     }
 
     private static CommittedWrite? Current(IRangeCursor writes, ReadOnlySpan<byte> key) =>
-        VersionSearch.IsAt(writes, key)
+        VersionSeeker.IsAt(writes, key)
             ? new CommittedWrite(MvccKeys.TimestampOf(writes.Key), WriteRecord.Decode(writes.Key, writes.Value))
             : null;
 }

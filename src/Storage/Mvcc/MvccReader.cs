@@ -30,7 +30,7 @@ internal sealed partial class MvccReader(
     public (ByteString First, ByteString Last)? Bounds { get; init; }
 
     /// <summary>Write records that are known without reading the snapshot; null if none.</summary>
-    public KnownWrites? KnownWrites { get; init; }
+    public RecentWriteFilter? RecentWriteFilter { get; init; }
 
     /// <summary>Locks that are known without reading the snapshot; null if none.</summary>
     public KnownLocks? KnownLocks { get; init; }
@@ -99,11 +99,11 @@ internal sealed partial class MvccReader(
 
         var refusesNewer = view.Isolation == IsolationLevel.RccheckTs;
         var writes = Seek(key, refusesNewer ? ulong.MaxValue : view.Timestamp);
-        if (!VersionSearch.IsAt(writes, key))
+        if (!VersionSeeker.IsAt(writes, key))
             return SnapshotRow.Nothing;
         if (refusesNewer && MvccKeys.TimestampOf(writes.Key) > view.Timestamp)
             return SnapshotRow.Failed(view.NewerVersionError(key, MvccKeys.TimestampOf(writes.Key)));
-        return VersionSearch.MoveToPut(writes, key, view.Timestamp, out var put)
+        return VersionSeeker.MoveToPut(writes, key, view.Timestamp, out var put)
             ? new SnapshotRow(ReadValue(snapshot, key, put), MvccKeys.TimestampOf(writes.Key))
             : SnapshotRow.Nothing;
     }

@@ -82,11 +82,11 @@ internal ref struct RecordParser(ReadOnlySpan<byte> record, string file, ReadOnl
             : throw Damaged($"{count} items expected, {_rest.Length} bytes left");
     }
 
-    public readonly CorruptionException Damaged(string why) =>
+    public readonly CorruptionException Damaged(string reason) =>
         new(
             file,
             _key,
-            $"{why} in a record of {_record.Length} bytes: "
+            $"{reason} in a record of {_record.Length} bytes: "
                 + $"{Convert.ToHexString(_record[..Math.Min(64, _record.Length)])}"
         );
 

@@ -28,7 +28,7 @@ internal sealed class SnapshotScanner : IDisposable
     private readonly bool _keysOnly;
     private readonly bool _fillCache;
     private readonly IRangeCursor _writes;
-    private readonly LongValues _values;
+    private readonly DefaultCfReader _values;
 
     // The rest of the range, which is not yet in the window.
     private byte[] _start;
@@ -49,7 +49,7 @@ internal sealed class SnapshotScanner : IDisposable
     private int _keyEnd;
 
     /// <summary>Null if the scan may not skip cleared ranges.</summary>
-    private readonly ClearedRanges? _cleared;
+    private readonly EmptyRangeCache? _cleared;
     private readonly ulong _appliedIndex;
     private readonly bool _looksForLocks;
 
@@ -57,7 +57,7 @@ internal sealed class SnapshotScanner : IDisposable
     private byte[]? _runStart;
     private long _runKeys;
     private ulong _runNewest;
-    private ClearedRanges.Search? _search;
+    private EmptyRangeCache.Search? _search;
 
     /// <summary>True if the next key may be in a cleared range.</summary>
     private bool _maySkip = true;
@@ -78,7 +78,7 @@ internal sealed class SnapshotScanner : IDisposable
         bool keysOnly = false,
         bool fillCache = true,
         uint expectedKeys = uint.MaxValue,
-        ClearedRanges? cleared = null,
+        EmptyRangeCache? cleared = null,
         ulong appliedIndex = 0
     )
     {
@@ -100,7 +100,7 @@ internal sealed class SnapshotScanner : IDisposable
         _window = new(capacity);
         _keys = new byte[capacity * UsualKeyBytes];
         _writes = snapshot.OpenCursor(ColumnFamily.Write, start, end, fillCache);
-        _values = new LongValues(snapshot, _start, _end, isReverse, fillCache);
+        _values = new DefaultCfReader(snapshot, _start, _end, isReverse, fillCache);
         _runStart = _start;
         if (_cleared is null || !TrySkip(start))
             ToStart(_writes);
@@ -185,9 +185,9 @@ internal sealed class SnapshotScanner : IDisposable
             _window.Add((_keyStart, _keyEnd, row));
             valueBytes += row.Value?.Length ?? 0;
             if (_isReverse)
-                VersionSearch.MoveToPreviousKey(_writes, Key);
+                VersionSeeker.MoveToPreviousKey(_writes, Key);
             else
-                VersionSearch.MoveToNextKey(_writes, Key);
+                VersionSeeker.MoveToNextKey(_writes, Key);
             if (_cleared is not null)
                 NoteRow(row, newest);
         }
@@ -245,16 +245,16 @@ internal sealed class SnapshotScanner : IDisposable
         _locks?.Dispose();
         // The boundary between two windows: the first key of the next window in a forward scan, the last key of this
         // window in a reverse scan.
-        byte[]? border = null;
+        byte[]? boundary = null;
         if (!_isLastWindow)
-            border = _isReverse ? Key.ToArray() : MvccKeys.RegionKeyOf(_writes.Key).ToArray();
+            boundary = _isReverse ? Key.ToArray() : MvccKeys.RegionKeyOf(_writes.Key).ToArray();
         _locks = _isReverse
-            ? _snapshot.OpenCursor(ColumnFamily.Lock, border ?? _start, _end, _fillCache)
-            : _snapshot.OpenCursor(ColumnFamily.Lock, _start, border ?? _end, _fillCache);
+            ? _snapshot.OpenCursor(ColumnFamily.Lock, boundary ?? _start, _end, _fillCache)
+            : _snapshot.OpenCursor(ColumnFamily.Lock, _start, boundary ?? _end, _fillCache);
         if (_isReverse)
-            _end = border ?? _end;
+            _end = boundary ?? _end;
         else
-            _start = border ?? _start;
+            _start = boundary ?? _start;
         ToStart(_locks);
         _nextLock = _locks.Valid ? _locks.Key.ToArray() : null;
     }
@@ -288,11 +288,11 @@ internal sealed class SnapshotScanner : IDisposable
             return ReadWritesFromOldest();
         if (NewerThanAllowed() is { } conflict)
             return SnapshotRow.Failed(conflict);
-        return VersionSearch.MoveTo(_writes, Key, _view.Timestamp) ? ReadFromHere() : SnapshotRow.Nothing;
+        return VersionSeeker.MoveTo(_writes, Key, _view.Timestamp) ? ReadFromHere() : SnapshotRow.Nothing;
     }
 
     private SnapshotRow ReadFromHere() =>
-        VersionSearch.MoveToPut(_writes, Key, _view.Timestamp, out var put)
+        VersionSeeker.MoveToPut(_writes, Key, _view.Timestamp, out var put)
             ? new SnapshotRow(_keysOnly ? ByteString.Empty : ValueOf(put), MvccKeys.TimestampOf(_writes.Key))
             : SnapshotRow.Nothing;
 
@@ -307,10 +307,10 @@ internal sealed class SnapshotScanner : IDisposable
     private SnapshotRow ReadWritesFromOldest()
     {
         CommittedWrite? last = null;
-        for (var steps = 0; VersionSearch.IsAt(_writes, Key); steps++, _writes.Prev())
+        for (var steps = 0; VersionSeeker.IsAt(_writes, Key); steps++, _writes.Prev())
         {
             var commitTs = MvccKeys.TimestampOf(_writes.Key);
-            if (commitTs > _view.Timestamp || steps == VersionSearch.MaxSteps)
+            if (commitTs > _view.Timestamp || steps == VersionSeeker.MaxSteps)
             {
                 if (commitTs <= _view.Timestamp || _view.Isolation == IsolationLevel.RccheckTs)
                     return ReadWritesFromNewest();
@@ -334,7 +334,7 @@ internal sealed class SnapshotScanner : IDisposable
         SnapshotRow row;
         if (NewerThanAllowed() is { } conflict)
             row = SnapshotRow.Failed(conflict);
-        else if (VersionSearch.MoveTo(_writes, Key, _view.Timestamp))
+        else if (VersionSeeker.MoveTo(_writes, Key, _view.Timestamp))
             row = ReadFromHere();
         else
             row = SnapshotRow.Nothing;

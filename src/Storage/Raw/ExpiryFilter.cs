@@ -11,17 +11,17 @@ namespace TiKvActors.Storage.Raw;
 internal readonly record struct ExpiryRule(APIVersion Mode, long Before)
 {
     /// <summary>
-    /// Returns <see cref="RawValue.LivesUntil"/> of a row. Rows that are no raw values never expire, nor do those that
+    /// Returns <see cref="RawValue.ValidUntil"/> of a row. Rows that are no raw values never expire, nor do those that
     /// can't be decoded.
     /// </summary>
-    public long LivesUntil(ReadOnlySpan<byte> regionKey, ReadOnlySpan<byte> stored) =>
+    public long ValidUntil(ReadOnlySpan<byte> regionKey, ReadOnlySpan<byte> stored) =>
         (Mode != APIVersion.V2 || KeyspaceKeys.IsRawRow(regionKey)) && RawValue.TryDecode(Mode, stored, out var value)
-            ? value.LivesUntil
+            ? value.ValidUntil
             : long.MaxValue;
 
     /// <summary>Returns whether a row is a raw value that may be dropped.</summary>
     public bool Drops(ReadOnlySpan<byte> regionKey, ReadOnlySpan<byte> stored) =>
-        LivesUntil(regionKey, stored) < Before;
+        ValidUntil(regionKey, stored) < Before;
 }
 
 /// <summary>

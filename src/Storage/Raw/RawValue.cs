@@ -40,7 +40,7 @@ internal readonly ref struct RawValue
     /// <summary>
     /// The last millisecond of the value's life, since 1970 UTC; <see cref="long.MaxValue"/> if it never expires.
     /// </summary>
-    public long LivesUntil => ExpiresAt == 0 ? long.MaxValue : (long)(ExpiresAt & ~InMilliseconds);
+    public long ValidUntil => ExpiresAt == 0 ? long.MaxValue : (long)(ExpiresAt & ~InMilliseconds);
 
     /// <summary>Returns the expiry to store for a value that is written now.</summary>
     /// <param name="ttlSeconds">The TTL; 0 if the value never expires.</param>
@@ -48,17 +48,17 @@ internal readonly ref struct RawValue
         ttlSeconds == 0 ? 0 : InMilliseconds | ((ulong)unixMilliseconds + (ttlSeconds * 1000));
 
     /// <summary>Returns the expiry to store for a value that lives until a time.</summary>
-    /// <param name="livesUntil">Unix milliseconds; 0 if the value never expires.</param>
-    public static ulong ExpiryAt(long livesUntil) => livesUntil == 0 ? 0 : InMilliseconds | (ulong)livesUntil;
+    /// <param name="validUntil">Unix milliseconds; 0 if the value never expires.</param>
+    public static ulong ExpiryAt(long validUntil) => validUntil == 0 ? 0 : InMilliseconds | (ulong)validUntil;
 
-    public bool IsExpiredAt(long unixMilliseconds) => LivesUntil < unixMilliseconds;
+    public bool IsExpiredAt(long unixMilliseconds) => ValidUntil < unixMilliseconds;
 
     /// <summary>
     /// Returns the remaining seconds; 0 for a value that never expires. They are rounded up, so that a copy with this
     /// TTL doesn't expire before the original. The value must not have expired yet.
     /// </summary>
     public ulong TtlAt(long unixMilliseconds) =>
-        ExpiresAt == 0 ? 0 : Math.Max(1, ((ulong)(LivesUntil - unixMilliseconds) + 999) / 1000);
+        ExpiresAt == 0 ? 0 : Math.Max(1, ((ulong)(ValidUntil - unixMilliseconds) + 999) / 1000);
 
     public static int EncodedLength(APIVersion mode, int userValueLength, ulong expiresAt) =>
         mode switch

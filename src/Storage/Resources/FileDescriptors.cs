@@ -26,7 +26,7 @@ internal static partial class FileDescriptors
 
     /// <summary>The advice for all errors that a lack of descriptors causes.</summary>
     public const string Remedy =
-        "Raise the limit of open files (ulimit -n, or LimitNOFILE in systemd), or find out what holds so many";
+        "Raise the open file limit (ulimit -n, or LimitNOFILE in systemd), or find out what holds so many";
 
     private const int TooManyInSystem = 23;
     private const int TooManyInProcess = 24;
@@ -87,7 +87,7 @@ internal static partial class FileDescriptors
         );
 
     /// <summary>Returns how many descriptors are kept free for the SST files of all stores in the process.</summary>
-    internal static long ForTableFiles(long limit) => Math.Min(limit / 4, 1 << 18);
+    internal static long ForSstFiles(long limit) => Math.Min(limit / 4, 1 << 18);
 
     /// <summary>Returns the lowest descriptor number at which a connection of this kind is refused.</summary>
     internal static long FirstRefused(ConnectionKind kind, long limit)
@@ -95,7 +95,7 @@ internal static partial class FileDescriptors
         // These are for logs, snapshots, outgoing connections, and the libraries that .NET has yet to load.
         var forOtherFiles = Math.Min(limit / 8, 1024);
         var forEachLaterKind = Math.Min(limit / 32, 256);
-        return limit - ForTableFiles(limit) - forOtherFiles - ((ConnectionKind.Node - kind) * forEachLaterKind);
+        return limit - ForSstFiles(limit) - forOtherFiles - ((ConnectionKind.Node - kind) * forEachLaterKind);
     }
 
     /// <returns>The number of the n-th free descriptor; <see cref="long.MaxValue"/> if fewer are free.</returns>

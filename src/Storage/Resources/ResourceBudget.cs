@@ -6,8 +6,8 @@ namespace TiKvActors.Storage.Resources;
 /// </summary>
 /// <param name="MemoryBytes">All memory of the node. RocksDB gets about 30 % of it.</param>
 /// <param name="HeapBytes">The part of it for .NET's heap.</param>
-/// <param name="TableFiles">The number of SST files that both engines together may keep open.</param>
-internal sealed record ResourceBudget(long MemoryBytes, long HeapBytes, long TableFiles)
+/// <param name="SstFiles">The number of SST files that both engines together may keep open.</param>
+internal sealed record ResourceBudget(long MemoryBytes, long HeapBytes, long SstFiles)
 {
     private const long MiB = 1 << 20;
 
@@ -28,9 +28,9 @@ internal sealed record ResourceBudget(long MemoryBytes, long HeapBytes, long Tab
     public long WriteBufferBytes => Math.Clamp(MemoryBytes / 8 / WriteBuffers, MiB, MaxWriteBufferBytes);
 
     public int OpenDataFiles =>
-        (int)Math.Max(Math.Min(TableFiles - OpenJournalFiles, MemoryBytes / 32 / OpenFileBytes), MinOpenFiles);
+        (int)Math.Max(Math.Min(SstFiles - OpenJournalFiles, MemoryBytes / 32 / OpenFileBytes), MinOpenFiles);
 
-    public int OpenJournalFiles => (int)Math.Clamp(TableFiles / 5, MinOpenFiles, 256);
+    public int OpenJournalFiles => (int)Math.Clamp(SstFiles / 5, MinOpenFiles, 256);
 
     /// <summary>The memory for partly received requests.</summary>
     public long ReceivingBytes => Math.Max(HeapBytes / 8, 32 * MiB);
@@ -73,7 +73,7 @@ internal sealed record ResourceBudget(long MemoryBytes, long HeapBytes, long Tab
         return new ResourceBudget(
             memory,
             Math.Min(memory / 2, (long)(process.HeapBytes * share)),
-            (long)(FileDescriptors.ForTableFiles(process.Descriptors) * share)
+            (long)(FileDescriptors.ForSstFiles(process.Descriptors) * share)
         );
     }
 }

@@ -25,7 +25,7 @@ internal sealed class StoreBacklog(StoreEngines engines)
     /// call. On a disk that hangs they haven't, so the writes time out.
     /// </summary>
     /// <exception cref="IOException">A directory can't be read.</exception>
-    public void ExcuseStalledWrites()
+    public void TolerateStalledWrites()
     {
         var before = _progress;
         // The engines share their background threads, so one may wait for a compaction of the other.

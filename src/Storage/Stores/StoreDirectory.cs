@@ -13,13 +13,13 @@ namespace TiKvActors.Storage.Stores;
 /// LOCK       held open and locked by the process that uses the directory
 /// pid        the id of that process, or of the last one that did; only to name it in an error
 /// meta       MetaMembership, on members of the meta group
-/// members    MetaMemberBook, on nodes that have learnt of changes of the meta group (Actors)
+/// members    MetaMemberList, on nodes that have learnt of changes of the meta group (Actors)
 /// identity   StoreIdentity: format and cluster version, and, once known, cluster id, store id, API mode. Written before anything else
 /// data/      the data engine
 /// raft/      the journal
 /// *.mark     for each engine, the number of its last sync (Watermark)
-/// *.manifest for each engine, the durable length of its MANIFEST (ManifestMark)
-/// witness    how far the journals of other nodes have come (WitnessFile)
+/// *.manifest for each engine, the durable length of its MANIFEST (ManifestTruncationDetector)
+/// witness    how far the journals of other nodes have come (ObservedPositionsFile)
 /// stale      only in a directory that must not be used again: the reason, as text
 /// staging/   SST files of snapshots and imports (Staging)
 /// </code>
@@ -45,7 +45,7 @@ internal sealed class StoreDirectory : IDisposable
 
     public string Staging => Path.Combine(Root, "staging");
 
-    public string Witness => Path.Combine(Root, "witness");
+    public string LostWriteDetector => Path.Combine(Root, "witness");
 
     private string StaleFile => Path.Combine(Root, "stale");
 
@@ -171,7 +171,7 @@ internal sealed class StoreDirectory : IDisposable
     public void WriteIdentity(StoreIdentity identity) => DurableFile.Write(IdentityFile, identity.ToByteArray());
 
     /// <summary>Makes <see cref="ThrowIfStale"/> fail from now on; durable on return.</summary>
-    public void MarkStale(string why) => DurableFile.Write(StaleFile, Encoding.UTF8.GetBytes(why + "\n"));
+    public void MarkStale(string reason) => DurableFile.Write(StaleFile, Encoding.UTF8.GetBytes(reason + "\n"));
 
     /// <exception cref="StaleDirectoryException"/>
     public void ThrowIfStale()

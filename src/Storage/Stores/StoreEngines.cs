@@ -24,8 +24,8 @@ internal sealed class StoreEngines : IDisposable
 
     private readonly StoreDirectory _directory;
     private readonly Lock _identityGate = new();
-    private readonly Lock _evidenceGate = new();
-    private readonly WitnessFile _witness;
+    private readonly Lock _syncPositionsGate = new();
+    private readonly ObservedPositionsFile _lostWriteDetector;
     private readonly TimeProvider _time;
     private readonly long _openedAt;
     private readonly TimeSpan _support;
@@ -51,7 +51,7 @@ internal sealed class StoreEngines : IDisposable
             Journal = DiskErrors.TranslateErrors(directory.Raft, () =>
                 new JournalEngine(directory.Raft, cache, options)
             );
-            _witness = new WitnessFile(directory.Witness, Journal.History);
+            _lostWriteDetector = new ObservedPositionsFile(directory.LostWriteDetector, Journal.History);
         }
         catch
         {
@@ -94,9 +94,10 @@ internal sealed class StoreEngines : IDisposable
     public JournalEngine Journal { get; }
 
     /// <summary>
-    /// What this node has seen of other nodes' journals. A restart finds it as of the last <see cref="SaveEvidence"/>.
+    /// What this node has seen of other nodes' journals. A restart finds it as of the last
+    /// <see cref="SaveSyncPositions"/>.
     /// </summary>
-    public JournalWitness Witness => _witness.Witness;
+    public LostWriteDetector LostWriteDetector => _lostWriteDetector.LostWriteDetector;
 
     /// <summary>The bytes in both engines' SST files and write buffers. The buffers represent the WALs.</summary>
     public long UsedBytes =>
@@ -258,16 +259,16 @@ internal sealed class StoreEngines : IDisposable
     public void SetMetaMembership(MetaMembership membership) => _directory.WriteMeta(membership);
 
     /// <summary>
-    /// Stores what <see cref="Witness"/> has seen, and the lengths of both MANIFESTs; durable on return.
+    /// Stores what <see cref="LostWriteDetector"/> has seen, and the lengths of both MANIFESTs; durable on return.
     /// </summary>
     /// <exception cref="IOException"/>
-    public void SaveEvidence()
+    public void SaveSyncPositions()
     {
-        lock (_evidenceGate)
+        lock (_syncPositionsGate)
         {
-            _witness.Save();
-            ManifestMark.Raise(_directory.Data);
-            ManifestMark.Raise(_directory.Raft);
+            _lostWriteDetector.Save();
+            ManifestTruncationDetector.Raise(_directory.Data);
+            ManifestTruncationDetector.Raise(_directory.Raft);
             RecordSupport();
         }
     }
@@ -342,9 +343,9 @@ internal sealed class StoreEngines : IDisposable
         }
         if (
             identity.ClusterVersion > 0
-            && program.WhyUnsupported(identity.ClusterVersion, $"directory {directory.Root}") is { } why
+            && program.CheckSupports(identity.ClusterVersion, $"directory {directory.Root}") is { } error
         )
-            throw new StorageException(why);
+            throw new StorageException(error);
         // RocksDB would create a new database instead, and delete the files that it doesn't know.
         var missing = engines.Select(e => Path.Combine(e, "CURRENT")).FirstOrDefault(f => !File.Exists(f));
         if (identity.Ident is { } ident && missing is not null)

@@ -88,7 +88,7 @@ function setStale(reason) {
 }
 
 async function refresh() {
-  const silent = 'This node does not answer. Every other node serves the console, too.';
+  const silent = 'This node does not respond. Every other node serves the console, too.';
   // A frozen node neither answers nor refuses.
   const timeout = setTimeout(() => setStale(silent), STALE_AFTER_MS);
   try {
@@ -128,7 +128,7 @@ async function showInDialog(url, method) {
   } catch (error) {
     const message = Object.assign(document.createElement('p'), { id: 'dialog-title', className: 'card confirmation' });
     const doubt = method === 'POST' ? ' The action may or may not have happened: look at the events.' : '';
-    message.textContent = `${error.name === 'Error' ? error.message : 'This node does not answer.'}${doubt} Press Escape to close.`;
+    message.textContent = `${error.name === 'Error' ? error.message : 'This node does not respond.'}${doubt} Press Escape to close.`;
     dialog.replaceChildren(message);
   }
   if (!dialog.open)

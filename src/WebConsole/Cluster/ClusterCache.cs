@@ -15,5 +15,5 @@ internal sealed class ClusterCache
     public ClusterReport? Report { get; set; }
 
     /// <summary>The watches, which outlast the requests for their pages.</summary>
-    public LiveViews Views { get; } = new();
+    public ConsoleWatches Views { get; } = new();
 }

@@ -45,6 +45,6 @@ public sealed record ConsoleOptions
     internal bool IsRestricted { get; init; }
 
     /// <summary>Returns why something is refused: because of the user, or else because of an option.</summary>
-    internal string WhyNot(string ofOption) =>
+    internal string DeniedMessage(string ofOption) =>
         IsRestricted ? "Only administrators may see values and make changes." : ofOption;
 }

@@ -45,16 +45,16 @@ internal sealed class KeyNames(APIVersion mode, KeyKind kind, IReadOnlyList<Keys
 
     /// <summary>Completes and checks what a user has chosen.</summary>
     /// <param name="keyspace">A name or an id; null for the default.</param>
-    /// <exception cref="RefusalException">The cluster has no such keyspace or keys.</exception>
+    /// <exception cref="HttpErrorException">The cluster has no such keyspace or keys.</exception>
     public UserKey Choose(string? keyspace, KeyKind? chosen, byte[] key)
     {
         if (chosen is { } given && !Kinds.Contains(given))
-            throw new RefusalException($"This cluster has no {Format.Words(given)} keys.");
+            throw new HttpErrorException($"This cluster has no {Format.Words(given)} keys.");
         if ((keyspace ?? (HasKeyspaces ? "DEFAULT" : null)) is not { } name)
             return new UserKey(null, chosen ?? Kinds[0], key);
         var found = keyspaces.FirstOrDefault(k => k.Name == name) ?? keyspaces.FirstOrDefault(k => $"{k.Id}" == name);
         return new UserKey(
-            found?.Name ?? throw RefusalException.NotFound($"There is no keyspace {name}."),
+            found?.Name ?? throw HttpErrorException.NotFound($"There is no keyspace {name}."),
             chosen ?? Kinds[0],
             key
         );

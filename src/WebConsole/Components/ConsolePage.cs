@@ -8,15 +8,15 @@ namespace TiKvActors.WebConsole.Components;
 public abstract class ConsolePage : ComponentBase
 {
     [Parameter, EditorRequired]
-    public Visit Visit { get; set; } = null!;
+    public ConsoleRequest ConsoleRequest { get; set; } = null!;
 
-    private protected ClusterReport Report => Visit.Report;
+    private protected ClusterReport Report => ConsoleRequest.Report;
 
     public sealed override async Task SetParametersAsync(ParameterView parameters)
     {
         parameters.SetParameterProperties(this);
         ReadQuery();
-        Visit.Query.RefuseUnknown();
+        ConsoleRequest.Query.RefuseUnknown();
         await LoadAsync();
         await base.SetParametersAsync(ParameterView.Empty);
     }

@@ -3,7 +3,7 @@ using TiKvActors.Protocol;
 namespace TiKvActors.WebConsole.Components;
 
 /// <summary>The color of a state. The state's label always conveys the same information.</summary>
-public enum Tone
+public enum StatusColor
 {
     Neutral,
     Good,
@@ -14,41 +14,41 @@ public enum Tone
 /// <summary>Names the states of the cluster and its parts.</summary>
 internal static class Health
 {
-    public static (Tone Tone, string Text) Of(ClusterReport report) =>
+    public static (StatusColor StatusColor, string Text) Of(ClusterReport report) =>
         report.Findings.Select(Of).DefaultIfEmpty().Max() switch
         {
-            Tone.Bad => (Tone.Bad, "Critical"),
-            Tone.Warning => (Tone.Warning, "Needs attention"),
-            _ => (Tone.Good, "Healthy"),
+            StatusColor.Bad => (StatusColor.Bad, "Critical"),
+            StatusColor.Warning => (StatusColor.Warning, "Needs attention"),
+            _ => (StatusColor.Good, "Healthy"),
         };
 
-    public static Tone Of(Finding finding) =>
+    public static StatusColor Of(Finding finding) =>
         finding.Severity switch
         {
-            Finding.Types.Severity.Critical => Tone.Bad,
-            Finding.Types.Severity.Warning => Tone.Warning,
-            _ => Tone.Neutral,
+            Finding.Types.Severity.Critical => StatusColor.Bad,
+            Finding.Types.Severity.Warning => StatusColor.Warning,
+            _ => StatusColor.Neutral,
         };
 
-    public static (Tone Tone, string Text) Of(NodeReport node)
+    public static (StatusColor StatusColor, string Text) Of(NodeReport node)
     {
         if (node.Error.Length > 0)
-            return (Tone.Bad, "No answer");
+            return (StatusColor.Bad, "No response");
         if (node.Problems.Count > 0)
-            return (Tone.Warning, "Has problems");
-        return (Tone.Good, "Up");
+            return (StatusColor.Warning, "Has problems");
+        return (StatusColor.Good, "Up");
     }
 
     /// <summary>
     /// Names a store's state. An unresponsive node counts immediately, although PD waits for some heartbeats.
     /// </summary>
-    public static (Tone Tone, string Text) Of(StoreStatus store, NodeReport? node) =>
+    public static (StatusColor StatusColor, string Text) Of(StoreStatus store, NodeReport? node) =>
         store.Condition switch
         {
             StoreCondition.Up when node is { Error.Length: > 0 } => Of(node),
-            StoreCondition.Up when store.Damage.Length > 0 => (Tone.Bad, "Damaged"),
-            StoreCondition.Up => (Tone.Good, "Up"),
-            StoreCondition.Removing => (Tone.Warning, "Removing"),
-            _ => (Tone.Bad, $"{store.Condition}"),
+            StoreCondition.Up when store.Damage.Length > 0 => (StatusColor.Bad, "Damaged"),
+            StoreCondition.Up => (StatusColor.Good, "Up"),
+            StoreCondition.Removing => (StatusColor.Warning, "Removing"),
+            _ => (StatusColor.Bad, $"{store.Condition}"),
         };
 }

@@ -17,12 +17,12 @@ internal static class EmbeddedFiles
     /// </summary>
     public static string Url(string name) => $"{Prefix}{name}?{_build}";
 
-    /// <exception cref="RefusalException">There is no such asset.</exception>
+    /// <exception cref="HttpErrorException">There is no such asset.</exception>
     public static async Task ServeAsync(HttpContext http, string name)
     {
         await using var content = (
             name.Length == 0 ? null : typeof(EmbeddedFiles).Assembly.GetManifestResourceStream(name)
-        ) ?? throw RefusalException.NotFound($"There is no asset {name}.");
+        ) ?? throw HttpErrorException.NotFound($"There is no asset {name}.");
         var response = http.Response;
         response.ContentType = Path.GetExtension(name) switch
         {

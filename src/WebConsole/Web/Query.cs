@@ -7,7 +7,7 @@ namespace TiKvActors.WebConsole.Web;
 
 /// <summary>
 /// The parameters of a URL or a form. An empty parameter counts as absent. Each method throws a
-/// <see cref="RefusalException"/> for a value that is malformed. Not thread-safe.
+/// <see cref="HttpErrorException"/> for a value that is malformed. Not thread-safe.
 /// </summary>
 internal sealed class Query
 {
@@ -19,7 +19,7 @@ internal sealed class Query
         foreach (var (name, values) in parameters)
             _given[name] = values is [{ } value]
                 ? value
-                : throw new RefusalException($"The parameter {name} is given twice.");
+                : throw new HttpErrorException($"The parameter {name} is given twice.");
     }
 
     /// <summary>Returns a URL with the parameters whose values are neither null nor empty.</summary>
@@ -94,7 +94,7 @@ internal sealed class Query
         }
         catch (FormatException e)
         {
-            throw new RefusalException($"The parameter {name} is malformed: {e.Message}.");
+            throw new HttpErrorException($"The parameter {name} is malformed: {e.Message}.");
         }
     }
 
@@ -122,14 +122,14 @@ internal sealed class Query
     {
         if (_given.Keys.FirstOrDefault(name => !_read.Contains(name)) is not { } unknown)
             return;
-        throw new RefusalException(
+        throw new HttpErrorException(
             $"The parameter {unknown} is unknown. "
                 + (_read.Count == 0 ? "There are none here." : $"Use {string.Join(", ", _read)}.")
         );
     }
 
-    public static RefusalException Missing(string name) => new($"The parameter {name} is missing.");
+    public static HttpErrorException Missing(string name) => new($"The parameter {name} is missing.");
 
-    private static RefusalException Malformed(string name, string expected) =>
+    private static HttpErrorException Malformed(string name, string expected) =>
         new($"The parameter {name} must be {expected}.");
 }

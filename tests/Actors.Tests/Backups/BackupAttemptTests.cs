@@ -108,8 +108,11 @@ public sealed class BackupAttemptTests
                 ? throw new IOException("access denied")
                 : Task.FromResult(Backups.RemoveAll(b => b.Name == name));
 
-        public Task RunFeedAsync(FeedRecord feed, Action<FeedProgress> report, CancellationToken cancellationToken) =>
-            throw new NotSupportedException();
+        public Task RunLogBackupAsync(
+            LogBackupRecord task,
+            Action<LogBackupProgress> report,
+            CancellationToken cancellationToken
+        ) => throw new NotSupportedException();
 
         public Task FinishImportAsync(Import import, CancellationToken cancellationToken) =>
             throw new InvalidOperationException("a backup must not finish an import");

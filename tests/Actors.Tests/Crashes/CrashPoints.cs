@@ -40,7 +40,7 @@ internal static class CrashPoints
             [RegionFailPoints.SplitIdsGiven] = Trouble.Split,
             [RegionFailPoints.SplitApplied] = Trouble.Split,
             [RegionFailPoints.SplitOwned] = Trouble.Split,
-            [RegionFailPoints.SplitTold] = Trouble.Split,
+            [RegionFailPoints.SplitReported] = Trouble.Split,
             [StoreFailPoints.BeforePartStart] = Trouble.Split,
             [StoreFailPoints.UnstartedPartFound] = Trouble.SplitWhosePeerFails,
 

@@ -86,7 +86,7 @@ public sealed class FailoverTests
         await node.StopAsync();
         await load.ProgressAsync(300);
         foreach (var key in _tenRegions)
-            await cluster.Client.PutAsync(key, "written while a node is away");
+            await cluster.Client.PutAsync(key, "written while a node is unavailable");
         var after = await LeadersAsync(cluster);
         Assert.Equal(10, after.Values.Select(l => l.Status.Region.Id).Distinct().Count());
         foreach (var key in _tenRegions)

@@ -11,7 +11,7 @@ public sealed class LostMajorityTests
     private const string Config = "tikv.pd { initial-stores = 3, store-disconnect-time = 3s }";
 
     [Fact]
-    public async Task Regions_go_on_with_the_replicas_that_are_left()
+    public async Task Regions_continue_with_the_replicas_that_are_left()
     {
         await using var cluster = await TestCluster.StartAsync(5, Config);
         await using var tikv = await ActorClient.ConnectAsync($"127.0.0.1:{cluster.Node(1).Port}");

@@ -6,7 +6,7 @@ namespace TiKvActors.Actors.Tests.Dispatchers;
 
 public sealed class SharedThreadsTests
 {
-    private readonly SharedWork _work = new(maxThreads: 3);
+    private readonly SharedWorkQueue _work = new(maxThreads: 3);
 
     [Fact]
     public void The_running_thread_does_the_work_that_comes_up()

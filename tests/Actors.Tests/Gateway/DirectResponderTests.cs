@@ -21,14 +21,14 @@ public sealed class DirectResponderTests
     [MethodImpl(MethodImplOptions.NoInlining)]
     private static (DirectResponder, WeakReference) AnswerAnAsk(MemoryAccount account)
     {
-        var asker = new Asker();
-        var responder = new DirectResponder(asker, new ResponseMemory(account, IsMetered: true));
+        var requester = new Requester();
+        var responder = new DirectResponder(requester, new ResponseMemory(account, IsMetered: true));
         responder.Respond(new RawScanResponse());
-        return (responder, new WeakReference(Assert.IsType<RawScanResponse>(asker.Response)));
+        return (responder, new WeakReference(Assert.IsType<RawScanResponse>(requester.Response)));
     }
 
     /// <summary>Keeps its response, as the sender of an Ask does.</summary>
-    private sealed class Asker : MinimalActorRef
+    private sealed class Requester : MinimalActorRef
     {
         public object? Response { get; private set; }
 

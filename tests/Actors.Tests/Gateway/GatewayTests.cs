@@ -243,13 +243,17 @@ public sealed class GatewayTests(OneNode shared)
     [Fact]
     public async Task Transactional_reads_without_a_context_are_routed_by_their_keys()
     {
-        var border = TxnKey(5);
+        var boundary = TxnKey(5);
         await Eventually.TrueAsync(
             async () =>
             {
-                if ((await Client.RegionsAsync()).Exists(r => r.Region_.StartKey.Equals(RegionKeys.FromTxnKey(border))))
+                if (
+                    (await Client.RegionsAsync()).Exists(r =>
+                        r.Region_.StartKey.Equals(RegionKeys.FromTxnKey(boundary))
+                    )
+                )
                     return true;
-                await Client.AskAsync<SplitRegionResponse>(new SplitRegionRequest { SplitKeys = { border } });
+                await Client.AskAsync<SplitRegionResponse>(new SplitRegionRequest { SplitKeys = { boundary } });
                 return false;
             },
             "a region begins at the border"

@@ -46,14 +46,14 @@ internal sealed class ActorClient : ITransport
             _nodes.TryRemove(node);
     }
 
-    public ICallerQueue Callers { get; } = new CallerQueue();
+    public IContinuationQueue Callers { get; } = new ContinuationQueue();
 
     public FeedConnections Feeds => throw new ServerErrorException("this transport has no streams");
 
     public async Task<IRegionResponse> SendAsync(
         string address,
         IRegionRequest request,
-        Delivery delivery,
+        DeliveryState delivery,
         CallAttempt attempt
     )
     {
@@ -67,7 +67,7 @@ internal sealed class ActorClient : ITransport
         return response;
     }
 
-    public Task<IMessage> AskAsync(string address, IMessage request, Delivery delivery, CallAttempt attempt) =>
+    public Task<IMessage> AskAsync(string address, IMessage request, DeliveryState delivery, CallAttempt attempt) =>
         AskAsync<IMessage>(address, request is MetaMembersRequest ? "members" : "pd", request, delivery, attempt);
 
     public ValueTask DisposeAsync() => default;
@@ -76,7 +76,7 @@ internal sealed class ActorClient : ITransport
         string address,
         string actorName,
         IMessage request,
-        Delivery delivery,
+        DeliveryState delivery,
         CallAttempt attempt
     )
     {
@@ -88,10 +88,10 @@ internal sealed class ActorClient : ITransport
             actorName == "kv" && Tikv.Get(system).Gateway is { } gateway
                 ? gateway
                 : system.ActorSelection($"/user/tikv/{actorName}");
-        var answer = target.Ask<T>(request, Timeout.InfiniteTimeSpan, attempt.Token);
-        if (await Task.WhenAny(answer, system.WhenTerminated) != answer)
+        var reply = target.Ask<T>(request, Timeout.InfiniteTimeSpan, attempt.Token);
+        if (await Task.WhenAny(reply, system.WhenTerminated) != reply)
             throw new NodeUnreachableException(address, "the node has ended");
-        return await answer;
+        return await reply;
     }
 
     private static bool IsCut(IRegionResponse response) =>

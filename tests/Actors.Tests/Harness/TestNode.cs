@@ -136,7 +136,7 @@ internal sealed class TestNode(int number, int port, string directory, string ex
             "tikv",
             ActorSystemSetup.Create([
                 BootstrapSetup.Create().WithConfig(config),
-                RemotingLog.WithoutLostConnections,
+                RemotingLogFilter.WithoutLostConnections,
                 .. Setups,
             ])
         );

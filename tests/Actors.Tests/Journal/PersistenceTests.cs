@@ -159,7 +159,7 @@ public sealed class PersistenceTests : IDisposable
         // Like a recovery, but asks only for the highest sequence number and not for events.
         var journal = Akka.Persistence.Persistence.Instance.Apply(System).JournalFor("");
         var recovered = journal.Ask<RecoverySuccess>(
-            asker => new ReplayMessages(long.MaxValue, long.MaxValue, long.MaxValue, "region/1/2", asker),
+            requester => new ReplayMessages(long.MaxValue, long.MaxValue, long.MaxValue, "region/1/2", requester),
             _timeout,
             CancellationToken.None
         );

@@ -45,13 +45,13 @@ public sealed class RocksDbJournalTests : JournalPluginTests
                 1
             )
         );
-        var answers = await Answers(received, 4);
-        Assert.IsType<WriteMessagesSuccessful>(answers[0]);
-        Assert.Equal(1, Assert.IsType<WriteMessageSuccess>(answers[1]).Persistent.SequenceNr);
-        var rejected = Assert.IsType<WriteMessageRejected>(answers[2]);
+        var responses = await Responds(received, 4);
+        Assert.IsType<WriteMessagesSuccessful>(responses[0]);
+        Assert.Equal(1, Assert.IsType<WriteMessageSuccess>(responses[1]).Persistent.SequenceNr);
+        var rejected = Assert.IsType<WriteMessageRejected>(responses[2]);
         Assert.Equal(2, rejected.Persistent.SequenceNr);
         Assert.Contains("no manifest", rejected.Cause.Message);
-        Assert.Equal(3, Assert.IsType<WriteMessageSuccess>(answers[3]).Persistent.SequenceNr);
+        Assert.Equal(3, Assert.IsType<WriteMessageSuccess>(responses[3]).Persistent.SequenceNr);
         await HoldsAlsoAfterReopening(async () => Assert.Equal([1, 3], (await Replay(Id)).Numbers));
     }
 
@@ -66,10 +66,10 @@ public sealed class RocksDbJournalTests : JournalPluginTests
                 1
             )
         );
-        var answers = await Answers(received, 3);
+        var responses = await Responds(received, 3);
         Assert.Equal(
             [1L, 2L],
-            answers.Skip(1).Select(a => Assert.IsType<WriteMessageRejected>(a).Persistent.SequenceNr)
+            responses.Skip(1).Select(a => Assert.IsType<WriteMessageRejected>(a).Persistent.SequenceNr)
         );
         await HoldsAlsoAfterReopening(async () => Assert.Equal(0, (await Replay(Id)).Highest));
     }
@@ -94,7 +94,7 @@ public sealed class RocksDbJournalTests : JournalPluginTests
             Journal.Tell(new ReplayMessages(0, All, All, Id, actor));
             Assert.Contains(
                 "xXX",
-                Assert.IsType<ReplayMessagesFailure>((await Answers(received, 1))[0]).Cause.ToString()
+                Assert.IsType<ReplayMessagesFailure>((await Responds(received, 1))[0]).Cause.ToString()
             );
         });
     }

@@ -9,7 +9,7 @@ public sealed class StorageSettingsTests
 {
     private const long MiB = 1 << 20;
 
-    private static readonly ResourceBudget _ample = new(MemoryBytes: 8L << 30, HeapBytes: 4L << 30, TableFiles: 8192);
+    private static readonly ResourceBudget _ample = new(MemoryBytes: 8L << 30, HeapBytes: 4L << 30, SstFiles: 8192);
 
     [Fact]
     public void Settings_of_reference_conf_are_the_defaults_of_the_code() =>
@@ -70,7 +70,7 @@ public sealed class StorageSettingsTests
             + budget.SessionBytes;
         Assert.InRange(nodes * queues, 1, process.HeapBytes / 2);
         var tables = nodes * (storage.Data.MaxOpenFiles + storage.Raft.MaxOpenFiles);
-        Assert.InRange(tables, 1, Math.Max(nodes * 40, FileDescriptors.ForTableFiles(process.Descriptors)));
+        Assert.InRange(tables, 1, Math.Max(nodes * 40, FileDescriptors.ForSstFiles(process.Descriptors)));
     }
 
     [Fact]

@@ -15,35 +15,35 @@ public sealed class ClusterFormationRulesTests
     private static readonly SystemAddress Self = Id("a", 1);
 
     private readonly ClusterFormation _formation = new(Settings, Self, ["a", "b", "c"], () => 42);
-    private ClusterView _view = ClusterView.None;
+    private AkkaClusterView _view = AkkaClusterView.None;
     private TimeSpan _now;
     private ulong _round;
 
     [Fact]
-    public void Leader_founds_a_cluster_after_all_voters_answered_or_a_timeout()
+    public void Leader_forms_a_cluster_after_all_voters_answered_or_a_timeout()
     {
-        Ask(newest: 0, founder: null);
-        Assert.Empty(Receive("b", ClusterStanding.Outside));
-        Assert.Equal(Founds(0), Assert.Single(Receive("c", ClusterStanding.Outside)));
+        Ask(newest: 0, initiator: null);
+        Assert.Empty(Receive("b", MembershipStatus.Outside));
+        Assert.Equal(Forms(0), Assert.Single(Receive("c", MembershipStatus.Outside)));
 
         var other = new ClusterFormationRulesTests();
-        other.Ask(newest: 3, founder: Id("b", 9));
-        Assert.Empty(other.Receive("b", ClusterStanding.Outside));
+        other.Ask(newest: 3, initiator: Id("b", 9));
+        Assert.Empty(other.Receive("b", MembershipStatus.Outside));
         Assert.Empty(other.TickAfter(2.9));
-        Assert.Equal(Founds(3), Assert.Single(other.TickAfter(0.2)));
+        Assert.Equal(Forms(3), Assert.Single(other.TickAfter(0.2)));
     }
 
     [Fact]
-    public void Node_founds_no_cluster_without_a_majority_or_without_leadership()
+    public void Node_forms_no_cluster_without_a_majority_or_without_leadership()
     {
-        Ask(newest: 0, founder: null);
+        Ask(newest: 0, initiator: null);
         Assert.Empty(TickAfter(3));
         Assert.IsType<FormationAction.ReadRecord>(Assert.Single(TickAfter(0.5)));
 
         var follower = new ClusterFormationRulesTests();
-        follower.Ask(newest: 0, founder: null);
-        follower.Receive("b", ClusterStanding.Outside, leads: false);
-        Assert.Empty(follower.Receive("c", ClusterStanding.Outside, leads: false));
+        follower.Ask(newest: 0, initiator: null);
+        follower.Receive("b", MembershipStatus.Outside, leads: false);
+        Assert.Empty(follower.Receive("c", MembershipStatus.Outside, leads: false));
     }
 
     /// <summary>One of three voters is dead, and so is the learner that was to become the fourth voter.</summary>
@@ -52,87 +52,90 @@ public sealed class ClusterFormationRulesTests
     {
         _formation.Voters = ["a", "b", "c", "learner"];
         _formation.IsMajority = addresses => addresses.Intersect(["a", "b", "c"]).Count() >= 2;
-        Ask(newest: 3, founder: Id("b", 9));
-        Receive("learner", ClusterStanding.Outside);
+        Ask(newest: 3, initiator: Id("b", 9));
+        Receive("learner", MembershipStatus.Outside);
         Assert.Empty(TickAfter(3));
 
         _now += TimeSpan.FromSeconds(1);
-        Ask(newest: 3, founder: Id("b", 9));
-        Receive("b", ClusterStanding.Outside);
-        Receive("learner", ClusterStanding.Joining);
+        Ask(newest: 3, initiator: Id("b", 9));
+        Receive("b", MembershipStatus.Outside);
+        Receive("learner", MembershipStatus.Joining);
         Assert.Empty(TickAfter(3));
 
         _now += TimeSpan.FromSeconds(1);
-        Ask(newest: 3, founder: Id("b", 9));
-        Receive("b", ClusterStanding.Outside);
-        Assert.Equal(Founds(3), Assert.Single(TickAfter(3)));
+        Ask(newest: 3, initiator: Id("b", 9));
+        Receive("b", MembershipStatus.Outside);
+        Assert.Equal(Forms(3), Assert.Single(TickAfter(3)));
     }
 
     [Theory]
-    [InlineData(ClusterStanding.Founding, 3)]
-    [InlineData(ClusterStanding.Joining, 3)]
-    [InlineData(ClusterStanding.Leaving, 3)]
-    [InlineData(ClusterStanding.Up, 0)]
-    [InlineData(ClusterStanding.Up, 4)]
-    internal void Leader_founds_no_cluster_while_a_voter_may_belong_to_the_newest_one(
-        ClusterStanding standing,
+    [InlineData(MembershipStatus.Forming, 3)]
+    [InlineData(MembershipStatus.Joining, 3)]
+    [InlineData(MembershipStatus.Leaving, 3)]
+    [InlineData(MembershipStatus.Up, 0)]
+    [InlineData(MembershipStatus.Up, 4)]
+    internal void Leader_forms_no_cluster_while_a_voter_may_belong_to_the_newest_one(
+        MembershipStatus membershipStatus,
         ulong incarnation
     )
     {
-        Ask(newest: 3, founder: Id("b", 9));
-        Receive("b", ClusterStanding.Outside);
-        Assert.Empty(Receive("c", standing, incarnation));
+        Ask(newest: 3, initiator: Id("b", 9));
+        Receive("b", MembershipStatus.Outside);
+        Assert.Empty(Receive("c", membershipStatus, incarnation));
         Assert.Equal(ClusterFormation.Step.Idle, _formation.Current);
     }
 
     [Fact]
-    public void Members_of_an_old_cluster_incarnation_do_not_keep_the_leader_from_founding()
+    public void Members_of_an_old_cluster_incarnation_do_not_keep_the_leader_from_forming()
     {
-        Ask(newest: 3, founder: Id("b", 9));
-        Receive("b", ClusterStanding.Up, 2);
-        Assert.Equal(Founds(3), Assert.Single(Receive("c", ClusterStanding.Outside)));
+        Ask(newest: 3, initiator: Id("b", 9));
+        Receive("b", MembershipStatus.Up, 2);
+        Assert.Equal(Forms(3), Assert.Single(Receive("c", MembershipStatus.Outside)));
     }
 
     [Fact]
-    public void Node_joins_one_member_of_the_newest_cluster_at_once_and_tries_another_one_later()
+    public void Node_joins_one_member_of_the_newest_cluster_immediately_and_tries_another_one_later()
     {
-        Ask(newest: 3, founder: Id("b", 9));
-        Assert.Equal(new FormationAction.Join("b"), Assert.Single(Receive("b", ClusterStanding.Up, 3)));
+        Ask(newest: 3, initiator: Id("b", 9));
+        Assert.Equal(new FormationAction.Join("b"), Assert.Single(Receive("b", MembershipStatus.Up, 3)));
         while (_now < TimeSpan.FromSeconds(5))
         {
-            Ask(newest: 3, founder: Id("b", 9));
-            Assert.Empty(Receive("c", ClusterStanding.Up, 3));
+            Ask(newest: 3, initiator: Id("b", 9));
+            Assert.Empty(Receive("c", MembershipStatus.Up, 3));
             _now += TimeSpan.FromSeconds(1);
         }
 
-        Ask(newest: 3, founder: Id("b", 9));
-        Assert.Equal(new FormationAction.Join("c"), Assert.Single(Receive("c", ClusterStanding.Up, 3)));
+        Ask(newest: 3, initiator: Id("b", 9));
+        Assert.Equal(new FormationAction.Join("c"), Assert.Single(Receive("c", MembershipStatus.Up, 3)));
     }
 
     /// <summary>
     /// The outcome of the commit does not matter, because the initial member reads the record again afterwards.
     /// </summary>
     [Fact]
-    public void Founder_joins_itself_after_it_has_read_its_own_record()
+    public void Initiator_joins_itself_after_it_has_read_its_own_record()
     {
-        Ask(newest: 0, founder: null);
-        Receive("b", ClusterStanding.Outside);
-        Receive("c", ClusterStanding.Outside);
+        Ask(newest: 0, initiator: null);
+        Receive("b", MembershipStatus.Outside);
+        Receive("c", MembershipStatus.Outside);
         _formation.CommitEnded(_now);
         _round = Assert.IsType<FormationAction.ReadRecord>(Assert.Single(Take())).Round;
         Assert.Equal(new FormationAction.Join("a"), Assert.Single(Read(1, Self)));
-        Assert.Equal(ClusterStanding.Founding, Answer(Id("b", 2)).Standing);
+        Assert.Equal(MembershipStatus.Forming, Respond(Id("b", 2)).MembershipStatus);
 
         BecomeMember(MemberPhase.Up, Self);
-        var answer = Answer(Id("b", 2));
-        Assert.Equal((ClusterStanding.Up, 1ul, false), (answer.Standing, answer.Incarnation, answer.KnowsAsker));
-        Assert.True(Answer(Self).KnowsAsker);
+        var response = Respond(Id("b", 2));
+        Assert.Equal(
+            (MembershipStatus.Up, 1ul, false),
+            (response.MembershipStatus, response.Incarnation, response.KnowsRequester)
+        );
+        Assert.True(Respond(Self).KnowsRequester);
     }
 
     [Fact]
     public void Record_that_was_read_before_a_pause_is_read_again()
     {
-        Ask(newest: 0, founder: null);
+        Ask(newest: 0, initiator: null);
         TickAfter(3);
         _round = Assert.IsType<FormationAction.ReadRecord>(Assert.Single(TickAfter(0.5))).Round;
         _now += TimeSpan.FromSeconds(60);
@@ -140,12 +143,12 @@ public sealed class ClusterFormationRulesTests
     }
 
     [Fact]
-    public void Answers_from_before_a_pause_are_ignored()
+    public void Responses_from_before_a_pause_are_ignored()
     {
-        Ask(newest: 0, founder: null);
-        Receive("b", ClusterStanding.Outside);
+        Ask(newest: 0, initiator: null);
+        Receive("b", MembershipStatus.Outside);
         _now += TimeSpan.FromSeconds(60);
-        Assert.IsType<FormationAction.ReadRecord>(Assert.Single(Receive("c", ClusterStanding.Outside)));
+        Assert.IsType<FormationAction.ReadRecord>(Assert.Single(Receive("c", MembershipStatus.Outside)));
     }
 
     [Fact]
@@ -153,14 +156,14 @@ public sealed class ClusterFormationRulesTests
     {
         var b = Id("b", 2);
         BecomeMember(MemberPhase.Up, Self, b);
-        Ask(newest: 3, founder: Id("c", 9));
-        Receive("b", ClusterStanding.Up, 3, knows: true, uid: 1);
-        Receive("b", ClusterStanding.Up, 3, knows: false, uid: 2);
-        Receive("c", ClusterStanding.Up, 3, knows: true);
+        Ask(newest: 3, initiator: Id("c", 9));
+        Receive("b", MembershipStatus.Up, 3, knows: true, uid: 1);
+        Receive("b", MembershipStatus.Up, 3, knows: false, uid: 2);
+        Receive("c", MembershipStatus.Up, 3, knows: true);
         Assert.Equal((ClusterFormation.Step.Idle, 0ul), (_formation.Current, _formation.Incarnation));
         _now += TimeSpan.FromSeconds(1);
-        Ask(newest: 3, founder: Id("c", 9));
-        Receive("b", ClusterStanding.Up, 3, knows: true, uid: 2);
+        Ask(newest: 3, initiator: Id("c", 9));
+        Receive("b", MembershipStatus.Up, 3, knows: true, uid: 2);
         Assert.Equal(3ul, _formation.Incarnation);
     }
 
@@ -169,12 +172,12 @@ public sealed class ClusterFormationRulesTests
     {
         var b = Id("b", 2);
         BecomeMember(MemberPhase.Up, Self, b);
-        Ask(newest: 3, founder: Id("c", 9));
+        Ask(newest: 3, initiator: Id("c", 9));
         Assert.Equal(
             RestartCause.OutdatedIncarnation,
-            CauseOf(Receive("b", ClusterStanding.Up, 2, knows: true, uid: 2))
+            CauseOf(Receive("b", MembershipStatus.Up, 2, knows: true, uid: 2))
         );
-        Assert.Equal((ClusterStanding.Outside, false), (Answer(b).Standing, Answer(b).KnowsAsker));
+        Assert.Equal((MembershipStatus.Outside, false), (Respond(b).MembershipStatus, Respond(b).KnowsRequester));
         Assert.Empty(TickAfter(100));
     }
 
@@ -194,14 +197,14 @@ public sealed class ClusterFormationRulesTests
     {
         var b = Id("b", 2);
         BecomeMember((MemberPhase)phase, Self, b);
-        Ask(newest: incarnation, founder: Id("c", 9));
-        Receive("b", ClusterStanding.Leaving, incarnation, knows: true, uid: 2);
+        Ask(newest: incarnation, initiator: Id("c", 9));
+        Receive("b", MembershipStatus.Leaving, incarnation, knows: true, uid: 2);
         var until = _now + TimeSpan.FromSeconds(30);
         List<FormationAction> actions = [];
         while (actions.Count == 0 && _now < until)
         {
-            Receive("b", up > 0 ? ClusterStanding.Up : ClusterStanding.Joining, incarnation, known, uid: 2);
-            actions = [.. Receive("c", up > 0 ? ClusterStanding.Up : ClusterStanding.Joining, incarnation, known)];
+            Receive("b", up > 0 ? MembershipStatus.Up : MembershipStatus.Joining, incarnation, known, uid: 2);
+            actions = [.. Receive("c", up > 0 ? MembershipStatus.Up : MembershipStatus.Joining, incarnation, known)];
             if (actions.Count > 0)
                 break;
             _now += TimeSpan.FromSeconds(5);
@@ -220,13 +223,13 @@ public sealed class ClusterFormationRulesTests
     {
         var b = Id("b", 2);
         BecomeMember(MemberPhase.Joining, Self, b);
-        Ask(newest: 3, founder: Id("c", 9));
-        Receive("b", ClusterStanding.Up, 3, knows: true, uid: 2);
+        Ask(newest: 3, initiator: Id("c", 9));
+        Receive("b", MembershipStatus.Up, 3, knows: true, uid: 2);
         for (var i = 0; i < 10; i++)
         {
             _now += TimeSpan.FromSeconds(3);
-            Ask(newest: 3, founder: Id("c", 9));
-            Receive("c", ClusterStanding.Up, 3, knows: false);
+            Ask(newest: 3, initiator: Id("c", 9));
+            Receive("c", MembershipStatus.Up, 3, knows: false);
             if (TickAfter(3) is [FormationAction.Restart restart])
             {
                 Assert.Equal(RestartCause.Forgotten, restart.Reason.Cause);
@@ -255,7 +258,7 @@ public sealed class ClusterFormationRulesTests
             Assert.Empty(Take());
     }
 
-    /// <param name="fellow">The other member of this node's cluster.</param>
+    /// <param name="otherMember">The other member of this node's cluster.</param>
     /// <param name="interval">The seconds between two refused connections.</param>
     [Theory]
     [InlineData("b", "store", 1, true)]
@@ -264,12 +267,12 @@ public sealed class ClusterFormationRulesTests
     [InlineData("b", "store", 60, false)]
     public void Node_without_a_majority_restarts_if_a_voter_that_it_has_quarantined_does_not(
         string refused,
-        string fellow,
+        string otherMember,
         int interval,
         bool restarts
     )
     {
-        BecomeMember(MemberPhase.Up, Self, Id(fellow, 5));
+        BecomeMember(MemberPhase.Up, Self, Id(otherMember, 5));
         for (var i = 0; i <= 5; i++)
         {
             Assert.Empty(Take());
@@ -289,7 +292,7 @@ public sealed class ClusterFormationRulesTests
         List<FormationAction> actions = [];
         while (actions.Count == 0 && _now < TimeSpan.FromSeconds(30))
         {
-            Ask(newest: 3, founder: Self);
+            Ask(newest: 3, initiator: Self);
             _formation.ConnectionRefused("b", _view, _now);
             actions = TickAfter(3);
         }
@@ -301,26 +304,26 @@ public sealed class ClusterFormationRulesTests
     public void Outnumbered_member_says_that_it_is_unconfirmed()
     {
         BecomeMember(MemberPhase.Up, Self);
-        Ask(newest: 3, founder: Self);
-        Assert.False(Answer(Id("store", 5)).IsUnconfirmed);
-        Receive("b", ClusterStanding.Up, 3);
-        Receive("c", ClusterStanding.Up, 3);
-        Assert.True(Answer(Id("store", 5)).IsUnconfirmed);
+        Ask(newest: 3, initiator: Self);
+        Assert.False(Respond(Id("store", 5)).IsUnconfirmed);
+        Receive("b", MembershipStatus.Up, 3);
+        Receive("c", MembershipStatus.Up, 3);
+        Assert.True(Respond(Id("store", 5)).IsUnconfirmed);
     }
 
     [Fact]
     public void Node_does_not_join_through_an_unconfirmed_member()
     {
-        Ask(newest: 3, founder: Id("b", 9));
-        Assert.Empty(Receive("b", ClusterStanding.Up, 3, isUnconfirmed: true));
-        Assert.Equal([new FormationAction.Join("c")], Receive("c", ClusterStanding.Up, 3));
+        Ask(newest: 3, initiator: Id("b", 9));
+        Assert.Empty(Receive("b", MembershipStatus.Up, 3, isUnconfirmed: true));
+        Assert.Equal([new FormationAction.Join("c")], Receive("c", MembershipStatus.Up, 3));
     }
 
     /// <summary>The third voter is gone, and each of the other two is its own cluster.</summary>
     [Theory]
     [InlineData("0", true)]
     [InlineData("b", false)]
-    public void Only_the_part_with_the_lowest_address_goes_on_when_a_cluster_has_split_evenly(
+    public void Only_the_part_with_the_lowest_address_continues_when_a_cluster_has_split_evenly(
         string other,
         bool restarts
     )
@@ -330,8 +333,8 @@ public sealed class ClusterFormationRulesTests
         List<FormationAction> actions = [];
         while (actions.Count == 0 && _now < TimeSpan.FromSeconds(60))
         {
-            Ask(newest: 3, founder: Self);
-            Receive(other, ClusterStanding.Up, 3, knows: false);
+            Ask(newest: 3, initiator: Self);
+            Receive(other, MembershipStatus.Up, 3, knows: false);
             actions = TickAfter(3);
         }
 
@@ -341,14 +344,14 @@ public sealed class ClusterFormationRulesTests
     [Fact]
     public void Downed_node_restarts_once_and_a_node_that_left_does_not()
     {
-        Ask(newest: 3, founder: Id("b", 9));
+        Ask(newest: 3, initiator: Id("b", 9));
         _view = _view with { Phase = MemberPhase.Downed };
-        Assert.Empty(Receive("b", ClusterStanding.Up, 3));
+        Assert.Empty(Receive("b", MembershipStatus.Up, 3));
         // While the meta group does not respond, the node could not join a cluster after a restart, so it keeps
         // running.
         _round = Assert.IsType<FormationAction.ReadRecord>(Assert.Single(TickAfter(0.5))).Round;
         _formation.RecordReadFailed(_round, _now);
-        Assert.Equal(ClusterStanding.Outside, Answer(Id("b", 2)).Standing);
+        Assert.Equal(MembershipStatus.Outside, Respond(Id("b", 2)).MembershipStatus);
         _round = Assert.IsType<FormationAction.ReadRecord>(Assert.Single(TickAfter(0.5))).Round;
         Assert.Equal(RestartCause.Downed, CauseOf(Read(3, Id("b", 9))));
         Assert.Empty(TickAfter(1));
@@ -359,32 +362,32 @@ public sealed class ClusterFormationRulesTests
     }
 
     [Fact]
-    public void Invalid_answers_are_ignored()
+    public void Invalid_responses_are_ignored()
     {
-        Assert.Null(_formation.Answer(new MembershipRequest { Round = 1 }, _view));
-        Ask(newest: 0, founder: null);
+        Assert.Null(_formation.Respond(new MembershipRequest { Round = 1 }, _view));
+        Ask(newest: 0, initiator: null);
         _formation.Receive(new MembershipResponse { Round = _round }, _view, true, _now);
-        Receive("a", ClusterStanding.Outside);
-        Receive("stranger", ClusterStanding.Outside);
+        Receive("a", MembershipStatus.Outside);
+        Receive("stranger", MembershipStatus.Outside);
         _round--;
-        Receive("b", ClusterStanding.Outside);
-        Receive("c", ClusterStanding.Outside);
+        Receive("b", MembershipStatus.Outside);
+        Receive("c", MembershipStatus.Outside);
         Assert.Equal(ClusterFormation.Step.Asking, _formation.Current);
     }
 
     private static SystemAddress Id(string address, long uid) => new() { Address = address, Uid = uid };
 
-    private static FormationAction.CommitRecord Founds(ulong after) =>
-        new(after, new ClusterIncarnation { Id = 42, Founder = Self });
+    private static FormationAction.CommitRecord Forms(ulong after) =>
+        new(after, new ClusterIncarnation { Id = 42, Initiator = Self });
 
     private static RestartCause CauseOf(IEnumerable<FormationAction> actions) =>
         Assert.IsType<FormationAction.Restart>(Assert.Single(actions)).Reason.Cause;
 
     private void BecomeMember(MemberPhase phase, params SystemAddress[] members) =>
-        _view = new ClusterView(phase, members.ToHashSet(), new HashSet<SystemAddress>());
+        _view = new AkkaClusterView(phase, members.ToHashSet(), new HashSet<SystemAddress>());
 
-    private MembershipResponse Answer(SystemAddress to) =>
-        _formation.Answer(new MembershipRequest { Round = 1, From = to }, _view)!;
+    private MembershipResponse Respond(SystemAddress to) =>
+        _formation.Respond(new MembershipRequest { Round = 1, From = to }, _view)!;
 
     private List<FormationAction> TickAfter(double seconds)
     {
@@ -394,7 +397,7 @@ public sealed class ClusterFormationRulesTests
     }
 
     /// <summary>Starts a new round, in which the node reads this record and then asks the voters.</summary>
-    private void Ask(ulong newest, SystemAddress? founder)
+    private void Ask(ulong newest, SystemAddress? initiator)
     {
         while (_formation.Current != ClusterFormation.Step.Reading)
         {
@@ -404,17 +407,17 @@ public sealed class ClusterFormationRulesTests
 
         Assert.Equal(
             _formation.Voters.Except(["a"]),
-            Read(newest, founder).Select(a => Assert.IsType<FormationAction.Ask>(a).Address)
+            Read(newest, initiator).Select(a => Assert.IsType<FormationAction.Ask>(a).Address)
         );
     }
 
-    private List<FormationAction> Read(ulong newest, SystemAddress? founder)
+    private List<FormationAction> Read(ulong newest, SystemAddress? initiator)
     {
         var record = newest == 0 ? null : new MetaRecord { Revision = newest };
         _formation.RecordRead(
             _round,
             record,
-            record is null ? null : new ClusterIncarnation { Founder = founder },
+            record is null ? null : new ClusterIncarnation { Initiator = initiator },
             _view,
             _now
         );
@@ -423,7 +426,7 @@ public sealed class ClusterFormationRulesTests
 
     private List<FormationAction> Receive(
         string from,
-        ClusterStanding standing,
+        MembershipStatus membershipStatus,
         ulong incarnation = 0,
         bool knows = false,
         long uid = 9,
@@ -436,9 +439,9 @@ public sealed class ClusterFormationRulesTests
             {
                 Round = _round,
                 From = Id(from, uid),
-                Standing = standing,
+                MembershipStatus = membershipStatus,
                 Incarnation = incarnation,
-                KnowsAsker = knows,
+                KnowsRequester = knows,
                 IsUnconfirmed = isUnconfirmed,
             },
             _view,

@@ -117,7 +117,7 @@ public sealed class ClusterFormationTests : IAsyncLifetime
         var four = _group.Add(4);
         four.Start();
         await AreOneClusterAsync(_group.Nodes);
-        await ChangeAsync(one, MemberChanges.Replace(1, 4, four.Tikv.Address), m => m is { Id: 1, Role: Role.Removed });
+        await ChangeAsync(one, MemberActions.Replace(1, 4, four.Tikv.Address), m => m is { Id: 1, Role: Role.Removed });
         await _group.StopAsync();
         // Start a majority of the current members (3 and 4), and the removed member 1.
         foreach (var node in new[] { one, three, four })
@@ -142,7 +142,7 @@ public sealed class ClusterFormationTests : IAsyncLifetime
         four.Start();
         await four.Tikv.Started;
         four.Tikv.FailPoints.Set(StoreFailPoints.BeforePeerCreation, () => throw new IOException("the test's"));
-        await ChangeAsync(_group.Nodes[0], MemberChanges.Add(4, four.Tikv.Address), m =>
+        await ChangeAsync(_group.Nodes[0], MemberActions.Add(4, four.Tikv.Address), m =>
             m is { Id: 4, Role: Role.Learner }
         );
         await _group.StopAsync();
@@ -215,7 +215,7 @@ public sealed class ClusterFormationTests : IAsyncLifetime
         var other = new ClusterIncarnation
         {
             Id = 7,
-            Founder = new SystemAddress { Address = $"127.0.0.1:{_group.Nodes[0].Port}", Uid = 7 },
+            Initiator = new SystemAddress { Address = $"127.0.0.1:{_group.Nodes[0].Port}", Uid = 7 },
         };
         Assert.True(
             await MetaClient.Get(_group.Nodes[0].System).PutRecordAsync(MembershipActor.Record, 1, other.ToByteString())
@@ -231,7 +231,7 @@ public sealed class ClusterFormationTests : IAsyncLifetime
 
     [Fact]
     [Trait("Tier", "Full")]
-    public async Task Leader_that_was_paused_while_founding_joins_the_cluster_of_its_successor()
+    public async Task Leader_that_was_paused_while_forming_joins_the_cluster_of_its_successor()
     {
         _group.Start();
         await AreOneClusterAsync(_group.Nodes);

@@ -68,13 +68,13 @@ internal sealed class FormationSimulation
 
         public bool IsMember => Phase is MemberPhase.Joining or MemberPhase.Up or MemberPhase.Leaving;
 
-        public ClusterView View => new(Phase, new HashSet<SystemAddress>(Members), new HashSet<SystemAddress>());
+        public AkkaClusterView View => new(Phase, new HashSet<SystemAddress>(Members), new HashSet<SystemAddress>());
     }
 
     private readonly Random _random;
     private readonly PriorityQueue<Action, (TimeSpan, long)> _events = new();
     private readonly List<Node> _nodes = [];
-    private readonly List<(TimeSpan At, SystemAddress Founder)> _records = [];
+    private readonly List<(TimeSpan At, SystemAddress Initiator)> _records = [];
 
     /// <summary>The cluster that each actor system has joined, even if it is no longer a member.</summary>
     private readonly Dictionary<SystemAddress, Cluster> _clusters = [];
@@ -229,8 +229,8 @@ internal sealed class FormationSimulation
     {
         foreach (var node in _nodes.Where(n => n.IsRunning && n.IsMember && n.Core.Incarnation != 0))
         {
-            var founder = _records[(int)node.Core.Incarnation - 1].Founder;
-            if (!_clusters.TryGetValue(founder, out var cluster) || cluster != node.Cluster)
+            var initiator = _records[(int)node.Core.Incarnation - 1].Initiator;
+            if (!_clusters.TryGetValue(initiator, out var cluster) || cluster != node.Cluster)
                 throw new InvalidOperationException(
                     $"{node.Id} is in another cluster than the founder of its incarnation: {Show()}"
                 );
@@ -245,9 +245,9 @@ internal sealed class FormationSimulation
         var replaced = newest < _records.Count - 1 ? _records[newest + 1].At : TimeSpan.MaxValue;
         for (var i = newest; i >= 0; replaced = _records[i].At, i--)
         {
-            if (replaced <= _now - Settings.AnswerTimeout)
+            if (replaced <= _now - Settings.ResponseTimeout)
                 break;
-            if (_records[i].Founder.Equals(node.Id))
+            if (_records[i].Initiator.Equals(node.Id))
                 return;
         }
 
@@ -453,7 +453,8 @@ internal sealed class FormationSimulation
             }
 
             var record = _records.Count == 0 ? null : new MetaRecord { Revision = (ulong)_records.Count };
-            var incarnation = _records.Count == 0 ? null : new ClusterIncarnation { Founder = _records[^1].Founder };
+            var incarnation =
+                _records.Count == 0 ? null : new ClusterIncarnation { Initiator = _records[^1].Initiator };
             After(Delay(), () => In(node, id, () =>
                 {
                     if (known)
@@ -472,7 +473,7 @@ internal sealed class FormationSimulation
         After(Delay(), () =>
         {
             if (HasQuorum(node) && (ulong)_records.Count == commit.ExpectedRevision)
-                _records.Add((_now, commit.Incarnation.Founder));
+                _records.Add((_now, commit.Incarnation.Initiator));
             // The response may be lost.
             After(_random.NextDouble() < _loss ? Longest.TotalSeconds : Delay(), () =>
                 In(node, id, () => node.Core.CommitEnded(_now))
@@ -484,7 +485,7 @@ internal sealed class FormationSimulation
             After(Longest.TotalSeconds * _random.NextDouble() * 2, () =>
             {
                 if (HasQuorum(node) && (ulong)_records.Count == commit.ExpectedRevision)
-                    _records.Add((_now, commit.Incarnation.Founder));
+                    _records.Add((_now, commit.Incarnation.Initiator));
             });
         }
     }
@@ -550,8 +551,10 @@ internal sealed class FormationSimulation
             case FormationAction.Ask ask:
                 Send(node, ask.Address, to =>
                 {
-                    if (to.Core.Answer(ask.Request, to.View) is { } answer)
-                        Send(to, node.Address, asker => asker.Core.Receive(answer, asker.View, asker.Leads, _now));
+                    if (to.Core.Respond(ask.Request, to.View) is { } response)
+                        Send(to, node.Address, requester =>
+                            requester.Core.Receive(response, requester.View, requester.Leads, _now)
+                        );
                 });
                 break;
             case FormationAction.Join join when join.Address == node.Address:

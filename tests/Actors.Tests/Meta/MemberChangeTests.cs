@@ -52,7 +52,7 @@ public sealed class MemberChangeTests : IAsyncLifetime
         await Eventually.TrueAsync(() => four.Tikv.Membership.Claim.IsGiven, "the new node finds the group complete");
         Assert.Null(four.Tikv.Engines!.MetaMembership);
 
-        var add = MemberChanges.Add(4, four.Tikv.Address);
+        var add = MemberActions.Add(4, four.Tikv.Address);
         Assert.Equal(Verdict.Accepted, (await AskAsync(_group.Nodes[1], add)).Verdict);
         await BecomesAsync(4, Role.Voter, async () =>
         {
@@ -87,7 +87,7 @@ public sealed class MemberChangeTests : IAsyncLifetime
         await WriteAsync(_group.Nodes[0], 3);
         var leader = await LeaderAsync();
         var id = (ulong)leader.Number;
-        Assert.Equal(Verdict.Accepted, (await AskAsync(leader, MemberChanges.Remove(id))).Verdict);
+        Assert.Equal(Verdict.Accepted, (await AskAsync(leader, MemberActions.Remove(id))).Verdict);
         await BecomesAsync(id, Role.Removed, () => WriteAsync(leader, 1));
         await Eventually.TrueAsync(
             () => State(leader) is PeerState.Tombstone && leader.Log.Of("TKA425").Count > 0,
@@ -100,16 +100,16 @@ public sealed class MemberChangeTests : IAsyncLifetime
         await WriteAsync(leader, 1);
         await Eventually.TrueAsync(() => leader.Log.Of("TKA425").Count > 1, "it says once more that it was removed");
         Assert.Equal(PeerState.Tombstone, State(leader));
-        var again = await AskAsync(leader, MemberChanges.Add(id, leader.Tikv.Address));
-        Assert.Contains("cannot be used again", again.Why, StringComparison.Ordinal);
-        Assert.Equal(Verdict.NotFound, (await AskAsync(leader, MemberChanges.Remove(9))).Verdict);
+        var again = await AskAsync(leader, MemberActions.Add(id, leader.Tikv.Address));
+        Assert.Contains("cannot be used again", again.Reason, StringComparison.Ordinal);
+        Assert.Equal(Verdict.NotFound, (await AskAsync(leader, MemberActions.Remove(9))).Verdict);
 
         // The group has two members left, and a majority needs both.
         var away = _group.Nodes.First(n => n != leader && n.IsRunning);
         await away.StopAsync();
         var last = _group.Nodes.First(n => n != leader && n.IsRunning);
         await Eventually.TrueAsync(
-            async () => (await AskAsync(last, MemberChanges.Remove((ulong)away.Number))).Verdict == Verdict.Unknown,
+            async () => (await AskAsync(last, MemberActions.Remove((ulong)away.Number))).Verdict == Verdict.Unknown,
             "there is no majority"
         );
     }
@@ -127,16 +127,16 @@ public sealed class MemberChangeTests : IAsyncLifetime
         await lost.StopAsync();
         Directory.Delete(lost.DataDirectory, true);
         await Eventually.TrueAsync(
-            async () => (await ListAsync(_group.Nodes[0]))?.Single(m => m.Id == 3).Answers == false,
+            async () => (await ListAsync(_group.Nodes[0]))?.Single(m => m.Id == 3).Responds == false,
             "the lost member is missed"
         );
-        var refused = await AskAsync(_group.Nodes[0], MemberChanges.Remove(2));
+        var refused = await AskAsync(_group.Nodes[0], MemberActions.Remove(2));
         Assert.Equal(Verdict.Refused, refused.Verdict);
-        Assert.Contains("no majority would be left", refused.Why, StringComparison.Ordinal);
+        Assert.Contains("no majority would be left", refused.Reason, StringComparison.Ordinal);
 
         var four = _group.Add(4, port: lost.Port);
         var address = $"127.0.0.1:{lost.Port}";
-        Assert.Equal(Verdict.Accepted, (await AskAsync(_group.Nodes[1], MemberChanges.Replace(3, 4, address))).Verdict);
+        Assert.Equal(Verdict.Accepted, (await AskAsync(_group.Nodes[1], MemberActions.Replace(3, 4, address))).Verdict);
         four.Start();
         await BecomesAsync(3, Role.Removed, () => WriteAsync(_group.Nodes[0], 1));
         await BecomesAsync(4, Role.Voter, () => WriteAsync(four, 1));
@@ -174,7 +174,7 @@ public sealed class MemberChangeTests : IAsyncLifetime
 
         foreach (var (old, next) in new[] { (_group.Nodes[0], four), (_group.Nodes[1], five) })
         {
-            var replace = MemberChanges.Replace((ulong)old.Number, (ulong)next.Number, next.Tikv.Address);
+            var replace = MemberActions.Replace((ulong)old.Number, (ulong)next.Number, next.Tikv.Address);
             Assert.Equal(Verdict.Accepted, (await AskAsync(user, replace)).Verdict);
             await BecomesAsync((ulong)next.Number, Role.Voter, () => WriteAsync(user, 1));
             await BecomesAsync((ulong)old.Number, Role.Removed, () => WriteAsync(user, 1));
@@ -211,13 +211,13 @@ public sealed class MemberChangeTests : IAsyncLifetime
         await WriteAsync(_group.Nodes[0], 3);
         Assert.Contains(
             "last voter",
-            (await AskAsync(_group.Nodes[0], MemberChanges.Remove(1))).Why,
+            (await AskAsync(_group.Nodes[0], MemberActions.Remove(1))).Reason,
             StringComparison.Ordinal
         );
         var two = await _group.AddSecondAsync(mayRunPd: true);
         Assert.Equal(
             Verdict.Accepted,
-            (await AskAsync(_group.Nodes[0], MemberChanges.Replace(1, 2, $"127.0.0.1:{two.Port}"))).Verdict
+            (await AskAsync(_group.Nodes[0], MemberActions.Replace(1, 2, $"127.0.0.1:{two.Port}"))).Verdict
         );
         two.Start();
         await BecomesAsync(1, Role.Removed, () => WriteAsync(_group.Nodes[0], 1));
@@ -243,8 +243,8 @@ public sealed class MemberChangeTests : IAsyncLifetime
         four.Start();
         // Node 5 is added before it starts.
         var added = await Task.WhenAll(
-            AskAsync(_group.Nodes[1], MemberChanges.Add(4, four.Tikv.Address)),
-            AskAsync(_group.Nodes[2], MemberChanges.Add(5, $"127.0.0.1:{five.Port}"))
+            AskAsync(_group.Nodes[1], MemberActions.Add(4, four.Tikv.Address)),
+            AskAsync(_group.Nodes[2], MemberActions.Add(5, $"127.0.0.1:{five.Port}"))
         );
         Assert.All(added, a => Assert.Equal(Verdict.Accepted, a.Verdict));
         await BecomesAsync(4, Role.Voter, () => WriteAsync(_group.Nodes[0], 1));
@@ -261,16 +261,16 @@ public sealed class MemberChangeTests : IAsyncLifetime
 
         await AllAreEqualAsync(_group.Nodes);
         await Eventually.TrueAsync(
-            async () => await ListAsync(four) is { } list && list.All(m => m.Answers),
+            async () => await ListAsync(four) is { } list && list.All(m => m.Responds),
             "the leader has heard from all of them"
         );
         // Removals work whichever member leads, and whichever member receives the request.
         var removed = await Task.WhenAll(
-            AskAsync(four, MemberChanges.Remove(4)),
-            AskAsync(_group.Nodes[0], MemberChanges.Remove(5)),
-            AskAsync(five, MemberChanges.Remove(5))
+            AskAsync(four, MemberActions.Remove(4)),
+            AskAsync(_group.Nodes[0], MemberActions.Remove(5)),
+            AskAsync(five, MemberActions.Remove(5))
         );
-        Assert.All(removed, r => Assert.Equal((Verdict.Accepted, ""), (r.Verdict, r.Why)));
+        Assert.All(removed, r => Assert.Equal((Verdict.Accepted, ""), (r.Verdict, r.Reason)));
         await BecomesAsync(4, Role.Removed, () => WriteAsync(four, 1));
         await BecomesAsync(5, Role.Removed, () => WriteAsync(five, 1));
         await AllAreEqualAsync(_group.Nodes.Take(3));
@@ -298,7 +298,7 @@ public sealed class MemberChangeTests : IAsyncLifetime
         });
         Assert.Equal(
             Verdict.Accepted,
-            (await AskAsync(_group.Nodes[0], MemberChanges.Add(4, four.Tikv.Address))).Verdict
+            (await AskAsync(_group.Nodes[0], MemberActions.Add(4, four.Tikv.Address))).Verdict
         );
         await Eventually.TrueAsync(
             () => Volatile.Read(ref failures) >= 2,
@@ -321,7 +321,7 @@ public sealed class MemberChangeTests : IAsyncLifetime
         four.Start();
         Assert.Equal(
             Verdict.Accepted,
-            (await AskAsync(_group.Nodes[0], MemberChanges.Add(4, four.Tikv.Address))).Verdict
+            (await AskAsync(_group.Nodes[0], MemberActions.Add(4, four.Tikv.Address))).Verdict
         );
         await BecomesAsync(4, Role.Voter, () => WriteAsync(_group.Nodes[0], 1));
         await four.StopAsync();
@@ -329,7 +329,7 @@ public sealed class MemberChangeTests : IAsyncLifetime
         moved.Start();
         await Eventually.TrueAsync(
             async () =>
-                (await ListAsync(_group.Nodes[1]))?.Single(m => m.Id == 4) is { Answers: true } member
+                (await ListAsync(_group.Nodes[1]))?.Single(m => m.Id == 4) is { Responds: true } member
                 && member.Address == moved.Tikv.Address,
             "the others find it"
         );
@@ -355,7 +355,7 @@ public sealed class MemberChangeTests : IAsyncLifetime
         moved.Start();
         await Eventually.TrueAsync(
             async () =>
-                (await ListAsync(_group.Nodes[1]))?.Single(m => m.Id == 3) is { Answers: true } member
+                (await ListAsync(_group.Nodes[1]))?.Single(m => m.Id == 3) is { Responds: true } member
                 && member.Address == moved.Tikv.Address,
             "the other members find it"
         );
@@ -374,7 +374,7 @@ public sealed class MemberChangeTests : IAsyncLifetime
         _group.Start();
         await WriteAsync(_group.Nodes[0], 1);
         // The first change creates the member table. Member 4 never starts.
-        Assert.Equal(Verdict.Accepted, (await AskAsync(_group.Nodes[0], MemberChanges.Add(4, "127.0.0.1:1"))).Verdict);
+        Assert.Equal(Verdict.Accepted, (await AskAsync(_group.Nodes[0], MemberActions.Add(4, "127.0.0.1:1"))).Verdict);
         await AllAreEqualAsync(_group.Nodes);
         await _group.StopAsync();
         var list = _group.Config;
@@ -450,7 +450,7 @@ public sealed class MemberChangeTests : IAsyncLifetime
                     return null;
                 }
             },
-            "the node answers"
+            "the node responds"
         );
 
     /// <summary>Returns the members of the group; null while it does not respond.</summary>
@@ -470,7 +470,7 @@ public sealed class MemberChangeTests : IAsyncLifetime
                 await meanwhile();
                 var members = await ListAsync(_group.Running.First());
                 last = members is null
-                    ? "no answer"
+                    ? "no response"
                     : string.Join(", ", members.Select(m => $"{m.Id} {m.Role} {m.Behind}"));
                 return members?.Any(m => m.Id == id && m.Role == role) == true;
             },

@@ -40,7 +40,7 @@ public sealed class MetaGroupTests : IAsyncLifetime
         foreach (var node in new[] { one, two })
         {
             await Eventually.TrueAsync(
-                () => node.Tikv.Membership.Obstacle.StartsWith($"127.0.0.1:{three.Port} did not answer"),
+                () => node.Tikv.Membership.Blocker.StartsWith($"127.0.0.1:{three.Port} did not respond"),
                 "two nodes have met"
             );
             Assert.Null(node.Tikv.Engines?.MetaMembership);
@@ -74,7 +74,7 @@ public sealed class MetaGroupTests : IAsyncLifetime
         await _group.StopAsync();
         three.Start();
         two.Start();
-        Assert.Equal([1, 2, 3, 4], (await DoAsync(ReadAll())).Answer.Events.Select(e => e.SequenceNr));
+        Assert.Equal([1, 2, 3, 4], (await DoAsync(ReadAll())).QueryResult.Events.Select(e => e.SequenceNr));
         one.Start();
         await AllAreEqualAsync();
     }
@@ -99,7 +99,7 @@ public sealed class MetaGroupTests : IAsyncLifetime
         );
         lagging.Start();
         await AllAreEqualAsync();
-        Assert.Equal(written, (await DoAsync(ReadAll())).Answer.HighestSequenceNr);
+        Assert.Equal(written, (await DoAsync(ReadAll())).QueryResult.HighestSequenceNr);
     }
 
     [Fact]
@@ -132,7 +132,7 @@ public sealed class MetaGroupTests : IAsyncLifetime
                     .Any(l => l.Contains("another meta group", StringComparison.Ordinal)),
             "the new members refuse what the old one sends"
         );
-        Assert.Equal(["new"], (await DoAsync(ReadAll())).Answer.Events.Select(e => e.Writer));
+        Assert.Equal(["new"], (await DoAsync(ReadAll())).QueryResult.Events.Select(e => e.Writer));
         Assert.Null((await StatusAsync(three))!.Leader);
     }
 
@@ -157,8 +157,12 @@ public sealed class MetaGroupTests : IAsyncLifetime
             await node.Tikv.Started;
         }
 
-        var why = (await copy.Tikv.Removed.WaitAsync(TimeSpan.FromSeconds(60))).Reason;
-        Assert.Contains($"member 2 of the meta group runs at 127.0.0.1:{original.Port}", why, StringComparison.Ordinal);
+        var reason = (await copy.Tikv.Removed.WaitAsync(TimeSpan.FromSeconds(60))).Reason;
+        Assert.Contains(
+            $"member 2 of the meta group runs at 127.0.0.1:{original.Port}",
+            reason,
+            StringComparison.Ordinal
+        );
         // After this stop, there is a majority only with the original member 2.
         await _group.Nodes[2].StopAsync();
         Assert.NotNull((await DoAsync(Append(2, "A"))).Result.Done);
@@ -208,7 +212,7 @@ public sealed class MetaGroupTests : IAsyncLifetime
 
                 return null;
             },
-            "a member answers"
+            "a member responds"
         );
 
     private Task<TestNode> LeaderAsync() =>

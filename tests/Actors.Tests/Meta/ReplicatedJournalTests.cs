@@ -40,9 +40,9 @@ public sealed class ReplicatedJournalTests(GroupPlugins plugins) : JournalPlugin
     {
         var (actor, received) = Listener.Start(System);
         Journal.Tell(new WriteMessages([Single(1, Event("1"), actor), Single(2, new Entry(), actor)], actor, 1));
-        var answers = await Answers(received, 3);
-        Assert.Contains("no manifest", Assert.IsType<WriteMessagesFailed>(answers[0]).Cause.Message);
-        Assert.All(answers.Skip(1), a => Assert.IsType<WriteMessageFailure>(a));
+        var responses = await Responds(received, 3);
+        Assert.Contains("no manifest", Assert.IsType<WriteMessagesFailed>(responses[0]).Cause.Message);
+        Assert.All(responses.Skip(1), a => Assert.IsType<WriteMessageFailure>(a));
         await HoldsAlsoAfterReopening(async () => Assert.Equal(0, (await Replay(Id)).Highest));
     }
 
@@ -52,12 +52,12 @@ public sealed class ReplicatedJournalTests(GroupPlugins plugins) : JournalPlugin
         await Write(Id, 1, 3);
         var (actor, received) = Listener.Start(System);
         Journal.Tell(Writes(Id, 2, 3, actor));
-        Assert.All((await Answers(received, 3)).Skip(1), a => Assert.IsType<WriteMessageSuccess>(a));
+        Assert.All((await Responds(received, 3)).Skip(1), a => Assert.IsType<WriteMessageSuccess>(a));
 
-        var rival = new Persistent(Event("rival"), 3, Id, "", false, actor, "rival", 0);
-        Journal.Tell(new WriteMessages([new AtomicWrite(rival)], actor, 1));
-        var answers = await Answers(received, 2);
-        var cause = Assert.IsType<WriteMessagesFailed>(answers[0]).Cause;
+        var competitor = new Persistent(Event("rival"), 3, Id, "", false, actor, "rival", 0);
+        Journal.Tell(new WriteMessages([new AtomicWrite(competitor)], actor, 1));
+        var responses = await Responds(received, 2);
+        var cause = Assert.IsType<WriteMessagesFailed>(responses[0]).Cause;
         Assert.Contains(Writer, Assert.IsType<FencedException>(cause.GetBaseException()).Message);
         Assert.Equal([1, 2, 3], (await Replay(Id)).Numbers);
     }

@@ -103,13 +103,13 @@ public sealed class NodeConnectionsTests : IAsyncLifetime
         }
     }
 
-    private static AssociationErrorEvent Error(Address to, string why) =>
-        new(new InvalidOperationException(why), _here, to, inbound: false, LogLevel.WarningLevel);
+    private static AssociationErrorEvent Error(Address to, string reason) =>
+        new(new InvalidOperationException(reason), _here, to, inbound: false, LogLevel.WarningLevel);
 
-    private void Fail(Address to, string why, int times = 2)
+    private void Fail(Address to, string reason, int times = 2)
     {
         for (var i = 0; i < times; i++)
-            Publish(Error(to, why));
+            Publish(Error(to, reason));
     }
 
     private void Publish(RemotingLifecycleEvent e) => _system.EventStream.Publish(e);

@@ -24,7 +24,7 @@ public sealed class RoundTripsTests
         _trips.Refresh([Member("a"), Member("silent")], TimeSpan.Zero);
         await ShowsAsync(("a", true));
         _trips.Refresh([Member("a"), Member("silent")], TimeSpan.Zero);
-        _silence.SetException(new AskTimeoutException("no answer"));
+        _silence.SetException(new AskTimeoutException("no response"));
         await ShowsAsync(("a", true), ("silent", false));
         Assert.Single(_pinged, "silent");
     }
@@ -45,7 +45,7 @@ public sealed class RoundTripsTests
     private static ClusterMember Member(string address, bool isUnreachable = false) =>
         new() { Address = address, Unreachable = isUnreachable };
 
-    private Task ShowsAsync(params (string Address, bool Answers)[] expected) =>
+    private Task ShowsAsync(params (string Address, bool Responds)[] expected) =>
         Eventually.TrueAsync(
             () => _trips.Read().Select(trip => (trip.Address, trip.HasMicros)).SequenceEqual(expected),
             () => string.Join(", ", _trips.Read())

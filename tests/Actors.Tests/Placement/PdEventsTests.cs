@@ -42,7 +42,7 @@ public sealed class PdEventsTests
     [Fact]
     public void Ended_operator_names_its_kind_stores_reason_and_outcome()
     {
-        var goal = new RegionGoal(7, "balance-region", "store 1 is fuller", OperatorLimit.Region)
+        var goal = new OperatorGoal(7, "balance-region", "store 1 is fuller", OperatorLimit.Region)
         {
             Stores = [2, 3, 4],
             Leader = 4,

@@ -136,7 +136,7 @@ public sealed class PdIncarnationTests : IAsyncLifetime
 
     [Fact]
     [Trait("Tier", "Full")]
-    public async Task Question_about_thousands_of_regions_is_answered()
+    public async Task Request_about_thousands_of_regions_is_answered()
     {
         const int Regions = 5000;
         var pd = _group.Nodes[0].StartPd();
@@ -237,9 +237,9 @@ public sealed class PdIncarnationTests : IAsyncLifetime
         {
             Assert.True(turn < 30, $"{answered.Count} of 2 PDs have answered in {turn} s");
             var pd = pds[turn % 2];
-            var answer = pd.Ask<AllocIDResponse>(request, TimeSpan.FromSeconds(1));
+            var response = pd.Ask<AllocIDResponse>(request, TimeSpan.FromSeconds(1));
             await turns.WaitForNextTickAsync();
-            if (answer.IsCompletedSuccessfully && (await answer).Header.Error is null)
+            if (response.IsCompletedSuccessfully && (await response).Header.Error is null)
                 answered.Add(pd);
         }
     }

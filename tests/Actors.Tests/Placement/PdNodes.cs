@@ -59,7 +59,7 @@ internal static class PdNodes
                     return null;
                 }
             },
-            $"PD answers {request.Descriptor.Name}"
+            $"PD responds {request.Descriptor.Name}"
         );
 
     /// <summary>Returns the cluster id as soon as PD serves.</summary>
@@ -118,10 +118,10 @@ internal static class PdNodes
     public static async Task<long> LastPdEventAsync(this TestNode node)
     {
         var read = new MetaQuery.Types.ReadHighestSequenceNr { PersistenceId = PdSettings.PersistenceId };
-        var answer = await MetaClient
+        var reply = await MetaClient
             .Get(node.System)
             .QueryAsync(PdSettings.PersistenceId, new MetaQuery { ReadHighestSequenceNr = read });
-        return answer.HighestSequenceNr;
+        return reply.HighestSequenceNr;
     }
 
     /// <summary>Reads from a member the events that PD has persisted in the meta group.</summary>
@@ -135,16 +135,14 @@ internal static class PdNodes
             MaxEvents = long.MaxValue,
             MaxBytes = 1 << 20,
         };
-        var answer = await MetaClient
+        var reply = await MetaClient
             .Get(node.System)
             .QueryAsync(PdSettings.PersistenceId, new MetaQuery { ReadEvents = read });
-        Assert.False(answer.More);
+        Assert.False(reply.More);
         var codec = new PayloadCodec((ExtendedActorSystem)node.System);
         return
         [
-            .. answer.Events.Select(e =>
-                (IMessage)codec.Decode(e.Payload.Memory, e.SerializerId, e.SerializerManifest)
-            ),
+            .. reply.Events.Select(e => (IMessage)codec.Decode(e.Payload.Memory, e.SerializerId, e.SerializerManifest)),
         ];
     }
 }

@@ -87,11 +87,11 @@ public sealed class PdTimestampTests : IAsyncLifetime
         var pd = _group.Nodes[0].StartPd();
         var cluster = await pd.ClusterIdAsync();
         var before = await pd.TimestampAsync(cluster);
-        var answer = await pd.AskPdAsync<GetMinTSResponse>(
+        var reply = await pd.AskPdAsync<GetMinTSResponse>(
             new GetMinTSRequest { Header = new RequestHeader { ClusterId = cluster } }
         );
-        Assert.Equal(new ResponseHeader { ClusterId = cluster }, answer.Header);
-        var minimum = TimestampLayout.Compose(answer.Timestamp.Physical, answer.Timestamp.Logical);
+        Assert.Equal(new ResponseHeader { ClusterId = cluster }, reply.Header);
+        var minimum = TimestampLayout.Compose(reply.Timestamp.Physical, reply.Timestamp.Logical);
         Assert.True(before < minimum && minimum < await pd.TimestampAsync(cluster));
         var refused = await pd.AskPdAsync<GetMinTSResponse>(
             new GetMinTSRequest { Header = new RequestHeader { ClusterId = 7 } }
@@ -115,12 +115,12 @@ public sealed class PdTimestampTests : IAsyncLifetime
         var first = younger.TimestampAsync(cluster);
         while (!first.IsCompleted)
         {
-            var answer = await older.TryTimestampAsync(cluster);
-            if (answer is null)
+            var reply = await older.TryTimestampAsync(cluster);
+            if (reply is null)
                 continue;
             answersOfOlder++;
-            Assert.True(answer > last);
-            last = answer.Value;
+            Assert.True(reply > last);
+            last = reply.Value;
         }
 
         // The older PD may have restarted and superseded the younger one, so either of them may answer.
@@ -128,10 +128,10 @@ public sealed class PdTimestampTests : IAsyncLifetime
         {
             foreach (var pd in new[] { older, younger })
             {
-                if (await pd.TryTimestampAsync(cluster) is not { } answer)
+                if (await pd.TryTimestampAsync(cluster) is not { } reply)
                     continue;
-                Assert.True(answer > last, $"{answer} after {last}");
-                last = answer;
+                Assert.True(reply > last, $"{reply} after {last}");
+                last = reply;
             }
         }
 
@@ -330,7 +330,7 @@ public sealed class LocalPdTimestampTests
     }
 }
 
-internal static class TimestampQuestions
+internal static class TimestampRequests
 {
     /// <summary>Requests timestamps until PD serves.</summary>
     /// <returns>The highest of the timestamps.</returns>

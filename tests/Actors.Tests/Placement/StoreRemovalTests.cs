@@ -204,7 +204,7 @@ public sealed class StoreRemovalTests
             await cluster.MoveLeadershipAsync("a", node);
         await load.ProgressAsync(50);
         load.Pause();
-        await Eventually.TrueAsync(() => load.Waiting == 0, "no write is under way");
+        await Eventually.TrueAsync(() => load.Waiting == 0, "no write is in progress");
         // PD refuses the removal until the last store has joined.
         await Eventually.TrueAsync(async () => (await admin.Stores.ListAsync()).Count == 4, "all stores have joined");
         await admin.Stores.RemoveAsync(storeId);

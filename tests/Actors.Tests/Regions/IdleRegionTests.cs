@@ -35,17 +35,17 @@ public sealed class IdleRegionTests
     }
 
     [Fact]
-    public async Task Idle_region_carries_out_a_step_of_PD_at_once()
+    public async Task Idle_region_executes_a_step_of_PD_immediately()
     {
         await using var cluster = await TestCluster.StartAsync(3, "tikv.store.region-heartbeat-interval = 1h");
         await cluster.Client.PutAsync("a", "1");
         await AllIdleAsync(cluster, regions: 1);
         var before = await cluster.LeaderOfAsync("a");
         var target = cluster.Nodes.First(n => n != before.Node);
-        var answer = await cluster.Client.AskPdAsync<AddOperatorResponse>(
+        var response = await cluster.Client.AskPdAsync<AddOperatorResponse>(
             new AddOperatorRequest { RegionId = before.Status.Region.Id, LeaderStoreId = target.StoreId }
         );
-        Assert.Null(answer.Header.Error);
+        Assert.Null(response.Header.Error);
         await Eventually.TrueAsync(
             async () => (await cluster.LeaderOfAsync("a")).Node == target,
             "the leadership has moved"

@@ -92,9 +92,9 @@ public sealed class ManyRegionsTests(ITestOutputHelper output)
         );
         await load.ProgressAsync(100);
         await load.StopAsync();
-        var (answers, longest) = await probe.Ask<(int, TimeSpan)>(Probe.Report.Instance, TimeSpan.FromSeconds(60));
+        var (responses, longest) = await probe.Ask<(int, TimeSpan)>(Probe.Report.Instance, TimeSpan.FromSeconds(60));
         output.WriteLine(
-            $"probe on the default dispatcher: {answers} answers, longest silence {longest.TotalMilliseconds:0} ms"
+            $"probe on the default dispatcher: {responses} answers, longest silence {longest.TotalMilliseconds:0} ms"
         );
         foreach (var line in node.Log.Lines.Distinct().Take(20))
             output.WriteLine(line);
@@ -254,18 +254,18 @@ public sealed class ManyRegionsTests(ITestOutputHelper output)
         private static readonly TimeSpan _interval = TimeSpan.FromMilliseconds(50);
         private readonly Stopwatch _sinceLast = Stopwatch.StartNew();
         private TimeSpan _longest;
-        private int _answers;
+        private int _responses;
 
         public Probe()
         {
             Receive<int>(_ =>
             {
-                _answers++;
+                _responses++;
                 if (_sinceLast.Elapsed > _longest)
                     _longest = _sinceLast.Elapsed;
                 _sinceLast.Restart();
             });
-            Receive<Report>(_ => Sender.Tell((_answers, _longest)));
+            Receive<Report>(_ => Sender.Tell((_responses, _longest)));
         }
 
         public ITimerScheduler Timers { get; set; } = null!;

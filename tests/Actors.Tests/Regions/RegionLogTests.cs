@@ -43,7 +43,7 @@ public sealed class RegionLogTests
                 "TKA216 Region 1: peer 11 did not campaign in term 6: reason",
                 "TKA217 Region 1: peer 11 rejected entries from peer 12 that follow entry 8 of term 4: reason",
                 "TKA218 Region 1: peer 11 stepped down as Candidate of term 6 after a message from peer 12: reason",
-                "TKA219 Region 1: peer 11 gave up the leader transfer to peer 12 in term 6: reason",
+                "TKA219 Region 1: peer 11 aborted the leader transfer to peer 12 in term 6: reason",
             ],
             log.Lines
         );

@@ -67,7 +67,7 @@ public sealed class SnapshotInFlightTests
         Assert.Equal(2, away.Checksums().Count);
     }
 
-    /// <param name="answers">
+    /// <param name="responds">
     /// Whether the peer still answers the new leader while the fail point holds it up. Without a response, the leader
     /// doesn't learn that the peer needs a snapshot.
     /// </param>
@@ -79,7 +79,7 @@ public sealed class SnapshotInFlightTests
     [InlineData(FailPoints.SnapshotRecorded, false)]
     public async Task Replica_catches_up_when_the_leader_changes_while_it_receives_a_snapshot(
         string place,
-        bool answers
+        bool responses
     )
     {
         await using var cluster = await StartAsync();
@@ -95,7 +95,7 @@ public sealed class SnapshotInFlightTests
             // catch up.
             await load.ProgressAsync(100);
             await Eventually.TrueAsync(
-                () => !answers || Volatile.Read(ref made) > 0,
+                () => !responses || Volatile.Read(ref made) > 0,
                 "the next leader has made a snapshot"
             );
         }

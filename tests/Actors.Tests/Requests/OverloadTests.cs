@@ -51,7 +51,7 @@ public sealed class OverloadTests
             context.Peer = leader.Status.Self;
         }
 
-        var answers = await Task.WhenAll(
+        var responses = await Task.WhenAll(
             Enumerable
                 .Range(0, Requests)
                 .Select(i =>
@@ -67,12 +67,15 @@ public sealed class OverloadTests
                 )
         );
 
-        var stored = Enumerable.Range(0, Requests).Where(i => answers[i] is { RegionError: null, Error: "" }).ToList();
-        var busy = answers.Where(a => a.RegionError?.Kind() == RegionErrorKind.ServerIsBusy).ToList();
+        var stored = Enumerable
+            .Range(0, Requests)
+            .Where(i => responses[i] is { RegionError: null, Error: "" })
+            .ToList();
+        var busy = responses.Where(a => a.RegionError?.Kind() == RegionErrorKind.ServerIsBusy).ToList();
         Assert.NotEmpty(stored);
         Assert.NotEmpty(busy);
         // A leader that is deposed under the load responds with an error. Every request gets a response.
-        var moved = answers.Count(a =>
+        var moved = responses.Count(a =>
             a.RegionError?.Kind()
                 is RegionErrorKind.NotLeader
                     or RegionErrorKind.StaleCommand
@@ -127,7 +130,7 @@ public sealed class OverloadTests
         var kv = await cluster.Client.Selection(leader.Node, "kv").ResolveOne(_timeout);
         using var goesOn = new ManualResetEventSlim();
         leader.Node.Tikv.FailPoints.Set(StoreFailPoints.BeforeApplierWrite, goesOn.Wait);
-        RawPutResponse[] answers;
+        RawPutResponse[] responses;
         try
         {
             var asked = Enumerable
@@ -144,7 +147,7 @@ public sealed class OverloadTests
             await QueuesAreWithinTheirBoundsAsync(cluster);
             Assert.InRange(leader.Node.Tikv.Store!.Queues.Applying.Now, 0, 2 * MaxPending);
             goesOn.Set();
-            answers = await Task.WhenAll(asked);
+            responses = await Task.WhenAll(asked);
         }
         finally
         {
@@ -152,8 +155,8 @@ public sealed class OverloadTests
             goesOn.Set();
         }
 
-        Assert.InRange(answers.Count(a => a.RegionError is null), 0, MaxPending);
-        Assert.InRange(answers.Count(a => a.RegionError?.Kind() == RegionErrorKind.ServerIsBusy), 1, Requests);
+        Assert.InRange(responses.Count(a => a.RegionError is null), 0, MaxPending);
+        Assert.InRange(responses.Count(a => a.RegionError?.Kind() == RegionErrorKind.ServerIsBusy), 1, Requests);
     }
 
     /// <summary>
@@ -166,7 +169,7 @@ public sealed class OverloadTests
     {
         const int Callers = 300;
         const int Rounds = 8;
-        const int AnswersARound = 3_000;
+        const int ResponsesPerRound = 3_000;
         const long Slack = 4 << 20;
         await using var cluster = await TestCluster.StartAsync(3, Config);
         await cluster.Client.PutAsync("warm", "1");
@@ -182,11 +185,11 @@ public sealed class OverloadTests
                     var (leader, kv) = await FindAsync();
                     while (!Volatile.Read(ref stop))
                     {
-                        var answer = await kv.Ask<RawPutResponse>(Put(leader, caller), _timeout);
+                        var response = await kv.Ask<RawPutResponse>(Put(leader, caller), _timeout);
                         Interlocked.Increment(ref answered);
-                        if (answer.RegionError is null)
+                        if (response.RegionError is null)
                             Interlocked.Increment(ref stored);
-                        else if (answer.RegionError.Kind() == RegionErrorKind.ServerIsBusy)
+                        else if (response.RegionError.Kind() == RegionErrorKind.ServerIsBusy)
                             Interlocked.Increment(ref busy);
                         else
                             (leader, kv) = await FindAsync();
@@ -199,8 +202,8 @@ public sealed class OverloadTests
         for (var round = 1; round <= Rounds; round++)
         {
             await Eventually.TrueAsync(
-                () => Volatile.Read(ref answered) >= round * AnswersARound || callers.Exists(c => c.IsFaulted),
-                $"{round * AnswersARound} requests are answered"
+                () => Volatile.Read(ref answered) >= round * ResponsesPerRound || callers.Exists(c => c.IsFaulted),
+                $"{round * ResponsesPerRound} requests are answered"
             );
             await QueuesAreWithinTheirBoundsAsync(cluster);
             GC.Collect();
@@ -211,12 +214,15 @@ public sealed class OverloadTests
 
         Volatile.Write(ref stop, true);
         await Task.WhenAll(callers);
-        Assert.True(busy > AnswersARound && stored > 0, $"{busy} of {answered} requests were refused, {stored} stored");
+        Assert.True(
+            busy > ResponsesPerRound && stored > 0,
+            $"{busy} of {answered} requests were refused, {stored} stored"
+        );
         // The first rounds fill caches of fixed size. A leak of 300 bytes a request would be seen.
         var early = heap.Skip(1).Take(3).Max();
         var late = heap.TakeLast(3).Min();
         var sizes = string.Join(", ", heap.Select(h => $"{h >> 10} KiB"));
-        Assert.True(late < early + Slack, $"the heap grows: {sizes} after rounds of {AnswersARound} answers");
+        Assert.True(late < early + Slack, $"the heap grows: {sizes} after rounds of {ResponsesPerRound} answers");
 
         async Task<(TestCluster.Leadership Leader, IActorRef Kv)> FindAsync()
         {
@@ -239,8 +245,8 @@ public sealed class OverloadTests
             Value = ByteString.CopyFromUtf8($"v{number}"),
         };
 
-    private static void AsksToWait(RawPutResponse answer) =>
-        Assert.InRange(answer.RegionError.ServerIsBusy.BackoffMs, 1ul, 10_000ul);
+    private static void AsksToWait(RawPutResponse response) =>
+        Assert.InRange(response.RegionError.ServerIsBusy.BackoffMs, 1ul, 10_000ul);
 
     /// <summary>Checks the current or the highest length of every queue between the gateway and the disk.</summary>
     private static async Task QueuesAreWithinTheirBoundsAsync(TestCluster cluster)

@@ -44,7 +44,7 @@ public sealed class ReaderTests
 
             Assert.False(behind.HasBegun);
             release.Set();
-            await Eventually.TrueAsync(() => behind.HasBegun, "the scan that waited goes on");
+            await Eventually.TrueAsync(() => behind.HasBegun, "the scan that waited continues");
         }
         finally
         {
@@ -156,7 +156,7 @@ public sealed class ReaderTests
 
         public override void Fail(Error error) => _failure = error;
 
-        public override void FailRead(string why) => _failure = new Error { Message = why };
+        public override void FailRead(string reason) => _failure = new Error { Message = reason };
     }
 
     /// <summary>
@@ -195,7 +195,7 @@ public sealed class ReaderTests
 
         public override void Fail(Error error) => Failure = error;
 
-        public override void FailRead(string why) => Failure = new Error { Message = why };
+        public override void FailRead(string reason) => Failure = new Error { Message = reason };
     }
 
     private sealed class HeldScan(PeerStatus leader, ManualResetEventSlim release)
@@ -227,6 +227,6 @@ public sealed class ReaderTests
 
         public override void Fail(Error error) => Failure = error;
 
-        public override void FailRead(string why) => Failure = new Error { Message = why };
+        public override void FailRead(string reason) => Failure = new Error { Message = reason };
     }
 }

@@ -103,7 +103,7 @@ public sealed class UploadTests
                 new ArrayBufferWriter<byte>(),
                 TestClient.Key(key).Span,
                 ByteString.CopyFromUtf8(key).Span,
-                livesUntil: 0
+                validUntil: 0
             );
             var request = new ImportRowsRequest
             {

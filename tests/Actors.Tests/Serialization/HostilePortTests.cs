@@ -164,7 +164,7 @@ public sealed class HostilePortTests
 
     private sealed class Collector(ConcurrentQueue<string> errors) : UntypedActor
     {
-        private static readonly LogFilterEvaluator _filter = RemotingLog.WithoutLostConnections.CreateEvaluator();
+        private static readonly LogFilterEvaluator _filter = RemotingLogFilter.WithoutLostConnections.CreateEvaluator();
 
         protected override void OnReceive(object message)
         {

@@ -41,9 +41,9 @@ public sealed class StrangerTests
         stray.Config = TestCluster.JoinList([cluster.Node(1).Port]);
         stray.MayRunPd = false;
         stray.Start();
-        var why = await stray.Tikv.Membership.Refused.WaitAsync(TimeSpan.FromSeconds(60));
-        Assert.Contains($"the data directory belongs to cluster {there}", why, StringComparison.Ordinal);
-        Assert.Contains($"belongs to cluster {here}", why, StringComparison.Ordinal);
+        var reason = await stray.Tikv.Membership.Refused.WaitAsync(TimeSpan.FromSeconds(60));
+        Assert.Contains($"the data directory belongs to cluster {there}", reason, StringComparison.Ordinal);
+        Assert.Contains($"belongs to cluster {here}", reason, StringComparison.Ordinal);
 
         // PD refuses the store, too, if its node gets into the Akka cluster nevertheless.
         AkkaCluster.Get(stray.System).Join(AkkaCluster.Get(cluster.Node(1).System).SelfAddress);

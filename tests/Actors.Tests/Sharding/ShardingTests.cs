@@ -153,9 +153,9 @@ public sealed partial class ShardingTests : IAsyncLifetime
         await BeginsAsync("ada", system);
         // begin
         var region = await Carts.Get(system).Region;
-        var answer = await region.Ask<string>(new ShardingEnvelope(Carts.Of("ada"), "pear"), TimeSpan.FromSeconds(5));
+        var response = await region.Ask<string>(new ShardingEnvelope(Carts.Of("ada"), "pear"), TimeSpan.FromSeconds(5));
         // end
-        Assert.EndsWith(" has 2", answer);
+        Assert.EndsWith(" has 2", response);
     }
 
     private Task AreMembersAsync(int count)
@@ -234,7 +234,7 @@ public sealed partial class ShardingTests : IAsyncLifetime
     {
         var region = await Carts.Get(from).Region;
         var item = $"item {++_items}";
-        var answer = await Eventually.NotNullAsync(
+        var response = await Eventually.NotNullAsync(
             async () =>
             {
                 try
@@ -248,7 +248,7 @@ public sealed partial class ShardingTests : IAsyncLifetime
             },
             $"the cart of {customer} answers"
         );
-        var parts = Answer().Match(answer);
+        var parts = Respond().Match(response);
         Assert.Equal(Carts.Of(customer), parts.Groups["id"].Value);
         return _last[customer] = (
             parts.Groups["node"].Value,
@@ -265,5 +265,5 @@ public sealed partial class ShardingTests : IAsyncLifetime
     }
 
     [GeneratedRegex(@"^(?<id>\S+) on akka\.tcp://tikv@(?<node>\S+) has (?<items>\d+)$")]
-    private static partial Regex Answer();
+    private static partial Regex Respond();
 }

@@ -51,7 +51,7 @@ public sealed class GarbageCollectionTests
         Assert.Equal(Enumerable.Repeat("held", Keys), await ReadAsync(held.ScanAsync(default, default)));
 
         await Assert.ThrowsAsync<SnapshotTooOldException>(() => client.SnapshotAt(old).GetAsync(Key(0)));
-        await using var late = new Transaction(tikv.TxnCluster, old, options: null);
+        await using var late = new Transaction(tikv.TxnContext, old, options: null);
         await late.PutAsync(Key(Keys), "late"u8.ToArray());
         await Assert.ThrowsAsync<SnapshotTooOldException>(() => late.CommitAsync());
 
@@ -243,7 +243,7 @@ public sealed class GarbageCollectionTests
     private static long TalliedVersions(TestNode node)
     {
         var engine = node.Tikv.Engines!.Data;
-        return PeerStates.RegionsIn(engine).Sum(region => engine.ReadApplyState(region.Id)!.Tally.Versions);
+        return PeerStates.RegionsIn(engine).Sum(region => engine.ReadApplyState(region.Id)!.MvccStats.Versions);
     }
 
     private static long RequestsOf(TestCluster cluster) =>

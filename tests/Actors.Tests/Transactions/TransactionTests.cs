@@ -66,7 +66,7 @@ public sealed class TransactionTests(ThreeNodes shared)
 
     /// <summary>A client whose machine has a wrong clock may send such a read.</summary>
     [Fact]
-    public async Task Commits_are_visible_at_once_after_a_read_with_a_timestamp_ahead_of_PD()
+    public async Task Commits_are_visible_immediately_after_a_read_with_a_timestamp_ahead_of_PD()
     {
         await using var cluster = await UseOwnClusterAsync();
         await using var tikv = await ActorClient.ConnectAsync(
@@ -75,7 +75,7 @@ public sealed class TransactionTests(ThreeNodes shared)
         var client = tikv.Transactions;
         var now = (await client.SnapshotAsync()).Timestamp;
         var future = new Client.Transactions.Snapshot(
-            tikv.TxnCluster,
+            tikv.TxnContext,
             now + (ulong)TimestampLayout.Compose(3_600_000, 0)
         );
         Assert.Null(await future.GetAsync("a"u8.ToArray()));

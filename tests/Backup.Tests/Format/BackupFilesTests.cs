@@ -210,7 +210,7 @@ public sealed class BackupFilesTests : IDisposable
     [Fact]
     public async Task Folder_lets_only_one_of_several_writers_create_a_file()
     {
-        using var storage = new FolderStorage(_folder.Path);
+        using var storage = new LocalStorage(_folder.Path);
         for (var round = 0; round < Tier.Count(50, full: 1_000); round++)
         {
             var writes = Enumerable

@@ -15,7 +15,7 @@ public sealed class RowSorterTests
         using var folder = new TemporaryDirectory();
         using var sorter = new RowSorter(folder.Path, runBytes);
         var random = new Random(runBytes);
-        var expected = new SortedDictionary<string, (string Value, long LivesUntil)>(StringComparer.Ordinal);
+        var expected = new SortedDictionary<string, (string Value, long ValidUntil)>(StringComparer.Ordinal);
         for (var i = 0; i < 600; i++)
         {
             var key = random.GetItems<byte>([0, 1, 0x80, 0xFF], random.Next(1, 5));
@@ -29,7 +29,7 @@ public sealed class RowSorterTests
             ];
             random.NextBytes(value);
             expected[Convert.ToHexString(key)] = (Convert.ToHexString(value), i);
-            sorter.Add(key, value, livesUntil: i);
+            sorter.Add(key, value, validUntil: i);
             if (sorter.IsRunFull)
                 sorter.EndRun();
         }
@@ -41,7 +41,7 @@ public sealed class RowSorterTests
             (Convert.ToHexString(first), Convert.ToHexString(last))
         );
         Assert.Equal(
-            expected.Select(row => (row.Key, row.Value.Value, row.Value.LivesUntil)),
+            expected.Select(row => (row.Key, row.Value.Value, row.Value.ValidUntil)),
             sorter.Merge().Select(Unpack).ToList()
         );
         Assert.InRange(sorter.Samples.Sum(sample => sample.Keys), expected.Count, 600);
@@ -51,6 +51,6 @@ public sealed class RowSorterTests
     private static (string, string, long) Unpack(ReadOnlyMemory<byte> packed)
     {
         var row = new PackedRow(packed.Span);
-        return (Convert.ToHexString(row.Key), Convert.ToHexString(row.Value), row.LivesUntil);
+        return (Convert.ToHexString(row.Key), Convert.ToHexString(row.Value), row.ValidUntil);
     }
 }

@@ -44,7 +44,7 @@ public sealed class UnfinishedImportTests(SharedPlayground cluster) : BackupTest
 
     [Fact]
     [Trait("Tier", "Full")]
-    public async Task Log_of_the_cluster_goes_on_during_an_import_and_gets_its_rows_when_it_is_committed()
+    public async Task Log_of_the_cluster_continues_during_an_import_and_gets_its_rows_when_it_is_committed()
     {
         await using var source = await PlaygroundProcess.StartAsync("--ephemeral --stores 1");
         var (name, scratch) = await source.CreateKeyspaceAsync();
@@ -75,17 +75,17 @@ public sealed class UnfinishedImportTests(SharedPlayground cluster) : BackupTest
     [InlineData(true, false)]
     [InlineData(false, true)]
     [InlineData(false, false)]
-    public async Task Import_that_ends_while_the_feed_is_paused_leaves_no_gap(bool isLogFirst, bool commits)
+    public async Task Import_that_ends_while_the_log_backup_is_paused_leaves_no_gap(bool isLogFirst, bool commits)
     {
         var (name, client) = await cluster.CreateKeyspaceAsync();
         await CommitAsync(client, ("a", "1"));
         if (!isLogFirst)
             await BeginLoadAsync(client);
         await cluster.RunAsync(0, "backup", "log", "start", $"{Location}", name, "--keyspace", name);
-        await client.Admin.Feeds.PauseAsync(name);
+        await client.Admin.LogBackups.PauseAsync(name);
         await Eventually.TrueAsync(
-            async () => (await client.Admin.Feeds.GetAsync(name))!.Lag.TotalSeconds > 3,
-            "the feed falls behind"
+            async () => (await client.Admin.LogBackups.GetAsync(name))!.Lag.TotalSeconds > 3,
+            "the task falls behind"
         );
         if (isLogFirst)
             await BeginLoadAsync(client);
@@ -93,9 +93,9 @@ public sealed class UnfinishedImportTests(SharedPlayground cluster) : BackupTest
             await client.Backups.CreateAsync(Location, new() { Keyspace = name });
 
         await (commits ? client.Imports.LoadAsync(RowsToLoad, new() { Transactional = true }) : AbortAsync(client));
-        await client.Admin.Feeds.ResumeAsync(name);
+        await client.Admin.LogBackups.ResumeAsync(name);
         await LogBackupTests.ReachesPresentAsync(client, name);
-        await client.Admin.Feeds.RemoveAsync(name);
+        await client.Admin.LogBackups.RemoveAsync(name);
 
         Assert.Single((await Location.ListLogsAsync())[0].Windows);
         Assert.Equal([("a", "1"), .. commits ? Rows : []], await RestoreAsync(cluster, name, ulong.MaxValue));
@@ -124,7 +124,7 @@ public sealed class UnfinishedImportTests(SharedPlayground cluster) : BackupTest
         await CommitAsync(client, ("k", null));
         Assert.Empty(await ScanTransactionalAsync(client));
 
-        using var workers = new Workers(bulk, TransferRoute.Client, notice: null);
+        using var workers = new BackupWorkerPool(bulk, TransferRoute.Client, notice: null);
         var running = new ImportJob(bulk, new BulkLoadOptions()).RunAsync(
             await PlanAsync(client, name),
             workers,

@@ -48,7 +48,7 @@ public sealed class BackupTests(SharedPlayground cluster) : BackupTestBase
             (await cluster.RunAsync(0, ["backup", "create", .. backup, "--keyspace", name])).Error
         );
         Assert.Contains(
-            "exists already",
+            "already exists",
             (await cluster.RunAsync(1, ["backup", "create", .. backup, "--keyspace", name])).Error
         );
         Assert.Matches(
@@ -271,7 +271,7 @@ public sealed class BackupTests(SharedPlayground cluster) : BackupTestBase
         };
         var erase = Between(
             () => isCompleted ? client.Backups.CreateAsync(Location, options) : Task.CompletedTask,
-            () => EraseAsync(client, name)
+            () => DestroyRangeAsync(client, name)
         );
 
         var failure = await Assert.ThrowsAnyAsync<BackupException>(() =>
@@ -292,7 +292,7 @@ public sealed class BackupTests(SharedPlayground cluster) : BackupTestBase
         for (var round = 0; round < 10; round++)
         {
             await CommitAsync(client, ("k", "erased"), ("z", "stays"));
-            await EraseAsync(client, name);
+            await DestroyRangeAsync(client, name);
             Assert.Equal(1, (await client.Backups.CreateAsync(Location, new() { Keyspace = name })).Keys);
         }
     }
@@ -379,7 +379,7 @@ public sealed class BackupTests(SharedPlayground cluster) : BackupTestBase
     private static BackupLocation OpenGolden(string folder) =>
         BackupLocation.Open(Path.Combine(Checkout.Root, "tests/Backup.Tests/golden", folder));
 
-    private static async Task EraseAsync(TikvClient client, string keyspace)
+    private static async Task DestroyRangeAsync(TikvClient client, string keyspace)
     {
         var start = await KeyInAsync(client, keyspace, "k");
         var end = await KeyInAsync(client, keyspace, "l");

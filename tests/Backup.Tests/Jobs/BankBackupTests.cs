@@ -153,7 +153,7 @@ public sealed class BankBackupTests(ITestOutputHelper print) : BackupTestBase
         await client.Backups.RestoreAsync(Location, options);
 
         Assert.Equal(1, restarts);
-        Assert.Contains(notices, notice => notice.Contains("takes over a piece"));
+        Assert.Contains(notices, notice => notice.Contains("takes over a chunk"));
         Assert.Empty(await client.Imports.ListAsync());
         Assert.Equal(Rows, await ScanAsync(client.Raw));
         return await ScanTransactionalAsync(client);

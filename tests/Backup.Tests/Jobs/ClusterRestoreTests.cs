@@ -96,7 +96,7 @@ public sealed class ClusterRestoreTests : BackupTestBase
         await using var target = await PlaygroundProcess.StartAsync($"--ephemeral --stores 1 --api {mode}");
         var golden = Path.Combine(Checkout.Root, "tests/Backup.Tests/golden/full");
         var (_, refusal) = await target.RunAsync(1, "restore", golden, "v1-plain");
-        Assert.Contains($"is of API mode v2, but this cluster has API mode {mode}:", refusal);
+        Assert.Contains($"has API mode v2, but this cluster has API mode {mode}:", refusal);
         await target.RunAsync(0, "restore", $"{Location}");
 
         Assert.Equal(

@@ -18,7 +18,7 @@ public sealed class FailedJobTests(SharedPlayground cluster) : BackupTestBase
     [Theory]
     [InlineData(ImportState.Writing)]
     [InlineData(ImportState.Committed)]
-    internal async Task Resumed_restore_checks_the_pieces_that_PD_calls_done(ImportState state)
+    internal async Task Resumed_restore_checks_the_chunks_that_PD_calls_done(ImportState state)
     {
         var (name, source) = await cluster.CreateKeyspaceAsync();
         await FillAsync(source);
@@ -43,7 +43,7 @@ public sealed class FailedJobTests(SharedPlayground cluster) : BackupTestBase
     }
 
     [Fact]
-    public async Task Resumed_bulk_load_checks_the_pieces_that_PD_calls_done()
+    public async Task Resumed_bulk_load_checks_the_chunks_that_PD_calls_done()
     {
         var (_, client) = await cluster.CreateKeyspaceAsync();
         await InterruptAsync(
@@ -100,22 +100,22 @@ public sealed class FailedJobTests(SharedPlayground cluster) : BackupTestBase
     public async Task Log_on_a_full_volume_leaves_no_files(int mebibytes)
     {
         var (name, client) = await cluster.CreateKeyspaceAsync();
-        var feed = new FeedRecord
+        var task = new LogBackupRecord
         {
-            Spec = new FeedSpec
+            Spec = new LogBackupSpec
             {
                 Name = name,
                 Keyspace = name,
                 KeepMillis = 3_600_000,
             },
-            Progress = new FeedProgress { Checkpoint = await client.Admin.GetTimestampAsync() },
+            Progress = new LogBackupProgress { Checkpoint = await client.Admin.GetTimestampAsync() },
         };
         for (var i = 0; i < mebibytes; i++)
             await CommitAsync(client, ($"k{i}", RandomNumberGenerator.GetHexString(1 << 20)));
         using var full = FullWhen(_ => DataFiles.Length > 0);
 
         await Assert.ThrowsAsync<BackupException>(() =>
-            new LogJob(new BulkClient(client), full, feed, null, _ => { }).RunAsync(default)
+            new LogBackupJob(new BulkClient(client), full, task, null, _ => { }).RunAsync(default)
         );
 
         Assert.Empty(DataFiles);
@@ -128,7 +128,7 @@ public sealed class FailedJobTests(SharedPlayground cluster) : BackupTestBase
         await FillAsync(client, KeyKinds.Transactional);
         var options = new BackupOptions { Keyspace = name, Kinds = KeyKinds.Transactional };
         var log = Location.LogOf("a@log", null);
-        var writer = new LogWriter(log, await client.Admin.GetTimestampAsync(), ulong.MaxValue);
+        var writer = new BackupLogWriter(log, await client.Admin.GetTimestampAsync(), ulong.MaxValue);
         for (var i = 1; i <= 4; i++)
             await client.Backups.CreateAsync(Location, options with { Name = $"a.0{i}" });
         var bulk = new BulkClient(client);
@@ -137,7 +137,7 @@ public sealed class FailedJobTests(SharedPlayground cluster) : BackupTestBase
         File.Delete(Directory.GetFiles($"{Location}/a.03", "*.rows")[0]);
         File.WriteAllText($"{Location}/a.04/manifest.json", "");
 
-        await new LogKeeper(bulk, Location, log, options, keepFor: TimeSpan.Zero).TendAsync(_ => { }, default);
+        await new LogBackupRetention(bulk, Location, log, options, keepFor: TimeSpan.Zero).TendAsync(_ => { }, default);
 
         Assert.Equal(
             ["a.02", "a.03", "a.04"],
@@ -154,15 +154,15 @@ public sealed class FailedJobTests(SharedPlayground cluster) : BackupTestBase
         {
             Id = (await client.Imports.ListAsync())[^1].Id,
             State = state,
-            DonePieces = 2,
+            DoneChunks = 2,
         };
         await new ImportRecords(new BulkClient(client)).AdvanceAsync(claim, default);
     }
 
     private BackupLocation FullWhen(Func<string, bool> isFull) =>
-        new(new Volume(new FolderStorage(Directory.CreateDirectory($"{Location}").FullName), isFull));
+        new(new Volume(new LocalStorage(Directory.CreateDirectory($"{Location}").FullName), isFull));
 
-    private sealed class Volume(FolderStorage folder, Func<string, bool> isFull) : IBackupStorage
+    private sealed class Volume(LocalStorage folder, Func<string, bool> isFull) : IBackupStorage
     {
         public bool MayWriteLate => false;
 

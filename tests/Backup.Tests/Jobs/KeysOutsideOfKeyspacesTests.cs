@@ -41,7 +41,7 @@ public sealed class KeysOutsideOfKeyspacesTests : BackupTestBase
 
     [Fact]
     [Trait("Tier", "Full")]
-    public async Task Backup_and_the_log_of_a_feed_restore_long_values()
+    public async Task Backup_and_the_log_of_a_log_backup_restore_long_values()
     {
         await using var source = await PlaygroundProcess.StartAsync(OneStore);
         await FillAsync(source.Client);

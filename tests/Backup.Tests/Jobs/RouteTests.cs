@@ -46,7 +46,7 @@ public sealed class RouteTests(SharedPlayground cluster) : BackupTestBase
         await client.Backups.CreateAsync(Location, new() { Name = "b", Keyspace = name });
         Directory.CreateDirectory($"{Location}-client/b");
         File.Copy($"{Location}/b/manifest.json", $"{Location}-client/b/manifest.json");
-        using var onlyManifest = new BackupLocation(new FolderStorage($"{Location}-client"), address: $"{Location}");
+        using var onlyManifest = new BackupLocation(new LocalStorage($"{Location}-client"), address: $"{Location}");
 
         await client.Backups.RestoreAsync(onlyManifest, new() { IntoKeyspace = $"{name}-copy" });
 
@@ -59,7 +59,7 @@ public sealed class RouteTests(SharedPlayground cluster) : BackupTestBase
         var (name, client) = await cluster.CreateKeyspaceAsync();
         await FillAsync(client);
         var ofNodes = Directory.CreateDirectory($"{Location}-nodes");
-        using var unshared = new BackupLocation(new FolderStorage($"{Location}"), ofNodes.FullName);
+        using var unshared = new BackupLocation(new LocalStorage($"{Location}"), ofNodes.FullName);
         var options = new BackupOptions { Name = "b", Keyspace = name };
 
         var refusal = await Assert.ThrowsAsync<RouteRefusedException>(() =>
@@ -79,7 +79,7 @@ public sealed class RouteTests(SharedPlayground cluster) : BackupTestBase
     public async Task Refused_backup_leaves_nothing_and_names_the_other_routes(KeyKinds kinds)
     {
         var (name, client) = await cluster.CreateKeyspaceAsync();
-        using var unshared = new BackupLocation(new FolderStorage($"{Location}"), $"{Location}-nodes");
+        using var unshared = new BackupLocation(new LocalStorage($"{Location}"), $"{Location}-nodes");
         var before = await client.Admin.GetTimestampAsync();
         var options = new BackupOptions
         {
@@ -102,7 +102,7 @@ public sealed class RouteTests(SharedPlayground cluster) : BackupTestBase
     {
         var (name, client) = await cluster.CreateKeyspaceAsync();
         await FillAsync(client);
-        using var unshared = new BackupLocation(new FolderStorage($"{Location}"), $"{Location}-nodes");
+        using var unshared = new BackupLocation(new LocalStorage($"{Location}"), $"{Location}-nodes");
         var options = new BackupOptions { Name = "b", Keyspace = name };
         await InterruptAsync(
             (progress, stop) => client.Backups.CreateAsync(unshared, options with { Progress = progress }, stop)
@@ -122,7 +122,7 @@ public sealed class RouteTests(SharedPlayground cluster) : BackupTestBase
         var (name, client) = await cluster.CreateKeyspaceAsync();
         await FillAsync(client);
         await client.Backups.CreateAsync(Location, new() { Keyspace = name });
-        using var unshared = new BackupLocation(new FolderStorage($"{Location}"), $"{Location}-nodes");
+        using var unshared = new BackupLocation(new LocalStorage($"{Location}"), $"{Location}-nodes");
         var before = await client.Admin.GetTimestampAsync();
 
         var refusal = await Assert.ThrowsAnyAsync<BackupException>(() =>
@@ -135,7 +135,7 @@ public sealed class RouteTests(SharedPlayground cluster) : BackupTestBase
     }
 
     [Fact]
-    public async Task Client_takes_over_from_a_node_whose_folder_is_unmounted_during_a_piece()
+    public async Task Client_takes_over_from_a_node_whose_folder_is_unmounted_during_a_chunk()
     {
         var (name, client) = await cluster.CreateKeyspaceAsync();
         await FillAsync(client, KeyKinds.Raw);
@@ -143,7 +143,7 @@ public sealed class RouteTests(SharedPlayground cluster) : BackupTestBase
             $"{Location}-nodes",
             Directory.CreateDirectory($"{Location}").FullName
         );
-        using var mounted = new BackupLocation(new FolderStorage($"{Location}"), mount.FullName);
+        using var mounted = new BackupLocation(new LocalStorage($"{Location}"), mount.FullName);
         var unmount = Between(() => Task.Run(mount.Delete));
 
         await client.Backups.CreateAsync(
@@ -163,7 +163,7 @@ public sealed class RouteTests(SharedPlayground cluster) : BackupTestBase
     }
 
     [Fact]
-    public async Task Backup_ends_by_deleting_the_files_of_a_node_that_died_during_a_piece()
+    public async Task Backup_ends_by_deleting_the_files_of_a_node_that_died_during_a_chunk()
     {
         var (name, client) = await cluster.CreateKeyspaceAsync();
         await FillAsync(client, KeyKinds.Raw);
@@ -185,12 +185,12 @@ public sealed class RouteTests(SharedPlayground cluster) : BackupTestBase
     }
 
     [Fact]
-    public async Task Piece_waits_for_the_memory_that_another_job_uses_on_its_node()
+    public async Task Chunk_waits_for_the_memory_that_another_job_uses_on_its_node()
     {
         var (name, client) = await cluster.CreateKeyspaceAsync();
         await FillAsync(client, KeyKinds.Raw);
         var stores = await client.Admin.Stores.ListAsync();
-        var huge = new PieceOrder
+        var huge = new ChunkTask
         {
             Backup = new BackupAddress
             {
@@ -224,7 +224,7 @@ public sealed class RouteTests(SharedPlayground cluster) : BackupTestBase
 
         async Task CheckAsync(string address)
         {
-            using var connection = new WorkerConnection(new TikvClientOptions(), address);
+            using var connection = new BackupWorkerConnection(new TikvClientOptions(), address);
             var failure = await Assert.ThrowsAsync<NodeUnreachableException>(() =>
                 connection.RunAsync(huge, _ => Task.FromResult(waited.TrySetResult()), TimeSpan.FromMinutes(1), default)
             );
@@ -267,14 +267,14 @@ public sealed class RouteTests(SharedPlayground cluster) : BackupTestBase
     )
     {
         var store = (await cluster.Client.Admin.Stores.ListAsync())[0];
-        using var connection = new WorkerConnection(new TikvClientOptions(), store.Address);
+        using var connection = new BackupWorkerConnection(new TikvClientOptions(), store.Address);
         var backup = new BackupAddress
         {
             ClusterId = cluster.Client.Admin.ClusterId,
             Location = location,
             Name = name,
         };
-        var order = new PieceOrder
+        var order = new ChunkTask
         {
             Backup = backup,
             Check = new BackupFile { Name = file },

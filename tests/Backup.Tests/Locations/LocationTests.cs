@@ -182,7 +182,7 @@ public sealed class LocationTests : IDisposable
         [.. Directory.GetFiles(_folder.File(log), "*.json").Order(StringComparer.Ordinal)];
 
     private Task<Summary> ChooseAsync(ulong timestamp, string? name = null, string? keyspace = null) =>
-        PointInTime.UseAsync(
+        PointInTimeRestore.UseAsync(
             _location,
             new()
             {
@@ -195,10 +195,10 @@ public sealed class LocationTests : IDisposable
         );
 
     /// <summary>Writes a full backup, and a log from its timestamp on, with a segment for each checkpoint.</summary>
-    private async Task WriteLogAsync(string feed, Summary summary, params ulong[] checkpoints)
+    private async Task WriteLogAsync(string task, Summary summary, params ulong[] checkpoints)
     {
-        await WriteBackupAsync(_location, $"{feed}.first", summary: summary);
-        var writer = new LogWriter(_location.LogOf($"{feed}@log", null), summary.Timestamp, segmentLength: 1);
+        await WriteBackupAsync(_location, $"{task}.first", summary: summary);
+        var writer = new BackupLogWriter(_location.LogOf($"{task}@log", null), summary.Timestamp, segmentLength: 1);
         foreach (var checkpoint in checkpoints)
             await writer.CheckpointAsync(
                 checkpoint,

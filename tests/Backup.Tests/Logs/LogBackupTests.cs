@@ -21,7 +21,7 @@ public sealed class LogBackupTests(SharedPlayground cluster) : BackupTestBase
 
         await CommitAsync(client, ("a", "new"), ("k001", null), ("k002", "changed"), ("k150", ""), ("z", "new"));
         await NoteAsync();
-        await EraseAsync(client, name, "k100", "k199");
+        await DestroyRangeAsync(client, name, "k100", "k199");
         await CommitAsync(client, ("a", null), ("k001", "back"), ("k160", "after the deletion"));
         await NoteAsync();
         await CommitAsync(client, moments[^1].Rows.Select(row => (row.Item1, (string?)null)));
@@ -61,7 +61,7 @@ public sealed class LogBackupTests(SharedPlayground cluster) : BackupTestBase
     }
 
     [Fact]
-    public async Task Feed_expires_nothing_while_the_location_has_another_history()
+    public async Task Log_backup_expires_nothing_while_the_location_has_another_history()
     {
         var (name, client) = await cluster.CreateKeyspaceAsync();
         var log = Location.LogOf("feed-1@log", key: null);
@@ -78,8 +78,8 @@ public sealed class LogBackupTests(SharedPlayground cluster) : BackupTestBase
         var now = await client.Admin.GetTimestampAsync();
         await Samples.WriteBackupAsync(Location, "feed-1.new", summary: own with { Timestamp = now });
         var content = await Samples.WriteRowsAsync(log.Rows);
-        await new LogWriter(log, from: 10, segmentLength: 1).CheckpointAsync(now, own, content, default);
-        var keeper = new LogKeeper(
+        await new BackupLogWriter(log, from: 10, segmentLength: 1).CheckpointAsync(now, own, content, default);
+        var keeper = new LogBackupRetention(
             new BulkClient(client),
             Location,
             log,
@@ -96,15 +96,15 @@ public sealed class LogBackupTests(SharedPlayground cluster) : BackupTestBase
     }
 
     [ProgramFact("mkfifo")]
-    public async Task Removal_waits_until_the_feed_has_stopped()
+    public async Task Removal_waits_until_the_log_backup_has_stopped()
     {
         var (name, client) = await cluster.CreateKeyspaceAsync();
-        var feeds = client.Admin.Feeds;
+        var logBackups = client.Admin.LogBackups;
         using var folder = new TemporaryDirectory();
         var keyFile = folder.File("key");
         await Programs.RunAsync("mkfifo", keyFile);
-        await feeds.CreateAsync(
-            new Feed
+        await logBackups.CreateAsync(
+            new LogBackupTask
             {
                 Name = name,
                 Location = $"{Location}",
@@ -117,14 +117,14 @@ public sealed class LogBackupTests(SharedPlayground cluster) : BackupTestBase
         await using (await Task.Run(() => File.Open(keyFile, FileMode.Open, FileAccess.Write, FileShare.ReadWrite)))
         {
             using var cancel = new CancellationTokenSource();
-            var pause = feeds.PauseAsync(name, cancel.Token);
+            var pause = logBackups.PauseAsync(name, cancel.Token);
             await Eventually.TrueAsync(
-                async () => (await feeds.GetAsync(name))!.State == FeedState.Paused,
-                "PD pauses the feed"
+                async () => (await logBackups.GetAsync(name))!.State == LogBackupState.Paused,
+                "PD pauses the task"
             );
 
-            removal = feeds.RemoveAsync(name);
-            await Eventually.TrueAsync(async () => await feeds.GetAsync(name) is null, "PD forgets the feed");
+            removal = logBackups.RemoveAsync(name);
+            await Eventually.TrueAsync(async () => await logBackups.GetAsync(name) is null, "PD forgets the task");
             Assert.DoesNotContain(name, (await cluster.RunAsync(0, "backup", "log", "status")).Output);
             Assert.False(removal.IsCompleted);
 
@@ -138,7 +138,7 @@ public sealed class LogBackupTests(SharedPlayground cluster) : BackupTestBase
 
     [Fact]
     [Trait("Tier", "Full")]
-    public async Task Feed_that_has_lost_changes_leaves_a_gap_and_later_deletes_what_has_expired()
+    public async Task Log_backup_that_has_lost_changes_leaves_a_gap_and_later_deletes_what_has_expired()
     {
         var (name, client) = await cluster.CreateKeyspaceAsync();
         await cluster.RunAsync(
@@ -156,12 +156,12 @@ public sealed class LogBackupTests(SharedPlayground cluster) : BackupTestBase
 
         await cluster.RunAsync(0, "backup", "log", "pause", name);
         await Eventually.TrueAsync(
-            async () => (await client.Admin.Feeds.GetAsync(name))!.Lag.TotalSeconds > 12,
-            "the feed misses a checkpoint"
+            async () => (await client.Admin.LogBackups.GetAsync(name))!.Lag.TotalSeconds > 12,
+            "the task misses a checkpoint"
         );
         await CommitAsync(client, ("k", "lost"), ("z", "stays"));
         var lost = await client.Admin.GetTimestampAsync();
-        await EraseAsync(client, name, "a", "m");
+        await DestroyRangeAsync(client, name, "a", "m");
         await cluster.RunAsync(0, "backup", "log", "resume", name);
         await ReachesPresentAsync(client, name);
 
@@ -173,13 +173,13 @@ public sealed class LogBackupTests(SharedPlayground cluster) : BackupTestBase
             async () => await Location.ListLogsAsync() is [{ Windows: [var only] }] && only.From > lost,
             "trimming"
         );
-        await client.Admin.Feeds.RemoveAsync(name);
+        await client.Admin.LogBackups.RemoveAsync(name);
         await cluster.RunAsync(0, "backup", "compare", $"{Location}", "--to", "latest");
     }
 
     [Fact]
     [Trait("Tier", "Full")]
-    public async Task Lost_files_shorten_the_window_and_the_feed_begins_again()
+    public async Task Lost_files_shorten_the_window_and_the_log_backup_begins_again()
     {
         var (name, client) = await cluster.CreateKeyspaceAsync();
         await cluster.RunAsync(0, "backup", "log", "start", $"{Location}", name, "--keyspace", name);
@@ -192,11 +192,11 @@ public sealed class LogBackupTests(SharedPlayground cluster) : BackupTestBase
 
         Directory.Delete($"{Location}", recursive: true);
         await Eventually.TrueAsync(
-            async () => (await client.Admin.Feeds.GetAsync(name))!.GapReason is not null,
-            "the feed reports a gap"
+            async () => (await client.Admin.LogBackups.GetAsync(name))!.GapReason is not null,
+            "the task reports a gap"
         );
         await ReachesPresentAsync(client, name);
-        await client.Admin.Feeds.RemoveAsync(name);
+        await client.Admin.LogBackups.RemoveAsync(name);
         await cluster.RunAsync(0, "backup", "compare", $"{Location}", "--to", "latest");
     }
 
@@ -219,12 +219,13 @@ public sealed class LogBackupTests(SharedPlayground cluster) : BackupTestBase
         Assert.Equal([("k", "v")], await ScanTransactionalAsync(await target.OpenAsync(name)));
     }
 
-    internal static async Task ReachesPresentAsync(TikvClient client, string feed)
+    internal static async Task ReachesPresentAsync(TikvClient client, string task)
     {
         var now = await client.Admin.GetTimestampAsync();
         await Eventually.TrueAsync(
             async () =>
-                await client.Admin.Feeds.GetAsync(feed) is { State: FeedState.Running } info && info.Checkpoint >= now,
+                await client.Admin.LogBackups.GetAsync(task) is { State: LogBackupState.Running } info
+                && info.Checkpoint >= now,
             "the log catches up"
         );
     }

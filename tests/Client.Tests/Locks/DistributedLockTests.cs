@@ -117,7 +117,7 @@ public sealed class DistributedLockTests
         });
 
     [Fact]
-    public void Acquisition_whose_answer_was_lost_recognizes_its_own_record() =>
+    public void Acquisition_whose_response_was_lost_recognizes_its_own_record() =>
         _time.Run(async () =>
         {
             _link.LosesAnswer = request => _link.IsCut = request is PrewriteRequest;
@@ -217,7 +217,7 @@ public sealed class DistributedLockTests
     /// </summary>
     [Theory]
     [MemberData(nameof(Seeds))]
-    public void Holders_write_one_after_the_other_through_pauses_lost_answers_and_clock_jumps(int seed) =>
+    public void Holders_write_one_after_the_other_through_pauses_lost_responses_and_clock_jumps(int seed) =>
         _time.Run(async () =>
         {
             var random = new Random(seed);

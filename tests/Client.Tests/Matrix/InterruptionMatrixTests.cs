@@ -68,7 +68,7 @@ public class InterruptionMatrixTests
 
     private static readonly Dictionary<string, Scene.Spoiler> _troublesOfCommits = new()
     {
-        ["carried out when all is over"] = async (scene, _, address, request, delivery, attempt) =>
+        ["executed when all is over"] = async (scene, _, address, request, delivery, attempt) =>
         {
             scene.Leave(request, delivery);
             scene.Late.Add((address, request));

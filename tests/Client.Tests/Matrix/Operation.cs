@@ -180,7 +180,7 @@ internal sealed record Operation(
             false,
             async (connection, c) =>
             {
-                var snapshot = await new TransactionClient(new TxnCluster(connection))
+                var snapshot = await new TransactionClient(new TxnContext(connection))
                     .SnapshotAsync(c)
                     .ConfigureAwait(false);
                 await invoke(snapshot, c).ConfigureAwait(false);
@@ -199,7 +199,7 @@ internal sealed record Operation(
             false,
             async (connection, c) =>
             {
-                var transaction = await new TransactionClient(new TxnCluster(connection))
+                var transaction = await new TransactionClient(new TxnContext(connection))
                     .BeginAsync(options, c)
                     .ConfigureAwait(false);
                 await using var _ = transaction.ConfigureAwait(false);

@@ -25,7 +25,7 @@ public class RegionErrorMatrixTests
                 return error;
             });
         }
-        yield return ("an error of a newer program", (_, _) => new Error { Message = "what is that?" });
+        yield return ("an error of a newer release", (_, _) => new Error { Message = "what is that?" });
         yield return ("not_leader, another leads", (cluster, r) =>
             RegionErrors.NotLeader(r.Context.RegionId, RegionOf(cluster, r).Peers.First(p => p.Id != r.Context.Peer.Id))
         );

@@ -127,7 +127,7 @@ public sealed class EventIndexTests
         });
 
     [Fact]
-    public void Event_is_numbered_again_after_the_journal_was_set_back() =>
+    public void Event_is_numbered_again_after_the_journal_was_reverted() =>
         _time.Run(async () =>
         {
             var link = new FlakyLink(_cluster);

@@ -9,7 +9,7 @@ namespace TiKvActors.Client.Tests.Programs;
 /// Delays requests and responses in virtual time, so that they overtake each other. A request arrives even if its
 /// caller has given up.
 /// </summary>
-internal sealed class RandomNetwork : ICallerQueue
+internal sealed class RandomNetwork : IContinuationQueue
 {
     private readonly FakeCluster _cluster;
     private readonly Random _random;
@@ -62,29 +62,29 @@ internal sealed class RandomNetwork : ICallerQueue
     private Task<IRegionResponse?> SendAsync(
         string address,
         IRegionRequest request,
-        Delivery delivery,
+        DeliveryState delivery,
         CancellationToken attempt
     )
     {
         if (HasFaults && _isCut)
             throw new NodeUnreachableException(address, "cut");
-        var answer = new TaskCompletionSource<IRegionResponse?>();
+        var reply = new TaskCompletionSource<IRegionResponse?>();
         delivery.TryMarkSent();
-        attempt.Register(() => answer.TrySetCanceled(attempt));
+        attempt.Register(() => reply.TrySetCanceled(attempt));
         if (HasFaults && _random.Next(15) == 0)
         {
             Later(_random.GetItems([10, 300], 1)[0], () => _cluster.Handle(address, request));
-            Later(10, () => answer.TrySetException(new NodeUnreachableException(address, "the connection broke")));
+            Later(10, () => reply.TrySetException(new NodeUnreachableException(address, "the connection broke")));
             AddFault();
-            return answer.Task;
+            return reply.Task;
         }
 
         Later(20, () =>
         {
             var response = _cluster.Handle(address, request);
-            Later(5, () => answer.TrySetResult(response));
+            Later(5, () => reply.TrySetResult(response));
         });
-        return answer.Task;
+        return reply.Task;
     }
 
     private void AddFault()

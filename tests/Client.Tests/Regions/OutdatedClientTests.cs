@@ -94,7 +94,7 @@ public class OutdatedClientTests
         });
 
     [Fact]
-    public void Client_finds_the_older_regions_of_a_cluster_that_was_set_back() =>
+    public void Client_finds_the_older_regions_of_a_cluster_that_was_reverted() =>
         _time.Run(async () =>
         {
             var whole = _cluster.Regions[0];

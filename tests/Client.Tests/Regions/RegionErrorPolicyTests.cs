@@ -44,14 +44,14 @@ public class RegionErrorPolicyTests
         var descriptor = Error.Descriptor.FindFieldByName(field);
         descriptor.Accessor.SetValue(error, Activator.CreateInstance(descriptor.MessageType.ClrType));
         var reaction = React(error);
-        Assert.Equal(field == "undetermined_result", reaction.Verdict == RegionVerdict.OutcomeUnknown);
+        Assert.Equal(field == "undetermined_result", reaction.Verdict == RegionErrorOutcome.OutcomeUnknown);
     }
 
     [Fact]
-    public void A_new_leader_is_asked_at_once()
+    public void A_new_leader_is_asked_immediately()
     {
         var reaction = React(RegionErrors.NotLeader(7, _region.Peers[2]));
-        Assert.Equal(RegionReaction.TryAgain(null, Problem.NoLeader), reaction);
+        Assert.Equal(RegionErrorAction.TryAgain(null, FailureKind.NoLeader), reaction);
         Assert.Equal(73ul, _cached.Target.Id);
         Assert.True(IsCached);
     }
@@ -80,7 +80,7 @@ public class RegionErrorPolicyTests
     }
 
     [Fact]
-    public void New_regions_are_cached_at_once_after_a_split()
+    public void New_regions_are_cached_immediately_after_a_split()
     {
         var left = _region.Clone();
         var right = _region.Clone();
@@ -114,7 +114,7 @@ public class RegionErrorPolicyTests
     {
         var reaction = React(RegionErrors.ServerIsBusy("full", TimeSpan.FromMilliseconds(700)));
         Assert.Equal(
-            (BackoffKind.ServerIsBusy, TimeSpan.FromMilliseconds(700), Problem.ServerIsBusy),
+            (BackoffKind.ServerIsBusy, TimeSpan.FromMilliseconds(700), FailureKind.ServerIsBusy),
             (reaction.Pause!.Value, reaction.AtLeast, reaction.Problem)
         );
     }
@@ -128,7 +128,7 @@ public class RegionErrorPolicyTests
 
     [Fact]
     public void Entry_that_is_too_large_is_an_invalid_request() =>
-        Assert.Equal(RegionVerdict.Invalid, React(RegionErrors.RaftEntryTooLarge(7, 10, 9)).Verdict);
+        Assert.Equal(RegionErrorOutcome.Invalid, React(RegionErrors.RaftEntryTooLarge(7, 10, 9)).Verdict);
 
     [Theory]
     [InlineData("region_not_found")]
@@ -140,6 +140,6 @@ public class RegionErrorPolicyTests
         Assert.False(IsCached);
     }
 
-    private RegionReaction React(Error error) =>
+    private RegionErrorAction React(Error error) =>
         RegionErrorPolicy.React(error, _cached, _region.Peers[0], _cache, _keys);
 }

@@ -224,7 +224,7 @@ public class AtomicityTests
         var tikv = await _cluster.ConnectAsync();
         var client = tikv.Transactions;
         var now = (await client.SnapshotAsync()).Timestamp;
-        await new Snapshot(tikv.TxnCluster, now + 1000).GetAsync("x".B());
+        await new Snapshot(tikv.TxnContext, now + 1000).GetAsync("x".B());
         _cluster.OnKv = (_, request, _, _) =>
         {
             if (request is PrewriteRequest prewrite)

@@ -91,7 +91,7 @@ public class CallOrderTests
         var keys = Enumerable.Range(0, 500).Select(i => $"k{i}").ToList();
         for (var round = 0; round < Tier.Count(5, 50); round++)
         {
-            var cluster = new FakeCluster { Callers = new CallerQueue() };
+            var cluster = new FakeCluster { Callers = new ContinuationQueue() };
             cluster.OnKv = (_, _, _, _) => Task.Run(() => _served);
             await using var client = await cluster.ConnectAsync();
             await client.Transactions.RunAsync(

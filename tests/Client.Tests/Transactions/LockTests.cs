@@ -150,7 +150,7 @@ public class LockTests
     }
 
     [Fact]
-    public async Task A_pessimistic_write_of_a_key_that_changed_since_the_snapshot_conflicts_at_once()
+    public async Task A_pessimistic_write_of_a_key_that_changed_since_the_snapshot_conflicts_immediately()
     {
         await using var tikv = await _cluster.ConnectAsync();
         var client = tikv.Transactions;
@@ -244,7 +244,7 @@ public class LockTests
     }
 
     [Fact]
-    public async Task Locks_of_a_dead_client_are_resolved_at_once_and_together()
+    public async Task Locks_of_a_dead_client_are_resolved_immediately_and_together()
     {
         var keys = Enumerable.Range(0, 30).Select(i => (TikvBytes)$"{(i % 2 == 0 ? "k" : "n")}{i}".B()).ToList();
         await LockAndDieAsync(keys);
@@ -331,7 +331,7 @@ public class LockTests
     /// Otherwise, all transactions that wait for a hot key would have to start again whenever one of them ends.
     /// </summary>
     [Fact]
-    public async Task Single_key_is_locked_at_once_even_if_it_changed_since_the_snapshot()
+    public async Task Single_key_is_locked_immediately_even_if_it_changed_since_the_snapshot()
     {
         await using var tikv = await _cluster.ConnectAsync();
         var client = tikv.Transactions;
@@ -392,7 +392,7 @@ public class LockTests
 
     /// <summary>The connection is restored before the lock expires.</summary>
     [Fact]
-    public async Task Failed_heartbeat_is_repeated_at_once()
+    public async Task Failed_heartbeat_is_repeated_immediately()
     {
         await using var tikv = await _cluster.ConnectAsync();
         var client = tikv.Transactions;
@@ -547,19 +547,19 @@ public class LockTests
             if (request is not PessimisticLockRequest { WaitTimeout: > 0 } waits)
                 return null;
             Assert.True(delivery.TryMarkSent());
-            var answer = (PessimisticLockResponse)_cluster.Handle(address, request);
-            if (!answer.Errors.Any(e => e.Locked is not null))
-                return answer;
+            var response = (PessimisticLockResponse)_cluster.Handle(address, request);
+            if (!response.Errors.Any(e => e.Locked is not null))
+                return response;
             // Don't use Task.Delay: the code after its cancellation runs on another thread.
-            var answers = new TaskCompletionSource();
+            var responses = new TaskCompletionSource();
             using var wait = _time.CreateTimer(
-                _ => answers.TrySetResult(),
+                _ => responses.TrySetResult(),
                 null,
                 TimeSpan.FromMilliseconds(waits.WaitTimeout),
                 Timeout.InfiniteTimeSpan
             );
-            using var end = attempt.Register(() => answers.TrySetCanceled(attempt));
-            await answers.Task;
+            using var end = attempt.Register(() => responses.TrySetCanceled(attempt));
+            await responses.Task;
             return _cluster.Handle(address, request);
         };
 

@@ -56,7 +56,7 @@ public class ReplicaReadTests
     }
 
     [Fact]
-    public async Task Stale_snapshot_needs_no_answer_of_PD_if_the_last_one_is_newer()
+    public async Task Stale_snapshot_needs_no_response_of_PD_if_the_last_one_is_newer()
     {
         await using var tikv = await _cluster.ConnectAsync();
         _time.Pass(TimeSpan.FromMinutes(1));

@@ -169,8 +169,8 @@ public sealed class SerializableTests
             var conflicts = await Task.WhenAll(ConflictAsync(older, "b"), ConflictAsync(younger, "x"));
             Assert.Contains("is writing key \"x\"", conflicts[0]!.Message);
             Assert.Null(conflicts[1]);
-            var questions = _cluster.KvRequests.Select(sent => sent.Request).OfType<CheckTxnStatusRequest>();
-            Assert.All(questions, question => Assert.Equal(0ul, question.CallerStartTs));
+            var requests = _cluster.KvRequests.Select(sent => sent.Request).OfType<CheckTxnStatusRequest>();
+            Assert.All(requests, query => Assert.Equal(0ul, query.CallerStartTs));
         });
 
     [Theory]

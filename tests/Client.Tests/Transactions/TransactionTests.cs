@@ -327,14 +327,14 @@ public class TransactionTests
     {
         const int count = 5000;
         var gate = new Lock();
-        var underWay = 0;
+        var inProgress = 0;
         var most = 0;
         var prewrites = 0;
         var areTwo = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         _cluster.OnKv = async (address, request, delivery, _) =>
         {
             lock (gate)
-                most = Math.Max(most, ++underWay);
+                most = Math.Max(most, ++inProgress);
             if (most > 1)
                 areTwo.TrySetResult();
             // The first prewrite locks the primary key on its own. The next one waits here until another is in
@@ -345,7 +345,7 @@ public class TransactionTests
             Assert.True(delivery.TryMarkSent());
             var response = _cluster.Handle(address, request);
             lock (gate)
-                underWay--;
+                inProgress--;
             return response;
         };
         var tikv = await _cluster.ConnectAsync(o => o with { MaxParallelShares = 4 });
@@ -362,7 +362,7 @@ public class TransactionTests
     }
 
     [Fact]
-    public async Task Write_beyond_the_transactions_size_limit_is_refused_at_once()
+    public async Task Write_beyond_the_transactions_size_limit_is_refused_immediately()
     {
         await using var tikv = await _cluster.ConnectAsync(o =>
             o with

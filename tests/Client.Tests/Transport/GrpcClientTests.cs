@@ -64,7 +64,7 @@ public sealed class GrpcClientTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task Connecting_to_a_closed_port_fails_at_once_with_the_reason()
+    public async Task Connecting_to_a_closed_port_fails_immediately_with_the_reason()
     {
         using var unused = new TcpListener(IPAddress.Loopback, 0);
         unused.Start();
@@ -74,7 +74,7 @@ public sealed class GrpcClientTests : IAsyncLifetime
         var e = await Assert.ThrowsAsync<ConnectionFailedException>(() =>
             TikvClient.ConnectAsync($"127.0.0.1:{port}", new TikvClientOptions { ConnectTimeout = _timeout })
         );
-        Assert.Contains($"no answer from 127.0.0.1:{port}", e.Message);
+        Assert.Contains($"no response from 127.0.0.1:{port}", e.Message);
         Assert.True(stopwatch.Elapsed < _timeout, $"a refused connection took {stopwatch.Elapsed}");
     }
 

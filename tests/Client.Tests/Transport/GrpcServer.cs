@@ -71,7 +71,7 @@ internal sealed class GrpcServer : IAsyncDisposable
         return server = await StartAsync(
             async (request, cancellation) =>
                 request is IRegionRequest toStore
-                    ? await cluster().SendAsync(server!.Address, toStore, new Delivery(), cancellation)
+                    ? await cluster().SendAsync(server!.Address, toStore, new DeliveryState(), cancellation)
                     : await cluster().AskPdAsync(server!.Address, (IPdRequest)request, cancellation),
             port
         );
@@ -120,13 +120,13 @@ internal sealed class GrpcServer : IAsyncDisposable
 
             async Task AnswerAsync(ulong id, IMessage request)
             {
-                var answer = await handler(request, context.CancellationToken);
+                var response = await handler(request, context.CancellationToken);
                 await writing.WaitAsync();
                 await responses.WriteAsync(
                     new BatchCommandsResponse
                     {
                         RequestIds = { id },
-                        Responses = { BatchCommandsCases.ToResponse(answer) },
+                        Responses = { BatchCommandsCases.ToResponse(response) },
                     }
                 );
                 writing.Release();

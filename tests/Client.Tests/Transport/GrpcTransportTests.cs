@@ -51,8 +51,11 @@ public sealed class GrpcTransportTests : IAsyncLifetime
     public async Task Requests_that_wait_share_batches()
     {
         var gets = Enumerable.Range(0, 2000).Select(i => GetAsync($"k{i:0000}")).ToList();
-        var answers = await Task.WhenAll(gets).WaitAsync(_timeout);
-        Assert.Equal(Enumerable.Range(0, 2000).Select(i => $"k{i:0000}"), answers.Select(r => r.Value.ToStringUtf8()));
+        var responses = await Task.WhenAll(gets).WaitAsync(_timeout);
+        Assert.Equal(
+            Enumerable.Range(0, 2000).Select(i => $"k{i:0000}"),
+            responses.Select(r => r.Value.ToStringUtf8())
+        );
         Assert.InRange(_server.Batches.Count, 1, 1000);
         Assert.All(_server.Batches, batch => Assert.InRange(batch.Requests.Count, 1, _options.MaxBatchRequests));
     }
@@ -69,9 +72,9 @@ public sealed class GrpcTransportTests : IAsyncLifetime
             return Task.FromResult<IMessage>(TikvResponses.ResponseTo(request));
         };
         var large = new RawPutRequest { Value = ByteString.CopyFrom(new byte[1 << 20]) };
-        var put = _transport.SendAsync(_server.Address, large, new Delivery(), Attempt());
+        var put = _transport.SendAsync(_server.Address, large, new DeliveryState(), Attempt());
 
-        await _transport.SendAsync(_server.Address, new CommitRequest(), new Delivery(), Attempt());
+        await _transport.SendAsync(_server.Address, new CommitRequest(), new DeliveryState(), Attempt());
 
         reads.Set();
         await put;
@@ -90,13 +93,13 @@ public sealed class GrpcTransportTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task Caller_that_blocks_after_its_answer_does_not_hold_up_other_requests()
+    public async Task Caller_that_blocks_after_its_response_does_not_hold_up_other_requests()
     {
         var held = Hold("held");
         using var unblocked = new ManualResetEventSlim();
         var isBlocked = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         var blocking = _transport
-            .SendAsync(_server.Address, Get("held"), new Delivery(), Attempt())
+            .SendAsync(_server.Address, Get("held"), new DeliveryState(), Attempt())
             .ContinueWith(
                 _ =>
                 {
@@ -122,10 +125,10 @@ public sealed class GrpcTransportTests : IAsyncLifetime
         );
         var held = Hold("held");
         using var cancellation = new CancellationTokenSource();
-        var delivery = new Delivery();
+        var delivery = new DeliveryState();
         var lost = transport.SendAsync(_server.Address, Get("held"), delivery, Attempt(cancellation.Token));
         await held.Arrived.Task.WaitAsync(_timeout);
-        var refused = new Delivery();
+        var refused = new DeliveryState();
         var busy = await Assert.ThrowsAsync<NodeUnreachableException>(() =>
             transport.SendAsync(_server.Address, Get("k"), refused, Attempt())
         );
@@ -135,9 +138,11 @@ public sealed class GrpcTransportTests : IAsyncLifetime
         await cancellation.CancelAsync();
         await Assert.ThrowsAnyAsync<OperationCanceledException>(() => lost.WaitAsync(_timeout));
         Assert.True(delivery.MayHaveArrived());
-        await transport.SendAsync(_server.Address, Get("k"), new Delivery(), Attempt()).WaitAsync(_timeout);
-        await transport.SendAsync(_server.Address, new RawCASRequest(), new Delivery(), Attempt()).WaitAsync(_timeout);
-        await transport.SendAsync(_server.Address, Get("k"), new Delivery(), Attempt()).WaitAsync(_timeout);
+        await transport.SendAsync(_server.Address, Get("k"), new DeliveryState(), Attempt()).WaitAsync(_timeout);
+        await transport
+            .SendAsync(_server.Address, new RawCASRequest(), new DeliveryState(), Attempt())
+            .WaitAsync(_timeout);
+        await transport.SendAsync(_server.Address, Get("k"), new DeliveryState(), Attempt()).WaitAsync(_timeout);
     }
 
     [Fact]
@@ -146,7 +151,7 @@ public sealed class GrpcTransportTests : IAsyncLifetime
         var address = FreeAddress();
         foreach (var request in new IRegionRequest[] { Get("k"), new RawCASRequest() })
         {
-            var delivery = new Delivery();
+            var delivery = new DeliveryState();
             var e = await Assert.ThrowsAsync<NodeUnreachableException>(() =>
                 _transport.SendAsync(address, request, delivery, Attempt()).WaitAsync(_timeout)
             );
@@ -161,7 +166,7 @@ public sealed class GrpcTransportTests : IAsyncLifetime
     {
         var held = Hold("held");
         var swap = Hold(null);
-        var deliveries = new[] { new Delivery(), new Delivery() };
+        var deliveries = new[] { new DeliveryState(), new DeliveryState() };
         Task[] lost =
         [
             _transport.SendAsync(_server.Address, Get("held"), deliveries[0], Attempt()),
@@ -188,13 +193,13 @@ public sealed class GrpcTransportTests : IAsyncLifetime
         var address = listener.LocalEndpoint.ToString()!;
         Task[] calls =
         [
-            transport.SendAsync(address, Get("k"), new Delivery(), Attempt()),
-            transport.SendAsync(address, new RawCASRequest(), new Delivery(), Attempt()),
+            transport.SendAsync(address, Get("k"), new DeliveryState(), Attempt()),
+            transport.SendAsync(address, new RawCASRequest(), new DeliveryState(), Attempt()),
         ];
         foreach (var call in calls)
         {
             var silent = await Assert.ThrowsAsync<NodeUnreachableException>(() => call.WaitAsync(_timeout));
-            Assert.Contains("no sign of life for 0.2 s", silent.Message);
+            Assert.Contains("did not respond for 0.2 s", silent.Message);
         }
     }
 
@@ -205,7 +210,7 @@ public sealed class GrpcTransportTests : IAsyncLifetime
             new TikvClientOptions { SilenceTimeout = TimeSpan.FromMilliseconds(200) }
         );
         var held = Hold("held");
-        var get = transport.SendAsync(_server.Address, Get("held"), new Delivery(), Attempt());
+        var get = transport.SendAsync(_server.Address, Get("held"), new DeliveryState(), Attempt());
         await Task.WhenAny(get, Task.Delay(1000));
         Assert.False(get.IsCompleted, get.Exception?.Message);
         held.Released.SetResult();
@@ -215,19 +220,19 @@ public sealed class GrpcTransportTests : IAsyncLifetime
     [Fact]
     public void Node_counts_as_silent_after_several_unanswered_pings()
     {
-        var silence = new NodeSilence();
+        var silence = new UnresponsiveNodeDetector();
         bool[] Checks(int count) => [.. Enumerable.Range(0, count).Select(_ => silence.Check(isAwaited: true))];
-        Assert.DoesNotContain(true, Checks(NodeSilence.ChecksPerTimeout));
+        Assert.DoesNotContain(true, Checks(UnresponsiveNodeDetector.ChecksPerTimeout));
         silence.RecordActivity();
-        Assert.DoesNotContain(true, Checks(NodeSilence.ChecksPerTimeout));
+        Assert.DoesNotContain(true, Checks(UnresponsiveNodeDetector.ChecksPerTimeout));
         Assert.True(silence.Check(isAwaited: true));
-        Assert.DoesNotContain(true, Checks(NodeSilence.ChecksPerTimeout));
+        Assert.DoesNotContain(true, Checks(UnresponsiveNodeDetector.ChecksPerTimeout));
         Assert.False(silence.Check(isAwaited: false));
-        Assert.DoesNotContain(true, Checks(NodeSilence.ChecksPerTimeout));
+        Assert.DoesNotContain(true, Checks(UnresponsiveNodeDetector.ChecksPerTimeout));
     }
 
     [Fact]
-    public async Task Large_answer_does_not_hold_up_gets()
+    public async Task Large_response_does_not_hold_up_gets()
     {
         var value = ByteString.CopyFrom(new byte[64 << 20]);
         _handler = (request, _) =>
@@ -238,7 +243,7 @@ public sealed class GrpcTransportTests : IAsyncLifetime
             );
         var scans = Enumerable
             .Range(0, 4)
-            .Select(_ => _transport.SendAsync(_server.Address, new RawScanRequest(), new Delivery(), Attempt()))
+            .Select(_ => _transport.SendAsync(_server.Address, new RawScanRequest(), new DeliveryState(), Attempt()))
             .ToList();
         for (var i = 0; i < 100; i++)
             await GetAsync("k").WaitAsync(_timeout);
@@ -260,7 +265,7 @@ public sealed class GrpcTransportTests : IAsyncLifetime
             (
                 (TsoResponse)
                     await _transport
-                        .AskAsync(_server.Address, new TsoRequest { Count = count }, new Delivery(), Attempt())
+                        .AskAsync(_server.Address, new TsoRequest { Count = count }, new DeliveryState(), Attempt())
                         .WaitAsync(_timeout)
             ).Count;
         Assert.Equal(1u, await TakeAsync(1));
@@ -279,7 +284,9 @@ public sealed class GrpcTransportTests : IAsyncLifetime
     public async Task Unimplemented_call_is_reported_with_its_status()
     {
         var e = await Assert.ThrowsAsync<NodeUnreachableException>(() =>
-            _transport.AskAsync(_server.Address, new GetGCStateRequest(), new Delivery(), Attempt()).WaitAsync(_timeout)
+            _transport
+                .AskAsync(_server.Address, new GetGCStateRequest(), new DeliveryState(), Attempt())
+                .WaitAsync(_timeout)
         );
         Assert.Equal(StatusCode.Unimplemented, e.Status);
     }
@@ -297,7 +304,7 @@ public sealed class GrpcTransportTests : IAsyncLifetime
             using var cancellation = new CancellationTokenSource(30);
             await Assert.ThrowsAnyAsync<OperationCanceledException>(() =>
                 _transport
-                    .AskAsync(_server.Address, request, new Delivery(), Attempt(cancellation.Token))
+                    .AskAsync(_server.Address, request, new DeliveryState(), Attempt(cancellation.Token))
                     .WaitAsync(_timeout)
             );
         }
@@ -307,11 +314,11 @@ public sealed class GrpcTransportTests : IAsyncLifetime
     public async Task Closing_fails_pending_and_later_requests()
     {
         var held = Hold("held");
-        var delivery = new Delivery();
+        var delivery = new DeliveryState();
         var get = _transport.SendAsync(_server.Address, Get("held"), delivery, Attempt());
         await held.Arrived.Task.WaitAsync(_timeout);
         await _transport.DisposeAsync().AsTask().WaitAsync(_timeout);
-        var late = _transport.SendAsync(_server.Address, Get("k"), new Delivery(), Attempt());
+        var late = _transport.SendAsync(_server.Address, Get("k"), new DeliveryState(), Attempt());
         foreach (var task in new[] { get, late })
             Assert.Contains(
                 "the client was closed",
@@ -342,7 +349,9 @@ public sealed class GrpcTransportTests : IAsyncLifetime
     }
 
     private async Task<RawGetResponse> GetAsync(string key) =>
-        Assert.IsType<RawGetResponse>(await _transport.SendAsync(_server.Address, Get(key), new Delivery(), Attempt()));
+        Assert.IsType<RawGetResponse>(
+            await _transport.SendAsync(_server.Address, Get(key), new DeliveryState(), Attempt())
+        );
 
     private static RawGetRequest Get(string key) => new() { Key = ByteString.CopyFromUtf8(key) };
 

@@ -51,12 +51,12 @@ public sealed class StoreConnectionTests
         });
 
     [Fact]
-    public async Task Connection_goes_on_after_a_server_has_gone_away_during_a_write()
+    public async Task Connection_continues_after_a_server_has_gone_away_during_a_write()
     {
         using var listener = new TcpListener(IPAddress.Loopback, 0);
         listener.Start();
         using var connector = new GrpcConnector(_options);
-        var callers = new CallerQueue();
+        var callers = new ContinuationQueue();
         await using var connection = new StoreConnection(
             connector,
             $"{listener.LocalEndpoint}",
@@ -94,15 +94,15 @@ public sealed class StoreConnectionTests
         var callers = new HeldSender();
         await using var connection = new StoreConnection(connector, server.Address, _options, callers, isPipelined);
 
-        var answers = new List<Task> { Send() };
+        var responses = new List<Task> { Send() };
         var sender = await callers.Sender.Task.WaitAsync(_timeout);
-        while (answers.Count < requests)
-            answers.Add(Send());
+        while (responses.Count < requests)
+            responses.Add(Send());
         if (runsSender)
             sender();
         try
         {
-            await Task.WhenAll(answers).WaitAsync(_timeout);
+            await Task.WhenAll(responses).WaitAsync(_timeout);
         }
         finally
         {
@@ -137,15 +137,19 @@ public sealed class StoreConnectionTests
         await check(request, time);
     }
 
-    private static StreamedRequest Enqueue(StoreConnection connection, ICallerQueue callers, IRegionRequest message)
+    private static StreamedRequest Enqueue(
+        StoreConnection connection,
+        IContinuationQueue callers,
+        IRegionRequest message
+    )
     {
         var attempt = new CallAttempt(_timeout, limit: 10 * _timeout, connection.Time, CancellationToken.None);
         var request = new StreamedRequest(
             message,
             message.CalculateSize(),
-            new Delivery(),
+            new DeliveryState(),
             attempt,
-            new PendingLimit(1),
+            new PendingRequestLimiter(1),
             connection,
             callers
         );
@@ -153,7 +157,7 @@ public sealed class StoreConnectionTests
         return request;
     }
 
-    private sealed class HeldSender : ICallerQueue
+    private sealed class HeldSender : IContinuationQueue
     {
         public TaskCompletionSource<Action> Sender { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
 

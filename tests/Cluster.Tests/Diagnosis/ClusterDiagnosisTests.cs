@@ -128,7 +128,7 @@ public class ClusterDiagnosisTests
         Has(RegionProblem.PendingPeer, 20, 20);
         var finding = Single(Severity.Warning, "nodes");
         Assert.Equal(
-            "Node n1 (store 1) does not answer, so one more failure could stop PD and 20 regions.",
+            "Node n1 (store 1) does not respond, so one more failure could stop PD and 20 regions.",
             finding.Problem
         );
         Assert.Equal(["regions", "redundancy"], finding.RelatedChecks);
@@ -140,7 +140,7 @@ public class ClusterDiagnosisTests
         Kill(4);
         _layout = _layout with { VoterSets = [Voters(30, 1, 2, 3)] };
         var finding = Single(Severity.Warning, "nodes");
-        Assert.Equal("Node n4 (store 4) does not answer.", finding.Problem);
+        Assert.Equal("Node n4 (store 4) does not respond.", finding.Problem);
         Assert.Empty(finding.RelatedChecks);
     }
 
@@ -151,14 +151,14 @@ public class ClusterDiagnosisTests
         Has(RegionProblem.NoLeader, 10, 10);
         var finding = Single(Severity.Critical, "nodes");
         Assert.Equal(
-            "Nodes n3 (store 3) and n4 (store 4) do not answer, so 10 regions have no majority.",
+            "Nodes n3 (store 3) and n4 (store 4) do not respond, so 10 regions have no majority.",
             finding.Problem
         );
         Assert.Contains("#recover-regions-that-lost-their-majority", finding.Remedy, StringComparison.Ordinal);
     }
 
     [Fact]
-    public void Checks_of_all_nodes_are_incomplete_while_a_node_does_not_answer()
+    public void Checks_of_all_nodes_are_incomplete_while_a_node_does_not_respond()
     {
         Kill(4);
         Diagnose();
@@ -185,10 +185,10 @@ public class ClusterDiagnosisTests
     }
 
     [Fact]
-    public void PD_that_is_away_although_its_nodes_answer_is_critical()
+    public void PD_that_is_unavailable_although_its_nodes_answer_is_critical()
     {
         LosePd();
-        Assert.Contains("(it did not answer)", Single(Severity.Critical, "pd").Problem, StringComparison.Ordinal);
+        Assert.Contains("(it did not respond)", Single(Severity.Critical, "pd").Problem, StringComparison.Ordinal);
     }
 
     [Fact]
@@ -335,15 +335,15 @@ public class ClusterDiagnosisTests
     }
 
     [Fact]
-    public void Store_with_more_table_files_than_stay_open_is_named()
+    public void Store_with_more_SST_files_than_stay_open_is_named()
     {
         foreach (var node in _report.Nodes)
         {
-            node.Resources.OpenTableFilesLimit = 200;
-            node.Resources.TableFiles = 200;
+            node.Resources.OpenSstFilesLimit = 200;
+            node.Resources.SstFiles = 200;
         }
 
-        _report.Nodes[1].Resources.TableFiles = 201;
+        _report.Nodes[1].Resources.SstFiles = 201;
         Assert.EndsWith(
             "reads are slow: only 200 of 201 stay open.",
             Single(Severity.Warning, "descriptors").Problem,
@@ -371,11 +371,7 @@ public class ClusterDiagnosisTests
         };
         Assert.Empty(Diagnose());
         _report.Limits.Sizes[1] = 900;
-        Assert.Contains(
-            "blog has used nine tenths",
-            Single(Severity.Warning, "disks").Problem,
-            StringComparison.Ordinal
-        );
+        Assert.Contains("blog has used 90%", Single(Severity.Warning, "disks").Problem, StringComparison.Ordinal);
         _report.Limits.Sizes[1] = 1000;
         Assert.Contains("refuses writes", Single(Severity.Warning, "disks").Problem, StringComparison.Ordinal);
     }
@@ -440,7 +436,7 @@ public class ClusterDiagnosisTests
     }
 
     [Fact]
-    public void Slow_answer_is_not_taken_for_a_wrong_clock()
+    public void Slow_response_is_not_taken_for_a_wrong_clock()
     {
         _report.Nodes[1].ClockOffsetMillis = 1200;
         _report.Nodes[1].RoundTripMillis = 1400;
@@ -518,7 +514,7 @@ public class ClusterDiagnosisTests
 
     private void LosePd()
     {
-        _report.PdError = "it did not answer";
+        _report.PdError = "it did not respond";
         _report.Replication = null;
         _report.Regions = null;
         _report.Stores.Clear();

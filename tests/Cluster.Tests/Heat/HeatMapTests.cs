@@ -77,7 +77,7 @@ public class HeatMapTests
             Assert.InRange(Total(map, column), 9900, 10_100)
         );
         Assert.Equal(21, recent.TimesMillis.Count);
-        var records = _stores[0].Answer(new HeatRecordsRequest()).Records;
+        var records = _stores[0].Respond(new HeatRecordsRequest()).Records;
         Assert.All(records.TakeLast(20), r => Assert.Equal(Interval, r.ToMillis - r.FromMillis));
     }
 
@@ -93,16 +93,16 @@ public class HeatMapTests
         for (var i = 0; i < 2 * HeatSeries.MaxRecords; i++)
         {
             var readings = keys.Zip(keys.Skip(1), (start, end) =>
-                    new RegionReading(start, end, random.Next(1, 100), 0, 0, 0, 0)
+                    new RegionLoadSample(start, end, random.Next(1, 100), 0, 0, 0, 0)
                 )
                 .ToList();
             _stores[0].Record(_now += Interval, readings);
         }
 
-        var answer = _stores[0].Answer(new HeatRecordsRequest());
+        var response = _stores[0].Respond(new HeatRecordsRequest());
 
-        Assert.Equal(HeatSeries.MaxRecords, answer.Records.Count);
-        Assert.InRange(answer.CalculateSize(), 1, 1 << 20);
+        Assert.Equal(HeatSeries.MaxRecords, response.Records.Count);
+        Assert.InRange(response.CalculateSize(), 1, 1 << 20);
         Assert.InRange(Total(Map(), 0), 2700, 3300);
 
         ByteString RandomKey()
@@ -151,14 +151,14 @@ public class HeatMapTests
     {
         Record(5000, 3, _ => 0);
 
-        Assert.Single(_stores[0].Answer(new HeatRecordsRequest { Metric = HeatMetric.StoredBytes }).Records);
+        Assert.Single(_stores[0].Respond(new HeatRecordsRequest { Metric = HeatMetric.StoredBytes }).Records);
         var map = Map(new HeatMapRequest { Metric = HeatMetric.StoredBytes });
         Assert.Equal(_now - HeatSeries.RetentionMillis, map.TimesMillis[0]);
         Assert.All(map.Values, value => Assert.Equal(1000, value));
     }
 
     [Fact]
-    public void Late_record_covers_the_whole_pause_and_a_clock_that_is_set_back_replaces_records()
+    public void Late_record_covers_the_whole_pause_and_a_clock_that_is_reverted_replaces_records()
     {
         _stores[0].Record(Start + Interval - 20, [Reading("", "", 100)]);
         _stores[0].Record(Start + 4 * Interval + 30, [Reading("", "", 600)]);
@@ -186,7 +186,7 @@ public class HeatMapTests
     [InlineData(0, -1, 0, "", "", "negative")]
     [InlineData(0, 5, 5, "", "", "before to_millis")]
     [InlineData(0, 0, 0, "b", "a", "before end_key")]
-    public void Bad_request_is_explained(int metric, long from, long to, string start, string end, string why)
+    public void Bad_request_is_explained(int metric, long from, long to, string start, string end, string reason)
     {
         var request = new HeatMapRequest
         {
@@ -197,13 +197,13 @@ public class HeatMapTests
             EndKey = ByteString.CopyFromUtf8(end),
         };
 
-        Assert.Contains(why, HeatGrid.WhyInvalid(request), StringComparison.Ordinal);
+        Assert.Contains(reason, HeatGrid.Validate(request), StringComparison.Ordinal);
     }
 
     private static ByteString Key(int region) =>
         region == 0 ? ByteString.Empty : ByteString.CopyFromUtf8($"key{region:00000}");
 
-    private static RegionReading Reading(string start, string end, long readKeys) =>
+    private static RegionLoadSample Reading(string start, string end, long readKeys) =>
         new(ByteString.CopyFromUtf8(start), ByteString.CopyFromUtf8(end), readKeys, 0, 0, 0, 0);
 
     /// <summary>Returns the values of the row that has exactly a region's range.</summary>
@@ -229,13 +229,14 @@ public class HeatMapTests
                     .Range(0, regions)
                     .GroupBy(r => r % _stores.Length)
                     .Select(led =>
-                        led.Select(r => new RegionReading(keys[r], keys[r + 1], readKeys(r), 0, 0, 0, 1000)).ToArray()
+                        led.Select(r => new RegionLoadSample(keys[r], keys[r + 1], readKeys(r), 0, 0, 0, 1000))
+                            .ToArray()
                     ),
             ]);
         }
     }
 
-    private void RecordEach(params RegionReading[][] stores)
+    private void RecordEach(params RegionLoadSample[][] stores)
     {
         _now += Interval;
         foreach (var (store, readings) in _stores.Zip(stores))
@@ -245,13 +246,13 @@ public class HeatMapTests
     private HeatMap Map(HeatMapRequest? request = null)
     {
         request ??= new HeatMapRequest();
-        Assert.Null(HeatGrid.WhyInvalid(request));
-        var question = new HeatRecordsRequest
+        Assert.Null(HeatGrid.Validate(request));
+        var query = new HeatRecordsRequest
         {
             Metric = request.Metric,
             FromMillis = request.FromMillis,
             ToMillis = request.ToMillis,
         };
-        return HeatGrid.Join(request, [.. _stores.Select(store => store.Answer(question))]);
+        return HeatGrid.Join(request, [.. _stores.Select(store => store.Respond(query))]);
     }
 }

@@ -60,7 +60,7 @@ public sealed class NodeHistoryTests
     }
 
     [Fact]
-    public void Samples_stay_in_order_when_the_clock_is_set_back()
+    public void Samples_stay_in_order_when_the_clock_moves_backwards()
     {
         Fill(2, 100);
         Fill(4, 6);

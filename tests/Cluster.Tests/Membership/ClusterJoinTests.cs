@@ -15,7 +15,7 @@ public sealed class ClusterJoinTests
     [InlineData("", "", "bootstrap b")]
     [InlineData("dbc", "c:new d:new", "bootstrap dbc")]
     [InlineData("bcd", "c:store d:new", "bootstrap bd")]
-    [InlineData("bcd", "c:new", "d did not answer")]
+    [InlineData("bcd", "c:new", "d did not respond")]
     [InlineData("abc", "a:new c:new", "a has a lower address")]
     [InlineData("cd", "c:new d:new", "have no cluster yet")]
     [InlineData("bc", "c:wider", "need the same --join")]
@@ -31,7 +31,7 @@ public sealed class ClusterJoinTests
         string expected
     )
     {
-        var result = ClusterSearch.Decide(new("b", Nodes(list)), pending: null, See(list, seen), hasListened: false);
+        var result = ClusterDiscovery.Decide(new("b", Nodes(list)), pending: null, See(list, seen), hasListened: false);
 
         Assert.Contains(expected, Describe(result));
     }
@@ -45,7 +45,12 @@ public sealed class ClusterJoinTests
     {
         var settings = new JoinSettings("b", []) { Service = "tkv", InitialStores = initialStores };
 
-        var result = ClusterSearch.Decide(settings, pending: null, See("bcde", "c:new d:new e:new"), hasListened: true);
+        var result = ClusterDiscovery.Decide(
+            settings,
+            pending: null,
+            See("bcde", "c:new d:new e:new"),
+            hasListened: true
+        );
 
         Assert.Contains(expected, Describe(result));
     }
@@ -55,33 +60,33 @@ public sealed class ClusterJoinTests
     {
         var settings = new JoinSettings("b", []) { Service = "tkv", InitialStores = 1 };
 
-        var result = ClusterSearch.Decide(settings, pending: null, See("bc", "c:own"), hasListened: true);
+        var result = ClusterDiscovery.Decide(settings, pending: null, See("bc", "c:own"), hasListened: true);
 
         Assert.Contains("Restart it without InitialStores", Describe(result));
     }
 
     [Theory]
     // A directory that ran alone.
-    [InlineData("b", "bcd", "", IdentityVerdict.Confirmed)]
-    [InlineData("b", "bcd", "c:new", IdentityVerdict.Confirmed)]
-    [InlineData("b", "bcd", "c:foreign", IdentityVerdict.Refused)]
-    [InlineData("b", "c", "c:alone", IdentityVerdict.Refused)]
-    [InlineData("b", "cd", "", IdentityVerdict.Waits)]
-    [InlineData("b", "cd", "c:new d:new", IdentityVerdict.Waits)]
-    [InlineData("b", "cd", "c:wider", IdentityVerdict.Confirmed)]
+    [InlineData("b", "bcd", "", IdentityStatus.Confirmed)]
+    [InlineData("b", "bcd", "c:new", IdentityStatus.Confirmed)]
+    [InlineData("b", "bcd", "c:foreign", IdentityStatus.Refused)]
+    [InlineData("b", "c", "c:alone", IdentityStatus.Refused)]
+    [InlineData("b", "cd", "", IdentityStatus.Waits)]
+    [InlineData("b", "cd", "c:new d:new", IdentityStatus.Waits)]
+    [InlineData("b", "cd", "c:wider", IdentityStatus.Confirmed)]
     // A member of a larger cluster.
-    [InlineData("bc", "bc", "c:alone", IdentityVerdict.Confirmed)]
-    [InlineData("bcd", "bcd", "c:foreign", IdentityVerdict.Confirmed)]
-    [InlineData("bcd", "bcd", "c:foreign d:foreign", IdentityVerdict.Refused)]
+    [InlineData("bc", "bc", "c:alone", IdentityStatus.Confirmed)]
+    [InlineData("bcd", "bcd", "c:foreign", IdentityStatus.Confirmed)]
+    [InlineData("bcd", "bcd", "c:foreign d:foreign", IdentityStatus.Refused)]
     // A plain store.
-    [InlineData("cde", "cde", "c:foreign", IdentityVerdict.Waits)]
-    [InlineData("cde", "cde", "c:foreign d:own", IdentityVerdict.Confirmed)]
-    [InlineData("cde", "cde", "c:foreign d:foreign", IdentityVerdict.Refused)]
+    [InlineData("cde", "cde", "c:foreign", IdentityStatus.Waits)]
+    [InlineData("cde", "cde", "c:foreign d:own", IdentityStatus.Confirmed)]
+    [InlineData("cde", "cde", "c:foreign d:foreign", IdentityStatus.Refused)]
     internal void Node_with_data_is_refused_only_at_its_start_and_only_if_foreign_nodes_outnumber_its_own(
         string members,
         string list,
         string seen,
-        IdentityVerdict expected
+        IdentityStatus expected
     )
     {
         var settings = new JoinSettings("b", Nodes(list));
@@ -89,7 +94,7 @@ public sealed class ClusterJoinTests
 
         Assert.Equal(expected, IdentityCheck.Decide(settings, node, See(list, seen), hasServed: false).Verdict);
         Assert.NotEqual(
-            IdentityVerdict.Refused,
+            IdentityStatus.Refused,
             IdentityCheck.Decide(settings, node, See(list, seen), hasServed: true).Verdict
         );
     }
@@ -121,11 +126,11 @@ public sealed class ClusterJoinTests
     {
         var time = TimeSpan.FromSeconds(1);
         var join = new ClusterJoin(new("b", Nodes("bce")), new() { CheckInterval = time }, hasServed: false);
-        var node = NodeWith("bcd") with { GroupId = Own, View = ClusterView.None with { Phase = MemberPhase.Up } };
+        var node = NodeWith("bcd") with { GroupId = Own, View = AkkaClusterView.None with { Phase = MemberPhase.Up } };
         join.Tick(node, time);
 
         foreach (var address in Nodes(responders))
-            join.Receive(new Contact(address, new() { GroupId = Own }, new() { MemberId = 3 }), time);
+            join.Receive(new ProbedNode(address, new() { GroupId = Own }, new() { MemberId = 3 }), time);
         join.Tick(node, time);
 
         Assert.Equal([new(3, expected)], join.Actions.OfType<JoinAction.RecordAddress>());
@@ -133,22 +138,25 @@ public sealed class ClusterJoinTests
 
     private static List<string> Nodes(string letters) => [.. letters.Select(letter => $"{letter}")];
 
-    private static MetaMemberBook BookOf(string members) =>
-        new() { Table = MemberTable.Of(ClusterSearch.Number(Nodes(members))) };
+    private static MetaMemberList MemberListOf(string members) =>
+        new() { Table = MemberTable.Of(ClusterDiscovery.Number(Nodes(members))) };
 
     private static LocalNode NodeWith(string members) =>
-        new(new ClusterIdentity { ClusterId = Own }, BookOf(members)) { MemberId = (ulong)(members.IndexOf('b') + 1) };
+        new(new ClusterIdentity { ClusterId = Own }, MemberListOf(members))
+        {
+            MemberId = (ulong)(members.IndexOf('b') + 1),
+        };
 
-    private static Contacts See(string list, string seen)
+    private static ProbeResults See(string list, string seen)
     {
         var responders = seen.Split(' ', StringSplitOptions.RemoveEmptyEntries)
             .Select(entry => ContactOf(entry[..1], entry[2..], list))
             .ToList();
         var silent = Nodes(list).Except(responders.Select(c => c.Address).Append("b"));
-        return new Contacts(Nodes(list), responders, [.. silent], IsComplete: true);
+        return new ProbeResults(Nodes(list), responders, [.. silent], IsComplete: true);
     }
 
-    private static Contact ContactOf(string address, string kind, string list)
+    private static ProbedNode ContactOf(string address, string kind, string list)
     {
         var state = kind switch
         {
@@ -161,24 +169,24 @@ public sealed class ClusterJoinTests
             },
             "store" => new JoinState { IsNew = true, Listed = { Nodes(list) } },
             "wider" => new JoinState { IsNew = true, Listed = { Nodes("bcde") } },
-            "own" => new JoinState { GroupId = Own, Book = BookOf("bcd") },
-            "foreign" => new JoinState { GroupId = Foreign, Book = BookOf("cde") },
+            "own" => new JoinState { GroupId = Own, MemberList = MemberListOf("bcd") },
+            "foreign" => new JoinState { GroupId = Foreign, MemberList = MemberListOf("cde") },
             "alone" => new JoinState
             {
                 GroupId = Foreign,
-                Book = BookOf(address),
+                MemberList = MemberListOf(address),
                 GrowthRefusal = "cannot grow",
             },
             _ => throw new ArgumentException(kind),
         };
-        return new Contact(address, new ClusterIdentity { ClusterId = state.GroupId }, state);
+        return new ProbedNode(address, new ClusterIdentity { ClusterId = state.GroupId }, state);
     }
 
-    private static string Describe(SearchResult result) =>
+    private static string Describe(DiscoveryResult result) =>
         result switch
         {
-            SearchResult.Bootstrap first => $"bootstrap {string.Concat(first.Members.Select(m => m.Address))}.",
-            SearchResult.Join join => $"join {join.Contact.Address}",
+            DiscoveryResult.Bootstrap first => $"bootstrap {string.Concat(first.Members.Select(m => m.Address))}.",
+            DiscoveryResult.Join join => $"join {join.ProbedNode.Address}",
             _ => $"{result}",
         };
 }

@@ -15,7 +15,7 @@ public sealed class MemberPlanTests
     public void New_member_is_a_learner_until_it_has_caught_up_and_then_a_voter()
     {
         var group = new Group(3);
-        group.Ask(MemberChanges.Add(4, "host-4:1"));
+        group.Ask(MemberActions.Add(4, "host-4:1"));
         Assert.Null(group.Next());
         group.Come(4);
         Assert.Equal("AddLearnerNode 4", group.Step());
@@ -23,9 +23,9 @@ public sealed class MemberPlanTests
         group.Matches[4] -= MemberPlan.MaxLag + 1;
         Assert.Null(group.Next());
         group.Matches[4]++;
-        group.Living.Remove(4);
+        group.Alive.Remove(4);
         Assert.Null(group.Next());
-        group.Living.Add(4);
+        group.Alive.Add(4);
         Assert.Equal("AddNode 4", group.Step());
         Assert.Null(group.Next());
     }
@@ -40,7 +40,7 @@ public sealed class MemberPlanTests
         Join(group, 3);
         Assert.Equal(("AddNode 2", "AddNode 3"), (group.Step(), group.Step()));
 
-        Assert.Equal("accepted", group.Ask(MemberChanges.Join("host-4:1")));
+        Assert.Equal("accepted", group.Ask(MemberActions.Join("host-4:1")));
         Assert.Equal(3, group.Table.Members.Count);
     }
 
@@ -50,7 +50,7 @@ public sealed class MemberPlanTests
         var group = new Group(1);
         Join(group, 2);
 
-        group.Ask(MemberChanges.Remove(1));
+        group.Ask(MemberActions.Remove(1));
 
         Assert.Equal(("AddNode 2", "transfer to 2", "RemoveNode 1"), (group.Step(), group.Step(), group.Step()));
     }
@@ -59,7 +59,7 @@ public sealed class MemberPlanTests
     public void Node_that_lost_its_directory_replaces_its_member_once_however_often_it_asks()
     {
         var group = new Group(3);
-        var request = MemberChanges.Join("host-3:1", lostId: 3);
+        var request = MemberActions.Join("host-3:1", lostId: 3);
 
         group.Ask(request);
         group.Ask(request);
@@ -73,12 +73,12 @@ public sealed class MemberPlanTests
     public void Node_that_loses_its_directory_again_while_it_catches_up_still_replaces_its_first_member()
     {
         var group = new Group(3);
-        group.Living.Remove(3);
-        group.Ask(MemberChanges.Join("host-3:1", lostId: 3));
+        group.Alive.Remove(3);
+        group.Ask(MemberActions.Join("host-3:1", lostId: 3));
         group.Come(4);
         group.Step();
 
-        Assert.Equal("accepted", group.Ask(MemberChanges.Join("host-3:1", lostId: 4)));
+        Assert.Equal("accepted", group.Ask(MemberActions.Join("host-3:1", lostId: 4)));
 
         group.Come(5);
         group.CatchUp(5);
@@ -89,7 +89,7 @@ public sealed class MemberPlanTests
 
     private static void Join(Group group, ulong id)
     {
-        group.Ask(MemberChanges.Join($"host-{id}:1"));
+        group.Ask(MemberActions.Join($"host-{id}:1"));
         group.Come(id);
         Assert.Equal($"AddLearnerNode {id}", group.Step());
         group.CatchUp(id);
@@ -99,7 +99,7 @@ public sealed class MemberPlanTests
     public void Replacement_swaps_both_voters_in_one_joint_change_after_the_new_one_has_caught_up()
     {
         var group = new Group(3);
-        group.Ask(MemberChanges.Replace(3, 4, "host-3:1"));
+        group.Ask(MemberActions.Replace(3, 4, "host-3:1"));
         group.Come(4);
         Assert.Equal("AddLearnerNode 4", group.Step());
         group.CatchUp(4);
@@ -117,7 +117,7 @@ public sealed class MemberPlanTests
     public void Leader_transfers_its_leadership_before_it_is_removed()
     {
         var group = new Group(3);
-        group.Ask(MemberChanges.Remove(1));
+        group.Ask(MemberActions.Remove(1));
         group.Matches[2]--;
         Assert.Equal("transfer to 3", group.Step());
         Assert.Equal("RemoveNode 1", group.Step());
@@ -128,7 +128,7 @@ public sealed class MemberPlanTests
     public void Only_voter_transfers_its_leadership_to_its_replacement_before_it_is_removed()
     {
         var group = new Group(1);
-        group.Ask(MemberChanges.Replace(1, 2, "host-2:1"));
+        group.Ask(MemberActions.Replace(1, 2, "host-2:1"));
         group.Come(2);
         group.Step();
         group.CatchUp(2);
@@ -144,10 +144,10 @@ public sealed class MemberPlanTests
     public void Removal_waits_while_the_remaining_voters_have_no_majority()
     {
         var group = new Group(3);
-        group.Ask(MemberChanges.Remove(2));
-        group.Living.Remove(3);
+        group.Ask(MemberActions.Remove(2));
+        group.Alive.Remove(3);
         Assert.Null(group.Next());
-        group.Living.Add(3);
+        group.Alive.Add(3);
         Assert.Equal("RemoveNode 2", group.Step());
     }
 
@@ -155,10 +155,10 @@ public sealed class MemberPlanTests
     public void Cancelled_addition_restores_the_previous_configuration()
     {
         var group = new Group(3);
-        group.Ask(MemberChanges.Replace(2, 4, "host-4:1"));
+        group.Ask(MemberActions.Replace(2, 4, "host-4:1"));
         group.Come(4);
         Assert.Equal("AddLearnerNode 4", group.Step());
-        group.Ask(MemberChanges.Remove(4));
+        group.Ask(MemberActions.Remove(4));
         Assert.Equal("RemoveNode 4", group.Step());
         Assert.Null(group.Next());
         Assert.Equal([1, 2, 3], group.Voters);
@@ -168,14 +168,14 @@ public sealed class MemberPlanTests
     public void Description_shows_the_role_and_the_lag_of_each_member()
     {
         var group = new Group(3);
-        group.Ask(MemberChanges.Replace(3, 4, "host-4:1"));
-        group.Ask(MemberChanges.Remove(2));
+        group.Ask(MemberActions.Replace(3, 4, "host-4:1"));
+        group.Ask(MemberActions.Remove(2));
         group.Matches[2] = 90;
-        group.Living.Remove(2);
+        group.Alive.Remove(2);
         var seen = MemberPlan.Describe(group.Table, group.View).ToList();
         Assert.Equal(["Voter", "Voter", "Voter", "Waiting"], seen.Select(m => m.Role.ToString()));
         Assert.Equal([true, false, false, false], seen.Select(m => m.Leads));
-        Assert.Equal([true, false, true, false], seen.Select(m => m.Answers));
+        Assert.Equal([true, false, true, false], seen.Select(m => m.Responds));
         Assert.Equal([0UL, Group.LastIndex - 90, 0, 0], seen.Select(m => m.Behind));
         Assert.Equal([false, true, false, false], seen.Select(m => m.Removed));
         Assert.Equal([true, true, true, false], seen.Select(m => m.Known));
@@ -234,9 +234,9 @@ public sealed class MemberPlanTests
                         group.Ask(
                             random.Next(4) switch
                             {
-                                0 => MemberChanges.Remove(a),
-                                1 or 2 => MemberChanges.Replace(a, b, $"host-{b}:1"),
-                                _ => MemberChanges.Add(a, $"host-{a}:1"),
+                                0 => MemberActions.Remove(a),
+                                1 or 2 => MemberActions.Replace(a, b, $"host-{b}:1"),
+                                _ => MemberActions.Add(a, $"host-{a}:1"),
                             },
                             decidedFrom: random.Next(4) == 0 ? then : null
                         )
@@ -247,8 +247,8 @@ public sealed class MemberPlanTests
                     break;
                 case 3:
                     var id = (ulong)random.Next(1, 9);
-                    if (!group.Living.Remove(id))
-                        group.Living.Add(id);
+                    if (!group.Alive.Remove(id))
+                        group.Alive.Add(id);
                     break;
                 case 4:
                     group.Matches[(ulong)random.Next(1, 9)] = random.Next(3) == 0 ? 1 : Group.LastIndex;
@@ -264,7 +264,7 @@ public sealed class MemberPlanTests
                     break;
                 default:
                     group.Elect(null);
-                    if (group.Living.Contains(group.Leader))
+                    if (group.Alive.Contains(group.Leader))
                         Count(group.Step(decidedFrom: random.Next(4) == 0 ? then : null) ?? "");
                     break;
             }
@@ -341,7 +341,7 @@ public sealed class MemberPlanTests
             Region = MetaAdmission.FirstConfiguration(first);
             foreach (var member in first)
             {
-                Living.Add(member.Id);
+                Alive.Add(member.Id);
                 Matches[member.Id] = LastIndex;
             }
         }
@@ -352,7 +352,7 @@ public sealed class MemberPlanTests
             Region = other.Region;
             Leader = other.Leader;
             _revision = other._revision;
-            Living = [.. other.Living];
+            Alive = [.. other.Alive];
             Matches = new Dictionary<ulong, ulong>(other.Matches);
         }
 
@@ -362,11 +362,11 @@ public sealed class MemberPlanTests
 
         public ulong Leader { get; private set; } = 1;
 
-        public HashSet<ulong> Living { get; } = [];
+        public HashSet<ulong> Alive { get; } = [];
 
         public Dictionary<ulong, ulong> Matches { get; } = [];
 
-        public MemberView View => new(Region, Leader, LastIndex, Matches, new HashSet<ulong>(Living) { Leader });
+        public MemberView View => new(Region, Leader, LastIndex, Matches, new HashSet<ulong>(Alive) { Leader });
 
         public IEnumerable<ulong> Voters => View.Voters;
 
@@ -397,7 +397,7 @@ public sealed class MemberPlanTests
 
         public void CatchUp(ulong id)
         {
-            Living.Add(id);
+            Alive.Add(id);
             Matches[id] = LastIndex;
         }
 
@@ -417,7 +417,7 @@ public sealed class MemberPlanTests
                 case MemberStep.Record record:
                     return Put(record.Table, from._revision) ? "record" : "stale";
                 case MemberStep.Transfer transfer:
-                    if (Living.Contains(transfer.To) && Voters.Contains(transfer.To))
+                    if (Alive.Contains(transfer.To) && Voters.Contains(transfer.To))
                         Leader = transfer.To;
                     return $"transfer to {transfer.To}";
                 case var other:
@@ -436,7 +436,7 @@ public sealed class MemberPlanTests
         /// </param>
         public void Elect(Random? random)
         {
-            var candidates = Voters.Where(Living.Contains).ToList();
+            var candidates = Voters.Where(Alive.Contains).ToList();
             if (candidates.Count > 0 && (random is not null || !candidates.Contains(Leader)))
                 Leader = candidates[random?.Next(candidates.Count) ?? 0];
         }

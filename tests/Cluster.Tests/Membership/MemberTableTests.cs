@@ -22,23 +22,23 @@ public sealed class MemberTableTests
     [Fact]
     public void Ids_of_the_members_that_a_survivor_gives_up_cannot_be_used_again()
     {
-        Accepted(MemberChanges.Replace(2, 4, "host-4:1"));
+        Accepted(MemberActions.Replace(2, 4, "host-4:1"));
         var survivor = new MetaMember { Id = 2, Address = "moved:1" };
         _table = MemberTable.WithOnly(survivor, _table);
         _voters = [2];
         _living = [2];
         Assert.Equal([survivor], MemberTable.Present(_table));
         foreach (var id in new ulong[] { 1, 3, 4 })
-            Assert.Contains("cannot be used again", Refused(MemberChanges.Add(id, "host-1:1")));
-        Accepted(MemberChanges.Add(5, "host-1:1"));
+            Assert.Contains("cannot be used again", Refused(MemberActions.Add(id, "host-1:1")));
+        Accepted(MemberActions.Add(5, "host-1:1"));
     }
 
     [Fact]
     public void Repeated_addition_changes_nothing()
     {
-        Accepted(MemberChanges.Add(4, "host-4:1"));
+        Accepted(MemberActions.Add(4, "host-4:1"));
         var once = _table;
-        Accepted(MemberChanges.Add(4, "host-4:1"));
+        Accepted(MemberActions.Add(4, "host-4:1"));
         Assert.Same(once, _table);
         Assert.False(MemberTable.IsKnown(MemberTable.Find(_table, 4)!));
         // Other members must neither ask the new member nor count it before it has contacted them.
@@ -52,23 +52,23 @@ public sealed class MemberTableTests
     [InlineData(4, "host-4", "HOST:PORT")]
     [InlineData(4, "host-4:0", "HOST:PORT")]
     [InlineData(4, "a b:1", "HOST:PORT")]
-    public void Invalid_addition_is_refused(ulong id, string address, string why) =>
-        Assert.Contains(why, Refused(MemberChanges.Add(id, address)), StringComparison.Ordinal);
+    public void Invalid_addition_is_refused(ulong id, string address, string reason) =>
+        Assert.Contains(reason, Refused(MemberActions.Add(id, address)), StringComparison.Ordinal);
 
     [Fact]
     public void Removed_member_id_is_never_used_again()
     {
-        Accepted(MemberChanges.Remove(3));
-        Accepted(MemberChanges.Remove(3));
-        Assert.Contains("cannot be used again", Refused(MemberChanges.Add(3, "host-3:1")), StringComparison.Ordinal);
+        Accepted(MemberActions.Remove(3));
+        Accepted(MemberActions.Remove(3));
+        Assert.Contains("cannot be used again", Refused(MemberActions.Add(3, "host-3:1")), StringComparison.Ordinal);
         Assert.Contains(
             "cannot be used again",
-            Refused(MemberChanges.Replace(2, 3, "host-3:1")),
+            Refused(MemberActions.Replace(2, 3, "host-3:1")),
             StringComparison.Ordinal
         );
         Assert.Contains(
             "already removed: add member 4 instead",
-            Refused(MemberChanges.Replace(3, 4, "host-4:1")),
+            Refused(MemberActions.Replace(3, 4, "host-4:1")),
             StringComparison.Ordinal
         );
         Assert.Contains(
@@ -77,9 +77,9 @@ public sealed class MemberTableTests
             StringComparison.Ordinal
         );
         // The address of the removed member is free.
-        Accepted(MemberChanges.Add(4, "host-3:1"));
-        Assert.Equal(Verdict.NotFound, Decide(MemberChanges.Remove(9)).Verdict);
-        Assert.Equal(Verdict.NotFound, Decide(MemberChanges.Replace(9, 5, "host-5:1")).Verdict);
+        Accepted(MemberActions.Add(4, "host-3:1"));
+        Assert.Equal(Verdict.NotFound, Decide(MemberActions.Remove(9)).Verdict);
+        Assert.Equal(Verdict.NotFound, Decide(MemberActions.Replace(9, 5, "host-5:1")).Verdict);
     }
 
     [Fact]
@@ -88,46 +88,46 @@ public sealed class MemberTableTests
         _living = [1, 2];
         Assert.Contains(
             "no majority would be left: of the voters 1, 3 only [1]",
-            Refused(MemberChanges.Remove(2)),
+            Refused(MemberActions.Remove(2)),
             StringComparison.Ordinal
         );
         // With the new member, two of three voters are alive.
-        Accepted(MemberChanges.Replace(3, 4, "host-3:1"));
+        Accepted(MemberActions.Replace(3, 4, "host-3:1"));
         _table = _three;
-        Accepted(MemberChanges.Remove(3));
+        Accepted(MemberActions.Remove(3));
         // A removal that was accepted counts even before it is executed.
         Assert.Contains(
             "last voter",
-            RefusedAfter(MemberChanges.Remove(2), MemberChanges.Remove(1)),
+            RefusedAfter(MemberActions.Remove(2), MemberActions.Remove(1)),
             StringComparison.Ordinal
         );
         _living = [1];
         _voters = [1, 2, 3, 5];
         _table = _three;
-        Assert.Contains("no majority", Refused(MemberChanges.Replace(3, 4, "host-4:1")), StringComparison.Ordinal);
+        Assert.Contains("no majority", Refused(MemberActions.Replace(3, 4, "host-4:1")), StringComparison.Ordinal);
         _voters = [1];
-        Assert.Contains("last voter", Refused(MemberChanges.Remove(1)), StringComparison.Ordinal);
-        Accepted(MemberChanges.Replace(1, 4, "host-4:1"));
+        Assert.Contains("last voter", Refused(MemberActions.Remove(1)), StringComparison.Ordinal);
+        Accepted(MemberActions.Replace(1, 4, "host-4:1"));
     }
 
     [Fact]
     public void Repeated_replacement_changes_nothing_even_after_it_is_complete()
     {
-        Accepted(MemberChanges.Replace(3, 4, "host-4:1"));
+        Accepted(MemberActions.Replace(3, 4, "host-4:1"));
         var once = _table;
-        Accepted(MemberChanges.Replace(3, 4, "host-4:1"));
-        Accepted(MemberChanges.Add(4, "host-4:1"));
+        Accepted(MemberActions.Replace(3, 4, "host-4:1"));
+        Accepted(MemberActions.Add(4, "host-4:1"));
         Assert.Same(once, _table);
         Assert.Contains(
             "member 4 is already taking the place of member 3",
-            Refused(MemberChanges.Replace(3, 5, "host-5:1")),
+            Refused(MemberActions.Replace(3, 5, "host-5:1")),
             StringComparison.Ordinal
         );
-        Assert.Contains("needs a new id", Refused(MemberChanges.Replace(3, 3, "host-5:1")), StringComparison.Ordinal);
+        Assert.Contains("needs a new id", Refused(MemberActions.Replace(3, 3, "host-5:1")), StringComparison.Ordinal);
         _table = MemberTable.Replaced(_table, 3, 4);
         once = _table;
-        Accepted(MemberChanges.Replace(3, 4, "host-4:1"));
-        Accepted(MemberChanges.Remove(3));
+        Accepted(MemberActions.Replace(3, 4, "host-4:1"));
+        Accepted(MemberActions.Remove(3));
         Assert.Same(once, _table);
     }
 
@@ -136,7 +136,7 @@ public sealed class MemberTableTests
     {
         var waits = MemberTable.Admit(4, Token("a"), "host-4:1", _table);
         Assert.Contains("tkv ctl member add 4 host-4:1", waits.Waits, StringComparison.Ordinal);
-        Accepted(MemberChanges.Add(4, "host-4:1"));
+        Accepted(MemberActions.Add(4, "host-4:1"));
         Assert.Contains(
             "at host-5:1",
             MemberTable.Admit(4, Token("a"), "host-5:1", _table).Refused,
@@ -158,11 +158,11 @@ public sealed class MemberTableTests
     /// return as an added member.
     /// </summary>
     [Fact]
-    public void Founding_member_is_not_admitted_as_an_added_one()
+    public void Initial_member_is_not_admitted_as_an_added_one()
     {
-        var founder = MemberTable.Admit(2, Token("a"), "host-2:1", _table);
-        Assert.NotNull(founder.Waits);
-        Assert.Same(_table, founder.Table);
+        var initialMember = MemberTable.Admit(2, Token("a"), "host-2:1", _table);
+        Assert.NotNull(initialMember.Waits);
+        Assert.Same(_table, initialMember.Table);
     }
 
     [Fact]
@@ -171,7 +171,7 @@ public sealed class MemberTableTests
         Assert.Same(_table, MemberTable.Moved(_table, 2, "host-2:1"));
         _table = MemberTable.Moved(_table, 2, "elsewhere:1");
         Assert.Equal("elsewhere:1", MemberTable.Find(_table, 2)!.Address);
-        Accepted(MemberChanges.Remove(2));
+        Accepted(MemberActions.Remove(2));
         Assert.Same(_table, MemberTable.Moved(_table, 2, "host-2:1"));
     }
 
@@ -198,7 +198,7 @@ public sealed class MemberTableTests
     private void Accepted(MetaMembersRequest request)
     {
         var decision = Decide(request);
-        Assert.Equal((Verdict.Accepted, ""), (decision.Verdict, decision.Why));
+        Assert.Equal((Verdict.Accepted, ""), (decision.Verdict, decision.Reason));
         _table = decision.Table;
     }
 
@@ -207,7 +207,7 @@ public sealed class MemberTableTests
         var decision = Decide(request);
         Assert.Equal(Verdict.Refused, decision.Verdict);
         Assert.Same(_table, decision.Table);
-        return decision.Why;
+        return decision.Reason;
     }
 
     private string RefusedAfter(MetaMembersRequest first, MetaMembersRequest second)

@@ -65,7 +65,7 @@ public sealed class MetaAdmissionTests
         Exchange(Open(3), Open(1));
         _directories[3] = NewDirectory(3, "another token");
         var refusal = Exchange(Open(3), Open(1));
-        Assert.Contains("another directory", refusal);
+        Assert.Contains("a different directory", refusal);
         // The refusal does not change what the members have recorded.
         Assert.Equal("token 3", _directories[1].Recorded.Single().Token_.ToStringUtf8());
         Assert.Null(Exchange(Open(3), Open(2)));
@@ -109,12 +109,12 @@ public sealed class MetaAdmissionTests
         }
 
         Assert.Empty(first.Membership.Recorded);
-        var answer = first.Receive(hello);
-        answer.Header.ToStoreId = 3;
-        Assert.Null(second.Receive(answer));
-        answer.Header.ToStoreId = 2;
-        answer.Token = ByteString.CopyFromUtf8("of an earlier directory");
-        Assert.Null(second.Receive(answer));
+        var response = first.Receive(hello);
+        response.Header.ToStoreId = 3;
+        Assert.Null(second.Receive(response));
+        response.Header.ToStoreId = 2;
+        response.Token = ByteString.CopyFromUtf8("of an earlier directory");
+        Assert.Null(second.Receive(response));
         Assert.Equal(2, second.Hellos("", []).Count());
     }
 
@@ -127,37 +127,37 @@ public sealed class MetaAdmissionTests
     {
         MetaMember[] listed = [.. Members, Member(4)];
         var four = new MetaAdmission(listed, NewDirectory(4, "token 4"));
-        var founder = Open(1);
-        founder.Found();
+        var initialMember = Open(1);
+        initialMember.Found();
         var hello = four.Hellos("node-4:1", [Member(1), Member(7)]).Single(h => h.To.Id == 1).Hello;
         Assert.Contains(four.Hellos("node-4:1", [Member(7)]), h => h.To.Id == 7);
         Assert.DoesNotContain(four.Hellos(Member(7).Address, [Member(7)]), h => h.To.Id == 7);
         Assert.Equal("node-4:1", hello.Address);
-        Assert.Null(founder.WhyStray(hello));
-        Assert.False(founder.IsOfFounder(hello));
-        Assert.True(founder.IsOfFounder(Open(2).Hellos("", []).Single(h => h.To.Id == 1).Hello));
+        Assert.Null(initialMember.CheckRecipient(hello));
+        Assert.False(initialMember.IsFromInitialMember(hello));
+        Assert.True(initialMember.IsFromInitialMember(Open(2).Hellos("", []).Single(h => h.To.Id == 1).Hello));
 
         var table = MemberTable.Of(Members);
         Assert.Contains(
             "has no member 4 yet",
-            four.Receive(founder.Answer(hello, new MemberAdmission(null, "has no member 4 yet", table)))
+            four.Receive(initialMember.Respond(hello, new MemberAdmission(null, "has no member 4 yet", table)))
         );
-        Assert.Contains("lost", four.Receive(founder.Answer(hello, new MemberAdmission("lost", null, table))));
+        Assert.Contains("lost", four.Receive(initialMember.Respond(hello, new MemberAdmission("lost", null, table))));
         Assert.False(four.Membership.Added || four.IsComplete);
-        Assert.Null(four.Receive(founder.Answer(hello, new MemberAdmission(null, null, table))));
+        Assert.Null(four.Receive(initialMember.Respond(hello, new MemberAdmission(null, null, table))));
         Assert.True(four.Membership.Added);
 
         // A member that was added earlier does not take the new member for an initial member, although both have a list
         // of all members.
         var five = new MetaAdmission([.. listed, Member(5)], NewDirectory(5, "token 5"));
         var added = new MetaAdmission([.. listed, Member(5)], four.Membership);
-        Assert.False(added.IsOfFounder(five.Hellos("", []).Single(h => h.To.Id == 4).Hello));
+        Assert.False(added.IsFromInitialMember(five.Hellos("", []).Single(h => h.To.Id == 4).Hello));
         // A member that is not in its own list must not be complete, either.
         Assert.False(new MetaAdmission([], NewDirectory(9, "token 9")).IsComplete);
     }
 
     [Fact]
-    public void Removed_founding_member_is_refused()
+    public void Removed_initial_member_is_refused()
     {
         var table = MemberTable.Of(Members);
         table.Members[1].Removed = true;
@@ -180,7 +180,7 @@ public sealed class MetaAdmissionTests
     [InlineData(7, 1, false)]
     public void Member_is_superseded_only_by_a_later_group_of_its_own_cluster(
         ulong clusterId,
-        ulong founderId,
+        ulong initialMemberId,
         bool expected
     ) =>
         Assert.Equal(
@@ -191,7 +191,7 @@ public sealed class MetaAdmissionTests
                     {
                         ClusterId = clusterId,
                         GroupId = 99,
-                        FounderId = founderId,
+                        InitialMemberId = initialMemberId,
                     },
                     clusterId: 7
                 )
@@ -212,8 +212,8 @@ public sealed class MetaAdmissionTests
         var hello = from.Hellos("", []).Where(h => h.To.Id == self).Select(h => h.Hello).FirstOrDefault();
         if (hello is null)
             return null;
-        var answer = to.Receive(MetaHello.Parser.ParseFrom(hello.ToByteArray()));
+        var response = to.Receive(MetaHello.Parser.ParseFrom(hello.ToByteArray()));
         _directories[self] = to.Membership;
-        return from.Receive(answer);
+        return from.Receive(response);
     }
 }

@@ -24,7 +24,7 @@ public sealed class MetaCallsTests
         Call("a");
         var first = Attempt(to: 2);
         Assert.Equal(2000UL, first.TimeoutMillis);
-        Answer(first, NotLeader(3));
+        Respond(first, NotLeader(3));
         Done(Attempt(to: 3), "a");
         Call("b");
         Done(Attempt(to: 3), "b");
@@ -40,10 +40,10 @@ public sealed class MetaCallsTests
         Call("a");
         var first = Attempt(to: 2);
         _calls.SetMembers([_members[1], new MetaMember { Id = 4, Address = "host-4:1" }]);
-        Answer(first, NotLeader(4));
+        Respond(first, NotLeader(4));
         var second = Attempt(to: 4);
         _calls.SetMembers([new MetaMember { Id = 5, Address = "host-5:1" }]);
-        Answer(second, NotLeader(0));
+        Respond(second, NotLeader(0));
         Nothing();
         Pass(MetaCallTimes.RetryBackoff);
         Done(Attempt(to: 5), "a");
@@ -55,7 +55,7 @@ public sealed class MetaCallsTests
         Call("a");
         foreach (var to in new[] { 2, 3, 1, 2 })
         {
-            Answer(Attempt(to), to == 1 ? RegionErrors.RegionNotInitialized(MetaRegion.Id) : NotLeader(0));
+            Respond(Attempt(to), to == 1 ? RegionErrors.RegionNotInitialized(MetaRegion.Id) : NotLeader(0));
             Nothing();
             Pass(MetaCallTimes.RetryBackoff);
         }
@@ -69,7 +69,7 @@ public sealed class MetaCallsTests
         Call("a");
         var attempts = 0;
         for (var to = 2; _calls.Attempts.Count > 0; attempts++, to = 5 - to)
-            Answer(Attempt(to), NotLeader(5 - (ulong)to));
+            Respond(Attempt(to), NotLeader(5 - (ulong)to));
         Assert.Equal(_members.Length, attempts);
         Pass(MetaCallTimes.RetryBackoff);
         Assert.Single(_calls.Attempts);
@@ -88,7 +88,7 @@ public sealed class MetaCallsTests
             }
         )
         {
-            Answer(Attempt(to: 2), error);
+            Respond(Attempt(to: 2), error);
             Nothing();
             Pass(MetaCallTimes.RetryBackoff);
         }
@@ -97,17 +97,17 @@ public sealed class MetaCallsTests
     }
 
     [Fact]
-    public void Late_answer_of_a_member_that_timed_out_still_completes_the_call()
+    public void Late_response_of_a_member_that_timed_out_still_completes_the_call()
     {
         Call("a");
         var silent = Attempt(to: 2);
         Pass(MetaCallTimes.AttemptTimeout);
         var second = Attempt(to: 3);
         // An error of the attempt that timed out does not affect the current attempt.
-        Answer(silent, NotLeader(1));
+        Respond(silent, NotLeader(1));
         Nothing();
         Done(silent, "a");
-        Answer(second, error: null);
+        Respond(second, error: null);
         Assert.Empty(_calls.Outcomes);
     }
 
@@ -121,16 +121,16 @@ public sealed class MetaCallsTests
         Pass(MetaCallTimes.RetryBackoff);
         var second = Attempt(to: 3);
         // A member that has not noticed the loss yet still names member 2 as the leader.
-        Answer(second, NotLeader(2));
+        Respond(second, NotLeader(2));
         var third = Attempt(to: 3);
-        Answer(third, NotLeader(1));
+        Respond(third, NotLeader(1));
         Done(Attempt(to: 1), "a");
         Call("b");
-        Answer(Attempt(to: 1), NotLeader(2));
-        Answer(Attempt(to: 3), NotLeader(0));
+        Respond(Attempt(to: 1), NotLeader(2));
+        Respond(Attempt(to: 3), NotLeader(0));
         _calls.Found("host-2:1");
         Pass(MetaCallTimes.RetryBackoff);
-        Answer(Attempt(to: 1), NotLeader(2));
+        Respond(Attempt(to: 1), NotLeader(2));
         Done(Attempt(to: 2), "b");
         Assert.NotEqual(0UL, first.Id);
     }
@@ -179,7 +179,7 @@ public sealed class MetaCallsTests
     public void Call_fails_at_its_deadline_with_the_last_known_error()
     {
         Call("a 1");
-        Answer(Attempt(to: 2), RegionErrors.DiskFull(2, "2 MiB left"));
+        Respond(Attempt(to: 2), RegionErrors.DiskFull(2, "2 MiB left"));
         Pass(MetaCallTimes.Deadline / 2);
         Attempt(to: 2);
         Call("a 2");
@@ -220,10 +220,10 @@ public sealed class MetaCallsTests
     }
 
     [Fact]
-    public void Oversized_command_fails_at_once()
+    public void Oversized_command_fails_immediately()
     {
         Call("a");
-        Answer(Attempt(to: 2), RegionErrors.RaftEntryTooLarge(MetaRegion.Id, 9, 8));
+        Respond(Attempt(to: 2), RegionErrors.RaftEntryTooLarge(MetaRegion.Id, 9, 8));
         Assert.Contains("too large", Assert.Single(_calls.Outcomes).Failure!.Message, StringComparison.Ordinal);
         Assert.Null(_calls.NextEvent);
     }
@@ -333,7 +333,7 @@ public sealed class MetaCallsTests
     }
 
     /// <param name="error">The error of the response; null if the request succeeded.</param>
-    private void Answer(MetaRequest attempt, Error? error)
+    private void Respond(MetaRequest attempt, Error? error)
     {
         var response = new MetaResponse { Id = attempt.Id };
         if (error is null)
@@ -345,7 +345,7 @@ public sealed class MetaCallsTests
 
     private void Done(MetaRequest attempt, string caller)
     {
-        Answer(attempt, error: null);
+        Respond(attempt, error: null);
         var outcome = Assert.Single(_calls.Outcomes);
         Assert.Equal(caller, outcome.Caller);
         Assert.NotNull(outcome.Response);

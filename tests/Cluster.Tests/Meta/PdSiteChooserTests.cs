@@ -8,7 +8,7 @@ public class PdSiteChooserTests
     private string _current = "";
 
     [Fact]
-    public void PD_leaves_a_failed_site_at_once_and_returns_when_it_has_been_steady()
+    public void PD_leaves_a_failed_site_immediately_and_returns_when_it_has_been_steady()
     {
         Assert.Equal("a", Choose("abc", usable: "abc", second: 0));
         Assert.Equal("b", Choose("abc", usable: "bc", second: 1));

@@ -163,7 +163,7 @@ public abstract class JournalPluginTests : PluginTests
         Journal.Tell(new DeleteMessagesTo(Id, 3, actor));
         Journal.Tell(Writes(Id, 6, 8, actor));
         Journal.Tell(new ReplayMessages(0, All, All, Id, actor));
-        await Answers(received, 8 + 2 + 1);
+        await Responds(received, 8 + 2 + 1);
         await HoldsAlsoAfterReopening(async () =>
         {
             var replay = await Replay(Id);
@@ -195,8 +195,8 @@ public abstract class JournalPluginTests : PluginTests
             var (actor, received) = Listener.Start(System);
             Journal.Tell(Writes(Id, n, n, actor));
             Journal.Tell(new ReplayMessages(0, All, All, Id, actor));
-            var answers = await Answers(received, 2 + (int)n + 1);
-            Assert.Equal(n, answers.OfType<RecoverySuccess>().Single().HighestSequenceNr);
+            var responses = await Responds(received, 2 + (int)n + 1);
+            Assert.Equal(n, responses.OfType<RecoverySuccess>().Single().HighestSequenceNr);
         }
     }
 
@@ -232,7 +232,7 @@ public abstract class JournalPluginTests : PluginTests
     {
         var (actor, received) = Listener.Start(System);
         Journal.Tell(new WriteMessages([Single(1, Samples[manifest], actor)], actor, 1));
-        await Answers(received, 2);
+        await Responds(received, 2);
         await HoldsAlsoAfterReopening(async () =>
         {
             Assert.Equal(Samples[manifest], (await Replay(Id)).Events.Single().Payload);
@@ -276,23 +276,23 @@ public abstract class JournalPluginTests : PluginTests
             return;
         var (actor, received) = Listener.Start(System);
         Journal.Tell(Writes(id, first, last, actor));
-        var answers = await Answers(received, 1 + (int)(last - first + 1));
-        Assert.All(answers.Skip(1), a => Assert.IsType<WriteMessageSuccess>(a));
+        var responses = await Responds(received, 1 + (int)(last - first + 1));
+        Assert.All(responses.Skip(1), a => Assert.IsType<WriteMessageSuccess>(a));
     }
 
     protected async Task Delete(string id, long to)
     {
         var (actor, received) = Listener.Start(System);
         Journal.Tell(new DeleteMessagesTo(id, to, actor));
-        Assert.Equal(new DeleteMessagesSuccess(to), (await Answers(received, 1))[0]);
+        Assert.Equal(new DeleteMessagesSuccess(to), (await Responds(received, 1))[0]);
     }
 
-    protected static async Task<List<object>> Answers(ChannelReader<object> received, int count)
+    protected static async Task<List<object>> Responds(ChannelReader<object> received, int count)
     {
-        var answers = new List<object>();
-        while (answers.Count < count)
-            answers.Add(await received.ReadAsync().AsTask().WaitAsync(Timeout));
-        return answers;
+        var responses = new List<object>();
+        while (responses.Count < count)
+            responses.Add(await received.ReadAsync().AsTask().WaitAsync(Timeout));
+        return responses;
     }
 
     protected WriteMessages Writes(string id, long first, long last, IActorRef actor) =>

@@ -12,7 +12,7 @@ public sealed class EtcdComparisonTests(ITestOutputHelper output)
     private const int RequestsPerRound = 200;
 
     [ProgramFact("etcd")]
-    public async Task Random_requests_get_the_same_answers_and_events_as_from_etcd()
+    public async Task Random_requests_get_the_same_responses_and_events_as_from_etcd()
     {
         using var directory = new TemporaryDirectory();
         await using var playground = await PlaygroundProcess.StartAsync(
@@ -71,8 +71,8 @@ public sealed class EtcdComparisonTests(ITestOutputHelper output)
 
         async Task CompareAsync(EtcdRequest request)
         {
-            var answers = await Task.WhenAll(theirs.AskAsync(request), ours.AskAsync(request));
-            Assert.True(answers[0] == answers[1], $"{request}\netcd: {answers[0]}\nours: {answers[1]}");
+            var responses = await Task.WhenAll(theirs.AskAsync(request), ours.AskAsync(request));
+            Assert.True(responses[0] == responses[1], $"{request}\netcd: {responses[0]}\nours: {responses[1]}");
             requests.Revision = theirs.Revision;
         }
 

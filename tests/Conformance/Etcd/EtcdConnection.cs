@@ -86,7 +86,7 @@ internal sealed class EtcdConnection : IDisposable
             { Compact: { } compact } => await _kv.CompactAsync(compact),
             { Grant: { } grant } => await _leases.LeaseGrantAsync(grant),
             { Revoke: { } revoke } => await _leases.LeaseRevokeAsync(revoke),
-            { TimeToLive: { } question } => await _leases.LeaseTimeToLiveAsync(question),
+            { TimeToLive: { } query } => await _leases.LeaseTimeToLiveAsync(query),
             { Leases: { } list } => await _leases.LeaseLeasesAsync(list),
             _ => await RenewAsync(request.KeepAlive),
         };

@@ -13,7 +13,7 @@ internal sealed record Answer(int Error, List<string> Rows, SortedSet<int> Warni
 {
     public static async Task<Answer> OfAsync(MySqlConnection connection, string sql)
     {
-        var answer = new Answer(0, [], []);
+        var response = new Answer(0, [], []);
         try
         {
             using var command = new MySqlCommand($"{sql}; SHOW WARNINGS", connection);
@@ -21,16 +21,16 @@ internal sealed record Answer(int Error, List<string> Rows, SortedSet<int> Warni
             if (sql.StartsWith("SELECT") || sql.StartsWith("EXPLAIN"))
             {
                 while (await reader.ReadAsync())
-                    answer.Rows.Add(
+                    response.Rows.Add(
                         string.Join('|', Enumerable.Range(0, reader.FieldCount).Select(i => TextOf(reader, i)))
                     );
                 await reader.NextResultAsync();
             }
 
             while (await reader.ReadAsync())
-                answer.Warnings.Add(reader.GetInt32(1));
+                response.Warnings.Add(reader.GetInt32(1));
             if (reader.RecordsAffected > 0)
-                answer.Rows.Add($"{reader.RecordsAffected} rows");
+                response.Rows.Add($"{reader.RecordsAffected} rows");
         }
         catch (MySqlException e)
         {
@@ -38,9 +38,9 @@ internal sealed record Answer(int Error, List<string> Rows, SortedSet<int> Warni
         }
 
         // TiDB passes only these codes on from a store.
-        answer.Warnings.IntersectWith([1292, 1365, 1690]);
-        answer.Rows.Sort(StringComparer.Ordinal);
-        return answer;
+        response.Warnings.IntersectWith([1292, 1365, 1690]);
+        response.Rows.Sort(StringComparer.Ordinal);
+        return response;
     }
 
     public bool HasResultOf(Answer other) => Error == other.Error && (Error != 0 || Rows.SequenceEqual(other.Rows));

@@ -65,8 +65,8 @@ internal static class ConnectionExtensions
     /// <summary>Returns the sorted rows of a query that must succeed.</summary>
     public static async Task<List<string>> QueryAsync(this MySqlConnection connection, string sql)
     {
-        var answer = await Answer.OfAsync(connection, sql);
-        return answer.Error == 0 ? answer.Rows : throw new InvalidOperationException($"{sql}: {answer.Rows[0]}");
+        var response = await Answer.OfAsync(connection, sql);
+        return response.Error == 0 ? response.Rows : throw new InvalidOperationException($"{sql}: {response.Rows[0]}");
     }
 }
 

@@ -27,7 +27,7 @@ public sealed class TidbTests(TidbServer tidb, ITestOutputHelper print) : IClass
     private static bool IsRecording => Environment.GetEnvironmentVariable("TKV_REWRITE") == "1";
 
     [TidbFact]
-    public async Task Random_queries_have_the_same_answers_with_and_without_push_down()
+    public async Task Random_queries_have_the_same_responses_with_and_without_push_down()
     {
         var queries = int.Parse(Environment.GetEnvironmentVariable("TKV_QUERIES") ?? "5000");
         if (IsRecording)
@@ -141,10 +141,10 @@ public sealed class TidbTests(TidbServer tidb, ITestOutputHelper print) : IClass
             {
                 // The conversion replaces the characters that the character set lacks.
                 var converted = $"CONVERT(_utf8mb4 x'{Convert.ToHexString(text)}' USING {row[1]}) COLLATE {row[2]}";
-                var answer = await sql.QueryAsync(
+                var response = await sql.QueryAsync(
                     $"SELECT HEX(CONVERT(s USING utf8mb4)), HEX(WEIGHT_STRING(s)) FROM (SELECT {converted} AS s) AS t"
                 );
-                var columns = Assert.Single(answer).Split('|');
+                var columns = Assert.Single(response).Split('|');
                 var key = Convert.ToHexString(collation.KeyOf(Convert.FromHexString(columns[0])));
                 Assert.Equal(columns[1], row[1] == "gbk" ? WithShortAscii(key) : key);
             }
@@ -184,7 +184,7 @@ public sealed class TidbTests(TidbServer tidb, ITestOutputHelper print) : IClass
 
     private async Task<bool> MeetsDeviationAsync(string query, List<Protocol.Coprocessorpb.Request> requests)
     {
-        foreach (var request in requests.Where(request => request.Tp == Job.DagType))
+        foreach (var request in requests.Where(request => request.Tp == CoprocessorHandler.DagType))
         {
             if (await tidb.Wiretap.RecordAsync(query, request) is { } recorded && TidbDeviations.Affect(recorded))
                 return true;
@@ -198,15 +198,15 @@ public sealed class TidbTests(TidbServer tidb, ITestOutputHelper print) : IClass
     /// </summary>
     private static async Task<Answer> AskAsync(MySqlConnection sql, string settings, string query)
     {
-        var answer = await Answer.OfAsync(sql, query);
-        if (answer.Error is -1 or 1105 && !await sql.PingAsync())
+        var response = await Answer.OfAsync(sql, query);
+        if (response.Error is -1 or 1105 && !await sql.PingAsync())
         {
             await sql.CloseAsync();
             await sql.OpenAsync();
             await sql.ExecuteAsync(settings);
         }
 
-        return answer;
+        return response;
     }
 
     /// <summary>The oracle relies on scans, so they are compared with gets, whose rows TiDB decodes.</summary>
@@ -223,7 +223,7 @@ public sealed class TidbTests(TidbServer tidb, ITestOutputHelper print) : IClass
     /// <summary>Records the requests that have a feature of which there are only a few examples so far.</summary>
     private async Task RecordAsync(string query, List<Protocol.Coprocessorpb.Request> requests)
     {
-        foreach (var request in requests.Where(request => request.Tp == Job.DagType))
+        foreach (var request in requests.Where(request => request.Tp == CoprocessorHandler.DagType))
         {
             if (
                 RecordedRequest

@@ -60,7 +60,7 @@ test('streams in order', async () => {
   assert.deepEqual([both.code, both.messages.map(m => Number(m.payload.toString()))], [0, numbers]);
 });
 
-test('an answer before the stream goes on', async () => {
+test('a response before the stream continues', async () => {
   const call = plain.Bidirectional();
   const seen = outcome(call);
   for (let i = 0; i < 20; i++) {

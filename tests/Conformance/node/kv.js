@@ -50,7 +50,7 @@ async function through(happening) {
   return client;
 }
 
-test('a client goes on through splits', async () => {
+test('a client continues through splits', async () => {
   playground = await Playground.start(settings.playground);
   const { met } = await through(async () => {
     for (const at of ['g', 'n', 't'])
@@ -176,7 +176,7 @@ test('a command of an old term', async () => {
   assert.ok((await errorOf(() => ({ term: '1' }))).error.stale_command);
 });
 
-test('a client goes on when a store dies', async () => {
+test('a client continues when a store dies', async () => {
   const dead = numberOf((await place('a')).address);
   await through(async () => {
     await playground.kill(dead);

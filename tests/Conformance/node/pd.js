@@ -97,7 +97,7 @@ test('keyspaces', async () => {
 
 const value = t => (BigInt(t.physical) << 18n) + BigInt(t.logical);
 
-test('timestamps in order, of many requests under way', async () => {
+test('timestamps in order, of many requests in progress', async () => {
   const mine = await header();
   const tso = pd.Tso();
   const seen = outcome(tso);

@@ -129,7 +129,7 @@ public class LeaseTests(ITestOutputHelper print)
         private const int Knockers = 8;
         private const int KnocksEach = 20;
 
-        private static readonly TimeSpan _answerTimeout = TimeSpan.FromSeconds(60);
+        private static readonly TimeSpan _responseTimeout = TimeSpan.FromSeconds(60);
 
         private readonly TemporaryDirectory _directory;
         private readonly CancellationTokenSource _stop = new();
@@ -257,7 +257,7 @@ public class LeaseTests(ITestOutputHelper print)
                     {
                         Assert.True(
                             await JudgeAsync(node, _systems[1 + i % Knockers]),
-                            $"store {node.Number} did not answer"
+                            $"store {node.Number} did not respond"
                         );
                     })
             );
@@ -313,7 +313,7 @@ public class LeaseTests(ITestOutputHelper print)
         }
 
         /// <returns>Whether the store responded. A killed store doesn't.</returns>
-        private async Task<bool> JudgeAsync(NodeProcess node, ActorSystem asker)
+        private async Task<bool> JudgeAsync(NodeProcess node, ActorSystem requester)
         {
             var acknowledged = Volatile.Read(ref _acknowledged);
             var request = new RawGetRequest
@@ -331,9 +331,9 @@ public class LeaseTests(ITestOutputHelper print)
             RawGetResponse response;
             try
             {
-                response = await asker
+                response = await requester
                     .ActorSelection($"akka.tcp://tikv@{node.Endpoint}/user/tikv/kv")
-                    .Ask<RawGetResponse>(request, _answerTimeout, _stop.Token);
+                    .Ask<RawGetResponse>(request, _responseTimeout, _stop.Token);
             }
             catch (Exception e) when (e is AskTimeoutException or OperationCanceledException)
             {

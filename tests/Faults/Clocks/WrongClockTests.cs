@@ -73,7 +73,7 @@ public sealed class WrongClockTests(ITestOutputHelper print)
         Assert.InRange(Parse(change[0]), Parse(time), DateTimeOffset.UtcNow);
         await cluster.RunAsync("ctl", "flashback", "--all", "--to", time);
         Assert.Equal("good", await cluster.RunAsync("txn", "get", "k"));
-        Assert.Contains("ahead of the time of day", (await cluster.TryAsync("ctl", "diagnose")).Output);
+        Assert.Contains("ahead of wall-clock time", (await cluster.TryAsync("ctl", "diagnose")).Output);
         Assert.Contains("this machine's clock", exportWhileAhead.Error);
         Assert.Contains(
             "clock was changed",

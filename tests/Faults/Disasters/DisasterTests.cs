@@ -189,7 +189,7 @@ public sealed class DisasterTests(ITestOutputHelper print) : IDisposable
     }
 
     [Fact]
-    public async Task One_PD_goes_on_if_two_survivors_were_reset()
+    public async Task One_PD_continues_if_two_survivors_were_reset()
     {
         await using var cluster = NewCluster(3);
         await cluster.StartAsync(0, 1, 2);
@@ -211,7 +211,7 @@ public sealed class DisasterTests(ITestOutputHelper print) : IDisposable
     }
 
     [Fact]
-    public async Task Store_founds_a_new_PD_when_no_PD_node_is_left_and_the_old_PD_is_refused()
+    public async Task Store_bootstraps_a_new_PD_when_no_PD_node_is_left_and_the_old_PD_is_refused()
     {
         await using var cluster = new ServerCluster(4, print)
         {
@@ -243,7 +243,7 @@ public sealed class DisasterTests(ITestOutputHelper print) : IDisposable
             Assert.Contains(stores[3], (await tikv.Admin.Stores.ListAsync()).Select(s => s.Id));
         }
 
-        await AssertEndsAsync(cluster.Launch(0, "--role pd"), "a meta group that was given up for lost");
+        await AssertEndsAsync(cluster.Launch(0, "--role pd"), "a meta group that was declared lost");
         await AssertIntactAsync(cluster.PdOf(1), before);
     }
 

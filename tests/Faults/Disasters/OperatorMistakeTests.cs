@@ -41,7 +41,7 @@ public sealed class OperatorMistakeTests : IAsyncLifetime
         await Task.WhenAll(_cluster.StartAsync(0), _cluster[1].ReadyAsync());
         await _cluster.Launch(2, join: first).ReadyAsync();
         await Task.WhenAll(WipeAsync(0), _cluster[1].KillAsync(), _cluster[2].KillAsync());
-        await _cluster.Launch(0).PrintsAsync("did not answer. A new cluster needs all nodes");
+        await _cluster.Launch(0).PrintsAsync("did not respond. A new cluster needs all nodes");
         Assert.False(_cluster[0].Ready.IsCompleted);
 
         await Task.WhenAll(
@@ -196,7 +196,9 @@ public sealed class OperatorMistakeTests : IAsyncLifetime
         );
         Assert.Equal(
             3,
-            (await tikv.Admin.Members.ListAsync()).Count(m => m is { Role: Role.Voter or Role.Incoming, Answers: true })
+            (await tikv.Admin.Members.ListAsync()).Count(m =>
+                m is { Role: Role.Voter or Role.Incoming, Responds: true }
+            )
         );
         Assert.Equal("100", await tikv.Raw.GetStringAsync("key"));
     }

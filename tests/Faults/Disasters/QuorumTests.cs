@@ -39,8 +39,8 @@ public class QuorumTests
         )
         {
             Assert.Matches("region [0-9]+ has no quorum \\(of its 3 voters, store", failure);
-            Assert.Equal(2, failure.Split(" did not answer: ").Length - 1);
-            Assert.Equal(1, failure.Split(" answered: ").Length - 1);
+            Assert.Equal(2, failure.Split(" did not respond: ").Length - 1);
+            Assert.Equal(1, failure.Split(" responded: ").Length - 1);
         }
 
         await cluster.Nodes[2].StartAsync();

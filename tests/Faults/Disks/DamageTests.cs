@@ -84,7 +84,7 @@ public sealed class DamageTests
         using var data = new TemporaryDirectory();
         using var folder = new TemporaryDirectory();
         await FillAsync(data.Path, folder, null);
-        var flips = TableFiles.Rot(Path.Combine(data.Path, "store-2", "data"), "default", 3);
+        var flips = SstFiles.Rot(Path.Combine(data.Path, "store-2", "data"), "default", 3);
         Assert.True(flips > 10, $"{flips} flips");
         await using var playground = await StartAsync(data.Path, folder, Hocon, null);
         await using var tikv = await ConnectAsync(playground);
@@ -219,11 +219,11 @@ public sealed class DamageTests
         Assert.Equal(0, await processes.TerminateAsync());
     }
 
-    private static async Task RefusedAsync(string root, string why, params int[] stores)
+    private static async Task RefusedAsync(string root, string reason, params int[] stores)
     {
         await using var playground = PlaygroundProcess.Launch($"--data \"{root}\"");
         Assert.Equal(1, await playground.ExitAsync());
-        Assert.Contains(why, playground.Output, StringComparison.Ordinal);
+        Assert.Contains(reason, playground.Output, StringComparison.Ordinal);
         foreach (var store in stores)
         {
             var directory = Path.Combine(root, $"store-{store}");

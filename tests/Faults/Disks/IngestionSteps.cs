@@ -11,7 +11,7 @@ using TiKvActors.Regions.Peers.Shell;
 using TiKvActors.Regions.Space;
 using TiKvActors.Storage;
 using TiKvActors.Storage.Data;
-using TiKvActors.Storage.Tables;
+using TiKvActors.Storage.Sst;
 
 namespace TiKvActors.Faults.Disks;
 
@@ -85,7 +85,7 @@ internal static class IngestionSteps
             PutOldRows(data);
         if (AppliedIndex(data) < FilesIndex)
         {
-            Ingestions.Ingest(data, _upload);
+            SstIngester.Ingest(data, _upload);
             var ingestion = new AdminRequest { CmdType = AdminCmdType.IngestFiles };
             Apply(data, new RaftCmdRequest { AdminRequest = ingestion }, _files.ToByteString());
         }
@@ -103,7 +103,7 @@ internal static class IngestionSteps
         {
             HardState = new HardState { Term = Term, Commit = FilesIndex },
             Snapshot = new RaftTruncatedState { Index = FilesIndex, Term = Term },
-            Tally = new RegionTally { CountedSince = FilesIndex, StoredRows = _files.Rows },
+            MvccStats = new MvccStats { CountedSince = FilesIndex, StoredRows = _files.Rows },
         };
         if (data.ReadRegionState(RegionId)!.State == PeerState.Normal)
             SnapshotInstallation.Record(data, _region, record);
@@ -112,7 +112,7 @@ internal static class IngestionSteps
 
     public static ulong AppliedIndex(DataEngine data) => data.ReadApplyState(RegionId)!.AppliedIndex;
 
-    public static Section NewSection() =>
+    public static SpaceRange NewSection() =>
         new(RegionId, _region.RegionEpoch.Version, _region.StartKey, _region.EndKey, isNew: false);
 
     private static void CreateRegion(DataEngine data)
@@ -126,7 +126,7 @@ internal static class IngestionSteps
 
     private static void BuildFiles(DataEngine data)
     {
-        using var builder = new FileBuilder(data.Staging, _upload);
+        using var builder = new SstBuilder(data.Staging, _upload);
         builder.Put(ColumnFamily.Default, "a"u8, "new"u8);
         builder.Put(ColumnFamily.Write, "c"u8, "new"u8);
         builder.Complete();
@@ -134,7 +134,7 @@ internal static class IngestionSteps
 
     private static void ReceiveSnapshot(DataEngine data)
     {
-        using var receiver = new FileReceiver(data.Staging, StagingId.OfSnapshot(RegionId, FilesIndex, Term));
+        using var receiver = new SstReceiver(data.Staging, StagingId.OfSnapshot(RegionId, FilesIndex, Term));
         while (!receiver.IsComplete)
             receiver.Add(data.Staging.ReadChunk(_upload, receiver.NextChunk)!);
     }
@@ -144,9 +144,14 @@ internal static class IngestionSteps
     {
         Apply(data, new RaftCmdRequest { Requests = { Put("a"), Put("b") } }, ByteString.Empty);
         var section = NewSection();
-        var survey = data.Space.Survey(section.Start, section.End, expectsCompression: false, CancellationToken.None);
-        section.Surveyed(survey, data.ReadApplyState(RegionId)!.Tally);
-        SavedSurveys.Save(data, section);
+        var sizeScan = data.Space.SizeScan(
+            section.Start,
+            section.End,
+            expectsCompression: false,
+            CancellationToken.None
+        );
+        section.OnScanned(sizeScan, data.ReadApplyState(RegionId)!.MvccStats);
+        SavedSizeScans.Save(data, section);
 
         static Request Put(string key) =>
             new()

@@ -28,31 +28,33 @@ public sealed class IngestionTests(ITestOutputHelper output)
                 _ => ["new old new"],
             };
             Assert.Contains(Rows(data), possible);
-            var mayLackSurvey = Rows(data) == "old old -";
+            var mayLackSizeScan = Rows(data) == "old old -";
 
             ApplyLog(data);
             Assert.Equal("new old new", Rows(data));
-            Assert.Equal(4, data.ReadApplyState(RegionId)!.Tally.StoredRows);
-            if (!mayLackSurvey || data.ReadSurvey(RegionId) is not null)
-                Assert.Equal(4, MaxRowsBySurvey(data));
+            Assert.Equal(4, data.ReadApplyState(RegionId)!.MvccStats.StoredRows);
+            if (!mayLackSizeScan || data.ReadSizeScan(RegionId) is not null)
+                Assert.Equal(4, MaxRowsBySizeScan(data));
         });
 
     [GccTheory]
     [InlineData(false, "lost")]
     [InlineData(true, "torn")]
-    public Task Snapshot_replaces_rows_tally_and_survey_together_after_a_power_loss(bool keepNames, string tails) =>
-        LosePowerAtEachStepAsync("snapshot", keepNames, tails, data =>
+    public Task Snapshot_replaces_rows_MVCC_stats_and_size_scan_together_after_a_power_loss(
+        bool keepNames,
+        string tails
+    ) => LosePowerAtEachStepAsync("snapshot", keepNames, tails, data =>
         {
             if (data.ReadRegionState(RegionId)!.State == PeerState.Normal && AppliedIndex(data) == PutIndex)
             {
                 Assert.Equal("old old -", Rows(data));
-                Assert.Equal(2, MaxRowsBySurvey(data));
+                Assert.Equal(2, MaxRowsBySizeScan(data));
             }
 
             InstallSnapshot(data);
             Assert.Equal("new - new", Rows(data));
-            Assert.Equal(FilesIndex, data.ReadApplyState(RegionId)!.Tally.CountedSince);
-            Assert.Null(MaxRowsBySurvey(data));
+            Assert.Equal(FilesIndex, data.ReadApplyState(RegionId)!.MvccStats.CountedSince);
+            Assert.Null(MaxRowsBySizeScan(data));
         });
 
     private async Task LosePowerAtEachStepAsync(string steps, bool keepNames, string tails, Action<DataEngine> check)
@@ -94,10 +96,10 @@ public sealed class IngestionTests(ITestOutputHelper output)
     }
 
     /// <returns>Null if no valid size scan is saved.</returns>
-    private static long? MaxRowsBySurvey(DataEngine data)
+    private static long? MaxRowsBySizeScan(DataEngine data)
     {
         var section = NewSection();
-        SavedSurveys.Restore(data, section);
+        SavedSizeScans.Restore(data, section);
         return section.MaxSize?.Rows;
     }
 }

@@ -30,7 +30,7 @@ public sealed class AddressTests : IDisposable
         await File.WriteAllTextAsync(
             _directory.File("node.conf"),
             $$"""
-            tikv.tls { certificate-file = "{{pem}}", key-file = "{{key}}", authority-file = "{{ca}}" }
+            tikv.tls { certificate-file = "{{pem}}", key-file = "{{key}}", ca-file = "{{ca}}" }
             tikv.management.host = "::1"
             """
         );

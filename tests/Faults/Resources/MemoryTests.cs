@@ -142,7 +142,7 @@ public sealed class MemoryTests(ITestOutputHelper print)
             async () => (await store.RawPutAsync(put)).RegionError is null,
             "the store has caught up"
         );
-        Assert.Contains("plans with 691 MiB of memory: 86 MiB for the block cache", server[0].Output);
+        Assert.Contains("has a memory budget of 691 MiB: 86 MiB for the block cache", server[0].Output);
         await AssertUnharmedAsync(server);
     }
 

@@ -16,7 +16,7 @@ public sealed class RollingRestartTests(ITestOutputHelper print) : IDisposable
     public void Dispose() => _http.Dispose();
 
     [Fact]
-    public async Task Writes_go_on_while_nodes_restart_one_by_one_although_one_of_them_needs_snapshots()
+    public async Task Writes_continue_while_nodes_restart_one_by_one_although_one_of_them_needs_snapshots()
     {
         await using var cluster = await StartWithNodeBehindAsync("1MiB");
         await using var load = await ClusterLoad.StartAsync(cluster.Endpoints);

@@ -194,7 +194,7 @@ public sealed class UpgradeTests(ITestOutputHelper print) : IAsyncLifetime
     private async Task<IHost> StartApplicationAsync()
     {
         var host = _application.Build(services =>
-            services.AddTiKvActors(node =>
+            services.AddTikvNode(node =>
             {
                 node.Roles = [TikvRoles.Client];
                 node.Port = 0;

@@ -52,7 +52,7 @@ public class LoadGeneratorTests
     [Fact]
     public void Records_of_YCSB_have_distinct_keys_in_no_order()
     {
-        var keys = Enumerable.Range(0, 10_000).Select(n => Convert.ToHexString(YcsbLoad.Key(n))).ToList();
+        var keys = Enumerable.Range(0, 10_000).Select(n => Convert.ToHexString(YcsbWorkload.Key(n))).ToList();
         Assert.Distinct(keys);
         Assert.NotEqual(keys.Order(StringComparer.Ordinal), keys);
     }

@@ -12,10 +12,10 @@ public sealed class CertificateTests : IDisposable
     public void Dispose() => _folder.Dispose();
 
     [Fact]
-    public async Task Certificate_is_replaced_only_on_request_and_the_authority_never()
+    public async Task Certificate_is_replaced_only_on_request_and_the_CA_never()
     {
-        Assert.Contains("cert create authority", await CreateAsync(1, "user ada"));
-        await CreateAsync(0, "authority --valid-for 10d");
+        Assert.Contains("cert create ca", await CreateAsync(1, "user ada"));
+        await CreateAsync(0, "ca --valid-for 10d");
         await CreateAsync(0, "node db1 --host *.db.example.com --host ::1");
         var first = await File.ReadAllTextAsync(_folder.File("db1.key"));
 
@@ -27,7 +27,7 @@ public sealed class CertificateTests : IDisposable
         await CreateAsync(0, "user ada --renew");
         await CreateAsync(2, "user ca --renew");
         await CreateAsync(2, "user ../ada");
-        await CreateAsync(1, "authority");
+        await CreateAsync(1, "ca");
 
         Assert.Equal(first, await File.ReadAllTextAsync(_folder.File("db1.key")));
         using var node = X509Certificate2.CreateFromPemFile(_folder.File("db1.pem"), _folder.File("db1.key"));

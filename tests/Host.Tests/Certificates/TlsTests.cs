@@ -32,17 +32,17 @@ public sealed class TlsTests(ITestOutputHelper print) : IDisposable
         {
             var (exitCode, output) = await TkvAsync(playground, "raw get hello --timeout 3", certificate);
             Assert.Equal(1, exitCode);
-            Assert.Contains("no answer from", output, StringComparison.Ordinal);
+            Assert.Contains("no response from", output, StringComparison.Ordinal);
         }
 
         Assert.Equal((0, "world"), await TkvAsync(playground, "raw get hello", "client"));
         foreach (var port in new[] { 2379, 20160, 20180, 8558 })
         {
             Assert.True(
-                await AnswersAsync(port + playground.PortOffset, "client"),
+                await RespondsAsync(port + playground.PortOffset, "client"),
                 $"port {port} answers who has a certificate"
             );
-            Assert.False(await AnswersAsync(port + playground.PortOffset, null), $"port {port} answers anybody");
+            Assert.False(await RespondsAsync(port + playground.PortOffset, null), $"port {port} answers anybody");
         }
 
         await CheckConsoleProxyAsync(playground);
@@ -139,7 +139,7 @@ public sealed class TlsTests(ITestOutputHelper print) : IDisposable
     }
 
     /// <summary>Returns whether the port answers an HTTPS request with this client certificate.</summary>
-    private async Task<bool> AnswersAsync(int port, string? certificate)
+    private async Task<bool> RespondsAsync(int port, string? certificate)
     {
         using var handler = new SocketsHttpHandler();
         handler.SslOptions.RemoteCertificateValidationCallback = (_, _, _, _) => true;

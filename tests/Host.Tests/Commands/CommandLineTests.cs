@@ -590,7 +590,7 @@ public class CommandLineTests(SharedPlayground cluster)
     }
 
     [Fact]
-    public async Task Setting_of_PD_changes_at_once_and_an_invalid_one_is_refused()
+    public async Task Setting_of_PD_changes_immediately_and_an_invalid_one_is_refused()
     {
         Assert.Equal(0, (await RunAsync("ctl", "config", "set", "region-schedule-limit", "7")).ExitCode);
         Assert.Equal(
@@ -677,7 +677,7 @@ public class CommandLineTests(SharedPlayground cluster)
         await FailsAsync(3, "no such store: 0", "ctl", "store", "label", "0", "zone=eu-1");
         Assert.Equal(("2", "0.5", "40", """{"rack":"r1","zone":"eu-1"}"""), await ShownAsync());
         Assert.Contains(
-            "weights   2 for leaders, 0.5 for regions\nlimit     40 new replicas a minute\n",
+            "weights   2 for leaders, 0.5 for regions\nlimit     40 new replicas per minute\n",
             (await RunAsync("ctl", "store", "show", id)).Output
         );
 
@@ -798,10 +798,10 @@ public class CommandLineTests(SharedPlayground cluster)
 
     private async Task SucceedsAsync(params string[] command) => Assert.Equal((0, "", ""), await RunAsync(command));
 
-    private async Task FailsAsync(int exitCode, string why, params string[] command)
+    private async Task FailsAsync(int exitCode, string reason, params string[] command)
     {
         var result = await RunAsync(command);
-        Assert.Contains(why, result.Error, StringComparison.Ordinal);
+        Assert.Contains(reason, result.Error, StringComparison.Ordinal);
         Assert.Equal(exitCode, result.ExitCode);
     }
 
@@ -1103,7 +1103,7 @@ public class CommandLineTests(SharedPlayground cluster)
         );
         var again = await RunAsync("ctl", "keyspace", "create", "shop");
         Assert.Equal((1, ""), (again.ExitCode, again.Output));
-        Assert.EndsWith("keyspace shop exists already, with id 1\n", again.Error, StringComparison.Ordinal);
+        Assert.EndsWith("keyspace shop already exists, with id 1\n", again.Error, StringComparison.Ordinal);
         Assert.Contains(
             "letters",
             (await RunAsync("ctl", "keyspace", "create", "a b")).Error,

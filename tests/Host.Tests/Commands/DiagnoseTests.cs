@@ -58,14 +58,14 @@ public class DiagnoseTests
             .ScanPrefixAsync("account:")
             .Select(a => int.Parse(a.ValueString, CultureInfo.InvariantCulture))
             .ToListAsync();
-        Assert.Contains(balances, balance => balance != DemoLoad.FirstBalance);
-        Assert.Equal(balances.Count * DemoLoad.FirstBalance, balances.Sum());
+        Assert.Contains(balances, balance => balance != DemoWorkload.FirstBalance);
+        Assert.Equal(balances.Count * DemoWorkload.FirstBalance, balances.Sum());
         Assert.DoesNotContain("demo: requests fail", playground.Output, StringComparison.Ordinal);
         Assert.Equal(0, await playground.TerminateAsync());
     }
 
     [Fact]
-    public async Task Killed_nodes_stay_in_the_report_even_without_PD_and_top_goes_on()
+    public async Task Killed_nodes_stay_in_the_report_even_without_PD_and_top_continues()
     {
         await using var playground = await PlaygroundProcess.StartAsync("--ephemeral --processes --stores 4");
         await using var tikv = new TikvClient(playground.Endpoints);
@@ -80,7 +80,7 @@ public class DiagnoseTests
         var (exitCode, output, _) = await RunAsync(playground, "diagnose");
         Assert.Equal(1, exitCode);
         Assert.Matches(
-            $@"^nodes +warning\n +Node 127.0.0.1:{2554 + playground.PortOffset} \(store \d+\) does not answer",
+            $@"^nodes +warning\n +Node 127.0.0.1:{2554 + playground.PortOffset} \(store \d+\) does not respond",
             output
         );
 

@@ -15,7 +15,8 @@ public class FindingPrinterTests
             Severity = Finding.Types.Severity.Warning,
             Check = "nodes",
             RelatedChecks = { "redundancy" },
-            Problem = "Node 10.0.0.2:2551 (store 2) does not answer, so one more failure could stop PD and 20 regions.",
+            Problem =
+                "Node 10.0.0.2:2551 (store 2) does not respond, so one more failure could stop PD and 20 regions.",
             Remedy = "Start the node again.",
         };
         var report = new ClusterReport
@@ -29,7 +30,7 @@ public class FindingPrinterTests
         Assert.Equal(
             """
             nodes       warning
-                Node 10.0.0.2:2551 (store 2) does not answer, so one more failure could stop
+                Node 10.0.0.2:2551 (store 2) does not respond, so one more failure could stop
                 PD and 20 regions.
                 Start the node again.
             pd          ok

@@ -60,15 +60,15 @@ public sealed class MemberCommandTests
     [Fact]
     public async Task Unreachable_endpoint_is_named() =>
         Assert.Contains(
-            "no answer from 127.0.0.1:1",
+            "no response from 127.0.0.1:1",
             (await Programs.TryTkvAsync(["ctl", "member", "list", "--endpoint", "127.0.0.1:1"])).Error,
             StringComparison.Ordinal
         );
 
-    private async Task FailsAsync(int exitCode, string why, params string[] arguments)
+    private async Task FailsAsync(int exitCode, string reason, params string[] arguments)
     {
         var result = await RunAsync(arguments);
-        Assert.Contains(why, result.Error, StringComparison.Ordinal);
+        Assert.Contains(reason, result.Error, StringComparison.Ordinal);
         Assert.Equal(exitCode, result.ExitCode);
     }
 

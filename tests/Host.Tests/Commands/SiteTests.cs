@@ -13,11 +13,11 @@ public sealed class SiteTests
     [InlineData("--sites a=1,b=2 --delay a-c=3ms", "two of the sites a, b")]
     [InlineData("--delay a-b=3ms", "need --sites")]
     [InlineData("--sites a=3 --stores 3", "cannot be used with --stores")]
-    public async Task Playground_refuses_wrong_sites(string arguments, string why)
+    public async Task Playground_refuses_wrong_sites(string arguments, string reason)
     {
         var (exitCode, _, error) = await TryAsync($"playground --ephemeral {arguments}");
         Assert.Equal(2, exitCode);
-        Assert.Contains(why, error);
+        Assert.Contains(reason, error);
     }
 
     [Fact]
@@ -43,7 +43,7 @@ public sealed class SiteTests
         await IsAsync("PD in b, leaders in b");
         Assert.Equal("before"u8.ToArray(), await tikv.Raw.GetAsync("key"));
         Assert.Equal("before"u8.ToArray(), await tikv.Transactions.RunAsync(t => t.GetAsync("key")));
-        Assert.Contains("none of its stores answers", (await TryAsync($"ctl site move a --endpoint {inB}")).Error);
+        Assert.Contains("none of its stores responds", (await TryAsync($"ctl site move a --endpoint {inB}")).Error);
         await playground.TypeAsync("heal a");
         await IsAsync("PD in a, leaders in a, survives site a");
 

@@ -37,7 +37,7 @@ public class UnsafeCommandTests
         );
         var refused = await RecoverAsync("y", OnTerminal, exitCode: 1);
         Assert.Contains("lost the majority of the replicas", refused);
-        Assert.Contains($"Store {lost} can never return. Type yes to go on: ", refused);
+        Assert.Contains($"Store {lost} can never return. Type yes to continue: ", refused);
         Assert.Contains("not confirmed: this step was not begun", refused);
         Assert.Equal(StoreCondition.Disconnected, await ConditionAsync());
 
@@ -48,14 +48,14 @@ public class UnsafeCommandTests
 
         async Task<StoreCondition> ConditionAsync() => (await tikv.Admin.Stores.GetStatusAsync(lost))!.Condition;
 
-        async Task<string> RecoverAsync(string answer, string? within, int exitCode)
+        async Task<string> RecoverAsync(string response, string? within, int exitCode)
         {
             await using var command = new TkvProcess(
                 $"ctl unsafe recover {lost} --endpoint {playground.Endpoint}",
                 new Dictionary<string, string> { ["TERM"] = "dumb" },
                 within
             );
-            await command.TypeAsync(answer);
+            await command.TypeAsync(response);
             Assert.True(await command.ExitAsync() == exitCode, command.Output);
             return command.Output;
         }

@@ -143,7 +143,7 @@ public class ManagementTests
         var ready = service.ReadyAsync();
         var membership = Tikv.Get(service.Node.System).Membership!;
         await Eventually.TrueAsync(
-            () => membership.Obstacle.Contains($"127.0.0.1:{port}", StringComparison.Ordinal),
+            () => membership.Blocker.Contains($"127.0.0.1:{port}", StringComparison.Ordinal),
             "it waits for the other node"
         );
         Assert.False(membership.Refused.IsCompleted || ready.IsCompleted);
@@ -170,7 +170,7 @@ public class ManagementTests
     private static IHost Application(TikvNodeOptions options)
     {
         var builder = new HostApplicationBuilder(new HostApplicationBuilderSettings { DisableDefaults = true });
-        builder.Services.AddSingleton(Options.Create(options)).AddTiKvActors(_ => { });
+        builder.Services.AddSingleton(Options.Create(options)).AddTikvNode(_ => { });
         return builder.Build();
     }
 }

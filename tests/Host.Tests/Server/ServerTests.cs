@@ -412,18 +412,18 @@ public class ServerTests(ITestOutputHelper print)
     [InlineData("tikv.grpc.keep-alive-time is not a setting", "--set", "tikv.grpc.keep-alive-time=5s")]
     [InlineData("tikv.grpc.max-receiving-size = 0 is not allowed", "--set", "tikv.grpc.max-receiving-size=0")]
     [InlineData(
-        "the ports for clients (tikv.grpc) would be open without TLS to every machine that can reach 0.0.0.0",
+        "the client ports (tikv.grpc) would be open without TLS to every machine that can reach 0.0.0.0",
         "--host",
         "0.0.0.0"
     )]
-    [InlineData("the ports for clients (tikv.grpc) would be open", "--set", "tikv.grpc.host=0.0.0.0")]
+    [InlineData("the client ports (tikv.grpc) would be open", "--set", "tikv.grpc.host=0.0.0.0")]
     [InlineData(
         "the actor protocol's port would be open without TLS to every machine that can reach 0.0.0.0",
         "--host",
         "0.0.0.0",
         "--no-grpc"
     )]
-    [InlineData("the port for management (tikv.management) would be open", "--set", "tikv.management.host=0.0.0.0")]
+    [InlineData("the management port (tikv.management) would be open", "--set", "tikv.management.host=0.0.0.0")]
     [InlineData("would have no TLS, but the actor protocol has it", "--set", Ssl + ".enable-ssl=on")]
     [InlineData(
         "would accept connections without a valid certificate",

@@ -10,7 +10,7 @@ public sealed class SupervisedServerTests(ITestOutputHelper print)
 {
     [Theory]
     [InlineData("--probes=8559", "must be host:port")]
-    [InlineData("--stop-wait=10", "must be a time")]
+    [InlineData("--stop-wait=10", "must be a duration")]
     [InlineData("--stop-wait=99d", "at most 1d")]
     public async Task Wrong_option_is_refused(string option, string message)
     {

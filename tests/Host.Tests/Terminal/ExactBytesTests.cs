@@ -44,10 +44,10 @@ public class ExactBytesTests(SharedPlayground cluster)
     {
         Assert.Contains(
             "\\xEF\\xBF\\xBD",
-            SystemText.FindEncodingError("argument", "m\uFFFD", null),
+            Utf8InputValidator.FindEncodingError("argument", "m\uFFFD", null),
             StringComparison.Ordinal
         );
-        Assert.Null(SystemText.FindEncodingError("argument", "é", null));
+        Assert.Null(Utf8InputValidator.FindEncodingError("argument", "é", null));
     }
 
     [Fact]

@@ -33,18 +33,18 @@ public class ExporterTests
     [Fact]
     public async Task Times_to_live_are_requested_concurrently_up_to_a_limit()
     {
-        var underWay = 0;
+        var inProgress = 0;
         var most = 0;
         var full = new TaskCompletionSource();
         var lines = Exporter.WithTimesToLiveAsync(
             Pairs(3 * Exporter.RequestsInFlight),
             async _ =>
             {
-                most = Math.Max(most, ++underWay);
-                if (underWay == Exporter.RequestsInFlight)
+                most = Math.Max(most, ++inProgress);
+                if (inProgress == Exporter.RequestsInFlight)
                     full.SetResult();
                 await full.Task;
-                underWay--;
+                inProgress--;
                 return new RawTtl(null);
             },
             CancellationToken.None
@@ -57,7 +57,7 @@ public class ExporterTests
     public async Task Large_values_that_wait_for_their_time_to_live_are_bounded()
     {
         var read = 0;
-        var answer = new TaskCompletionSource<RawTtl?>();
+        var response = new TaskCompletionSource<RawTtl?>();
         var pairs = Enumerable
             .Range(0, 20)
             .Select(i =>
@@ -66,9 +66,9 @@ public class ExporterTests
                 return new Pair(Encoding.UTF8.GetBytes($"{i}"), new byte[Exporter.BytesInFlight / 4]);
             })
             .ToAsyncEnumerable();
-        var lines = Exporter.WithTimesToLiveAsync(pairs, _ => answer.Task, CancellationToken.None).CountAsync();
+        var lines = Exporter.WithTimesToLiveAsync(pairs, _ => response.Task, CancellationToken.None).CountAsync();
         Assert.Equal(5, read);
-        answer.SetResult(new RawTtl(null));
+        response.SetResult(new RawTtl(null));
         Assert.Equal(20, await lines);
     }
 

@@ -33,17 +33,17 @@ public class ImporterTests
     [Fact]
     public async Task Batches_are_sent_concurrently_up_to_a_limit()
     {
-        var underWay = 0;
+        var inProgress = 0;
         var most = 0;
         var full = new TaskCompletionSource();
         var importer = new Importer(
             async (_, _) =>
             {
-                most = Math.Max(most, ++underWay);
-                if (underWay == Importer.BatchesInFlight)
+                most = Math.Max(most, ++inProgress);
+                if (inProgress == Importer.BatchesInFlight)
                     full.SetResult();
                 await full.Task;
-                underWay--;
+                inProgress--;
             },
             (_, _) => { }
         );
@@ -78,7 +78,7 @@ public class ImporterTests
         var importer = new Importer(
             (batch, cancellation) =>
                 batch.Any(l => Encoding.UTF8.GetString(l.Key) == "k03000")
-                    ? Task.FromException(new TimeoutException("no answer"))
+                    ? Task.FromException(new TimeoutException("no response"))
                     : PutAsync(batch, cancellation),
             (_, _) => { }
         );

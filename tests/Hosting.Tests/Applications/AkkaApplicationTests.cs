@@ -53,7 +53,7 @@ public sealed class AkkaApplicationTests : IDisposable
         Assert.Equal(without, await RunShopAsync(_ => { }, akka => akka.WithTikv(_application.Place), UseNodeAsync));
         Assert.Equal(
             without,
-            await RunShopAsync(services => services.AddTiKvActors(_application.Place), _ => { }, UseNodeAsync)
+            await RunShopAsync(services => services.AddTikvNode(_application.Place), _ => { }, UseNodeAsync)
         );
 
         static async Task UseNodeAsync(IHost host)
@@ -163,13 +163,13 @@ public sealed class AkkaApplicationTests : IDisposable
         List<string> seen = [];
         foreach (var message in new object[] { new Order("pear", 3), new Payment(4.5m) })
         {
-            var answer = await other
+            var response = await other
                 .ActorSelection($"{seed}/user/ledger")
                 .Ask<Booked>(message, TestApplication.Timeout);
-            Assert.Equal(message.ToString(), answer.What);
+            Assert.Equal(message.ToString(), response.What);
             seen.Add(
                 $"{message.GetType().Name} by {system.Serialization.FindSerializerFor(message).GetType().Name}: "
-                    + $"{answer.Number}"
+                    + $"{response.Number}"
             );
         }
 

@@ -44,7 +44,7 @@ public sealed class CertificateRenewalTests : IAsyncLifetime
     }
 
     [Fact]
-    public async Task Client_names_its_expired_certificate_and_goes_on_with_a_renewed_one()
+    public async Task Client_names_its_expired_certificate_and_continues_with_a_renewed_one()
     {
         await using var client = await ConnectAsync(Issue(_root, "client", _shortLife));
         await client.Raw.PutAsync("key", "value");
@@ -176,12 +176,12 @@ public sealed class CertificateRenewalTests : IAsyncLifetime
     private async Task<TikvService> StartAsync(TikvTlsOptions tls, Action<TikvNodeOptions> place)
     {
         var host = _application.Build(services =>
-            services.AddTiKvActors(node =>
+            services.AddTikvNode(node =>
             {
                 place(node);
                 node.Settings = $$"""
                     tikv.tls { certificate-file = "{{tls.CertificateFile}}", key-file = "{{tls.KeyFile}}" }
-                    tikv.tls.authority-file = "{{tls.AuthorityFile}}"
+                    tikv.tls.ca-file = "{{tls.CaFile}}"
                     """;
             })
         );
@@ -201,7 +201,7 @@ public sealed class CertificateRenewalTests : IAsyncLifetime
         using var key = certificate.GetECDsaPrivateKey()!;
         var tls = new TikvTlsOptions
         {
-            AuthorityFile = _files.File("ca.pem"),
+            CaFile = _files.File("ca.pem"),
             CertificateFile = _files.File($"{name}.pem"),
             KeyFile = _files.File($"{name}.key"),
         };

@@ -10,8 +10,7 @@ namespace TiKvActors.Hosting.Tests.Applications;
 /// <summary>Tests relative paths in an application whose content root is not its working directory.</summary>
 public sealed class ContentRootTests : IDisposable
 {
-    private const string Certificates =
-        "tikv.tls { certificate-file = a.pem, key-file = a.pem, authority-file = a.pem }";
+    private const string Certificates = "tikv.tls { certificate-file = a.pem, key-file = a.pem, ca-file = a.pem }";
 
     private readonly TestApplication _application = new();
     private readonly TemporaryDirectory _root = new();
@@ -29,7 +28,7 @@ public sealed class ContentRootTests : IDisposable
     public async Task Node_keeps_its_data_under_the_content_root(string? directory, string settings)
     {
         using var host = Build(services =>
-            services.AddTiKvActors(node =>
+            services.AddTikvNode(node =>
             {
                 _application.Place(node);
                 node.DataDirectory = directory;
@@ -47,7 +46,7 @@ public sealed class ContentRootTests : IDisposable
         var name = $"data-{Guid.NewGuid()}";
         var real = Path.Combine(AppContext.BaseDirectory, name);
         StoreEngines.Open(real).Dispose();
-        using var host = Build(services => services.AddTiKvActors(Node(node => node.DataDirectory = name)));
+        using var host = Build(services => services.AddTikvNode(Node(node => node.DataDirectory = name)));
 
         var refusal = await Record.ExceptionAsync(() => host.StartAsync());
         Directory.Delete(real, recursive: true);
@@ -61,9 +60,9 @@ public sealed class ContentRootTests : IDisposable
     {
         Action<IServiceCollection>[] applications =
         [
-            services => services.AddTiKvActors(Node(node => node.Settings = Certificates)),
+            services => services.AddTikvNode(Node(node => node.Settings = Certificates)),
             services => services.AddAkka("shop", akka => akka.WithTikv(Node(node => node.Settings = Certificates))),
-            services => services.AddTiKvActors(Node(node => node.Client.Tls = new() { AuthorityFile = "a.pem" })),
+            services => services.AddTikvNode(Node(node => node.Client.Tls = new() { CaFile = "a.pem" })),
             services => services.AddTikvClient("pd:2379,tls.certificateFile=a.pem,tls.keyFile=a.pem"),
         ];
         await Assert.AllAsync(applications, async add =>

@@ -15,7 +15,7 @@ using LogLevel = Microsoft.Extensions.Logging.LogLevel;
 
 namespace TiKvActors.Hosting.Tests.Applications;
 
-/// <summary>Tests the lifetime of a node that <c>AddTiKvActors</c> has added.</summary>
+/// <summary>Tests the lifetime of a node that <c>AddTikvNode</c> has added.</summary>
 [Trait("Tier", "Full")]
 [Collection(nameof(Environment.ExitCode))]
 public sealed class EmbeddedNodeTests : IDisposable
@@ -35,7 +35,7 @@ public sealed class EmbeddedNodeTests : IDisposable
             var host = _application.Build(services =>
                 services
                     .AddHostedService<Diary>()
-                    .AddTiKvActors(_application.Place)
+                    .AddTikvNode(_application.Place)
                     .AddLogging(logging => logging.AddFilter("TiKvActors.Node.Akka", LogLevel.Debug))
             )
         )
@@ -58,7 +58,7 @@ public sealed class EmbeddedNodeTests : IDisposable
         Assert.DoesNotContain(_application.Log, entry =>
             entry is ("TiKvActors.Node" or "TiKvActors.Node.Akka", >= LogLevel.Error, _, _)
         );
-        using var again = _application.Build(services => services.AddTiKvActors(_application.Place));
+        using var again = _application.Build(services => services.AddTikvNode(_application.Place));
         await again.StartAsync();
         Assert.Equal(
             "started, stopped",
@@ -69,10 +69,10 @@ public sealed class EmbeddedNodeTests : IDisposable
     [Fact]
     public async Task Client_that_is_used_before_the_host_starts_starts_the_node()
     {
-        using (var unstarted = _application.Build(services => services.AddTiKvActors(_application.Place)))
+        using (var unstarted = _application.Build(services => services.AddTikvNode(_application.Place)))
             await unstarted.Services.GetRequiredService<TikvService>().Client.Raw.PutAsync("seed", "sown");
 
-        using var host = _application.Build(services => services.AddTiKvActors(_application.Place));
+        using var host = _application.Build(services => services.AddTikvNode(_application.Place));
         Assert.Equal("sown", await host.Services.GetRequiredService<ITikvClient>().Raw.GetStringAsync("seed"));
         await host.StartAsync();
         await host.StopAsync();
@@ -87,7 +87,7 @@ public sealed class EmbeddedNodeTests : IDisposable
         var port = defaultPort + _application.PortOffset;
         using var squatter = new TcpListener(IPAddress.Loopback, port);
         squatter.Start();
-        using var host = _application.Build(services => services.AddTiKvActors(_application.Place));
+        using var host = _application.Build(services => services.AddTikvNode(_application.Place));
         var refusal = await Assert.ThrowsAsync<PortInUseException>(() => host.StartAsync());
         Assert.Equal(
             $"port {port} on 127.0.0.1 is in use: stop the program that listens there, or change {option}",
@@ -103,7 +103,7 @@ public sealed class EmbeddedNodeTests : IDisposable
         var starting = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         var host = _application.Build(services =>
             services
-                .AddTiKvActors(_application.Place)
+                .AddTikvNode(_application.Place)
                 .Configure<TikvNodeOptions>(node =>
                     node.WithActors(
                         (_, _) =>
@@ -130,7 +130,7 @@ public sealed class EmbeddedNodeTests : IDisposable
     public async Task Start_logs_only_a_few_lines_besides_those_of_the_application()
     {
         using var host = _application.Build(services =>
-            services.AddTiKvActors(_application.Place).AddLogging(logging => logging.SetMinimumLevel(LogLevel.Debug))
+            services.AddTikvNode(_application.Place).AddLogging(logging => logging.SetMinimumLevel(LogLevel.Debug))
         );
         await host.StartAsync();
         var tikv = host.Services.GetRequiredService<TikvService>();
@@ -168,7 +168,7 @@ public sealed class EmbeddedNodeTests : IDisposable
         {
             using var host = _application.Build(services =>
                 services
-                    .AddTiKvActors(_application.Place)
+                    .AddTikvNode(_application.Place)
                     .Configure<TikvNodeOptions>(node =>
                         node.WithActors(
                             (system, client) =>
@@ -196,7 +196,7 @@ public sealed class EmbeddedNodeTests : IDisposable
     public async Task Health_check_says_what_a_node_without_its_cluster_lacks()
     {
         using var host = _application.Build(services =>
-            services.AddTiKvActors(node =>
+            services.AddTikvNode(node =>
             {
                 node.Roles = [TikvRoles.Client];
                 node.Port = 0;
@@ -223,7 +223,7 @@ public sealed class EmbeddedNodeTests : IDisposable
         string WithoutStorePort(string address) => address == store ? "127.0.0.1:1" : address;
         using var host = _application.Build(services =>
             services
-                .AddTiKvActors(_application.Place)
+                .AddTikvNode(_application.Place)
                 .Configure<TikvNodeOptions>(node =>
                 {
                     node.Client.TranslateAddress = WithoutStorePort;
@@ -276,7 +276,7 @@ public sealed class EmbeddedNodeTests : IDisposable
         var starts = 0;
         using var host = _application.Build(services =>
             services
-                .AddTiKvActors(_application.Place)
+                .AddTikvNode(_application.Place)
                 .Configure<TikvNodeOptions>(node =>
                     node.WithActors(
                         (_, _) => ++starts == 1 ? Task.CompletedTask : throw new InvalidDataException("no carts today")

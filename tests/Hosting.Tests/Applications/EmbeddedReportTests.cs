@@ -19,7 +19,7 @@ public sealed class EmbeddedReportTests : IDisposable
     [Fact]
     public async Task Node_keeps_its_records_over_a_restart_and_refuses_a_level_that_its_logger_drops()
     {
-        using var host = _application.Build(services => services.AddTiKvActors(_application.Place));
+        using var host = _application.Build(services => services.AddTikvNode(_application.Place));
         await host.StartAsync();
         var tikv = host.Services.GetRequiredService<TikvService>();
         await tikv.ReadyAsync().WaitAsync(TestApplication.Timeout);
@@ -58,7 +58,7 @@ public sealed class EmbeddedReportTests : IDisposable
     public async Task Node_without_a_store_and_without_its_cluster_reports()
     {
         using var host = _application.Build(services =>
-            services.AddTiKvActors(node =>
+            services.AddTikvNode(node =>
             {
                 node.Roles = [TikvRoles.Client];
                 node.Port = 0;

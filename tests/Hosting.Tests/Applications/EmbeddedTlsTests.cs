@@ -29,10 +29,10 @@ public sealed class EmbeddedTlsTests : IDisposable
     [Theory]
     [InlineData("127.0.0.1")]
     [InlineData("localhost")]
-    public async Task Node_serves_its_own_client_and_outsiders_with_a_certificate_of_its_authority(string hostName)
+    public async Task Node_serves_its_own_client_and_outsiders_with_a_certificate_of_its_CA(string hostName)
     {
         using var host = _application.Build(services =>
-            services.AddTiKvActors(node =>
+            services.AddTikvNode(node =>
             {
                 _application.Place(node);
                 node.AdvertisedHost = hostName;
@@ -52,7 +52,7 @@ public sealed class EmbeddedTlsTests : IDisposable
 
         var foreign = Issue(CertificateAuthority.Create("Elsewhere"), "stranger");
         var anonymous = new TikvTlsOptions();
-        anonymous.AuthorityFile = trusted.AuthorityFile;
+        anonymous.CaFile = trusted.CaFile;
         foreach (var tls in new[] { foreign, anonymous, null })
             await Assert.ThrowsAsync<ConnectionFailedException>(() =>
                 TikvClient.ConnectAsync(endpoint, new() { Tls = tls })
@@ -138,7 +138,7 @@ public sealed class EmbeddedTlsTests : IDisposable
 
         IHost Member(TestApplication application, string settings, ConcurrentQueue<IActorRef> regions) =>
             application.Build(services =>
-                services.AddTiKvActors(node =>
+                services.AddTikvNode(node =>
                 {
                     application.Place(node);
                     node.Join = [$"127.0.0.1:{2551 + _application.PortOffset}", $"127.0.0.1:{2551 + other.PortOffset}"];
@@ -179,7 +179,7 @@ public sealed class EmbeddedTlsTests : IDisposable
     [InlineData("akka.remote.helios.tcp", "{ enable-ssl = off }")]
     [InlineData("akka.remote.enabled-transports", "[akka.remote.dot-netty.tcp, other], other.hostname = localhost")]
     [InlineData("akka.actor.serialization-settings.akka-misc.manifests", "[\"*\"]")]
-    [InlineData("tikv.tls.authority-file", "other.pem")]
+    [InlineData("tikv.tls.ca-file", "other.pem")]
     [InlineData("tikv.grpc.host", "localhost")]
     public Task Later_setting_that_bypasses_the_checked_ones_is_refused(string name, string value) =>
         RefusedAsync(name, akka => akka.AddHocon($"{name} = {value}", HoconAddMode.Prepend));
@@ -205,7 +205,7 @@ public sealed class EmbeddedTlsTests : IDisposable
         var tls = Issue(_authority, name, host);
         return $$"""
             tikv.tls { certificate-file = "{{tls.CertificateFile}}", key-file = "{{tls.KeyFile}}" }
-            tikv.tls.authority-file = "{{tls.AuthorityFile}}"
+            tikv.tls.ca-file = "{{tls.CaFile}}"
             """;
     }
 
@@ -216,7 +216,7 @@ public sealed class EmbeddedTlsTests : IDisposable
         using var key = certificate.GetECDsaPrivateKey()!;
         return new TikvTlsOptions
         {
-            AuthorityFile = Write($"{name}-authority.pem", _authority.Pem),
+            CaFile = Write($"{name}-authority.pem", _authority.Pem),
             CertificateFile = Write($"{name}.pem", certificate.ExportCertificatePem()),
             KeyFile = Write($"{name}.key", key.ExportPkcs8PrivateKeyPem()),
         };

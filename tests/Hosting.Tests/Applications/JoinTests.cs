@@ -55,7 +55,7 @@ public sealed class JoinTests
         var hosts = applications
             .Select(application =>
                 application.Build(services =>
-                    services.AddTiKvActors(node =>
+                    services.AddTikvNode(node =>
                     {
                         application.Place(node);
                         node.JoinService = "shop";

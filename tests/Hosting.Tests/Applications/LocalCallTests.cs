@@ -9,7 +9,7 @@ namespace TiKvActors.Hosting.Tests.Applications;
 public class LocalCallTests
 {
     [Fact]
-    public async Task Write_whose_answer_is_lost_is_undetermined()
+    public async Task Write_whose_response_is_lost_is_undetermined()
     {
         await using var cluster = await StartAsync(node =>
         {

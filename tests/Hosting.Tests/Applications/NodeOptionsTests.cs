@@ -20,7 +20,7 @@ public sealed class NodeOptionsTests : IDisposable
     public void Configured_roles_replace_the_default(string roles)
     {
         using var services = new ServiceCollection()
-            .AddTiKvActors(Section($"{roles};Port=7;Client:CallTimeout=00:00:05"), node => node.Port++)
+            .AddTikvNode(Section($"{roles};Port=7;Client:CallTimeout=00:00:05"), node => node.Port++)
             .BuildServiceProvider();
         var options = services.GetRequiredService<IOptions<TikvNodeOptions>>().Value;
         Assert.Equal([TikvRoles.Store], options.Roles);
@@ -39,7 +39,7 @@ public sealed class NodeOptionsTests : IDisposable
     [InlineData("DataDirectory=d;Roles=pd,client", "the roles \"client,pd\"")]
     [InlineData("DataDirectory=d;Roles=store", "Join is empty")]
     [InlineData("DataDirectory=d;Join=a", "not host:port")]
-    [InlineData("DataDirectory=d;Join=a:1;JoinService=shop", "exclude each other")]
+    [InlineData("DataDirectory=d;Join=a:1;JoinService=shop", "are mutually exclusive")]
     [InlineData("DataDirectory=d;JoinService=shop", "akka.discovery.method")]
     [InlineData("DataDirectory=d;ApiMode=v3", "\"v3\" is unknown")]
     [InlineData("DataDirectory=d;Client:Endpoints=a:1", "Client.Endpoints")]
@@ -53,7 +53,7 @@ public sealed class NodeOptionsTests : IDisposable
     [InlineData("DataDirectory=d;Settings=tikv.grpc.enabled = off", "tikv.grpc.enabled must be on")]
     public async Task Host_does_not_start_with_an_invalid_option(string settings, string named)
     {
-        await RefusedAsync(named, services => services.AddTiKvActors(Section(settings)));
+        await RefusedAsync(named, services => services.AddTikvNode(Section(settings)));
         await RefusedAsync(named, services => services.AddAkka("shop", akka => akka.WithTikv(Section(settings))));
     }
 
@@ -64,13 +64,13 @@ public sealed class NodeOptionsTests : IDisposable
             services.AddAkka("shop", akka => akka.WithTikv(Somewhere).WithTikv(Somewhere))
         );
         await RefusedAsync("already has a node", services =>
-            services.AddTiKvActors(Somewhere).AddAkka("shop", akka => akka.WithTikv(Somewhere))
+            services.AddTikvNode(Somewhere).AddAkka("shop", akka => akka.WithTikv(Somewhere))
         );
         await RefusedAsync("already has a node", services =>
-            services.AddAkka("shop", akka => akka.WithTikv(Somewhere)).AddTiKvActors(Somewhere)
+            services.AddAkka("shop", akka => akka.WithTikv(Somewhere)).AddTikvNode(Somewhere)
         );
         var second = Assert.Throws<ConfigurationException>(() =>
-            new ServiceCollection().AddTiKvActors(Somewhere).AddTiKvActors(Somewhere)
+            new ServiceCollection().AddTikvNode(Somewhere).AddTikvNode(Somewhere)
         );
         Assert.Contains("already has a node", second.Message, StringComparison.Ordinal);
     }
@@ -87,7 +87,7 @@ public sealed class NodeOptionsTests : IDisposable
     public async Task Node_that_was_stopped_does_not_start_any_more()
     {
         TikvService node;
-        await using (var services = new ServiceCollection().AddTiKvActors(Somewhere).BuildServiceProvider())
+        await using (var services = new ServiceCollection().AddTikvNode(Somewhere).BuildServiceProvider())
             node = services.GetRequiredService<TikvService>();
         await Assert.ThrowsAsync<InvalidOperationException>(node.StartAsync);
     }
@@ -95,7 +95,7 @@ public sealed class NodeOptionsTests : IDisposable
     [Fact]
     public void Container_gives_out_the_client_before_the_node_starts_and_can_be_disposed_of()
     {
-        using var services = new ServiceCollection().AddTiKvActors(Somewhere).BuildServiceProvider();
+        using var services = new ServiceCollection().AddTikvNode(Somewhere).BuildServiceProvider();
         Assert.Same(services.GetRequiredService<TikvService>().Client, services.GetRequiredService<ITikvClient>());
         Assert.Throws<InvalidOperationException>(() => services.GetRequiredService<TikvService>().System);
     }

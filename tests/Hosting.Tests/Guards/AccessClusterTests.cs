@@ -20,20 +20,20 @@ public sealed class AccessClusterTests
             "the store has saved a policy"
         );
         await TypeAsync(cluster, "stop 3", "stopped");
-        Assert.Contains("no answer from", await cluster.RunAsync("admin", 0, "ctl user remove guest"));
+        Assert.Contains("no response from", await cluster.RunAsync("admin", 0, "ctl user remove guest"));
         await TypeAsync(cluster, "stop 2", "stopped");
         await TypeAsync(cluster, "stop 1", "stopped");
         File.Delete(cluster.FileOf("store-2", "access"));
 
         await cluster.Playground.TypeAsync("start 2\nstart 3");
-        await AnswersAsync(cluster, node: 3, "shop", 403);
-        await AnswersAsync(cluster, node: 3, "guest", 200);
-        await AnswersAsync(cluster, node: 2, "monitor", 503);
-        await AnswersAsync(cluster, node: 2, "node", 200);
+        await RespondsAsync(cluster, node: 3, "shop", 403);
+        await RespondsAsync(cluster, node: 3, "guest", 200);
+        await RespondsAsync(cluster, node: 2, "monitor", 503);
+        await RespondsAsync(cluster, node: 2, "node", 200);
 
         await cluster.Playground.TypeAsync("start 1");
-        await AnswersAsync(cluster, node: 3, "guest", 403);
-        await AnswersAsync(cluster, node: 2, "monitor", 200);
+        await RespondsAsync(cluster, node: 3, "guest", 403);
+        await RespondsAsync(cluster, node: 2, "monitor", 200);
     }
 
     /// <summary>The node that stays runs PD itself, which must not confirm the grants without a majority.</summary>
@@ -49,7 +49,7 @@ public sealed class AccessClusterTests
         await TypeAsync(cluster, "stop 3", "stopped");
         await TypeAsync(cluster, "stop 2", "stopped");
 
-        await AnswersAsync(cluster, node: 1, "monitor", 503);
+        await RespondsAsync(cluster, node: 1, "monitor", 503);
         var end = await Assert.ThrowsAsync<RpcException>(async () =>
             await stream.ResponseStream.ReadAllAsync().CountAsync()
         );
@@ -58,15 +58,15 @@ public sealed class AccessClusterTests
 
         await TypeAsync(cluster, "stop 1", "stopped");
         await cluster.Playground.TypeAsync("start 1");
-        await AnswersAsync(cluster, node: 1, "node", 200);
+        await RespondsAsync(cluster, node: 1, "node", 200);
         Assert.Equal(503, (int)(await cluster.Http("monitor", Ports.Management).GetAsync("/config")).StatusCode);
 
         await cluster.Playground.TypeAsync("start 2\nstart 3");
-        await AnswersAsync(cluster, node: 1, "monitor", 200);
+        await RespondsAsync(cluster, node: 1, "monitor", 200);
     }
 
     [Fact]
-    public async Task Store_that_founds_a_new_PD_gives_it_the_grants()
+    public async Task Store_that_bootstraps_a_new_PD_gives_it_the_grants()
     {
         await using var cluster = await SecuredCluster.StartAsync("--stores 3 --pds 1");
         await cluster.Playground.TerminateAsync();
@@ -98,7 +98,7 @@ public sealed class AccessClusterTests
         await using var cluster = await SecuredCluster.StartAsync("--stores 1");
         await cluster.Playground.TerminateAsync();
         Directory.Delete(cluster.FileOf("store-1", "audit"), recursive: true);
-        await File.WriteAllTextAsync(cluster.FileOf("store-1", "audit"), "not a folder");
+        await File.WriteAllTextAsync(cluster.FileOf("store-1", "audit"), "not a directory");
 
         await using var plaintext = await PlaygroundProcess.StartAsync(
             $"--stores 1 --data {cluster.FileOf()}",
@@ -146,17 +146,17 @@ public sealed class AccessClusterTests
             || !Assert.IsType<ServerErrorException>(refusal).Message.Contains("size limit of 4 MiB");
     }
 
-    private static async Task TypeAsync(SecuredCluster cluster, string command, string answer)
+    private static async Task TypeAsync(SecuredCluster cluster, string command, string response)
     {
         var before = cluster.Playground.Output.Length;
         await cluster.Playground.TypeAsync(command);
         await Eventually.TrueAsync(
-            () => cluster.Playground.Output[before..].Contains(answer),
+            () => cluster.Playground.Output[before..].Contains(response),
             () => cluster.Playground.Output
         );
     }
 
-    private static Task AnswersAsync(SecuredCluster cluster, int node, string user, int status)
+    private static Task RespondsAsync(SecuredCluster cluster, int node, string user, int status)
     {
         var http = cluster.Http(user, Ports.Management + node - 1);
         return Eventually.TrueAsync(

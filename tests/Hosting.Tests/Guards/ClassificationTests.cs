@@ -41,7 +41,7 @@ public sealed class ClassificationTests(SecuredCluster cluster)
 
     [Fact]
     public void Every_call_is_classified() =>
-        Assert.Empty(Methods.Where(method => LevelOf(method) == Level.Node).Select(PathOf));
+        Assert.Empty(Methods.Where(method => LevelOf(method) == AccessLevel.Node).Select(PathOf));
 
     [Fact]
     public void Call_that_is_not_classified_is_refused_even_to_an_administrator()
@@ -50,7 +50,10 @@ public sealed class ClassificationTests(SecuredCluster cluster)
         var rules = new AccessRules(new AccessPolicy { IsEnabled = true, Grants = { grant } });
 
         Assert.False(
-            rules.Allow(new Caller(CallerKind.User, "ada"), CallRules.Of("/pdpb.PD/Invented", request: null).Level)
+            rules.Allow(
+                new Caller(CallerKind.User, "ada"),
+                CallRules.Of("/pdpb.PD/Invented", request: null).AccessLevel
+            )
         );
     }
 
@@ -58,7 +61,7 @@ public sealed class ClassificationTests(SecuredCluster cluster)
     public void Every_key_of_a_request_counts_for_its_keyspace()
     {
         var types = Methods
-            .Where(method => LevelOf(method) is Level.Read or Level.Write)
+            .Where(method => LevelOf(method) is AccessLevel.Read or AccessLevel.Write)
             .Select(method => method.InputType);
         foreach (var type in types)
         {
@@ -96,20 +99,20 @@ public sealed class ClassificationTests(SecuredCluster cluster)
                 if (
                     (LevelOf(method), user)
                     is
-                        (Level.Anyone, _)
+                        (AccessLevel.Anyone, _)
                         or
-                        (Level.User, not "stranger")
+                        (AccessLevel.User, not "stranger")
                         or
-                        (Level.Monitor, "monitor")
+                        (AccessLevel.Monitor, "monitor")
                 )
                     continue;
                 var request = method.InputType.Parser.ParseFrom(ByteString.Empty);
                 if (request is IRegionRequest)
                     ((IRegionRequest)(request = Fill(method.InputType, _ => Key('x', 1, "k")))).Context = context;
-                var answer = await CallAsync(invoker, method, request);
+                var response = await CallAsync(invoker, method, request);
                 Assert.True(
-                    answer.Contains("permission denied", StringComparison.Ordinal),
-                    $"{PathOf(method)}: {answer}"
+                    response.Contains("permission denied", StringComparison.Ordinal),
+                    $"{PathOf(method)}: {response}"
                 );
                 called++;
             }
@@ -120,10 +123,10 @@ public sealed class ClassificationTests(SecuredCluster cluster)
 
     private static string PathOf(MethodDescriptor method) => $"/{method.Service.FullName}/{method.Name}";
 
-    private static Level LevelOf(MethodDescriptor method) =>
+    private static AccessLevel LevelOf(MethodDescriptor method) =>
         method.InputType.Parser.ParseFrom(ByteString.Empty) is IRegionRequest request
-            ? StoreRequest.Of(request, hasKeyspaces: true).Level
-            : CallRules.Of(PathOf(method), request: null).Level;
+            ? StoreRequest.Of(request, hasKeyspaces: true).AccessLevel
+            : CallRules.Of(PathOf(method), request: null).AccessLevel;
 
     /// <summary>Creates a message with a key in each field of bytes, also in nested messages.</summary>
     private static IMessage Fill(MessageDescriptor type, Func<string, ByteString> key)

@@ -12,7 +12,7 @@ public sealed class InternalFieldTests(SecuredCluster cluster)
 {
     [Theory]
     [InlineData(RequestSender.Node)]
-    [InlineData(RequestSender.RoutedPart)]
+    [InlineData(RequestSender.LocalSubrequest)]
     public async Task Request_counts_whatever_sender_it_claims(RequestSender sender)
     {
         var request = new RawBatchGetRequest
@@ -42,7 +42,7 @@ public sealed class InternalFieldTests(SecuredCluster cluster)
     public void Request_cannot_raise_the_limit_for_its_response()
     {
         var request = new RawScanRequest { Context = new Context { MaxResponseBytes = uint.MaxValue } };
-        new StoreCallRules(maxResponseBytes: 1000, new Redirections(TimeProvider.System)).Prepare(
+        new StoreCallLimits(maxResponseBytes: 1000, new LeaderRedirectTracker(TimeProvider.System)).Prepare(
             request,
             timeLeft: null
         );

@@ -108,7 +108,7 @@ public sealed class SecuredCluster : IAsyncLifetime, IAsyncDisposable
             "--endpoint",
             Playground.Endpoints,
             "--cacert",
-            tls.AuthorityFile!,
+            tls.CaFile!,
             "--cert",
             tls.CertificateFile!,
             "--key",
@@ -147,12 +147,12 @@ public sealed class SecuredCluster : IAsyncLifetime, IAsyncDisposable
 
     private TikvTlsOptions TlsOf(string user)
     {
-        var folder = new CertificateFolder(FileOf("certs"));
+        var folder = new CertificateDirectory(FileOf("certs"));
         if (!folder.Has(user))
             folder.Issue(user, [], TimeSpan.FromDays(365));
         return new TikvTlsOptions
         {
-            AuthorityFile = folder.CertificateFile(CertificateFolder.Authority),
+            CaFile = folder.CertificateFile(CertificateDirectory.Ca),
             CertificateFile = folder.CertificateFile(user),
             KeyFile = folder.KeyFile(user),
         };

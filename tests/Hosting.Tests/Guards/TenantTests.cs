@@ -76,7 +76,7 @@ public sealed class TenantTests(SecuredCluster cluster)
     }
 
     [Fact]
-    public async Task Stream_answers_each_request_by_its_keys_and_goes_on_after_a_refusal()
+    public async Task Stream_answers_each_request_by_its_keys_and_continues_after_a_refusal()
     {
         var forged = await cluster.ContextAsync(Key('r', 2));
         forged.KeyspaceId = 1;
@@ -129,13 +129,13 @@ public sealed class TenantTests(SecuredCluster cluster)
         );
         await stream.RequestStream.CompleteAsync();
 
-        var answers = await stream
+        var responses = await stream
             .ResponseStream.ReadAllAsync()
             .SelectMany(batch => batch.RequestIds.Zip(batch.Responses))
             .ToListAsync();
         Assert.Equal(
             [true, false, true, true, true, false, true],
-            answers.OrderBy(answer => answer.First).Select(answer => $"{answer.Second}".Contains("permission denied"))
+            responses.OrderBy(reply => reply.First).Select(reply => $"{reply.Second}".Contains("permission denied"))
         );
     }
 
@@ -509,13 +509,13 @@ public sealed class TenantTests(SecuredCluster cluster)
     {
         await cluster.RunAsync("admin", 0, "ctl keyspace create audited");
         await Assert.ThrowsAsync<ServerErrorException>(() =>
-            cluster.Admin.Admin.Feeds.CreateAsync(
-                new Feed { Name = "?", Location = "s3://ada:hunter2@bucket/?token=hunter2" }
+            cluster.Admin.Admin.LogBackups.CreateAsync(
+                new LogBackupTask { Name = "?", Location = "s3://ada:hunter2@bucket/?token=hunter2" }
             )
         );
         await Assert.ThrowsAsync<ServerErrorException>(() =>
-            cluster.Admin.Admin.Feeds.CreateAsync(
-                new Feed
+            cluster.Admin.Admin.LogBackups.CreateAsync(
+                new LogBackupTask
                 {
                     Name = "?",
                     Location = "/backups",
@@ -530,7 +530,7 @@ public sealed class TenantTests(SecuredCluster cluster)
         await cluster.RunAsync("intruder", 1, "ctl keyspace create stolen");
 
         await HasLineAsync("changes", "\"name\":\"admin\"", "/CreateKeyspace", "audited", "\"outcome\":\"done\"");
-        await HasLineAsync("changes", "/CreateFeed", "failed: ");
+        await HasLineAsync("changes", "/CreateLogBackup", "failed: ");
         await HasLineAsync("changes", "POST /pd/api/v2/keyspaces", """{\"name\":\"padded\"}""");
         await HasLineAsync("refusals", "\"address\":\"127.0.0.1\"", "user intruder has no grants");
         Assert.DoesNotContain("hunter2", await ReadAsync("changes"));

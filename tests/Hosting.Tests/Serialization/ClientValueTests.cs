@@ -72,7 +72,7 @@ public sealed class ClientValueTests(HyperionTests.Node node) : IClassFixture<Hy
         new AccessInfo(true, ListOf(_grant), ListOf(_limits)),
         new KeyspaceInfo(1, "shop", KeyspaceState.Disabled, _time),
         new SitePlan(ListOf("a"), "a", SurvivalGoal.Node, 3) { Keyspace = "shop" },
-        new Feed { Name = "log", Location = "s3://logs" },
+        new LogBackupTask { Name = "log", Location = "s3://logs" },
         new BackupSchedule
         {
             Name = "daily",
@@ -150,7 +150,7 @@ public sealed class ClientValueTests(HyperionTests.Node node) : IClassFixture<Hy
             new ClusterClock(new(), 1),
             new ScheduledBackup(new()),
             new BackupScheduleInfo(new() { Record = new() { Spec = new() } }),
-            new FeedInfo(
+            new LogBackupTaskInfo(
                 new()
                 {
                     Record = new() { Spec = new(), Progress = new() },

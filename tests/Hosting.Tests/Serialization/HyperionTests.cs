@@ -180,8 +180,8 @@ public sealed class HyperionTests(HyperionTests.Node node) : IClassFixture<Hyper
     [InlineData(typeof(IShape), "not a concrete type")]
     [InlineData(typeof(object), "not a concrete type")]
     [InlineData(typeof(PoisonPill), "not a concrete type")]
-    public void Allow_refuses_a_type_that_could_hold_more_than_data(Type type, string why) =>
-        Assert.Contains(why, Assert.Throws<ArgumentException>(() => TikvHyperion.Allow(type)).Message);
+    public void Allow_refuses_a_type_that_could_hold_more_than_data(Type type, string reason) =>
+        Assert.Contains(reason, Assert.Throws<ArgumentException>(() => TikvHyperion.Allow(type)).Message);
 
     [Theory]
     [InlineData("")]
@@ -203,7 +203,7 @@ public sealed class HyperionTests(HyperionTests.Node node) : IClassFixture<Hyper
     {
         var config = Remote("akka.remote.dot-netty.tcp { hostname = \"0.0.0.0\", enable-ssl = on }")
             .WithFallback(_system.Settings.Config);
-        Assert.Null(Record.Exception(() => PortSecurity.CheckNoStrangers(new Settings(null, config), "Hyperion")));
+        Assert.Null(Record.Exception(() => PortSecurity.CheckPortIsTrusted(new Settings(null, config), "Hyperion")));
     }
 
     [Fact]

@@ -135,7 +135,7 @@ public sealed class AdministrationTests(AdministrationTests.Cluster cluster)
     private static IHost Application(TikvNodeOptions options)
     {
         var builder = new HostApplicationBuilder(new HostApplicationBuilderSettings { DisableDefaults = true });
-        builder.Services.AddSingleton(Options.Create(options)).AddTiKvActors(_ => { });
+        builder.Services.AddSingleton(Options.Create(options)).AddTikvNode(_ => { });
         return builder.Build();
     }
 

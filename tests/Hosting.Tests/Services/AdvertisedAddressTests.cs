@@ -157,7 +157,11 @@ public sealed class AdvertisedAddressTests : IAsyncLifetime
     /// <summary>Forwards a new port of this machine to a port of a node, and returns the new port.</summary>
     private int Map(int port)
     {
-        _relays.Add(new StoreRelay(new Network(), store: 1, _offset + port, _ => Task.FromResult<Party?>(null)));
+        _relays.Add(
+            new StoreRelay(new SimulatedNetwork(), store: 1, _offset + port, _ =>
+                Task.FromResult<NetworkEndpoint?>(null)
+            )
+        );
         return _relays[^1].Port;
     }
 

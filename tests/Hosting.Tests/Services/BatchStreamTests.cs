@@ -25,7 +25,7 @@ public sealed class BatchStreamTests : IAsyncLifetime
     public Task DisposeAsync() => _system.Terminate();
 
     [Fact]
-    public async Task Unread_answers_are_bounded_in_bytes_and_none_is_lost()
+    public async Task Unread_responses_are_bounded_in_bytes_and_none_is_lost()
     {
         const int Gets = 300;
         var stream = new BatchStream(
@@ -118,14 +118,14 @@ public sealed class BatchStreamTests : IAsyncLifetime
                 IMessage response = batch.Requests[i].RawGet is null
                     ? new RawPutResponse()
                     : new RawGetResponse { Value = UnsafeByteOperations.UnsafeWrap(new byte[ValueBytes]) };
-                var answer = new BatchCommandsResponse
+                var reply = new BatchCommandsResponse
                 {
                     RequestIds = { batch.RequestIds[i] },
                     Responses = { BatchCommandsCases.ToResponse(response) },
                 };
                 Sender.Tell(
                     new MeteredResponses(
-                        answer,
+                        reply,
                         response is RawGetResponse && memory.TryTake(ValueBytes) ? ValueBytes : 0
                     )
                 );

@@ -90,7 +90,7 @@ public sealed class ImportServiceTests(SharedPlayground cluster) : RowTestBase, 
     }
 
     [Fact]
-    public async Task Invalid_rows_are_refused_for_good_and_a_changed_region_is_not()
+    public async Task Invalid_rows_are_refused_permanently_and_a_changed_region_is_not()
     {
         var commitTs = await TimestampAsync();
         Assert.Contains("is not above", (await WriteAsync(Leader, commitTs, "k2=1", "k1=1")).Error.Message);
@@ -151,11 +151,11 @@ public sealed class ImportServiceTests(SharedPlayground cluster) : RowTestBase, 
             },
         };
         using var http = new HttpClient();
-        using var answer = await http.PostAsJsonAsync(
+        using var response = await http.PostAsJsonAsync(
             $"http://{cluster.Endpoint}/pd/api/v1/config/region-label/rule",
             rule
         );
-        answer.EnsureSuccessStatusCode();
+        response.EnsureSuccessStatusCode();
     }
 
     private ByteString KeyOf(string key) => ByteString.CopyFrom([.. _prefix, .. ByteString.CopyFromUtf8(key)]);

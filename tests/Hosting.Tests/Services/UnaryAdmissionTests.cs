@@ -21,7 +21,7 @@ public sealed class UnaryAdmissionTests
     [Fact]
     public async Task Large_call_is_busy_until_the_earlier_one_is_answered_while_small_ones_pass()
     {
-        using var turns = new LargeMessages(LargeBytes, new VirtualTime());
+        using var turns = new LargeMessageLimiter(LargeBytes, new VirtualTime());
         var store = new SlowStore();
         await using var server = await GrpcServer.StartAsync(
             new GrpcSettings("127.0.0.1", 0) { LargeCalls = turns },
@@ -58,7 +58,7 @@ public sealed class UnaryAdmissionTests
     [InlineData("stranger", false)]
     public async Task Large_call_takes_a_turn_only_if_its_caller_has_a_grant(string user, bool takesTurn)
     {
-        using var turns = new LargeMessages(LargeBytes, new VirtualTime());
+        using var turns = new LargeMessageLimiter(LargeBytes, new VirtualTime());
         await using var access = new NodeAccess(
             () => throw new InvalidOperationException("the test has no actor system"),
             directory: "",
@@ -67,7 +67,7 @@ public sealed class UnaryAdmissionTests
         );
         var grant = new Grant { User = "shop", Privilege = Grant.Types.Privilege.Write };
         access.Learn(new AccessPolicy { IsEnabled = true, Grants = { grant } });
-        var header = new byte[LargeMessages.HeaderBytes];
+        var header = new byte[LargeMessageLimiter.HeaderBytes];
         BinaryPrimitives.WriteInt32BigEndian(header.AsSpan(1), LargeBytes);
         var call = new DefaultHttpContext();
         call.Request.Path = "/tikvpb.Tikv/RawPut";

@@ -106,7 +106,7 @@ public sealed class SessionBankTests(ITestOutputHelper print)
     /// <returns>Whether the transfer was committed.</returns>
     private async Task<bool> TransferAsync(Random random, int from, int to, long amount)
     {
-        var question = new TxnOutcomeRequest();
+        var query = new TxnOutcomeRequest();
         try
         {
             var begun = await AskAsync<TxnBeginResponse>(
@@ -132,8 +132,8 @@ public sealed class SessionBankTests(ITestOutputHelper print)
             );
             if (put.Error is not null)
                 return false;
-            question.StartTimestamp = put.StartTimestamp;
-            question.PrimaryKey = put.PrimaryKey;
+            query.StartTimestamp = put.StartTimestamp;
+            query.PrimaryKey = put.PrimaryKey;
             var timeout = random.Next(8) == 0 ? TimeSpan.FromMilliseconds(random.Next(1, 10)) : _timeout;
             var commit = await AskAsync<TxnCommitResponse>(
                 random,
@@ -143,7 +143,7 @@ public sealed class SessionBankTests(ITestOutputHelper print)
             if (commit.Error is not { Kind: Kind.Undetermined })
                 return commit.Error is null;
         }
-        catch (AskTimeoutException) when (question.PrimaryKey.IsEmpty)
+        catch (AskTimeoutException) when (query.PrimaryKey.IsEmpty)
         {
             return false;
         }
@@ -154,17 +154,17 @@ public sealed class SessionBankTests(ITestOutputHelper print)
 
         Interlocked.Increment(ref _asked);
         var outcome = await Eventually.NotNullAsync(
-            () => TryAskAsync(random, question),
-            $"the outcome of {question.StartTimestamp} is told"
+            () => TryAskAsync(random, query),
+            $"the outcome of {query.StartTimestamp} is told"
         );
         return outcome.CommitTimestamp > 0;
     }
 
-    private async Task<TxnOutcomeResponse?> TryAskAsync(Random random, TxnOutcomeRequest question)
+    private async Task<TxnOutcomeResponse?> TryAskAsync(Random random, TxnOutcomeRequest query)
     {
         try
         {
-            return await AskAsync<TxnOutcomeResponse>(random, question, _timeout) is { Error: null } outcome
+            return await AskAsync<TxnOutcomeResponse>(random, query, _timeout) is { Error: null } outcome
                 ? outcome
                 : null;
         }

@@ -34,7 +34,7 @@ internal sealed class SessionOwner
     /// <summary>
     /// The request for the outcome of the transaction, with the timestamp and primary key from the latest response.
     /// </summary>
-    public TxnOutcomeRequest Question { get; private set; } = new();
+    public TxnOutcomeRequest Request { get; private set; } = new();
 
     public async Task BeginAsync(TxnBeginRequest? begin = null) =>
         Session = Done(await AskAsync<TxnBeginResponse>(begin ?? new())).Session;
@@ -66,7 +66,7 @@ internal sealed class SessionOwner
         if (response is ITxnSessionResponse { StartTimestamp: > 0 } ofSession)
         {
             Node = $"{node.Host}:{node.Port}";
-            Question = new TxnOutcomeRequest
+            Request = new TxnOutcomeRequest
             {
                 StartTimestamp = ofSession.StartTimestamp,
                 PrimaryKey = ofSession.PrimaryKey,

@@ -129,7 +129,7 @@ public sealed class SessionTests(ITestOutputHelper print) : IAsyncLifetime
         await idle.HearAsync<TxnGetResponse>();
         // The transaction commits now, because the next step may take longer than a session waits for its owner.
         await next.DoAsync<TxnCommitResponse>(new TxnCommitRequest());
-        await NothingIsRefusedForGoodAsync(leaving, owner.Question);
+        await NothingIsRefusedForGoodAsync(leaving, owner.Request);
         Assert.Equal(0, await _cluster[leaving].ExitAsync());
         Assert.Equal("yes", await ReadAsync("drained"));
         var left = await idle.AskAsync<TxnGetResponse>(new TxnGetRequest { Keys = { Bytes("drained") } });
@@ -156,13 +156,13 @@ public sealed class SessionTests(ITestOutputHelper print) : IAsyncLifetime
             _stranger,
             _cluster.AddressOf(Enumerable.Range(0, 3).First(n => n != dying && n != leaving))
         );
-        var committed = await OutcomeAsync(asking, done.Question);
-        Assert.True(committed > done.Question.StartTimestamp);
-        Assert.Equal(0ul, await OutcomeAsync(asking, half.Question));
+        var committed = await OutcomeAsync(asking, done.Request);
+        Assert.True(committed > done.Request.StartTimestamp);
+        Assert.Equal(0ul, await OutcomeAsync(asking, half.Request));
         await IsFreeAsync("many000");
         await blocker.DisposeAsync();
         Assert.Null(await ReadAsync("many000"));
-        Assert.Equal(committed, await OutcomeAsync(asking, done.Question));
+        Assert.Equal(committed, await OutcomeAsync(asking, done.Request));
     }
 
     /// <summary>
@@ -205,7 +205,7 @@ public sealed class SessionTests(ITestOutputHelper print) : IAsyncLifetime
         Assert.Null(await ReadAsync("account:ada"));
         var commit = await owner.DoAsync<TxnCommitResponse>(new TxnCommitRequest { Writes = 1 });
         Assert.Equal("150", await ReadAsync("account:ada"));
-        Assert.Equal(commit.CommitTimestamp, await OutcomeAsync(owner, owner.Question));
+        Assert.Equal(commit.CommitTimestamp, await OutcomeAsync(owner, owner.Request));
 
         // The owner does not wait for responses here: they come in the order of the requests.
         await owner.BeginAsync(new TxnBeginRequest { Pessimistic = true });
@@ -244,7 +244,7 @@ public sealed class SessionTests(ITestOutputHelper print) : IAsyncLifetime
         await owner.DoAsync<TxnPutResponse>(Put(("half", "1")));
         var commit = await owner.AskAsync<TxnCommitResponse>(new TxnCommitRequest { Writes = 2 });
         Assert.Equal(Kind.Aborted, commit.Error.Kind);
-        Assert.Equal(0ul, await OutcomeAsync(owner, owner.Question));
+        Assert.Equal(0ul, await OutcomeAsync(owner, owner.Request));
         Assert.Null(await ReadAsync("half"));
 
         // The error that ends a transaction is returned to all later requests.
@@ -330,9 +330,9 @@ public sealed class SessionTests(ITestOutputHelper print) : IAsyncLifetime
 
     private static string Shard(string id) => Node.Sessions.SessionIds.OnAnyNode(id).Split('-')[0];
 
-    private static async Task<ulong> OutcomeAsync(SessionOwner owner, TxnOutcomeRequest question)
+    private static async Task<ulong> OutcomeAsync(SessionOwner owner, TxnOutcomeRequest request)
     {
-        var outcome = await owner.AskAsync<TxnOutcomeResponse>(question.Clone());
+        var outcome = await owner.AskAsync<TxnOutcomeResponse>(request.Clone());
         Assert.Null(outcome.Error);
         return outcome.CommitTimestamp;
     }

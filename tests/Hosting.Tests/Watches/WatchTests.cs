@@ -103,7 +103,7 @@ public sealed class WatchTests(SharedPlayground cluster) : RowTestBase
         await using var watch = await TestWatch.BeginAsync(client, before);
 
         await CommitAsync(client, ("b", "1"), ("z", "1"));
-        await EraseAsync(client, name, "a", "c");
+        await DestroyRangeAsync(client, name, "a", "c");
         await CommitAsync(client, ("b", "2"));
 
         Assert.Equal(["Put b 1", "Put z 1", "DeleteRange a c", "Put b 2"], await watch.CatchUpAsync(client));
@@ -240,8 +240,8 @@ public sealed class WatchTests(SharedPlayground cluster) : RowTestBase
     [InlineData(2, "--raw --ordered", "no versions")]
     [InlineData(2, "--from 9000000000000000000.0.0", "future")]
     [InlineData(1, "--from 5.0.77", "from cluster 77")]
-    public async Task Command_refuses_what_it_cannot_watch(int exitCode, string arguments, string why) =>
-        Assert.Contains(why, (await cluster.RunAsync(exitCode, ["watch", .. arguments.Split(' ')])).Error);
+    public async Task Command_refuses_what_it_cannot_watch(int exitCode, string arguments, string reason) =>
+        Assert.Contains(reason, (await cluster.RunAsync(exitCode, ["watch", .. arguments.Split(' ')])).Error);
 
     [Fact]
     public async Task Store_serves_a_client_that_knows_only_the_fields_of_TiKV()

@@ -191,7 +191,7 @@ public sealed class BackupSchedulerTests
         Assert.Contains("absolute", Add(s => s.KeyFile = "key"));
         Assert.Contains("not its value", Add(s => s.KeyVariable = new string('a', 64)));
         Assert.Contains(
-            "exists already",
+            "already exists",
             Add(s =>
             {
                 s.Name = "hourly";
@@ -262,7 +262,7 @@ public sealed class BackupSchedulerTests
         return order;
     }
 
-    private static string Started(IReadOnlyList<BackupOrder> orders) =>
+    private static string Started(IReadOnlyList<BackupDirective> orders) =>
         Assert.IsType<StartBackup>(Assert.Single(orders)).Name;
 
     /// <returns>The refusal, or null.</returns>
@@ -285,7 +285,7 @@ public sealed class BackupSchedulerTests
             ).Header.Error
         );
 
-    private IReadOnlyList<BackupOrder> After(int minutes = 0, int seconds = 0)
+    private IReadOnlyList<BackupDirective> After(int minutes = 0, int seconds = 0)
     {
         _pd.Time += TimeSpan.FromMinutes(minutes, seconds);
         _pd.Persist(_pd.State.Schedule(default, _pd.Wall, new Random(1)));

@@ -60,14 +60,14 @@ public sealed class ImportTests
     {
         Begin(1, "a", "b");
         Advance(Writing, commitTs: 7);
-        var import = Advance(Writing, commitTs: 8, pieces: 5).Import;
+        var import = Advance(Writing, commitTs: 8, chunks: 5).Import;
         Assert.Equal(
             (7ul, 5ul, 50ul, _pd.Wall),
-            (import.CommitTs, import.DonePieces, import.DoneBytes, import.ChangedAt)
+            (import.CommitTs, import.DoneChunks, import.DoneBytes, import.ChangedAt)
         );
         _pd.Restart(fromSnapshot);
         _pd.Time += TimeSpan.FromMinutes(1);
-        Assert.Equal(import, Advance(Writing, pieces: 3).Import);
+        Assert.Equal(import, Advance(Writing, chunks: 3).Import);
 
         Advance(Committed);
         Assert.All([End(), End(), Advance(Aborted)], r => Assert.True(r is { Header.Error: null, Import: null }));
@@ -116,7 +116,7 @@ public sealed class ImportTests
         Assert.Equal([order], OrdersAfter(1));
     }
 
-    private IReadOnlyList<BackupOrder> OrdersAfter(int seconds)
+    private IReadOnlyList<BackupDirective> OrdersAfter(int seconds)
     {
         _pd.Time += TimeSpan.FromSeconds(seconds);
         return _pd.State.TakeBackupOrders(_pd.Wall);
@@ -138,15 +138,15 @@ public sealed class ImportTests
         );
     }
 
-    private ImportResponse Advance(ImportState state, ulong commitTs = 7, ulong pieces = 0) =>
+    private ImportResponse Advance(ImportState state, ulong commitTs = 7, ulong chunks = 0) =>
         _pd.Ask<ImportResponse>(
             new AdvanceImportRequest
             {
                 Id = 1,
                 State = state,
                 CommitTs = commitTs,
-                DonePieces = pieces,
-                DoneBytes = pieces * 10,
+                DoneChunks = chunks,
+                DoneBytes = chunks * 10,
             }
         );
 

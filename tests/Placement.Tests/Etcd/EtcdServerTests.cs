@@ -76,8 +76,8 @@ public sealed class EtcdServerTests
     {
         _watches.Handle(WatchAll(), Header);
         Assert.Empty(Run(_watches.NextPoll()));
-        var answer = Run(Put("a"), Put("b"), Compact(3)).Single(a => a.Events is not null);
-        Assert.Equal(2, Assert.Single(_watches.Deliver(answer, _now)).Events.Count);
+        var reply = Run(Put("a"), Put("b"), Compact(3)).Single(a => a.Events is not null);
+        Assert.Equal(2, Assert.Single(_watches.Deliver(reply, _now)).Events.Count);
     }
 
     [Fact]
@@ -107,7 +107,7 @@ public sealed class EtcdServerTests
     {
         _watches.Handle(WatchAll(from: 4), Header);
         Run(_watches.NextPoll(), Put("a"));
-        _now += EventPoll.MaxWait;
+        _now += WatchEventPoll.MaxWait;
         Assert.Empty(_watches.Deliver(Assert.Single(Run()), _now));
         Run(Put("b"), Put("c"));
         Assert.Equal(Text("c"), Assert.Single(Assert.Single(Poll()).Events).Kv.Key);
@@ -146,10 +146,10 @@ public sealed class EtcdServerTests
     private List<EtcdResponse> Run(params EtcdRequest[] requests)
     {
         Assert.All(requests, request => Assert.Null(_server.Enqueue(0, request)));
-        var answers = new List<EtcdResponse>();
+        var responses = new List<EtcdResponse>();
         while (_server.TryBeginRound(_now, out _))
-            answers.AddRange(_server.EndRound(_now).Select(a => a.Response));
-        return answers;
+            responses.AddRange(_server.EndRound(_now).Select(a => a.Response));
+        return responses;
     }
 
     private void Wait(int seconds)

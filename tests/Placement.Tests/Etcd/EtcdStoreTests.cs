@@ -66,7 +66,7 @@ public sealed class EtcdStoreTests
     }
 
     [Fact]
-    public void Transaction_with_too_many_operations_or_too_large_an_answer_is_refused()
+    public void Transaction_with_too_many_operations_or_too_large_a_response_is_refused()
     {
         var store = NewStore(new EtcdConfig());
         store.Execute(Put("a", new string('x', 1 << 20)));

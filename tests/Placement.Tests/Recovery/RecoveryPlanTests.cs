@@ -43,8 +43,8 @@ public sealed partial class RecoveryPlanTests
                 $"recover "
                     + $"{region.Id}:{Range(region.StartKey, region.EndKey)}@{region.RegionEpoch.Version}.{region.RegionEpoch.ConfVer}\n"
             );
-        foreach (var region in plan.Regions.Where(r => plan.Heirs.ContainsKey(r.Id)))
-            output.Append($"the learner on store {plan.Heirs[region.Id]} takes over {region.Id}\n");
+        foreach (var region in plan.Regions.Where(r => plan.Successors.ContainsKey(r.Id)))
+            output.Append($"the learner on store {plan.Successors[region.Id]} takes over {region.Id}\n");
         foreach (var range in plan.LostRanges)
             output.Append($"lost {Range(range.StartKey, range.EndKey)}\n");
         foreach (var (store, region, kind) in plan.Leftovers)

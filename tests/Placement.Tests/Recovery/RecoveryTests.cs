@@ -29,7 +29,7 @@ public sealed class RecoveryTests
     public RecoveryTests()
     {
         _pd = New();
-        Persist(_pd.Start(Founding.New(Config, Cluster)));
+        Persist(_pd.Start(ClusterInitialization.New(Config, Cluster)));
         foreach (var id in new ulong[] { 1, 4, 5, 2, 3 })
             Assert.Null(
                 Ask<PutStoreResponse>(
@@ -56,7 +56,7 @@ public sealed class RecoveryTests
         Assert.Contains("store 1 may be alive", Refusal(1, 4), StringComparison.Ordinal);
         Assert.Contains("there is no store 9", Refusal(9), StringComparison.Ordinal);
         Assert.Contains("name the stores", Refusal(), StringComparison.Ordinal);
-        Assert.Contains("store 5 at host:5 is silent", Refusal(4), StringComparison.Ordinal);
+        Assert.Contains("store 5 at host:5 is unresponsive", Refusal(4), StringComparison.Ordinal);
         _now += TimeSpan.FromSeconds(20);
         Assert.Contains("no store would be left", Refusal(1, 2, 3, 4, 5), StringComparison.Ordinal);
         Assert.DoesNotContain(_journal.OfType<StoreTableChanged>(), e => e.Store.PhysicallyDestroyed);
@@ -100,8 +100,8 @@ public sealed class RecoveryTests
         Recover(confirmed: true, false, 4, 5);
         Restart();
 
-        Assert.Contains("unsafe recovery", _pd.Timeline.Read().WhyLost(before, 0));
-        Assert.Null(_pd.Timeline.Read().WhyLost(after, 0));
+        Assert.Contains("unsafe recovery", _pd.Timeline.Read().CheckInHistory(before, 0));
+        Assert.Null(_pd.Timeline.Read().CheckInHistory(after, 0));
     }
 
     [Fact]
@@ -117,10 +117,10 @@ public sealed class RecoveryTests
     [Fact]
     public void Remaining_peer_ignores_the_lost_stores_and_its_region_gets_a_leader()
     {
-        var answer = Until(_ => _ignoring.Count > 0, confirmed: true, false, 4, 5);
+        var response = Until(_ => _ignoring.Count > 0, confirmed: true, false, 4, 5);
         Assert.Equal((1ul, _region.Id, _region.RegionEpoch), Assert.Single(_ignoring));
         Assert.Equal(0ul, _minVersion);
-        Assert.Single(answer.Regions);
+        Assert.Single(response.Regions);
         // The lost stores cannot return.
         var returning = Ask<PutStoreResponse>(
             new PutStoreRequest
@@ -202,8 +202,8 @@ public sealed class RecoveryTests
     public void Lost_range_gets_one_empty_region()
     {
         _stores[1].Clear();
-        var answer = Until(a => a.WaitsForStoreIds.Count == 0, confirmed: true, false, 4, 5);
-        Assert.Equal([new Protocol.Pdpb.KeyRange()], answer.LostRanges);
+        var response = Until(a => a.WaitsForStoreIds.Count == 0, confirmed: true, false, 4, 5);
+        Assert.Equal([new Protocol.Pdpb.KeyRange()], response.LostRanges);
         Assert.Empty(_created);
 
         Until(_ => _created.Count > 0, confirmed: true, true, 4, 5);
@@ -344,7 +344,7 @@ public sealed class RecoveryTests
             _minVersion = region.MinVersion;
         }
 
-        _stores[id].RemoveAll(r => wanted.GivenUp.Any(p => p.RegionId == r.Id && p.Epoch.Equals(r.RegionEpoch)));
+        _stores[id].RemoveAll(r => wanted.PeersToAbandon.Any(p => p.RegionId == r.Id && p.Epoch.Equals(r.RegionEpoch)));
         _created.AddRange(wanted.Created.Select(r => (id, r)));
         if (_delay == TimeSpan.Zero)
             Report(id, wanted.Number);
@@ -384,10 +384,10 @@ public sealed class RecoveryTests
     private void Pass(TimeSpan time)
     {
         _now += time;
-        foreach (var (question, _) in _working.Where(w => w.Value <= _now).ToList())
+        foreach (var (query, _) in _working.Where(w => w.Value <= _now).ToList())
         {
-            _working.Remove(question);
-            Report(question.StoreId, question.Number);
+            _working.Remove(query);
+            Report(query.StoreId, query.Number);
         }
 
         foreach (var id in _stores.Keys)
@@ -411,10 +411,10 @@ public sealed class RecoveryTests
     {
         for (var i = 0; i < 100; i++)
         {
-            var answer = Recover(confirmed, fills, lost);
-            Assert.Null(answer.Header.Error);
-            if (isReached(answer))
-                return answer;
+            var response = Recover(confirmed, fills, lost);
+            Assert.Null(response.Header.Error);
+            if (isReached(response))
+                return response;
             Pass(TimeSpan.FromSeconds(0.5));
         }
 
@@ -462,6 +462,6 @@ public sealed class RecoveryTests
         _pd.ApplyPendingHeartbeats();
         foreach (var call in decision.Calls)
             Take(call);
-        return Assert.IsType<T>(decision.Answer);
+        return Assert.IsType<T>(decision.Response);
     }
 }

@@ -311,10 +311,10 @@ public sealed class AdministrationTests
             region 1 2 3 times=8
             """
         );
-        var answer = cluster.Ask<ScatterRegionResponse>(
+        var response = cluster.Ask<ScatterRegionResponse>(
             new ScatterRegionRequest { Header = cluster.Header, RegionsId = { cluster.RegionIds } }
         );
-        Assert.Equal(100ul, answer.FinishedPercentage);
+        Assert.Equal(100ul, response.FinishedPercentage);
         Assert.Equal("1:6 2:6 3:6 4:6", cluster.Peers);
         Assert.Equal("1:2 2:2 3:2 4:2", cluster.Leaders);
     }
@@ -344,9 +344,9 @@ public sealed class AdministrationTests
 
         ulong[] List(ListRegionsRequest request, bool hasMore = false)
         {
-            var answer = Ask<ListRegionsResponse>(request);
-            Assert.Equal(hasMore, answer.HasMore);
-            return [.. answer.Regions.Select(r => r.Region.Id)];
+            var response = Ask<ListRegionsResponse>(request);
+            Assert.Equal(hasMore, response.HasMore);
+            return [.. response.Regions.Select(r => r.Region.Id)];
         }
     }
 
@@ -408,16 +408,16 @@ public sealed class AdministrationTests
     {
         Add(new Scheduler { Name = "balance-leader" });
         Add(new Scheduler { Name = "balance-region" });
-        var why = Ask<ExplainRegionResponse>(new ExplainRegionRequest { RegionId = _cluster.RegionIds[1] });
+        var reason = Ask<ExplainRegionResponse>(new ExplainRegionRequest { RegionId = _cluster.RegionIds[1] });
         Assert.Equal(
             ["replicas", "merge-region", "balance-leader", "balance-region"],
-            why.Findings.Select(f => f.Kind)
+            reason.Findings.Select(f => f.Kind)
         );
-        Assert.Equal("the region has the replicas that it needs", why.Findings[0].Conclusion);
-        Assert.Equal("it has no voter of the region", why.Findings[2].Candidates[3].Obstacle);
-        Assert.Equal("", why.Findings[2].Candidates[1].Obstacle);
-        Assert.Equal(107, why.Findings[3].Candidates[0].Score);
-        Assert.Contains("it could move from store 1 to store 4", why.Findings[3].Conclusion);
+        Assert.Equal("the region has the replicas that it needs", reason.Findings[0].Conclusion);
+        Assert.Equal("it has no voter of the region", reason.Findings[2].Candidates[3].Blocker);
+        Assert.Equal("", reason.Findings[2].Candidates[1].Blocker);
+        Assert.Equal(107, reason.Findings[3].Candidates[0].Score);
+        Assert.Contains("it could move from store 1 to store 4", reason.Findings[3].Conclusion);
     }
 
     [Fact]
@@ -490,7 +490,7 @@ public sealed class AdministrationTests
     }
 
     [Fact]
-    public void Schedulers_are_added_paused_and_removed_for_good()
+    public void Schedulers_are_added_paused_and_removed_permanently()
     {
         Add(new Scheduler { Name = "evict-leader", StoreId = 1 });
         var balance = new Scheduler { Name = "balance-leader" };

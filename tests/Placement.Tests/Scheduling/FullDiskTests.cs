@@ -42,7 +42,7 @@ public sealed class FullDiskTests
         return cluster.Ask<AddOperatorResponse>(request).Header.Error?.Message;
     }
 
-    private static string Why(SimulatedCluster cluster, string kind) =>
+    private static string Explain(SimulatedCluster cluster, string kind) =>
         cluster
             .Ask<ExplainRegionResponse>(
                 new ExplainRegionRequest { Header = cluster.Header, RegionId = cluster.RegionIds[0] }
@@ -58,7 +58,7 @@ public sealed class FullDiskTests
         cluster.Kill(3);
         cluster.Run(TimeSpan.FromHours(1));
         Assert.Equal("1 2 3", cluster.Regions);
-        Assert.Contains(Reason, Why(cluster, "replicas"));
+        Assert.Contains(Reason, Explain(cluster, "replicas"));
         SetAvailable(cluster, 500);
         cluster.Run(TimeSpan.FromMinutes(1));
         Assert.Equal("1 2 4", cluster.Regions);
@@ -74,7 +74,7 @@ public sealed class FullDiskTests
         SetAvailable(cluster, 0);
         cluster.Run(TimeSpan.FromMinutes(1));
         Assert.Empty(cluster.Operators);
-        Assert.Contains(Reason, Why(cluster, "merge-region"));
+        Assert.Contains(Reason, Explain(cluster, "merge-region"));
         SetAvailable(cluster, 500);
         cluster.Run(TimeSpan.FromMinutes(1));
         Assert.Equal("1 2 4", cluster.Regions);

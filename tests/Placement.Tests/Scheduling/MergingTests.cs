@@ -18,7 +18,7 @@ public sealed class MergingTests
 
     private static readonly SchedulingConfig _atOnce = new() { SplitMergeInterval = TimeSpan.Zero };
 
-    private static string Why(SimulatedCluster cluster, int region) =>
+    private static string Explain(SimulatedCluster cluster, int region) =>
         cluster
             .Ask<ExplainRegionResponse>(
                 new ExplainRegionRequest { Header = cluster.Header, RegionId = cluster.RegionIds[region] }
@@ -45,7 +45,7 @@ public sealed class MergingTests
         );
         cluster.Run(TimeSpan.FromMinutes(59));
         Assert.Equal(2, cluster.RegionIds.Length);
-        Assert.Contains("it was split, or could not merge, less than split-merge-interval ago", Why(cluster, 0));
+        Assert.Contains("it was split, or could not merge, less than split-merge-interval ago", Explain(cluster, 0));
         cluster.Run(TimeSpan.FromMinutes(2));
         Assert.Single(cluster.RegionIds);
     }
@@ -60,7 +60,7 @@ public sealed class MergingTests
         cluster.Ask<PauseRangesResponse>(new PauseRangesRequest { Header = cluster.Header, Pause = pause });
         cluster.Run(TimeSpan.FromMinutes(2));
         Assert.Equal(0, cluster.Steps);
-        Assert.Contains("TiDB is writing an index", Why(cluster, 0));
+        Assert.Contains("TiDB is writing an index", Explain(cluster, 0));
 
         if (isResumed)
             cluster.Ask<PauseRangesResponse>(new PauseRangesRequest { Header = cluster.Header, Resume = { pause.Id } });
@@ -69,7 +69,7 @@ public sealed class MergingTests
     }
 
     [Fact]
-    public void Merge_that_was_rolled_back_is_not_tried_again_at_once()
+    public void Merge_that_was_rolled_back_is_not_tried_again_immediately()
     {
         var cluster = new SimulatedCluster(
             $"{ThreeStores} region 1 2 3 times=2",

@@ -70,7 +70,7 @@ public sealed class PlacementRulesTests
             region.Peers.Where(p => p.Role == PeerRole.Learner).Select(p => p.StoreId).Order().Select(id => $"+{id}")
         );
 
-    private static string Why(SimulatedCluster cluster, int region) =>
+    private static string Explain(SimulatedCluster cluster, int region) =>
         cluster
             .Ask<ExplainRegionResponse>(
                 new ExplainRegionRequest { Header = cluster.Header, RegionId = cluster.RegionIds[region] }
@@ -116,7 +116,7 @@ public sealed class PlacementRulesTests
             Assert.All(Show(cluster).Split(", "), region => Assert.Matches(@"1 2 3 4 [56](\+[56])?$", region));
         }
 
-        Assert.Contains("By placement rule follower-c: 1 follower on stores with zone=c", Why(cluster, 0));
+        Assert.Contains("By placement rule follower-c: 1 follower on stores with zone=c", Explain(cluster, 0));
     }
 
     [Fact]
@@ -140,7 +140,7 @@ public sealed class PlacementRulesTests
             "takes 7 stores, but only 6 fit",
             cluster.ChangeRules([InZone("c", "learner", 1), InZone("b", "learner", 1)])
         );
-        Assert.DoesNotContain("learner", Why(cluster, 0));
+        Assert.DoesNotContain("learner", Explain(cluster, 0));
     }
 
     [Fact]
@@ -357,9 +357,9 @@ public sealed class PlacementRulesTests
         Set(cluster, Rule("fast", "-", labels: "disk=ssd|nvme"));
         Assert.Equal(
             "the region has the replicas that it needs. By placement rule fast: 3 voters on stores with disk=ssd|nvme",
-            Why(cluster, 0)
+            Explain(cluster, 0)
         );
-        var why = cluster
+        var reason = cluster
             .Ask<AddOperatorResponse>(
                 new AddOperatorRequest
                 {
@@ -370,7 +370,7 @@ public sealed class PlacementRulesTests
                 }
             )
             .Header.Error.Message;
-        Assert.Equal("placement rule fast allows only stores with disk=ssd|nvme", why);
+        Assert.Equal("placement rule fast allows only stores with disk=ssd|nvme", reason);
         cluster.Ask<ChangeSettingResponse>(
             new ChangeSettingRequest
             {
@@ -383,7 +383,7 @@ public sealed class PlacementRulesTests
         Assert.Contains(
             "replace-misplaced-replica, because it has a replica on store 2, "
                 + "but placement rule fast allows only stores with disk=ssd|nvme. It waits: ",
-            Why(cluster, 0)
+            Explain(cluster, 0)
         );
         var check = cluster.Ask<CheckRegionsResponse>(new CheckRegionsRequest { Header = cluster.Header });
         Assert.Contains(RegionProblem.MisplacedPeer, check.Problems.Select(p => p.Problem));

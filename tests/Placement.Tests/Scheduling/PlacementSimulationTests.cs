@@ -141,7 +141,7 @@ public sealed class PlacementSimulationTests
         var regions = cluster.Ask<ListRegionsResponse>(new ListRegionsRequest { Header = cluster.Header }).Regions;
         foreach (var region in regions.Where(r => r.Problems.Any(p => p != RegionProblem.EmptyRegion)))
         {
-            var why = cluster
+            var reason = cluster
                 .Ask<ExplainRegionResponse>(
                     new ExplainRegionRequest { Header = cluster.Header, RegionId = region.Region.Id }
                 )
@@ -149,10 +149,10 @@ public sealed class PlacementSimulationTests
                 .Conclusion;
             Assert.False(
                 ArePossible(
-                    [.. rules.Where(r => why.Contains($"By placement rule {r.Rule.Id}:", StringComparison.Ordinal))],
+                    [.. rules.Where(r => reason.Contains($"By placement rule {r.Rule.Id}:", StringComparison.Ordinal))],
                     rules[0]
                 ),
-                why
+                reason
             );
         }
     }

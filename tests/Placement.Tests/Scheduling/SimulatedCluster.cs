@@ -71,7 +71,7 @@ internal sealed class SimulatedCluster
             SplitRows = 960_000,
         };
         _pd = new PdState(_config, ByteString.CopyFrom(_incarnations++));
-        Persist(_pd.Start(Founding.New(_config, Cluster)));
+        Persist(_pd.Start(ClusterInitialization.New(_config, Cluster)));
         foreach (var line in lines.Where(l => l[0] == "store"))
             StartStore(ulong.Parse(line[1]), line[2..]);
         foreach (var line in lines.Where(l => l[0] == "region"))
@@ -250,9 +250,9 @@ internal sealed class SimulatedCluster
             decision = rest(Now);
         Persist(decision.Events);
         _pd.ApplyPendingHeartbeats();
-        var answer = Assert.IsType<T>(decision.Answer);
+        var response = Assert.IsType<T>(decision.Response);
         CarryOut(_pd.TakePushes());
-        return answer;
+        return response;
     }
 
     /// <summary>Lets time pass. PD's timer runs every second, and heartbeats come every ten.</summary>
@@ -360,10 +360,10 @@ internal sealed class SimulatedCluster
     private IEnumerable<ulong> Poll(ulong storeId)
     {
         var header = new RequestHeader(Header) { SenderId = storeId };
-        var answer = Ask<RegionHeartbeatsResponse>(new RegionHeartbeatsRequest { Header = header });
-        if (answer.Incarnation == _knownIncarnations.GetValueOrDefault(storeId))
-            return answer.Unsettled;
-        _knownIncarnations[storeId] = answer.Incarnation;
+        var response = Ask<RegionHeartbeatsResponse>(new RegionHeartbeatsRequest { Header = header });
+        if (response.Incarnation == _knownIncarnations.GetValueOrDefault(storeId))
+            return response.Unsettled;
+        _knownIncarnations[storeId] = response.Incarnation;
         return _regions.Values.Where(r => r.Leader == storeId).Select(r => r.Config.Id);
     }
 
@@ -385,13 +385,13 @@ internal sealed class SimulatedCluster
     {
         Heartbeats++;
         var heartbeat = HeartbeatOf(region);
-        var answer = Ask<RegionHeartbeatsResponse>(
+        var response = Ask<RegionHeartbeatsResponse>(
             new RegionHeartbeatsRequest { Header = Header, Heartbeats = { heartbeat } }
         );
-        region.Reported = answer.Wanted.Count == 0 ? heartbeat : null;
-        foreach (var step in answer.Steps)
+        region.Reported = response.Wanted.Count == 0 ? heartbeat : null;
+        foreach (var step in response.Steps)
             CarryOut(region, step);
-        if (answer.Wanted.Count == 0)
+        if (response.Wanted.Count == 0)
             return;
         CarryOut(
             region,
@@ -412,7 +412,7 @@ internal sealed class SimulatedCluster
         );
     }
 
-    private void CarryOut(IReadOnlyList<PdPush> pushes)
+    private void CarryOut(IReadOnlyList<OperatorStepBatch> pushes)
     {
         var arrived = pushes.Where(p => !_silent.Contains(ulong.Parse(p.Address.Split(':')[1]))).ToList();
         foreach (var step in arrived.SelectMany(p => p.Steps.Steps))

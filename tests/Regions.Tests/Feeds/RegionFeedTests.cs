@@ -20,7 +20,7 @@ public sealed class RegionFeedTests
         };
         var progress = new ReadProgress(new() { Id = 2 });
         var feed = new RegionFeed(region, appliedIndex: 5, progress);
-        using var reader = new RowReader(null, APIVersion.V2);
+        using var reader = new EventRowReader(null, APIVersion.V2);
         Apply(index: 6, safeTs: 60);
 
         feed.Resolve(onlyPrompt: false);

@@ -76,7 +76,7 @@ public sealed class StoreLivenessTests
     [InlineData(new ulong[] { 1 })]
     [InlineData(new ulong[] { 2 })]
     [InlineData(new ulong[] { 1, 2 })]
-    public void Link_that_fails_in_either_direction_ends_the_epoch_for_good(ulong[] unheard)
+    public void Link_that_fails_in_either_direction_ends_the_epoch_permanently(ulong[] unheard)
     {
         _stores.IsCut = (from, _) => unheard.Contains(from);
         AwaitEndOfPromise(maxTicks: 22);

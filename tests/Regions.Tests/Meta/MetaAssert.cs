@@ -62,7 +62,7 @@ internal static class MetaAssert
         }
     }
 
-    public static MetaAnswer Read(IMetaView view, string id, long from, long to, long max, long maxBytes)
+    public static MetaQueryResult Read(IMetaView view, string id, long from, long to, long max, long maxBytes)
     {
         var read = new Query.ReadEvents
         {
@@ -75,5 +75,5 @@ internal static class MetaAssert
         return Ask(view, new MetaQuery { ReadEvents = read });
     }
 
-    private static MetaAnswer Ask(IMetaView view, MetaQuery query) => MetaQueries.Answer(query, view);
+    private static MetaQueryResult Ask(IMetaView view, MetaQuery query) => MetaQueries.Execute(query, view);
 }

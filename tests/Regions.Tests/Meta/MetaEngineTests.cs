@@ -14,8 +14,8 @@ using TiKvActors.Regions.Peers;
 using TiKvActors.Regions.Stores;
 using TiKvActors.Storage;
 using TiKvActors.Storage.Data;
+using TiKvActors.Storage.Sst;
 using TiKvActors.Storage.Stores;
-using TiKvActors.Storage.Tables;
 using MetaMember = TiKvActors.Protocol.Metapb.Peer;
 using Region = TiKvActors.Protocol.Metapb.Region;
 
@@ -126,7 +126,7 @@ public sealed class MetaEngineTests : IDisposable
         var at = new RaftTruncatedState { Index = index, Term = 6 };
         using (var reader = new RegionSnapshotReader(sender.Data, MetaRegion.Id))
         {
-            using var staged = new FileReceiver(
+            using var staged = new SstReceiver(
                 receiver.Data.Staging,
                 StagingId.OfSnapshot(MetaRegion.Id, at.Index, at.Term)
             );

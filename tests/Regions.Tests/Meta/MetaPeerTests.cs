@@ -20,11 +20,11 @@ public sealed class MetaPeerTests
         // The three commands are submitted together. Each gets its own entry, in this order.
         var first = Append(leader, 1, "A");
         var second = Append(leader, 2, "A");
-        var rival = Append(leader, 2, "B");
-        _cluster.Submit(leader, first, second, rival);
+        var competitor = Append(leader, 2, "B");
+        _cluster.Submit(leader, first, second, competitor);
         Assert.NotNull(first.Result.Done);
         Assert.NotNull(second.Result.Done);
-        Assert.Equal("A", rival.Result.Fenced.Writer);
+        Assert.Equal("A", competitor.Result.Fenced.Writer);
         _cluster.Tick(5);
         Assert.Single(_cluster.Stores.Values.Select(s => string.Join(" ", s.Meta.All)).Distinct());
         Assert.Equal(2, MetaAssert.Read(_cluster.Stores[1].Meta, "pd", 0, 9, 9, 999).Events.Count);

@@ -103,10 +103,13 @@ public sealed class MetaStateMachineTests
     public void Write_after_a_gap_is_fenced_and_an_empty_or_malformed_write_is_invalid()
     {
         Assert.Equal(0, Append("pd", 2, "A").Fenced.HighestSequenceNr);
-        Assert.Equal("the write has no events", Append("pd", 1).Invalid.Why);
+        Assert.Equal("the write has no events", Append("pd", 1).Invalid.Reason);
         var broken = new Command.AppendEvents { PersistenceId = "pd" };
         broken.Events.AddRange([new MetaEvent { SequenceNr = 1 }, new MetaEvent { SequenceNr = 3 }]);
-        Assert.Equal("event 3 cannot follow event 1", Execute(new MetaCommand { AppendEvents = broken }).Invalid.Why);
+        Assert.Equal(
+            "event 3 cannot follow event 1",
+            Execute(new MetaCommand { AppendEvents = broken }).Invalid.Reason
+        );
         Assert.NotNull(
             Execute(new MetaCommand { SaveSnapshot = new Command.SaveSnapshot { PersistenceId = "pd" } }).Invalid
         );
@@ -138,7 +141,7 @@ public sealed class MetaStateMachineTests
         Execute(new MetaCommand { SaveSnapshot = save });
         _rows.Delete(MetaRegion.Snapshot("pd", 2));
         var load = new Query.LoadSnapshot { PersistenceId = "pd", Bounds = MetaModel.Bounds(0, 9) };
-        Assert.Throws<CorruptionException>(() => MetaQueries.Answer(new MetaQuery { LoadSnapshot = load }, _rows));
+        Assert.Throws<CorruptionException>(() => MetaQueries.Execute(new MetaQuery { LoadSnapshot = load }, _rows));
     }
 
     private MetaResult Execute(MetaCommand command) => MetaStateMachine.Execute(command, _rows);

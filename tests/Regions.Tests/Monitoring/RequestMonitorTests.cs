@@ -225,7 +225,7 @@ public sealed class RequestMonitorTests : IDisposable
             )
         );
         Serve(
-            new RawPutRequest { Context = new Context { Sender = RequestSender.RoutedPart } },
+            new RawPutRequest { Context = new Context { Sender = RequestSender.LocalSubrequest } },
             new RawPutResponse(),
             500
         );
@@ -286,7 +286,7 @@ public sealed class RequestMonitorTests : IDisposable
         }
     }
 
-    private WatchedRequest Begin(IRegionRequest request) => _monitor.Begin(request, _time.GetTimestamp())!.Value;
+    private MonitoredRequest Begin(IRegionRequest request) => _monitor.Begin(request, _time.GetTimestamp())!.Value;
 
     private void Serve(IRegionRequest request, IMessage response, double milliseconds)
     {

@@ -27,7 +27,7 @@ public class GatheredApplyTests
     }
 
     [Fact]
-    public void Put_after_a_get_is_applied_at_once()
+    public void Put_after_a_get_is_applied_immediately()
     {
         _cluster.Submit(_leader, TestRead.Get(_leader, "a"));
         Put("1");
@@ -51,7 +51,7 @@ public class GatheredApplyTests
     }
 
     [Fact]
-    public void Split_is_applied_at_once_on_all_replicas()
+    public void Split_is_applied_immediately_on_all_replicas()
     {
         Put("1");
         _cluster.Submit(_leader, new TestSplit(_leader.Context(), "m"));

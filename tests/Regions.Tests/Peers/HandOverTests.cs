@@ -4,7 +4,7 @@ namespace TiKvActors.Regions.Tests.Peers;
 public sealed class HandOverTests
 {
     [Fact]
-    public void Leadership_moves_to_another_voter_at_once()
+    public void Leadership_moves_to_another_voter_immediately()
     {
         var cluster = new PeerCluster(3);
         var leader = cluster.Elect();
@@ -92,7 +92,7 @@ public sealed class HandOverTests
     }
 
     [Fact]
-    public void Hand_over_ends_at_once_for_a_follower_and_for_the_only_voter()
+    public void Hand_over_ends_immediately_for_a_follower_and_for_the_only_voter()
     {
         var three = new PeerCluster(3);
         var leader = three.Elect();

@@ -113,7 +113,7 @@ public sealed class MergeTests
     }
 
     [Fact]
-    public void Replica_that_restarts_during_a_merge_goes_on_with_it()
+    public void Replica_that_restarts_during_a_merge_continues_with_it()
     {
         var store = Source.StoreId % 3 + 1;
         var slow = _cluster[store % 3 + 1, _left];
@@ -227,7 +227,7 @@ public sealed class MergeTests
     }
 
     [Fact]
-    public void Merge_with_an_outdated_record_of_the_target_is_refused_and_the_source_goes_on_serving()
+    public void Merge_with_an_outdated_record_of_the_target_is_refused_and_the_source_continues_serving()
     {
         var outdated = Target.Peer.Region;
         _cluster.Submit(Target, new TestSplit(Target.Context(), "t"));

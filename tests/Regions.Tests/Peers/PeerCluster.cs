@@ -446,7 +446,7 @@ internal sealed class PeerCluster
                     new Deadlock { LockTs = cycle.Wait.WaitForTxn }
                 );
 
-            static WaitForEntry ToEntry(LockWait wait) =>
+            static WaitForEntry ToEntry(LockWaiter wait) =>
                 new()
                 {
                     Txn = wait.StartTs,

@@ -399,7 +399,7 @@ public sealed class PeerLifeTests
     public void Log_is_kept_for_a_snapshot_only_while_all_logs_of_the_store_have_space(long otherLogBytes, bool isKept)
     {
         var (cluster, leader, behind) = PullingFollower(availableBytes: 1_000_000);
-        leader.Resources.LogSpace.UsedBytes.Add(otherLogBytes);
+        leader.Resources.RaftLogSpace.UsedBytes.Add(otherLogBytes);
         Write(cluster, leader, 100);
         Assert.Equal(isKept, leader.Peer.Raft.TruncatedIndex <= behind.HeldPulls[0].Message.Snapshot.Metadata.Index);
     }
@@ -600,7 +600,7 @@ public sealed class PeerLifeTests
         var cluster = new PeerCluster(
             3,
             c => c with { LogCompactionThresholdBytes = 2_000, LogLimitBytes = 8_000, CatchUpLogLimitBytes = 80_000 },
-            resources: r => r with { LogSpace = new LogSpace(() => availableBytes) }
+            resources: r => r with { RaftLogSpace = new RaftLogSpace(() => availableBytes) }
         );
         var leader = cluster.Elect();
         var behind = cluster.Replicas.First(r => !r.Peer.IsLeader);

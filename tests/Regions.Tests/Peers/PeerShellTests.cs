@@ -13,8 +13,8 @@ using TiKvActors.Regions.Scheduler;
 using TiKvActors.Regions.Splits;
 using TiKvActors.Storage;
 using TiKvActors.Storage.Data;
+using TiKvActors.Storage.Sst;
 using TiKvActors.Storage.Stores;
-using TiKvActors.Storage.Tables;
 using Region = TiKvActors.Protocol.Metapb.Region;
 
 namespace TiKvActors.Regions.Tests.Peers;
@@ -128,9 +128,9 @@ public sealed class PeerShellTests : IDisposable
         Assert.True(_host.IsPurging);
 
         var engine = _engines.Data;
-        using (var staged = new FileReceiver(engine.Staging, StagingId.OfSnapshot(1, 9, 6)))
+        using (var staged = new SstReceiver(engine.Staging, StagingId.OfSnapshot(1, 9, 6)))
             staged.Add(
-                new FileChunk(0, ColumnFamily.Default, Google.Protobuf.ByteString.Empty, FileHash: null, Last: true)
+                new SstChunk(0, ColumnFamily.Default, Google.Protobuf.ByteString.Empty, FileHash: null, Last: true)
             );
         var snapshot = new Snapshot
         {
@@ -573,7 +573,7 @@ public sealed class PeerShellTests : IDisposable
 
         public void Unregister() => _later.Add(() => Shell.Receive(new PeerMessage.ApplierReleased(0)));
 
-        public void Resolve(SafeTsQuestion question) => throw new NotSupportedException();
+        public void Resolve(ResolveTsRequest query) => throw new NotSupportedException();
 
         public void RunSlow(string what, Func<object> work) => _later.Add(() => Shell.Receive(work()));
 

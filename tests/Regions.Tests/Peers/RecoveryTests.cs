@@ -171,11 +171,19 @@ public sealed class RecoveryTests
         cluster.Tick(100);
         Assert.DoesNotContain(learners, learner => learner.Peer.IsLeader);
 
-        var heir = learners[1];
-        heir.Peer.Membership.IgnoreStores(heir.Peer.Region.RegionEpoch, [leader.StoreId], minVersion: 0, isHeir: true);
+        var successor = learners[1];
+        successor.Peer.Membership.IgnoreStores(
+            successor.Peer.Region.RegionEpoch,
+            [leader.StoreId],
+            minVersion: 0,
+            isSuccessor: true
+        );
         cluster.Tick(200);
-        Assert.True(heir.Peer.IsLeader);
-        Assert.Equal([(heir.StoreId, PeerRole.Voter)], heir.Peer.Region.Peers.Select(p => (p.StoreId, p.Role)));
+        Assert.True(successor.Peer.IsLeader);
+        Assert.Equal(
+            [(successor.StoreId, PeerRole.Voter)],
+            successor.Peer.Region.Peers.Select(p => (p.StoreId, p.Role))
+        );
     }
 
     [Fact]

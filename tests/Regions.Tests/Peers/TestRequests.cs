@@ -69,7 +69,7 @@ internal sealed class TestRead(Context context, TimeSpan deadline, string key, u
     public override void Execute(IDataSnapshot snapshot, Region region, MonotonicClock clock) =>
         throw new NotSupportedException();
 
-    public override void FailRead(string why) => Outcome.Set(null, why);
+    public override void FailRead(string reason) => Outcome.Set(null, reason);
 
     public void Serve(MemoryStore store) => Outcome.Set(null, store.Data.GetValueOrDefault(_key)?.ToStringUtf8());
 
@@ -96,7 +96,7 @@ internal abstract class TestDecision(Context context, string key) : LatchedReque
 
     public abstract void Decide(MemoryStore store, Region region);
 
-    public override void FailRead(string why) => Outcome.Set(null, why);
+    public override void FailRead(string reason) => Outcome.Set(null, reason);
 
     public override void Fail(Error error) => Outcome.Set(error);
 }

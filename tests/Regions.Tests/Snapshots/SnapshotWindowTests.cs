@@ -26,7 +26,7 @@ public class SnapshotWindowTests
                 Assert.InRange((last - now).TotalMilliseconds, 0, 500);
             }
 
-            window.NoteAnswer(chunk, now = arrivals.Dequeue());
+            window.RecordResponse(chunk, now = arrivals.Dequeue());
         }
 
         Assert.InRange(Chunks * perChunk / now, 0.8, 1);

@@ -384,15 +384,15 @@ public sealed class EntryApplierTests : IDisposable
     }
 
     [Fact]
-    public void Tally_survives_a_restart_and_is_passed_on_by_a_split()
+    public void MVCC_stats_survive_a_restart_and_is_passed_on_by_a_split()
     {
         var store = new MemoryStore();
         store.PutApplyState(1, RegionState.InitialApplyState());
         ApplyAfterRestart(store, EntryOf(6, Version(20)));
-        var tally = ApplyAfterRestart(store, EntryOf(7, Version(10)), SplitAt(8, "m"));
+        var stats = ApplyAfterRestart(store, EntryOf(7, Version(10)), SplitAt(8, "m"));
 
-        Assert.Equal((2, 18), (tally.StoredRows, tally.StoredBytes));
-        Assert.All([tally, store.Applied[2].Tally], t =>
+        Assert.Equal((2, 18), (stats.StoredRows, stats.StoredBytes));
+        Assert.All([stats, store.Applied[2].MvccStats], t =>
             Assert.Equal((2, 10ul, 20ul), (t.Versions, t.OldestTs, t.NewestTs))
         );
     }
@@ -401,7 +401,7 @@ public sealed class EntryApplierTests : IDisposable
     [InlineData(7, 0, 0)]
     [InlineData(7, 5, 5)]
     [InlineData(6, 0, 1)]
-    public void Tally_keeps_what_a_collection_has_left_or_missed(ulong beganAt, ulong remaining, long expected)
+    public void MVCC_stats_keep_what_a_collection_has_left_or_missed(ulong beganAt, ulong remaining, long expected)
     {
         var result = new GcResult
         {
@@ -410,23 +410,23 @@ public sealed class EntryApplierTests : IDisposable
             Remaining = remaining,
         };
         var finish = new RaftCmdRequest { AdminRequest = new FinishGcRequest(new(), result).Command };
-        var tally = ApplyAfterRestart(
+        var stats = ApplyAfterRestart(
             new MemoryStore(),
             EntryOf(6, Version(10)),
             EntryOf(7, Version(40)),
             EntryOf(8, finish)
         );
 
-        Assert.Equal((0, expected), (tally.GarbageAt(30), tally.GarbageAt(50)));
+        Assert.Equal((0, expected), (stats.GarbageAt(30), stats.GarbageAt(50)));
     }
 
-    private static RegionTally ApplyAfterRestart(MemoryStore store, params Entry[] entries)
+    private static MvccStats ApplyAfterRestart(MemoryStore store, params Entry[] entries)
     {
         var applier = NewRegionApplier(entries[0].Index - 1);
         applier.Region.Peers.Add(new Protocol.Metapb.Peer { Id = 11, StoreId = 1 });
         applier.Apply(entries, store, []);
         applier.WriteApplied(store);
-        return store.Applied[1].Tally;
+        return store.Applied[1].MvccStats;
     }
 
     private static Request Version(ulong commitTs) =>

@@ -71,7 +71,7 @@ public sealed class GcScheduleTests
     [Fact]
     public void Pace_rises_until_it_matches_the_writes_and_falls_when_they_end()
     {
-        List<GcWalk> walks = [];
+        List<RegionGcScan> walks = [];
         var regions = 0ul;
         for (var run = 0; run < 20; run++)
         {
@@ -85,7 +85,7 @@ public sealed class GcScheduleTests
             if (run == 0)
                 Assert.Single(walks);
             if (run == 9)
-                Assert.InRange(_states.Values.Count(state => state.Tally.Versions > 0), 0, 50);
+                Assert.InRange(_states.Values.Count(state => state.MvccStats.Versions > 0), 0, 50);
         }
         Assert.False(_schedule.IsBehind);
     }
@@ -128,7 +128,7 @@ public sealed class GcScheduleTests
                 Lead(++regions, Large, versions: Large);
             for (var i = 0; i < 4; i++)
                 Complete(Begin(20 + run)!);
-            waiting.Add(_states.Values.Count(state => state.Tally.Versions > 0));
+            waiting.Add(_states.Values.Count(state => state.MvccStats.Versions > 0));
             if (run == 4)
                 Assert.Equal(0, _schedule.Pressure);
         }
@@ -154,23 +154,23 @@ public sealed class GcScheduleTests
     private Leadership Lead(ulong regionId, long rows, long versions)
     {
         _states[regionId] = RegionState.InitialApplyState();
-        _states[regionId].Tally.AddVersions(versions, At(10), At(20), index: 0);
+        _states[regionId].MvccStats.AddVersions(versions, At(10), At(20), index: 0);
         var region = new Protocol.Metapb.Region { Id = regionId, RegionEpoch = new() };
         var leadership = _store.Leaderships.Begin(region, new RegionLoad(_store), TimeSpan.Zero);
         leadership.SetSize(new RangeSize(100 * rows, rows));
         return leadership;
     }
 
-    private GcWalk? Begin(int minute, bool isDiskFull = false)
+    private RegionGcScan? Begin(int minute, bool isDiskFull = false)
     {
         _schedule.Update(At(minute), isDiskFull);
         return _schedule.BeginWalk();
     }
 
-    private void Complete(GcWalk walk)
+    private void Complete(RegionGcScan walk)
     {
         walk.Add(new GCResponse());
-        _states[walk.RegionId].Tally.Collected(new GcResult { SafePoint = walk.SafePoint });
+        _states[walk.RegionId].MvccStats.Collected(new GcResult { SafePoint = walk.SafePoint });
         _schedule.End(walk);
     }
 }

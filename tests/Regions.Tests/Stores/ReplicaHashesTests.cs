@@ -122,7 +122,7 @@ public sealed class ReplicaHashesTests : IDisposable
     }
 
     [Fact]
-    public void Applier_pins_the_rows_at_the_entry_and_goes_on_before_they_are_hashed()
+    public void Applier_pins_the_rows_at_the_entry_and_continues_before_they_are_hashed()
     {
         using var hashes = new ReplicaHashes(_engines.Data, APIVersion.V1, _clock);
         var jobs = new List<Func<PeerMessage.Hashed>>();

@@ -117,19 +117,19 @@ public sealed class SafeTimestampsTests
     }
 
     [Fact]
-    public void Late_answers_are_ignored()
+    public void Late_responses_are_ignored()
     {
         _stores[1].Begin(100);
-        var late = _stores[2].Answer(_sent.Dequeue().Request);
+        var late = _stores[2].Respond(_sent.Dequeue().Request);
         _sent.Clear();
         _stores[1].Begin(200);
-        _stores[1].Resolved(new SafeTsQuestion(1, 200, 6, 200), new ReadState { AppliedIndex = 20, SafeTs = 200 });
+        _stores[1].Resolved(new ResolveTsRequest(1, 200, 6, 200), new ReadState { AppliedIndex = 20, SafeTs = 200 });
         _stores[1].Checked(2, late);
-        _stores[1].Resolved(new SafeTsQuestion(1, 100, 6, 100), new ReadState { AppliedIndex = 20, SafeTs = 100 });
+        _stores[1].Resolved(new ResolveTsRequest(1, 100, 6, 100), new ReadState { AppliedIndex = 20, SafeTs = 100 });
         Assert.Equal(0ul, _peers[1].SafeTs);
         // A result from another term.
         _stores[1].Begin(300);
-        _stores[1].Resolved(new SafeTsQuestion(1, 300, 5, 300), new ReadState { AppliedIndex = 20, SafeTs = 300 });
+        _stores[1].Resolved(new ResolveTsRequest(1, 300, 5, 300), new ReadState { AppliedIndex = 20, SafeTs = 300 });
         Deliver();
         Assert.Equal(0ul, _peers[1].SafeTs);
     }
@@ -183,7 +183,7 @@ public sealed class SafeTimestampsTests
         _stores[1].Begin(timestamp);
         _stores[1]
             .Resolved(
-                new SafeTsQuestion(1, timestamp, 6, timestamp),
+                new ResolveTsRequest(1, timestamp, 6, timestamp),
                 new ReadState { AppliedIndex = applied, SafeTs = safeTs }
             );
         Deliver();
@@ -200,6 +200,6 @@ public sealed class SafeTimestampsTests
     private void Deliver()
     {
         while (_sent.TryDequeue(out var sent))
-            _stores[sent.From].Checked(sent.To, _stores[sent.To].Answer(sent.Request));
+            _stores[sent.From].Checked(sent.To, _stores[sent.To].Respond(sent.Request));
     }
 }

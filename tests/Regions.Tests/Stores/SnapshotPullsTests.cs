@@ -9,7 +9,7 @@ public sealed class SnapshotPullsTests
 
     private readonly List<string> _started = [];
     private readonly List<string> _told = [];
-    private readonly List<(string Peer, string Why)> _failures = [];
+    private readonly List<(string Peer, string Reason)> _failures = [];
     private readonly SnapshotPulls<string, string> _pulls;
     private TimeSpan _now;
 
@@ -23,7 +23,7 @@ public sealed class SnapshotPullsTests
                 return $"for {peer}";
             },
             _told.Add,
-            (peer, failed) => _failures.Add((peer, failed.Why))
+            (peer, failed) => _failures.Add((peer, failed.Reason))
         );
 
     private static RaftMessage Of(ulong regionId) => new() { RegionId = regionId };
@@ -91,7 +91,7 @@ public sealed class SnapshotPullsTests
     }
 
     [Fact]
-    public void Cancelled_pull_fails_at_once_if_it_waits_and_otherwise_when_its_receiver_has_ended()
+    public void Cancelled_pull_fails_immediately_if_it_waits_and_otherwise_when_its_receiver_has_ended()
     {
         foreach (var peer in "abc")
             _pulls.Pull($"{peer}", Of(peer), _now);

@@ -70,7 +70,7 @@ public sealed class BulkRequestTests
             Space = _raw,
             ImportId = 1,
             CommitTs = 2,
-            Rows = Row("k", livesUntil: 9),
+            Rows = Row("k", validUntil: 9),
         };
         Assert.Null(Refusal(valid));
         Assert.Contains("raw or transactional", Refusal(new ImportRowsRequest()));
@@ -86,7 +86,7 @@ public sealed class BulkRequestTests
         );
         Assert.Contains("commit timestamp", Refusal(new ImportRowsRequest(valid) { CommitTs = 1 }));
         Assert.Contains(
-            "cut short",
+            "truncated",
             Refusal(new ImportRowsRequest(valid) { Rows = ByteString.CopyFrom(valid.Rows.Span[..^1]) })
         );
         Assert.Contains("key is empty", Refusal(new ImportRowsRequest(valid) { Rows = Row("") }));
@@ -169,9 +169,9 @@ public sealed class BulkRequestTests
 
     private static ByteString Bytes(string text) => ByteString.CopyFromUtf8(text);
 
-    private static ByteString Row(string key, long livesUntil = 0) =>
+    private static ByteString Row(string key, long validUntil = 0) =>
         ByteString.CopyFrom(
-            PackedRow.Write(new ArrayBufferWriter<byte>(), Encoding.UTF8.GetBytes(key), "value"u8, livesUntil).Bytes
+            PackedRow.Write(new ArrayBufferWriter<byte>(), Encoding.UTF8.GetBytes(key), "value"u8, validUntil).Bytes
         );
 
     private string? Refusal(IRegionRequest request, APIVersion mode = APIVersion.V2) => Create(request, mode).Refusal;

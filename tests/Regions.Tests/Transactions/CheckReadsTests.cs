@@ -17,7 +17,7 @@ public sealed class CheckReadsTests : IDisposable, IResponder
 
     private readonly MvccRows _rows = new();
     private readonly Region _region = new() { Id = 2 };
-    private readonly ClearedRanges _cleared = new(minKeys: 1);
+    private readonly EmptyRangeCache _cleared = new(minKeys: 1);
     private CheckReadsResponse? _response;
 
     public void Dispose() => _rows.Dispose();
@@ -51,7 +51,11 @@ public sealed class CheckReadsTests : IDisposable, IResponder
     [InlineData(LockKind.Put, StartTs, false)]
     [InlineData(LockKind.Lock, 5, false)]
     [InlineData(LockKind.Pessimistic, 5, false)]
-    internal void Only_a_foreign_lock_that_may_become_a_change_is_reported(LockKind kind, ulong startTs, bool isReported)
+    internal void Only_a_foreign_lock_that_may_become_a_change_is_reported(
+        LockKind kind,
+        ulong startTs,
+        bool isReported
+    )
     {
         _rows.Lock("k", startTs, kind);
         Assert.Equal(isReported ? startTs : null, ErrorOfKeyAndRange()?.Locked.LockVersion);
@@ -78,9 +82,13 @@ public sealed class CheckReadsTests : IDisposable, IResponder
     [InlineData("a", 19, false)]
     [InlineData("a", 21, true)]
     [InlineData("x", 21, false)]
-    public void Range_that_was_erased_or_ingested_after_the_snapshot_is_a_change(string start, ulong at, bool isChange)
+    public void Range_that_was_range_deleted_or_ingested_after_the_snapshot_is_a_change(
+        string start,
+        ulong at,
+        bool isChange
+    )
     {
-        _region.Erasures.Add(new Erasure { StartKey = RegionKeys.FromTxnKey(Bytes(start)), Ts = at });
+        _region.RangeDeletions.Add(new RangeDeletion { StartKey = RegionKeys.FromTxnKey(Bytes(start)), Ts = at });
         Assert.Equal(isChange, Check("k", "l").Error?.Retryable.Contains("between \"k\" and \"l\"") == true);
     }
 

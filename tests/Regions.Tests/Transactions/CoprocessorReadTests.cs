@@ -56,7 +56,7 @@ public sealed class CoprocessorReadTests : IResponder, IDisposable
         var pages = 0;
         for (Response? page = null; page is null or { Range: not null }; pages++)
         {
-            found.AddRange(IdsOf(page = Answer(request)));
+            found.AddRange(IdsOf(page = Respond(request)));
             foreach (var range in page.Range is null ? [] : request.Ranges)
             {
                 (range.Start, range.End) = isDescending
@@ -78,12 +78,12 @@ public sealed class CoprocessorReadTests : IResponder, IDisposable
         var request = Scan(false, (0, Rows));
 
         Assert.All([request, Scan(false, (2000, 2001))], r =>
-            Assert.True(Answer(r) is { Locked.LockVersion: 15, Data.IsEmpty: true })
+            Assert.True(Respond(r) is { Locked.LockVersion: 15, Data.IsEmpty: true })
         );
         request.PagingSize = Rows;
-        Assert.Equal(Key(2000), Answer(request).Range.End.ToStringUtf8());
+        Assert.Equal(Key(2000), Respond(request).Range.End.ToStringUtf8());
         request.Context.ResolvedLocks.Add(15);
-        Assert.Equal(Rows, IdsOf(Answer(request)).Count());
+        Assert.Equal(Rows, IdsOf(Respond(request)).Count());
     }
 
     [Fact]
@@ -91,10 +91,10 @@ public sealed class CoprocessorReadTests : IResponder, IDisposable
     {
         _time.StepMillis = 100;
         var request = Scan(false, (0, Rows));
-        Assert.NotNull(Answer(request, deadline: _clock.Now + TimeSpan.FromSeconds(50)).RegionError);
+        Assert.NotNull(Respond(request, deadline: _clock.Now + TimeSpan.FromSeconds(50)).RegionError);
 
         request.PagingSize = Rows;
-        var page = Answer(request, deadline: _clock.Now + TimeSpan.FromSeconds(50));
+        var page = Respond(request, deadline: _clock.Now + TimeSpan.FromSeconds(50));
         Assert.Equal(Enumerable.Range(0, 1024), IdsOf(page));
         Assert.Equal(Key(1024), page.Range.End.ToStringUtf8());
     }
@@ -104,11 +104,11 @@ public sealed class CoprocessorReadTests : IResponder, IDisposable
     {
         var request = Scan(false, (0, Rows));
 
-        Assert.NotNull(Answer(request, deadline: _clock.Now + TimeSpan.FromMilliseconds(50)).RegionError);
+        Assert.NotNull(Respond(request, deadline: _clock.Now + TimeSpan.FromMilliseconds(50)).RegionError);
         Assert.InRange(_slices, 2, 10);
-        Assert.Contains("safe point", Answer(request, safePoint: 21).OtherError);
+        Assert.Contains("safe point", Respond(request, safePoint: 21).OtherError);
         _freeBytes = 10_000;
-        Assert.True(Answer(request) is { RegionError.ServerIsBusy: not null, Data.IsEmpty: true });
+        Assert.True(Respond(request) is { RegionError.ServerIsBusy: not null, Data.IsEmpty: true });
     }
 
     [Fact]
@@ -133,7 +133,7 @@ public sealed class CoprocessorReadTests : IResponder, IDisposable
         };
         var request = Project(Scan(isDescending: false, (0, 1)), sysdate);
 
-        var row = SelectResponse.Parser.ParseFrom(Answer(request).Data).Chunks[0].RowsData;
+        var row = SelectResponse.Parser.ParseFrom(Respond(request).Data).Chunks[0].RowsData;
 
         var time = SqlTime.Unpack(new ByteReader(row.Memory[1..]).ReadBigEndian(), SqlType.Of(sysdate.FieldType));
         Assert.Equal("2025-12-31 23:30:15", time.ToString());
@@ -145,7 +145,7 @@ public sealed class CoprocessorReadTests : IResponder, IDisposable
         _time.StepMillis = 0;
         var request = Project(Scan(isDescending: false, (0, 1)), Apply(ScalarFuncSig.Uuid));
 
-        Assert.NotEqual(Answer(request).Data, Answer(request).Data);
+        Assert.NotEqual(Respond(request).Data, Respond(request).Data);
     }
 
     [Fact]
@@ -153,8 +153,8 @@ public sealed class CoprocessorReadTests : IResponder, IDisposable
     {
         _freeBytes = 100_000;
 
-        Assert.Null(Answer(Match(rows: 1, "a", "b")).RegionError);
-        Assert.NotNull(Answer(Match(rows: 1, "a", "b{1000}c{1000}d{1000}")).RegionError?.ServerIsBusy);
+        Assert.Null(Respond(Match(rows: 1, "a", "b")).RegionError);
+        Assert.NotNull(Respond(Match(rows: 1, "a", "b{1000}c{1000}d{1000}")).RegionError?.ServerIsBusy);
     }
 
     [Fact]
@@ -162,7 +162,7 @@ public sealed class CoprocessorReadTests : IResponder, IDisposable
     {
         _time.StepMillis = 10;
 
-        Answer(Match(rows: 10, new string('a', 1000), "(a?){200}b"));
+        Respond(Match(rows: 10, new string('a', 1000), "(a?){200}b"));
 
         Assert.InRange(_slices, 10, 15);
     }
@@ -172,12 +172,12 @@ public sealed class CoprocessorReadTests : IResponder, IDisposable
     {
         var request = Project(Scan(isDescending: false, (0, 1)), Apply(ScalarFuncSig.Uuid));
 
-        var first = Answer(request).Data;
-        var second = Answer(request).Data;
+        var first = Respond(request).Data;
+        var second = Respond(request).Data;
         _random = new Random(1);
 
         Assert.NotEqual(first, second);
-        Assert.Equal(first, Answer(request).Data);
+        Assert.Equal(first, Respond(request).Data);
     }
 
     private static Request Match(int rows, string text, string pattern) =>
@@ -230,7 +230,7 @@ public sealed class CoprocessorReadTests : IResponder, IDisposable
         var request = new Request
         {
             Context = new Context(),
-            Tp = Job.DagType,
+            Tp = CoprocessorHandler.DagType,
             StartTs = 20,
             Data = plan.ToByteString(),
         };
@@ -254,7 +254,7 @@ public sealed class CoprocessorReadTests : IResponder, IDisposable
                 .Create(request, deadline, new RequestScope(this, APIVersion.V1, int.MaxValue, IRegionEvents.None))
                 .Request!;
 
-    private Response Answer(Request request, TimeSpan? deadline = null, ulong safePoint = 0)
+    private Response Respond(Request request, TimeSpan? deadline = null, ulong safePoint = 0)
     {
         var task = new ReadTask(
             Create(request, deadline ?? TimeSpan.MaxValue),
@@ -265,7 +265,7 @@ public sealed class CoprocessorReadTests : IResponder, IDisposable
         do
         {
             _slices++;
-            ReadExecutor.Answer(task, snapshot, _clock);
+            ReadExecutor.Execute(task, snapshot, _clock);
         } while (task.Request.HasNextSlice);
         return Assert.IsType<Response>(Assert.Single(_responses));
     }

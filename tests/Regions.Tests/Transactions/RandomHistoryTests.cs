@@ -201,11 +201,11 @@ public class RandomHistoryTests
             step -= txn.Way == Way.Pessimistic ? txn.Keys.Length : 0;
             if (txn.Way != Way.OnePhase && step < txn.Keys.Length)
             {
-                var answer = Send<PrewriteResponse>(PrewriteOf(txn, [txn.Keys[step]]));
-                txn.IsOver = answer.Errors.Count > 0;
+                var response = Send<PrewriteResponse>(PrewriteOf(txn, [txn.Keys[step]]));
+                txn.IsOver = response.Errors.Count > 0;
                 txn.MinCommitTs =
-                    answer.MinCommitTs != 0 && txn.MinCommitTs is { } before
-                        ? Math.Max(answer.MinCommitTs, before)
+                    response.MinCommitTs != 0 && txn.MinCommitTs is { } before
+                        ? Math.Max(response.MinCommitTs, before)
                         : null;
                 if (step == txn.Keys.Length - 1 && !txn.IsOver && txn.MinCommitTs is { } decided)
                     txn.CommittedAt = decided;
@@ -218,9 +218,9 @@ public class RandomHistoryTests
         private void PrewriteAtOnce(Txn txn)
         {
             txn.Step++;
-            var answer = Send<PrewriteResponse>(PrewriteOf(txn, txn.Keys));
-            txn.CommittedAt = answer.OnePcCommitTs;
-            txn.IsOver = answer.Errors.Count > 0 || answer.OnePcCommitTs != 0;
+            var response = Send<PrewriteResponse>(PrewriteOf(txn, txn.Keys));
+            txn.CommittedAt = response.OnePcCommitTs;
+            txn.IsOver = response.Errors.Count > 0 || response.OnePcCommitTs != 0;
         }
 
         /// <summary>Commits the primary key first, and then all keys in one request.</summary>
@@ -323,7 +323,7 @@ public class RandomHistoryTests
 
             if (status.LockInfo is { UseAsyncCommit: true } primary)
             {
-                var commitTs = FateOf(primary);
+                var commitTs = StatusOf(primary);
                 status = new CheckTxnStatusResponse { CommitVersion = commitTs ?? 0 };
                 if (commitTs is null)
                     status = Send<CheckTxnStatusResponse>(new CheckTxnStatusRequest(check) { ForceSyncCommit = true });
@@ -355,17 +355,17 @@ public class RandomHistoryTests
         /// <returns>
         /// The commit timestamp of an async commit; 0 if it is rolled back, null if it fell back to two phases.
         /// </returns>
-        private ulong? FateOf(LockInfo primary)
+        private ulong? StatusOf(LockInfo primary)
         {
             if (primary.Secondaries.Count == 0)
                 return primary.MinCommitTs;
-            var answer = Send<CheckSecondaryLocksResponse>(
+            var response = Send<CheckSecondaryLocksResponse>(
                 new CheckSecondaryLocksRequest { StartVersion = primary.LockVersion, Keys = { primary.Secondaries } }
             );
-            if (answer.Locks.Count < primary.Secondaries.Count)
-                return answer.CommitTs;
-            return answer.Locks.All(l => l.UseAsyncCommit)
-                ? answer.Locks.Max(l => Math.Max(l.MinCommitTs, primary.MinCommitTs))
+            if (response.Locks.Count < primary.Secondaries.Count)
+                return response.CommitTs;
+            return response.Locks.All(l => l.UseAsyncCommit)
+                ? response.Locks.Max(l => Math.Max(l.MinCommitTs, primary.MinCommitTs))
                 : null;
         }
 
@@ -374,7 +374,7 @@ public class RandomHistoryTests
             _sent.Add(request);
             var (decision, _, refusal) = _region.Execute(request);
             Assert.True(refusal is null, $"seed {seed}: {refusal}");
-            return (T)((TxnDecision.Answer)decision!).Response;
+            return (T)((TxnDecision.Respond)decision!).Response;
         }
 
         private void Check(Txn txn)

@@ -48,11 +48,11 @@ public sealed class ResponseMemoryTests : IDisposable
     [Theory, MemberData(nameof(Reads))]
     public void Read_reserves_its_response_or_is_refused_as_busy(string read)
     {
-        var ample = Answer(_reads[read](), long.MaxValue);
+        var ample = Respond(_reads[read](), long.MaxValue);
         Assert.Null(ample.Response.RegionError);
         Assert.True(ample.Reserved + 4096 >= ample.Response.CalculateSize());
 
-        var refused = Answer(_reads[read](), ample.Reserved / 2).Response;
+        var refused = Respond(_reads[read](), ample.Reserved / 2).Response;
         Assert.NotNull(refused.RegionError?.ServerIsBusy);
         Assert.InRange(refused.CalculateSize(), 1, 500);
     }
@@ -60,7 +60,7 @@ public sealed class ResponseMemoryTests : IDisposable
     [Fact]
     public void Small_read_needs_no_reservation() =>
         Assert.Null(
-            Answer(
+            Respond(
                 new ScanRequest
                 {
                     Limit = 10,
@@ -71,7 +71,7 @@ public sealed class ResponseMemoryTests : IDisposable
             ).Response.RegionError
         );
 
-    private (IRegionResponse Response, long Reserved) Answer(IRegionRequest request, long freeBytes)
+    private (IRegionResponse Response, long Reserved) Respond(IRegionRequest request, long freeBytes)
     {
         request.Context = new Context { ApiVersion = APIVersion.V1 };
         var responder = new Responder(freeBytes);

@@ -277,10 +277,10 @@ internal sealed class Scenario
 
         if (decision is TxnDecision.Next)
             return "given up\n";
-        var answer = (TxnDecision.Answer)decision!;
-        output.Append(RecordText.Of(answer.Response));
-        if (answer.AsyncCommitTs != 0)
-            output.Append($"sealed at {RecordText.OfTimestamp(answer.AsyncCommitTs)}\n");
+        var response = (TxnDecision.Respond)decision!;
+        output.Append(RecordText.Of(response.Response));
+        if (response.AsyncCommitTs != 0)
+            output.Append($"sealed at {RecordText.OfTimestamp(response.AsyncCommitTs)}\n");
         return output.ToString();
     }
 
@@ -332,9 +332,9 @@ internal sealed class Scenario
 
     /// <summary>Parses a key or value: <c>x*300</c> repeats the x 300 times, and <c>''</c> is empty.</summary>
     private static ByteString Bytes(string text) =>
-        text.Split('*') is [var piece, var times]
+        text.Split('*') is [var chunk, var times]
             ? ByteString.CopyFromUtf8(
-                string.Concat(Enumerable.Repeat(piece, int.Parse(times, CultureInfo.InvariantCulture)))
+                string.Concat(Enumerable.Repeat(chunk, int.Parse(times, CultureInfo.InvariantCulture)))
             )
             : ByteString.CopyFromUtf8(text == "''" ? "" : text);
 }

@@ -24,7 +24,7 @@ public sealed class TxnReadTests : IDisposable
         _rows.Put("empty", 10, 11, "");
         _rows.Lock("locked", 5);
 
-        var found = Answer<GetResponse>(
+        var found = Respond<GetResponse>(
             new GetRequest
             {
                 Key = Bytes("a"),
@@ -33,9 +33,9 @@ public sealed class TxnReadTests : IDisposable
             }
         );
         Assert.Equal(("one", 11ul, false), (found.Value.ToStringUtf8(), found.CommitTs, found.NotFound));
-        Assert.False(Answer<GetResponse>(new GetRequest { Key = Bytes("empty"), Version = 20 }).NotFound);
-        Assert.True(Answer<GetResponse>(new GetRequest { Key = Bytes("b"), Version = 20 }).NotFound);
-        var locked = Answer<GetResponse>(new GetRequest { Key = Bytes("locked"), Version = 20 }).Error.Locked;
+        Assert.False(Respond<GetResponse>(new GetRequest { Key = Bytes("empty"), Version = 20 }).NotFound);
+        Assert.True(Respond<GetResponse>(new GetRequest { Key = Bytes("b"), Version = 20 }).NotFound);
+        var locked = Respond<GetResponse>(new GetRequest { Key = Bytes("locked"), Version = 20 }).Error.Locked;
         Assert.Equal(
             ("locked", "primary", 5ul),
             (locked.Key.ToStringUtf8(), locked.PrimaryLock.ToStringUtf8(), locked.LockVersion)
@@ -47,7 +47,7 @@ public sealed class TxnReadTests : IDisposable
     {
         _rows.Put("a", 10, 11, "one");
         _rows.Lock("b", 5);
-        var response = Answer<BatchGetResponse>(
+        var response = Respond<BatchGetResponse>(
             new BatchGetRequest { Keys = { Bytes("a"), Bytes("b"), Bytes("c") }, Version = 20 }
         );
         Assert.Equal(["a=one", "b locked"], response.Pairs.Select(Describe));
@@ -105,7 +105,7 @@ public sealed class TxnReadTests : IDisposable
         var pages = 0;
         do
         {
-            var page = Answer<ScanResponse>(request, maxResponseBytes: 300);
+            var page = Respond<ScanResponse>(request, maxResponseBytes: 300);
             Assert.InRange(page.CalculateSize(), 1, 300);
             found.AddRange(page.Pairs.Select(Describe));
             request.StartKey = page.ResumeKey;
@@ -114,7 +114,7 @@ public sealed class TxnReadTests : IDisposable
 
         Assert.Equal(expected, found);
         Assert.True(pages > 5);
-        var tooSmall = Answer<ScanResponse>(
+        var tooSmall = Respond<ScanResponse>(
             new ScanRequest
             {
                 StartKey = Bytes("key99"),
@@ -134,7 +134,7 @@ public sealed class TxnReadTests : IDisposable
         _rows.Lock("d", 30, LockKind.Pessimistic);
 
         string[] Locks(ScanLockRequest request) =>
-            [.. Answer<ScanLockResponse>(request).Locks.Select(l => l.Key.ToStringUtf8())];
+            [.. Respond<ScanLockResponse>(request).Locks.Select(l => l.Key.ToStringUtf8())];
         Assert.Equal(["a", "b", "c"], Locks(new ScanLockRequest { MaxVersion = 29 }));
         Assert.Equal(["a", "b", "c", "d"], Locks(new ScanLockRequest { MaxVersion = 30 }));
         Assert.Equal(
@@ -150,7 +150,7 @@ public sealed class TxnReadTests : IDisposable
         );
         Assert.Contains(
             "do not fit",
-            Answer<ScanLockResponse>(new ScanLockRequest { MaxVersion = 30 }, maxResponseBytes: 60).Error.Abort
+            Respond<ScanLockResponse>(new ScanLockRequest { MaxVersion = 30 }, maxResponseBytes: 60).Error.Abort
         );
     }
 
@@ -163,7 +163,7 @@ public sealed class TxnReadTests : IDisposable
         _rows.Put("ab", 10, 11, "another key's");
         _rows.Lock("a", 30);
 
-        var info = Answer<MvccGetByKeyResponse>(new MvccGetByKeyRequest { Key = Bytes("a") }).Info;
+        var info = Respond<MvccGetByKeyResponse>(new MvccGetByKeyRequest { Key = Bytes("a") }).Info;
         Assert.Equal(30ul, info.Lock.StartTs);
         Assert.Equal(
             [(Op.Del, 20ul, 21ul), (Op.Put, 10ul, 11ul)],
@@ -173,26 +173,26 @@ public sealed class TxnReadTests : IDisposable
         foreach (var startTs in new ulong[] { 20, 30 })
             Assert.Equal(
                 "a",
-                Answer<MvccGetByStartTsResponse>(new MvccGetByStartTsRequest { StartTs = startTs }).Key.ToStringUtf8()
+                Respond<MvccGetByStartTsResponse>(new MvccGetByStartTsRequest { StartTs = startTs }).Key.ToStringUtf8()
             );
-        Assert.Null(Answer<MvccGetByStartTsResponse>(new MvccGetByStartTsRequest { StartTs = 99 }).Info);
+        Assert.Null(Respond<MvccGetByStartTsResponse>(new MvccGetByStartTsRequest { StartTs = 99 }).Info);
     }
 
     private List<string> Scan(ScanRequest request)
     {
         request.Version = 20;
-        return [.. Answer<ScanResponse>(request).Pairs.Select(Describe)];
+        return [.. Respond<ScanResponse>(request).Pairs.Select(Describe)];
     }
 
-    private T Answer<T>(IRegionRequest request, int maxResponseBytes = int.MaxValue)
+    private T Respond<T>(IRegionRequest request, int maxResponseBytes = int.MaxValue)
     {
-        var answers = new Answers();
-        var read = Read(request, answers, maxResponseBytes);
+        var responses = new Responds();
+        var read = Read(request, responses, maxResponseBytes);
         var region = new Region { Id = 2 };
         Assert.Null(read.CheckKeys(region));
         using var snapshot = _rows.Snapshot();
         read.Execute(snapshot, region, _clock);
-        return Assert.IsType<T>(Assert.Single(answers.All));
+        return Assert.IsType<T>(Assert.Single(responses.All));
     }
 
     /// <summary>The machine's own clock may be wrong by years.</summary>
@@ -224,7 +224,7 @@ public sealed class TxnReadTests : IDisposable
             Key = Bytes("a"),
             Version = (ulong)TimestampLayout.Compose(milliseconds, 0),
         };
-        var scope = new RequestScope(new Answers(), APIVersion.V1, int.MaxValue, IRegionEvents.None);
+        var scope = new RequestScope(new Responds(), APIVersion.V1, int.MaxValue, IRegionEvents.None);
         return new RequestFactory(_clock, pdTime, Random.Shared).Create(request, TimeSpan.MaxValue, scope).Refusal;
     }
 
@@ -246,7 +246,7 @@ public sealed class TxnReadTests : IDisposable
 
     private static ByteString Bytes(string text) => ByteString.CopyFromUtf8(text);
 
-    private sealed class Answers : IResponder
+    private sealed class Responds : IResponder
     {
         public List<IMessage> All { get; } = [];
 

@@ -5,7 +5,7 @@ namespace TiKvActors.Repository.Tests.Deployment;
 /// </summary>
 internal sealed class ApplicationPod : IAsyncDisposable
 {
-    private static readonly TimeSpan _pace = TimeSpan.FromMilliseconds(100);
+    private static readonly TimeSpan _rateLimiter = TimeSpan.FromMilliseconds(100);
 
     private readonly HelmRelease _release;
     private readonly Container _client;
@@ -57,7 +57,7 @@ internal sealed class ApplicationPod : IAsyncDisposable
 
     private async Task WriteAsync()
     {
-        using var timer = new PeriodicTimer(_pace);
+        using var timer = new PeriodicTimer(_rateLimiter);
         while (!_stop.IsCancellationRequested && await timer.WaitForNextTickAsync())
         {
             var key = KeyOf(_written);

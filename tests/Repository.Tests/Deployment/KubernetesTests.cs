@@ -14,7 +14,7 @@ public sealed class KubernetesTests(ITestOutputHelper print)
     {
         await using var release = new HelmRelease(print) { Zones = ["a", "a", "b", "c", "d"] };
         await release.UpgradeAsync();
-        Assert.Contains("TKA174 This node plans with 921 MiB", release[0].Process.Output);
+        Assert.Contains("TKA174 This node has a memory budget of 921 MiB", release[0].Process.Output);
         await using var application = new ApplicationPod(release);
         await application.ProgressAsync();
         var first = (release[0], release[1], release[2]);
@@ -39,7 +39,7 @@ public sealed class KubernetesTests(ITestOutputHelper print)
         await release.UpgradeAsync("replicas=3");
 
         Assert.Equal(first, (release[0], release[1], release[2]));
-        await AllCanBeSparedAsync(release);
+        await AllAreSafeToStopAsync(release);
         await application.EndAsync();
     }
 
@@ -56,7 +56,7 @@ public sealed class KubernetesTests(ITestOutputHelper print)
 
         Assert.All(Enumerable.Range(0, 3), pod => Assert.NotEqual(hosts[pod], release[pod].Spec.Host));
         Assert.DoesNotContain("TKA174", release[0].Process.Output);
-        await AllCanBeSparedAsync(release);
+        await AllAreSafeToStopAsync(release);
         await application.EndAsync();
     }
 
@@ -88,12 +88,12 @@ public sealed class KubernetesTests(ITestOutputHelper print)
         await release.CreateAsync(2);
 
         await release.ReadyAsync(2);
-        await AllCanBeSparedAsync(release);
+        await AllAreSafeToStopAsync(release);
         await application.EndAsync();
     }
 
     [ContainerFact("helm")]
-    public async Task Deleted_pod_serves_until_it_can_be_spared_but_not_forever()
+    public async Task Deleted_pod_serves_until_it_is_safe_to_stop_but_not_forever()
     {
         await using var release = new HelmRelease(print);
         await release.UpgradeAsync("stopWaitSeconds=45");
@@ -101,7 +101,7 @@ public sealed class KubernetesTests(ITestOutputHelper print)
         await using (var application = new ApplicationPod(release))
         {
             await application.ProgressAsync();
-            await AllCanBeSparedAsync(release);
+            await AllAreSafeToStopAsync(release);
 
             // Either pod could be spared, but not both.
             Container[] pods = [release[0], release[1]];
@@ -115,14 +115,14 @@ public sealed class KubernetesTests(ITestOutputHelper print)
             await release.CreateAsync(first);
             await Task.WhenAll(deletions);
             remaining = [release[first], release[2]];
-            Assert.DoesNotContain("--stop-wait is over", needed.Process.Output);
+            Assert.DoesNotContain("--stop-wait has expired", needed.Process.Output);
             await application.EndAsync(pod: 2);
         }
 
         // The whole cluster is deleted, and one pod is gone already. The wait is longer than the 30 s that a stop may
         // take otherwise.
         await release.UpgradeAsync("replicas=0");
-        Assert.Contains(remaining, pod => pod.Process.Output.Contains("--stop-wait is over"));
+        Assert.Contains(remaining, pod => pod.Process.Output.Contains("--stop-wait has expired"));
 
         await release.UpgradeAsync("replicas=3");
         Assert.Equal("value", await release.ExecAsync(1, "tkv txn get key00000"));
@@ -142,7 +142,7 @@ public sealed class KubernetesTests(ITestOutputHelper print)
         await release.CreateAsync(1);
 
         await release.ReadyAsync(1);
-        await AllCanBeSparedAsync(release);
+        await AllAreSafeToStopAsync(release);
 
         Assert.Equal(others, (release[0], release[2]));
         await release.UpgradeAsync("podAnnotations.restarted=yes");
@@ -158,7 +158,7 @@ public sealed class KubernetesTests(ITestOutputHelper print)
         ];
 
     /// <summary>Waits until all data and PD's state have three replicas that are up to date.</summary>
-    private static async Task AllCanBeSparedAsync(HelmRelease release)
+    private static async Task AllAreSafeToStopAsync(HelmRelease release)
     {
         for (var pod = 0; pod < 3; pod++)
         {

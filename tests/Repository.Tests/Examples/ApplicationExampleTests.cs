@@ -24,7 +24,7 @@ public sealed class ApplicationExampleTests : IDisposable
         var builder = NewBuilder();
         builder.Services.PostConfigure<TikvNodeOptions>(_application.Place);
         // begin
-        builder.Services.AddTiKvActors(node => node.DataDirectory = "data");
+        builder.Services.AddTikvNode(node => node.DataDirectory = "data");
         var app = builder.Build();
         app.MapGet("/{key}", async (string key, ITikvClient tikv) => await tikv.Raw.GetStringAsync(key) ?? "not found");
         // end

@@ -54,7 +54,7 @@ public sealed class ConfigurationExampleTests : IDisposable
         var builder = BuilderWith(
             """
             // begin
-            { "Tikv": { "Endpoints": "pd1:2379,pd2:2379", "Keyspace": "shop", "Tls": { "AuthorityFile": "ca.pem" } } }
+            { "Tikv": { "Endpoints": "pd1:2379,pd2:2379", "Keyspace": "shop", "Tls": { "CaFile": "ca.pem" } } }
             // end
             """.Replace("ca.pem", authority)
         );
@@ -65,7 +65,7 @@ public sealed class ConfigurationExampleTests : IDisposable
         var options = services.GetRequiredService<IOptions<TikvClientOptions>>().Value;
         Assert.Equal(
             ("pd1:2379,pd2:2379", "shop", authority),
-            (options.Endpoints, options.Keyspace, options.Tls?.AuthorityFile)
+            (options.Endpoints, options.Keyspace, options.Tls?.CaFile)
         );
     }
 
@@ -88,7 +88,7 @@ public sealed class ConfigurationExampleTests : IDisposable
             """
         );
         await using var services = builder
-            .Services.AddTiKvActors(builder.Configuration.GetSection("Tikv"))
+            .Services.AddTikvNode(builder.Configuration.GetSection("Tikv"))
             .BuildServiceProvider();
         var options = services.GetRequiredService<IOptions<TikvNodeOptions>>().Value;
         Assert.Equal(

@@ -38,9 +38,9 @@ internal static class PublishedProgram
 
     private static void ParseConnectionStrings()
     {
-        var options = TikvClientOptions.Parse("pd1,apiVersion=v1ttl,lockTtl=2m,regionsPerLoad=7,tls.authorityFile=ca");
+        var options = TikvClientOptions.Parse("pd1,apiVersion=v1ttl,lockTtl=2m,regionsPerLoad=7,tls.caFile=ca");
         Console.WriteLine(
-            $"options: {options.ApiVersion} {options.LockTtl} {options.RegionsPerLoad} {options.Tls?.AuthorityFile}"
+            $"options: {options.ApiVersion} {options.LockTtl} {options.RegionsPerLoad} {options.Tls?.CaFile}"
         );
         try
         {

@@ -38,10 +38,10 @@ public sealed class WalkthroughTests : IDisposable
         );
         Assert.Equal("Edsger", await _shell.RunAsync("./tkv raw get user:3"));
 
-        async Task TypeAsync(string line, string answer)
+        async Task TypeAsync(string line, string response)
         {
             await playground.TypeAsync(line);
-            await playground.PrintsAsync(answer);
+            await playground.PrintsAsync(response);
         }
     }
 

@@ -27,13 +27,13 @@ public partial class MetricNameTests(SharedPlayground cluster)
                     now.Sum("pd_schedule_operators_count", "admin") > 0
                     && now.ByName.Contains("pd_regions_status")
                     && now.ByName.Contains("pd_backup_age_seconds")
-                    && now.ByName.Contains("pd_feed_lag_seconds")
+                    && now.ByName.Contains("pd_log_backup_lag_seconds")
                     ? now
                     : null;
             },
             "PD counts the operator, and has checked the regions and the backup schedule"
         );
-        await client.Admin.Feeds.RemoveAsync("metrics");
+        await client.Admin.LogBackups.RemoveAsync("metrics");
 
         MetricsPage.Create(scrape).Check();
         var variable = DeployFiles.Dashboard["templating"]!["list"]!.AsArray().Single(v => $"{v!["name"]}" == "node")!;

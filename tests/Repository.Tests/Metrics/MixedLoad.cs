@@ -19,8 +19,10 @@ internal static class MixedLoad
                 Location = "/dev/null/backups",
             }
         );
-        await client.Admin.Feeds.CreateAsync(new Feed { Name = "metrics", Location = "/dev/null/backups" });
-        await client.Admin.Feeds.PauseAsync("metrics");
+        await client.Admin.LogBackups.CreateAsync(
+            new LogBackupTask { Name = "metrics", Location = "/dev/null/backups" }
+        );
+        await client.Admin.LogBackups.PauseAsync("metrics");
         await WriteAndReadAsync(client);
         await DeadlockAsync(client);
         await Eventually.TrueAsync(() => TryTransferLeaderAsync(client), "PD accepts the transfer of a leader");

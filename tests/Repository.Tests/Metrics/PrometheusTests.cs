@@ -54,7 +54,7 @@ public sealed class PrometheusTests : IAsyncLifetime
         // The metrics of the stopped node end, and those of the other nodes in its process continue.
         await playground.TypeAsync("stop 2");
         await UntilAsync("count(tikv_store_open)", "2");
-        await UntilAsync("""count(ALERTS{alertname="TikvStoreAway"})""", "1");
+        await UntilAsync("""count(ALERTS{alertname="TikvStoreUnavailable"})""", "1");
         await playground.TypeAsync("start 2");
         await UntilAsync("sum(tikv_store_open)", "3");
         await UntilAsync(

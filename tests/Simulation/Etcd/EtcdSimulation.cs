@@ -29,7 +29,7 @@ internal sealed class EtcdSimulation(World world)
     private static readonly ByteString _zero = ByteString.CopyFrom(0);
 
     private readonly EtcdJournal _journal = new(world);
-    private readonly List<SimKeeper> _keepers = [];
+    private readonly List<SimEtcdActor> _keepers = [];
 
     /// <summary>Until when the holder of each lease may rely on it.</summary>
     private readonly Dictionary<long, TimeSpan> _promises = [];
@@ -94,26 +94,26 @@ internal sealed class EtcdSimulation(World world)
     private void InjectFault() => Later(10, () =>
         {
             _faults++;
-            var keeper = ChooseKeeper();
+            var keeper = ChooseActor();
             world.Pick<Action>([
                 keeper.Stop,
                 () => keeper.IsAlive = false,
                 () => keeper.PausedUntil = world.Now + UpTo(8),
                 () => keeper.CutUntil = world.Now + UpTo(8),
-                StartKeeper,
+                StartActor,
             ])();
             if (world.Chance(0.3))
-                StartKeeper();
+                StartActor();
             InjectFault();
         });
 
-    private void StartKeeper() => _keepers.Add(new SimKeeper(world, _journal));
+    private void StartActor() => _keepers.Add(new SimEtcdActor(world, _journal));
 
-    private SimKeeper ChooseKeeper()
+    private SimEtcdActor ChooseActor()
     {
         _keepers.RemoveAll(keeper => !keeper.IsAlive);
         if (_keepers.Count == 0)
-            StartKeeper();
+            StartActor();
         return world.Chance(_staleRouting) ? _keepers[0] : _keepers[^1];
     }
 
@@ -144,11 +144,11 @@ internal sealed class EtcdSimulation(World world)
             Value = ByteString.CopyFromUtf8($"{world.Steps}"),
             Lease = lease,
         };
-        Ask(new() { Operation = new() { RequestPut = put } }, answer =>
+        Ask(new() { Operation = new() { RequestPut = put } }, response =>
         {
             World.Check(
-                answer is null
-                    || _journal.Writes.Exists(w => w.Value == put.Value && w.ModRevision == answer.Header.Revision),
+                response is null
+                    || _journal.Writes.Exists(w => w.Value == put.Value && w.ModRevision == response.Header.Revision),
                 () => $"an acknowledged write is lost: {put}"
             );
             then();
@@ -177,9 +177,9 @@ internal sealed class EtcdSimulation(World world)
     private void Acquire() => Later(2, () =>
         {
             var sent = world.Now;
-            Ask(new() { Grant = new() { TTL = world.Random.Next(2, 6) } }, answer =>
+            Ask(new() { Grant = new() { TTL = world.Random.Next(2, 6) } }, response =>
             {
-                if (answer?.Grant is not { } lease)
+                if (response?.Grant is not { } lease)
                 {
                     Acquire();
                     return;
@@ -193,11 +193,11 @@ internal sealed class EtcdSimulation(World world)
     private void Renew(long id) => Later(1.5, () =>
         {
             var sent = world.Now;
-            Ask(new() { KeepAlive = new() { ID = id } }, answer =>
+            Ask(new() { KeepAlive = new() { ID = id } }, response =>
             {
-                if (answer?.KeepAlive.TTL is > 0 and var ttl)
+                if (response?.KeepAlive.TTL is > 0 and var ttl)
                     _promises[id] = sent + TimeSpan.FromSeconds(ttl);
-                var hasExpired = answer?.KeepAlive.TTL == 0;
+                var hasExpired = response?.KeepAlive.TTL == 0;
                 if (hasExpired)
                     world.Coverage.Count("etcd: a lease expired while its holder tried to renew it");
                 if (hasExpired || world.Chance(0.03))
@@ -221,9 +221,9 @@ internal sealed class EtcdSimulation(World world)
         Poll(watcher, watches);
     }
 
-    private void Poll(int watcher, WatchSet watches) => Ask(watches.NextPoll(), answer =>
+    private void Poll(int watcher, WatchSet watches) => Ask(watches.NextPoll(), response =>
         {
-            var responses = answer is null ? [] : watches.Deliver(answer, world.Now);
+            var responses = response is null ? [] : watches.Deliver(response, world.Now);
             foreach (var change in responses.SelectMany(r => r.Events))
             {
                 var expected = _journal.Writes.ElementAtOrDefault(_positions[watcher]++);
@@ -246,23 +246,25 @@ internal sealed class EtcdSimulation(World world)
     /// <param name="then">Called once: with the response, or with null after an error or a timeout.</param>
     private void Ask(EtcdRequest request, Action<EtcdResponse?> then)
     {
-        var keeper = ChooseKeeper();
+        var keeper = ChooseActor();
         var committed = _journal.Revision;
         var isOver = false;
-        Send(() => keeper.Receive(request, answer => Send(() => End(answer.Error == EtcdError.None ? answer : null))));
+        Send(() =>
+            keeper.Receive(request, response => Send(() => End(response.Error == EtcdError.None ? response : null)))
+        );
         world.After(TimeSpan.FromSeconds(3), () => End(null));
 
-        void End(EtcdResponse? answer)
+        void End(EtcdResponse? response)
         {
             if (isOver)
                 return;
             isOver = true;
             if (world.IsTracing)
-                world.Trace($"{request} -> {answer}");
-            World.Check(answer is null || answer.Header.Revision >= committed, () =>
-                $"an answer is older than {committed}: {answer}"
+                world.Trace($"{request} -> {response}");
+            World.Check(response is null || response.Header.Revision >= committed, () =>
+                $"a response is older than {committed}: {response}"
             );
-            then(answer);
+            then(response);
         }
     }
 

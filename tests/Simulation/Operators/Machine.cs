@@ -13,7 +13,7 @@ internal sealed record Volume
 
     public MetaMembership? Membership { get; init; }
 
-    public MetaMemberBook Book { get; init; } = new();
+    public MetaMemberList MemberList { get; init; } = new();
 
     /// <summary>The replicas whose data is here, including that of the meta group.</summary>
     public ImmutableHashSet<(ulong Group, ulong Region, ulong Peer)> Replicas { get; init; } = [];

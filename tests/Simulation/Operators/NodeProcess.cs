@@ -57,7 +57,7 @@ internal sealed class NodeProcess
     /// <summary>The cluster in which the node is Up; null if it is outside.</summary>
     public SimCluster? Cluster { get; private set; }
 
-    public string Obstacle => _join.Obstacle;
+    public string Blocker => _join.Blocker;
 
     public IReadOnlyList<string> Warnings => _join.Warnings;
 
@@ -68,26 +68,26 @@ internal sealed class NodeProcess
     /// <summary>Answers <c>/ready</c>.</summary>
     public bool IsReady()
     {
-        if (Cluster is not { Data: { } data } cluster || !cluster.Answers(this) || !_isRegistered || !_join.IsSettled)
+        if (Cluster is not { Data: { } data } cluster || !cluster.Responds(this) || !_isRegistered || !_join.IsSettled)
             return false;
         if (
-            MemberClaim.HasMember(Describe())
-            && !MemberPlan.HasItsRole(MemberId, cluster.Meta.Region, Volume.Book.Table)
+            PdMemberCandidacy.HasMember(Describe())
+            && !MemberPlan.HasItsRole(MemberId, cluster.Meta.Region, Volume.MemberList.Table)
         )
             return false;
-        if (Promises.Survey(data, this).CatchingUp().Any())
+        if (Promises.CheckReplicas(data, this).CatchingUp().Any())
             return false;
         if (_isRestored)
             return true;
         var request = new GetStoreStatusRequest { StartingNode = Address };
-        var restoration = cluster.AskPd<GetStoreStatusResponse>(request).Restoration;
-        _isRestored = restoration is { Pending: 0, Stuck: 0 };
-        return restoration.Pending == 0;
+        var replicaRepair = cluster.AskPd<GetStoreStatusResponse>(request).ReplicaRepair;
+        _isRestored = replicaRepair is { Pending: 0, Stuck: 0 };
+        return replicaRepair.Pending == 0;
     }
 
     public override string ToString() =>
         $"store {Volume.StoreId}, member {MemberId}, {(Cluster is null ? "outside" : "up")} "
-        + $"{Obstacle}{_join.GroupError}{_refusal}";
+        + $"{Blocker}{_join.GroupError}{_refusal}";
 
     private void Later(Action action) => World.After(World.Between(TickInterval / 2, TickInterval), () =>
         {
@@ -105,15 +105,15 @@ internal sealed class NodeProcess
         var members = _fleet
             .Processes.Where(p => p.Cluster == Cluster)
             .Select(p => new SystemAddress { Address = p.Address });
-        return new LocalNode(identity, Volume.Book)
+        return new LocalNode(identity, Volume.MemberList)
         {
             Membership = Volume.Membership,
             MemberId = MemberId,
             GroupId = _groupId,
             IsStoreRegistered = _isRegistered,
             View = Cluster is null
-                ? ClusterView.None
-                : ClusterView.None with
+                ? AkkaClusterView.None
+                : AkkaClusterView.None with
                 {
                     Phase = MemberPhase.Up,
                     Members = members.ToHashSet(),
@@ -130,7 +130,7 @@ internal sealed class NodeProcess
         if (_admission is not null && !Volume.IsAdmitted)
             SendHellos(_admission);
 
-        var cluster = _fleet.Clusters.Find(c => c.Id == _groupId && c.Answers(this));
+        var cluster = _fleet.Clusters.Find(c => c.Id == _groupId && c.Responds(this));
         if (cluster is null && Cluster is not null)
         {
             _join = new ClusterJoin(_settings, _timing, hasServed: true);
@@ -155,16 +155,22 @@ internal sealed class NodeProcess
                 break;
             case JoinAction.Probe probe when _fleet.Reach(this, probe.Address) is { } other:
                 var node = other.Describe();
-                var contact = new Contact(other.Address, node.Identity, other._join.Answer(Address, node, World.Now));
+                var contact = new ProbedNode(
+                    other.Address,
+                    node.Identity,
+                    other._join.Respond(Address, node, World.Now)
+                );
                 Later(() => join.Receive(contact, World.Now));
                 break;
             case JoinAction.UseGroup use:
                 _groupId = use.GroupId;
-                if (use.ReplacesBook || use.Book.Revision > Volume.Book.Revision)
-                    Volume = Volume with { Book = use.Book };
+                if (use.ReplacesMemberList || use.MemberList.Revision > Volume.MemberList.Revision)
+                    Volume = Volume with { MemberList = use.MemberList };
                 break;
             case JoinAction.AskGroup ask:
-                Later(() => join.GroupAnswered(Cluster?.Answers(this) == true ? Cluster.AskGroup(ask.Request) : new()));
+                Later(() =>
+                    join.GroupResponded(Cluster?.Responds(this) == true ? Cluster.AskGroup(ask.Request) : new())
+                );
                 break;
             case JoinAction.StartMember start:
                 var token = ByteString.CopyFrom(BitConverter.GetBytes(World.Random.NextInt64()));
@@ -203,18 +209,18 @@ internal sealed class NodeProcess
     {
         if (_admission is null)
             return null;
-        if (!Volume.IsAdmitted || _admission.WhyStray(hello) is not null || _admission.IsOfFounder(hello))
+        if (!Volume.IsAdmitted || _admission.CheckRecipient(hello) is not null || _admission.IsFromInitialMember(hello))
         {
-            var response = _admission.Receive(hello, Volume.Book.Table);
+            var response = _admission.Receive(hello, Volume.MemberList.Table);
             Volume = Volume with { Membership = _admission.Membership };
             return response;
         }
 
-        if (Cluster?.Answers(this) != true)
+        if (Cluster?.Responds(this) != true)
             return null;
-        var decided = MemberTable.Admit(hello.Header.FromStoreId, hello.Token, hello.Address, Cluster.Book.Table);
+        var decided = MemberTable.Admit(hello.Header.FromStoreId, hello.Token, hello.Address, Cluster.MemberList.Table);
         Cluster.Record(decided.Table);
-        return _admission.Answer(hello, decided);
+        return _admission.Respond(hello, decided);
     }
 
     private void Serve(SimCluster cluster)
@@ -225,7 +231,7 @@ internal sealed class NodeProcess
             World.Check(cluster == _fleet.Production, () => $"{Address} serves a second cluster");
         }
 
-        Volume = Volume with { ClusterId = cluster.Id, Book = cluster.Book };
+        Volume = Volume with { ClusterId = cluster.Id, MemberList = cluster.MemberList };
         if (Volume.StoreId == 0)
             Volume = Volume with { StoreId = cluster.AskPd<AllocIDResponse>(new AllocIDRequest { Count = 1 }).Id };
         else if (!_isRegistered)
@@ -247,7 +253,7 @@ internal sealed class NodeProcess
         else if (_isRegistered && !cluster.Includes(this))
             _machine.Kill("the directory lacks writes that it has acknowledged");
         else if (_isRegistered)
-            cluster.Record(MemberTable.Moved(cluster.Book.Table, MemberId, Address));
+            cluster.Record(MemberTable.Moved(cluster.MemberList.Table, MemberId, Address));
     }
 
     private void Work(SimCluster cluster)

@@ -118,7 +118,7 @@ internal sealed class OperatorSimulation(World world)
 
         WaitUntil("the new cluster is ready", () => Machines.TrueForAll(m => m.IsReady));
 
-        bool IsGrowthRefused() => _fleet.Processes.Any(p => p.Obstacle.Contains("cannot grow"));
+        bool IsGrowthRefused() => _fleet.Processes.Any(p => p.Blocker.Contains("cannot grow"));
     }
 
     /// <summary>Kills or cuts off the machine, all others, or random ones, for a while.</summary>
@@ -234,7 +234,7 @@ internal sealed class OperatorSimulation(World world)
         var replace = new MetaMembersRequest.Types.Replace
         {
             OldId = machine.Process!.MemberId,
-            NewId = Cluster.Book.Table.Members.Max(m => m.Id) + 1,
+            NewId = Cluster.MemberList.Table.Members.Max(m => m.Id) + 1,
             Address = spare.Address,
         };
         if (replace.OldId != 0)

@@ -13,7 +13,7 @@ internal static class Promises
     {
         if (fleet.Production is not { Data: not null } cluster)
             return;
-        var nodes = fleet.Processes.Where(node => node.Cluster == cluster && cluster.Answers(node)).ToList();
+        var nodes = fleet.Processes.Where(node => node.Cluster == cluster && cluster.Responds(node)).ToList();
         if (nodes.Count == 0)
             return;
         var survivesAnyNode = Diagnose(cluster, nodes).Survival[0].Stops.Length == 0;
@@ -30,16 +30,16 @@ internal static class Promises
                 && victim.NodeOf(peer) == node
                 && victim.IsOn(node.Volume, peer)
             );
-            World.Check(!isVoter || Survey(victim, node).WhyUnsafeToStop().Any(), () =>
+            World.Check(!isVoter || CheckReplicas(victim, node).CheckSafeToStop().Any(), () =>
                 $"{node.Address} is called safe to stop, but {victim} needs it"
             );
         }
     }
 
-    public static ReplicaSurvey Survey(RaftGroup group, NodeProcess node)
+    public static ReplicaAvailability CheckReplicas(RaftGroup group, NodeProcess node)
     {
         var serving = group.Region.Peers.Where(peer => group.Serves(peer, node)).ToList();
-        var responses = serving.Select(peer => new ReplicaSurveyResponse
+        var responses = serving.Select(peer => new ReplicaReportsResponse
         {
             StoreId = peer.StoreId,
             IsComplete = true,
@@ -54,8 +54,8 @@ internal static class Promises
                 },
             },
         });
-        var empty = new ReplicaSurveyResponse { StoreId = group.IdOf(node), IsComplete = true };
-        return new ReplicaSurvey(empty.StoreId, [.. responses.Append(empty).DistinctBy(r => r.StoreId)]);
+        var empty = new ReplicaReportsResponse { StoreId = group.IdOf(node), IsComplete = true };
+        return new ReplicaAvailability(empty.StoreId, [.. responses.Append(empty).DistinctBy(r => r.StoreId)]);
     }
 
     private static ClusterReport Diagnose(SimCluster cluster, List<NodeProcess> nodes)

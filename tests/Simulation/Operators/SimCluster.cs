@@ -26,7 +26,7 @@ internal sealed class SimCluster
         _fleet = fleet;
         _config = new PdConfig(Math.Min(first.Count, 3), ApiVersion: null) { MaxReplicas = 3 };
         Id = id;
-        Book = new MetaMemberBook { Table = MemberTable.Of(first) };
+        MemberList = new MetaMemberList { Table = MemberTable.Of(first) };
         Meta = new RaftGroup(fleet, this, MetaAdmission.FirstConfiguration(first));
         Tick();
     }
@@ -34,7 +34,7 @@ internal sealed class SimCluster
     /// <summary>The id of both the cluster and its meta group.</summary>
     public ulong Id { get; }
 
-    public MetaMemberBook Book { get; private set; }
+    public MetaMemberList MemberList { get; private set; }
 
     public RaftGroup Meta { get; }
 
@@ -54,7 +54,7 @@ internal sealed class SimCluster
         && node.Volume.Writes >= SeenWrites.GetValueOrDefault(node.Volume.StoreId);
 
     /// <summary>Returns whether the meta group and PD respond to the node.</summary>
-    public bool Answers(NodeProcess node) =>
+    public bool Responds(NodeProcess node) =>
         Meta.LeaderNode is { } leader
         && leader == _pdNode
         && leader.Reaches(node)
@@ -62,20 +62,20 @@ internal sealed class SimCluster
 
     public void Record(MetaMemberTable table)
     {
-        if (!ReferenceEquals(table, Book.Table))
-            Book = new MetaMemberBook { Revision = Book.Revision + 1, Table = table };
+        if (!ReferenceEquals(table, MemberList.Table))
+            MemberList = new MetaMemberList { Revision = MemberList.Revision + 1, Table = table };
     }
 
     public MetaMembersResponse AskGroup(MetaMembersRequest request)
     {
         var view = View();
-        var decision = MemberTable.Change(request, Book.Table, view);
+        var decision = MemberTable.Change(request, MemberList.Table, view);
         Record(decision.Table);
         return new MetaMembersResponse
         {
             Verdict = decision.Verdict,
-            Why = decision.Why,
-            Members = { MemberPlan.Describe(Book.Table, view) },
+            Reason = decision.Reason,
+            Members = { MemberPlan.Describe(MemberList.Table, view) },
         };
     }
 
@@ -84,7 +84,7 @@ internal sealed class SimCluster
         request.Header = new RequestHeader { ClusterId = Id };
         var decision = _pd!.Process(request, World.Now, (long)World.Now.TotalMilliseconds)!.Value;
         Apply(decision.Events);
-        return (T)decision.Answer;
+        return (T)decision.Response;
     }
 
     private void Tick()
@@ -113,10 +113,12 @@ internal sealed class SimCluster
     {
         var snapshot = _pd?.ToSnapshot();
         _pdNode = node;
-        _pd = new PdState(_config, ByteString.CopyFromUtf8($"{World.Steps}"), () => MemberTable.Present(Book.Table));
+        _pd = new PdState(_config, ByteString.CopyFromUtf8($"{World.Steps}"), () =>
+            MemberTable.Present(MemberList.Table)
+        );
         if (snapshot is not null)
             _pd.Restore(snapshot);
-        Apply(_pd.Start(snapshot is null ? Founding.New(_config, Id) : []));
+        Apply(_pd.Start(snapshot is null ? ClusterInitialization.New(_config, Id) : []));
     }
 
     private void Apply(IEnumerable<IMessage> events)
@@ -156,7 +158,7 @@ internal sealed class SimCluster
 
     private void ChangeMembers()
     {
-        switch (MemberPlan.Next(Book.Table, View()))
+        switch (MemberPlan.Next(MemberList.Table, View()))
         {
             case MemberStep.Change change:
                 Meta.Change(change.Changes);

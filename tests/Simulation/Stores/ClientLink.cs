@@ -12,11 +12,11 @@ namespace TiKvActors.Simulation.Stores;
 /// Connects a real <see cref="TikvClient"/> to the simulated stores and PD. Some requests are delayed, so that others
 /// overtake them, and some responses are lost. The address of a store is its id.
 /// </summary>
-internal sealed class ClientLink(StoreCluster cluster, string name) : ITransport, ICallerQueue
+internal sealed class ClientLink(StoreCluster cluster, string name) : ITransport, IContinuationQueue
 {
     private readonly TxnCaller _requests = new(cluster, name);
 
-    public ICallerQueue Callers => this;
+    public IContinuationQueue Callers => this;
 
     public FeedConnections Feeds => throw new NotSupportedException();
 
@@ -29,7 +29,7 @@ internal sealed class ClientLink(StoreCluster cluster, string name) : ITransport
     public Task<IRegionResponse> SendAsync(
         string address,
         IRegionRequest request,
-        Delivery delivery,
+        DeliveryState delivery,
         CallAttempt attempt
     )
     {
@@ -47,7 +47,7 @@ internal sealed class ClientLink(StoreCluster cluster, string name) : ITransport
         return answered.Task;
     }
 
-    public Task<IMessage> AskAsync(string address, IMessage request, Delivery delivery, CallAttempt attempt)
+    public Task<IMessage> AskAsync(string address, IMessage request, DeliveryState delivery, CallAttempt attempt)
     {
         var answered = EndingWith<IMessage>(attempt);
         World.After(cluster.Network.Latency(), () =>

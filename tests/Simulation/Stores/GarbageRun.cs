@@ -39,7 +39,7 @@ internal sealed class GarbageRun(StoreCluster cluster)
             var lockless = FindLockless(safePoint);
             if (lockless.Count > 0)
                 coverage.Count("garbage: regions that need not be asked for locks", lockless.Count);
-            if (await new OldLocks(_requests, cluster.Mode).ResolveAllAsync(safePoint, lockless) > 0)
+            if (await new StaleLockResolver(_requests, cluster.Mode).ResolveAllAsync(safePoint, lockless) > 0)
                 coverage.Count("garbage: old locks resolved");
             if (await CollectAsync(safePoint) > 0)
                 coverage.Count("garbage: collected");
@@ -57,7 +57,7 @@ internal sealed class GarbageRun(StoreCluster cluster)
         foreach (var store in cluster.Live)
         {
             using var snapshot = store.Engine.NewSnapshot();
-            foreach (var (start, end) in LocklessRanges.Find(store.Progress, snapshot, safePoint))
+            foreach (var (start, end) in RangesWithoutLocks.Find(store.Progress, snapshot, safePoint))
                 lockless[start] = end;
         }
 
@@ -68,7 +68,7 @@ internal sealed class GarbageRun(StoreCluster cluster)
     {
         var removed = 0ul;
         var start = ByteString.Empty;
-        GcWalk? walk = null;
+        RegionGcScan? walk = null;
         while (true)
         {
             Protocol.Metapb.Region region = null!;
@@ -76,7 +76,7 @@ internal sealed class GarbageRun(StoreCluster cluster)
             {
                 region = asked;
                 if (walk is null || walk.IsComplete || walk.RegionId != region.Id)
-                    walk = new GcWalk(region.Id, safePoint, AppliedIndexOf(region.Id));
+                    walk = new RegionGcScan(region.Id, safePoint, AppliedIndexOf(region.Id));
                 return walk.NextPage();
             });
             cluster.Checker.Check(page.Error is null, () => $"region {region.Id} cannot be collected: {page.Error}");

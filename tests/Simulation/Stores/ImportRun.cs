@@ -174,12 +174,12 @@ internal sealed class ImportRun
     {
         for (var at = RegionKeyOf(_keys[0]); !at.IsEmpty && KeyRanges.Compare(at, RegionKeyOf(until)) < 0; )
         {
-            var (answer, region) = await AskAsync(at, r =>
+            var (response, region) = await AskAsync(at, r =>
                 change == Change.Close && BoundsWithin(r) is { Count: > 0 } bounds
                     ? new SplitRegionRequest { SplitKeys = { bounds }, IsRawKv = IsRaw }
                     : Fence(round, change)
             );
-            if (answer is FenceRegionResponse)
+            if (response is FenceRegionResponse)
                 at = region.EndKey;
         }
 
@@ -205,7 +205,7 @@ internal sealed class ImportRun
         request.Version = await _caller.TimestampAsync();
         while (request.StartKey != _end)
         {
-            var page = (ExportRowsResponse)(await AskAsync(RegionKeyOf(request.StartKey), _ => request)).Answer;
+            var page = (ExportRowsResponse)(await AskAsync(RegionKeyOf(request.StartKey), _ => request)).Response;
             Check(page is { Error: null, Locks.Count: 0 }, $"an export fails: {page}");
             foreach (var row in PackedRow.All(page.Rows.Span))
                 rows.Add(ByteString.CopyFrom(row.Key), ByteString.CopyFrom(row.Value));
@@ -232,13 +232,13 @@ internal sealed class ImportRun
             StartVersion = startTs,
         });
         var commitTs = round.DeletedAt[key] = await _caller.TimestampAsync();
-        var (answer, _) = await AskAsync(RegionKeyOf(key), _ => new CommitRequest
+        var (response, _) = await AskAsync(RegionKeyOf(key), _ => new CommitRequest
         {
             Keys = { key },
             StartVersion = startTs,
             CommitVersion = commitTs,
         });
-        Check(answer is CommitResponse { Error: null }, $"an imported key cannot be deleted: {answer}");
+        Check(response is CommitResponse { Error: null }, $"an imported key cannot be deleted: {response}");
     }
 
     private async Task<bool> TryPutAsync(ByteString key)
@@ -260,12 +260,12 @@ internal sealed class ImportRun
             return;
         }
 
-        var answer = await TryAsync(
+        var response = await TryAsync(
             key,
             round.CommitTs != 0 && _world.Chance(0.5) ? Write(round, key) : Fence(round, Change.Close)
         );
-        Check(answer is not { RegionError: null }, $"a region accepts a late request of import {round.Id}");
-        if (answer?.RegionError?.FlashbackNotPrepared is not null)
+        Check(response is not { RegionError: null }, $"a region accepts a late request of import {round.Id}");
+        if (response?.RegionError?.FlashbackNotPrepared is not null)
             Count("late requests refused");
     }
 
@@ -280,16 +280,16 @@ internal sealed class ImportRun
             Math.Max(1, _rounds.LastOrDefault()?.CommitTs ?? now),
         ]);
         var context = _world.Pick<Context>([new(), new() { ReplicaRead = true }, new() { StaleRead = !IsRaw }]);
-        var answer = await TryAsync(
+        var response = await TryAsync(
             key,
             IsRaw ? new RawGetRequest { Key = key } : new GetRequest { Key = key, Version = timestamp },
             context
         );
-        if (answer?.RegionError?.FlashbackInProgress is not null)
+        if (response?.RegionError?.FlashbackInProgress is not null)
             Count("reads refused");
-        if (answer is not { RegionError: null } or GetResponse { Error: not null })
+        if (response is not { RegionError: null } or GetResponse { Error: not null })
             return;
-        var value = answer is GetResponse get ? get.Value : ((RawGetResponse)answer).Value;
+        var value = response is GetResponse get ? get.Value : ((RawGetResponse)response).Value;
         Count(value.IsEmpty ? "reads of nothing" : "reads of a row");
         Check(
             value.IsEmpty || _rounds.Exists(r => r.IsCommitted && r.Value == value),
@@ -315,7 +315,7 @@ internal sealed class ImportRun
             ImportId = round.Id,
             CommitTs = round.CommitTs,
             Rows = ByteString.CopyFrom(
-                PackedRow.Write(new ArrayBufferWriter<byte>(), key.Span, round.Value.Span, livesUntil: 0).Bytes
+                PackedRow.Write(new ArrayBufferWriter<byte>(), key.Span, round.Value.Span, validUntil: 0).Bytes
             ),
         };
 
@@ -323,7 +323,7 @@ internal sealed class ImportRun
     /// Retries a request until it succeeds. It finds regions only in PD's table, which must therefore follow the
     /// fences.
     /// </summary>
-    private async Task<(IRegionResponse Answer, Region Region)> AskAsync(
+    private async Task<(IRegionResponse Response, Region Region)> AskAsync(
         ByteString regionKey,
         Func<Region, IRegionRequest> build
     )
@@ -333,10 +333,10 @@ internal sealed class ImportRun
             if (_cluster.Pd.Regions.FindByKey(regionKey) is not { Region: var region, Leader: var leader })
                 continue;
             var peer = hint is not null && region.Peers.Contains(hint) ? hint : leader ?? _world.Pick(region.Peers);
-            var answer = await SendAsync(build(region), region, peer);
-            if (answer is { RegionError: null })
-                return (answer, region);
-            hint = answer?.RegionError?.NotLeader?.Leader ?? _world.Pick(region.Peers);
+            var response = await SendAsync(build(region), region, peer);
+            if (response is { RegionError: null })
+                return (response, region);
+            hint = response?.RegionError?.NotLeader?.Leader ?? _world.Pick(region.Peers);
         }
     }
 

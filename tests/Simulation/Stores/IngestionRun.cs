@@ -127,8 +127,8 @@ internal sealed class IngestionRun
             Rows = rows,
             Upload = part,
         };
-        var answer = await _caller.TryAsync<ImportRowsResponse>(RegionKeys.FromTxnKey(key), _ => request, tries: 1);
-        return answer is { Error: "" };
+        var response = await _caller.TryAsync<ImportRowsResponse>(RegionKeys.FromTxnKey(key), _ => request, tries: 1);
+        return response is { Error: "" };
     }
 
     /// <summary>Exports the key that is being ingested.</summary>

@@ -3,7 +3,7 @@ using TiKvActors.Protocol;
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Storage;
 using TiKvActors.Storage.Data;
-using TiKvActors.Storage.Tables;
+using TiKvActors.Storage.Sst;
 
 namespace TiKvActors.Simulation.Stores;
 

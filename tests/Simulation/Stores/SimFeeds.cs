@@ -34,13 +34,13 @@ internal sealed class SimFeeds : IFeedHost
         _store = store;
         _mailbox = store.NewMailbox(() => slowness);
         _tick = store.Cluster.Timeout / 12;
-        Tap = new ChangeTap(store.Engine, world.Pick([600, 1 << 20])) { Announce = () => Post(_ => { }) };
+        Tap = new ChangeObserver(store.Engine, world.Pick([600, 1 << 20])) { Announce = () => Post(_ => { }) };
         _hub = new FeedHub(this, Tap, Totals, settings);
     }
 
-    public ChangeTap Tap { get; }
+    public ChangeObserver Tap { get; }
 
-    public StreamTotals Totals { get; } = new();
+    public FeedStreamTotals Totals { get; } = new();
 
     public ulong ClusterId => StoreCluster.ClusterId;
 
@@ -82,7 +82,7 @@ internal sealed class SimFeeds : IFeedHost
         try
         {
             if (locks.Count > 0)
-                await new OldLocks(caller, Mode).ResolveAsync(locks, await caller.TimestampAsync());
+                await new StaleLockResolver(caller, Mode).ResolveAsync(locks, await caller.TimestampAsync());
         }
         catch (RegionCallException)
         {

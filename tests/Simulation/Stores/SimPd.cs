@@ -52,8 +52,8 @@ internal sealed class SimPd(StoreCluster cluster)
             return;
         world.After(from.Store.DepartsIn + cluster.Network.Latency(), () =>
         {
-            if (Answer(message) is { } answer)
-                world.After(cluster.Network.Latency(), () => from.Post(answer));
+            if (Respond(message) is { } reply)
+                world.After(cluster.Network.Latency(), () => from.Post(reply));
         });
     }
 
@@ -97,7 +97,7 @@ internal sealed class SimPd(StoreCluster cluster)
         && known.Term == heartbeat.Term
         && known.Region.RegionEpoch.Equals(heartbeat.Epoch);
 
-    private object? Answer(IMessage message)
+    private object? Respond(IMessage message)
     {
         switch (message)
         {

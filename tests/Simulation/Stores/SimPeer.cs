@@ -73,7 +73,7 @@ internal sealed class SimPeer : IPeerActor, IPeerJournal, IPeerApplier, IPeerTra
     /// <summary>Stops the peer's actor for a while, as if one message took that long. Its store continues.</summary>
     public void Hang(TimeSpan length)
     {
-        if (_store.HangWatch.Enter(Shell.Peer!) is not { } turn)
+        if (_store.PeerWatchdog.Enter(Shell.Peer!) is not { } turn)
             return;
         _mailbox.IsHung = true;
         _store.Outside(length, () =>
@@ -264,7 +264,7 @@ internal sealed class SimPeer : IPeerActor, IPeerJournal, IPeerApplier, IPeerTra
         );
     }
 
-    public void Resolve(SafeTsQuestion question) => _store.Resolve(question);
+    public void Resolve(ResolveTsRequest query) => _store.Resolve(query);
 
     public void Read(IReadOnlyList<ReadTask> reads, IReadOnlyList<DecisionTask> decisions) =>
         _store.Read(this, reads, decisions);

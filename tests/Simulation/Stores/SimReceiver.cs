@@ -91,18 +91,18 @@ internal sealed class SimReceiver
     private void OnSilence()
     {
         _store.World.Coverage.Count("snapshots: a chunk was lost");
-        if (_pull!.CountTimeout() is { } why)
-            Fail(why);
+        if (_pull!.CountTimeout() is { } reason)
+            Fail(reason);
         else
             Ask();
     }
 
-    private void Fail(string why)
+    private void Fail(string reason)
     {
         _store.World.Coverage.Count("snapshots: pull given up");
         if (_store.World.IsTracing)
-            _store.World.Trace($"store {_store.Id} gives up a snapshot of region {_pull!.RegionId}: {why}");
-        _peer.Post(new PeerMessage.SnapshotPullFailed(_announcement, why));
+            _store.World.Trace($"store {_store.Id} gives up a snapshot of region {_pull!.RegionId}: {reason}");
+        _peer.Post(new PeerMessage.SnapshotPullFailed(_announcement, reason));
         Stop();
     }
 

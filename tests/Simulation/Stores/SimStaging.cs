@@ -4,7 +4,7 @@ using Google.Protobuf;
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Protocol.Rows;
 using TiKvActors.Storage;
-using TiKvActors.Storage.Tables;
+using TiKvActors.Storage.Sst;
 
 namespace TiKvActors.Simulation.Stores;
 
@@ -14,7 +14,7 @@ namespace TiKvActors.Simulation.Stores;
 /// </summary>
 internal sealed class SimStaging(DataDisk disk) : IStagingDisk
 {
-    private const int TableFileBytes = 1000;
+    private const int SstFileBytes = 1000;
 
     private readonly OrderedDictionary<StagingId, Folder> _folders = [];
     private readonly OrderedDictionary<StagingId, Folder> _deleted = [];
@@ -57,8 +57,8 @@ internal sealed class SimStaging(DataDisk disk) : IStagingDisk
 
     public void SyncFolder(StagingId folder) => Find(folder).IsSynced = true;
 
-    public ITableWriter CreateTable(StagingId folder, string name, ColumnFamily family) =>
-        new TableWriter(this, folder, name);
+    public ISstWriter CreateTable(StagingId folder, string name, ColumnFamily family) =>
+        new SstWriter(this, folder, name);
 
     public void Ingest(StagingId folder, IEnumerable<string> names, ColumnFamily family)
     {
@@ -113,15 +113,15 @@ internal sealed class SimStaging(DataDisk disk) : IStagingDisk
         public bool IsSynced { get; set; }
     }
 
-    private sealed class TableWriter(SimStaging staging, StagingId folder, string name) : ITableWriter
+    private sealed class SstWriter(SimStaging staging, StagingId folder, string name) : ISstWriter
     {
-        public bool IsFull => staging.LengthOf(folder, name) >= TableFileBytes;
+        public bool IsFull => staging.LengthOf(folder, name) >= SstFileBytes;
 
         public void Put(ReadOnlySpan<byte> regionKey, ReadOnlySpan<byte> value) =>
             staging.Append(
                 folder,
                 name,
-                PackedRow.Write(new ArrayBufferWriter<byte>(), regionKey, value, livesUntil: 0).Bytes,
+                PackedRow.Write(new ArrayBufferWriter<byte>(), regionKey, value, validUntil: 0).Bytes,
                 sync: false
             );
 

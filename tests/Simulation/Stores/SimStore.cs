@@ -30,8 +30,8 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
     private StorePeers<SimPeer>? _peers;
     private List<(EntryApplier<SimPeer> Applier, Mailbox Mailbox)> _appliers = [];
     private SafeTimestamps _safeTimestamps = null!;
-    private RegionReports _reports = null!;
-    private SnapshotOffers<SimPeer> _offers = null!;
+    private RegionHeartbeatSchedule _reports = null!;
+    private ServedSnapshots<SimPeer> _offers = null!;
     private SnapshotPulls<SimPeer, SimReceiver> _pulls = null!;
     private Mailbox _mailbox = null!;
     private Mailbox _slow = null!;
@@ -102,7 +102,7 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
 
     public StoreLiveness Liveness { get; private set; } = null!;
 
-    public HangWatch<Peer> HangWatch { get; private set; } = null!;
+    public PeerWatchdog<Peer> PeerWatchdog { get; private set; } = null!;
 
     public MonotonicClock Clock { get; private set; } = null!;
 
@@ -160,7 +160,7 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
         {
             Pressure = new StorePressure(Cluster.Profile.BacklogBytes),
             // Every third store is short of space.
-            LogSpace = new LogSpace(() => Id % 3 == 0 ? 8000 : long.MaxValue),
+            RaftLogSpace = new RaftLogSpace(() => Id % 3 == 0 ? 8000 : long.MaxValue),
         };
         Ticks = new StoreTicks(Cluster.Settings.TickInterval);
         _mailbox = NewMailbox();
@@ -177,7 +177,7 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
         var hashes = new ReplicaHashes(Engine, Cluster.Mode, Clock);
         Feeds = Cluster.Profile.HasFeeds ? new SimFeeds(this) : null;
         _appliers = [.. Enumerable.Range(0, 2).Select(_ => NewApplier(hashes))];
-        _offers = new SnapshotOffers<SimPeer>(
+        _offers = new ServedSnapshots<SimPeer>(
             Engine,
             Cluster.Snapshots.ChunkTimeout,
             StoreCluster.ClusterId,
@@ -214,8 +214,8 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
             Progress,
             Counters
         );
-        HangWatch = new HangWatch<Peer>(threads: 1, Cluster.Raft.ElectionTimeoutTicks);
-        _reports = new RegionReports(Counters.Leaderships, SendReport);
+        PeerWatchdog = new PeerWatchdog<Peer>(threads: 1, Cluster.Raft.ElectionTimeoutTicks);
+        _reports = new RegionHeartbeatSchedule(Counters.Leaderships, SendReport);
         _safeTimestamps = new SafeTimestamps(
             Id,
             Progress,
@@ -429,7 +429,7 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
             peer.Post(PeerMessage.Tick.Instance);
         foreach (var regionId in Liveness.Tick(Now, maxRegions: 2))
             PeerOf(regionId)?.Post(PeerMessage.Tick.Instance);
-        foreach (var hung in HangWatch.Tick())
+        foreach (var hung in PeerWatchdog.Tick())
             World.Coverage.Count("leases: hung leaders deposed", hung.Liveness.Depose() ? 1 : 0);
     }
 
@@ -498,19 +498,19 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
         {
             if (!_isServing)
                 return;
-            var response = _safeTimestamps.Answer(request);
+            var response = _safeTimestamps.Respond(request);
             Cluster.Network.Send(this, from, store =>
                 store._mailbox.Post(() => store._safeTimestamps.Checked(Id, response))
             );
         });
 
-    public void Resolve(SafeTsQuestion question)
+    public void Resolve(ResolveTsRequest query)
     {
-        var (at, mailbox) = ApplierOf(question.RegionId);
+        var (at, mailbox) = ApplierOf(query.RegionId);
         mailbox.Post(() =>
         {
-            if (at.Resolve(question.RegionId) is { } state)
-                _mailbox.Post(() => _safeTimestamps.Resolved(question, state));
+            if (at.Resolve(query.RegionId) is { } state)
+                _mailbox.Post(() => _safeTimestamps.Resolved(query, state));
         });
     }
 

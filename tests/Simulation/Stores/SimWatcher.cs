@@ -68,7 +68,7 @@ internal sealed class SimWatcher(StoreCluster cluster, WatchedKeys keys, WatchOp
     {
         await _caller.PauseAsync(0.2);
         Region region = null!;
-        var answer = await _caller.TryAsync<ReadIndexResponse>(
+        var response = await _caller.TryAsync<ReadIndexResponse>(
             keys.Space.ToRegionKey(span.Start),
             asked =>
             {
@@ -81,12 +81,12 @@ internal sealed class SimWatcher(StoreCluster cluster, WatchedKeys keys, WatchOp
             {
                 // A deposed leader that doesn't know it yet is as good a choice as the real one.
                 var leaders = cluster
-                    .Live.Where(store => answer is not null && store.Progress.Find(region.Id) is { IsLeader: true })
+                    .Live.Where(store => response is not null && store.Progress.Find(region.Id) is { IsLeader: true })
                     .ToList();
                 if (leaders.Count == 0)
                     _state.Fail(span, "no leader");
                 else if (span.State != SpanState.Gone)
-                    Subscribe(span, cluster.World.Pick(leaders), _state.Subscribe(span, region, answer!.ReadIndex));
+                    Subscribe(span, cluster.World.Pick(leaders), _state.Subscribe(span, region, response!.ReadIndex));
             }));
     }
 

@@ -192,7 +192,7 @@ internal sealed class StoreChecker(StoreCluster cluster)
                 && _ingestions.Contains((id, applied.AppliedIndex + 1))
             )
                 continue;
-            CheckTally(store, local.Region, applied);
+            CheckMvccStats(store, local.Region, applied);
             var facts = (state.HashOf(local.Region), $"store {store.Id}");
             if (_applied.TryAdd((id, applied.AppliedIndex), facts))
                 continue;
@@ -231,10 +231,10 @@ internal sealed class StoreChecker(StoreCluster cluster)
     }
 
     /// <summary>Checks that a replica has MVCC statistics, and that GC would not overlook an old version.</summary>
-    private void CheckTally(SimStore store, Region region, RaftApplyState applied)
+    private void CheckMvccStats(SimStore store, Region region, RaftApplyState applied)
     {
-        Check(applied.Tally is not null, () => $"tally: region {region.Id} on store {store.Id} has none");
-        if (applied.Tally!.Versions > 0 || cluster.Mode != Protocol.Kvrpcpb.APIVersion.V2)
+        Check(applied.MvccStats is not null, () => $"tally: region {region.Id} on store {store.Id} has none");
+        if (applied.MvccStats!.Versions > 0 || cluster.Mode != Protocol.Kvrpcpb.APIVersion.V2)
             return;
         var rows = store.Data.State[Storage.ColumnFamily.Write].In(region.StartKey.Span, region.EndKey.Span);
         if (rows.Length > 0)

@@ -433,7 +433,7 @@ internal sealed class StoreClient(StoreCluster cluster, int number)
         _current = 0;
         _leaders.Remove(operation.Region.Id);
         _newer.Remove(operation.Region.Id);
-        _world.Coverage.Count("operations without an answer");
+        _world.Coverage.Count("operations without a response");
         Think(0.5);
     }
 }

@@ -104,7 +104,9 @@ internal sealed class StoreCluster
             .. Enumerable
                 .Range(1, profile.TransactionPairs)
                 .SelectMany(i => new TransactionClient[] { new BankClient(this, i), new HistoryClient(this, i) }),
-            .. profile.HasWatchers && world.Chance(0.4) ? [new ErasingClient(this)] : Array.Empty<TransactionClient>(),
+            .. profile.HasWatchers && world.Chance(0.4)
+                ? [new RangeDeletingClient(this)]
+                : Array.Empty<TransactionClient>(),
             .. Enumerable.Range(1, profile.Isolation is null ? 0 : 6).Select(i => new SerializableClient(this, i)),
         ];
         foreach (var store in Stores)

@@ -124,7 +124,7 @@ internal abstract class TransactionClient(StoreCluster cluster, string name)
 
             forUpdate = await _requests.TimestampAsync();
             var isForced = World.Chance(0.3);
-            var answer = await AskAsync<PessimisticLockResponse>(
+            var response = await AskAsync<PessimisticLockResponse>(
                 key,
                 new PessimisticLockRequest
                 {
@@ -143,15 +143,15 @@ internal abstract class TransactionClient(StoreCluster cluster, string name)
                         : PessimisticLockWakeUpMode.WakeUpModeNormal,
                 }
             );
-            if (answer is not { Errors.Count: 0 })
+            if (response is not { Errors.Count: 0 })
             {
-                await GiveUpAsync(start, keys, answer?.Errors);
+                await GiveUpAsync(start, keys, response?.Errors);
                 return null;
             }
 
             if (isForced)
             {
-                var found = answer.Results[0];
+                var found = response.Results[0];
                 _forced[key] = forUpdate = Math.Max(forUpdate, found.LockedWithConflictTs);
                 values.Add(found.Existence ? found.Value.ToStringUtf8() : null);
                 if (found.LockedWithConflictTs != 0)
@@ -159,7 +159,7 @@ internal abstract class TransactionClient(StoreCluster cluster, string name)
             }
             else
             {
-                values.Add(answer.NotFounds[0] ? null : answer.Values[0].ToStringUtf8());
+                values.Add(response.NotFounds[0] ? null : response.Values[0].ToStringUtf8());
             }
 
             if (Dies())
@@ -198,23 +198,23 @@ internal abstract class TransactionClient(StoreCluster cluster, string name)
     {
         var isOneRegion = mutations.Select(m => Region(m.Key)?.Id).Distinct().Count() == 1;
         return forUpdate == 0 && isOneRegion && World.Chance(0.5)
-            ? CommitAtOnceAsync(start, mutations)
+            ? AutoCommitAsync(start, mutations)
             : CommitInPhasesAsync(start, mutations, isAsync: World.Chance(0.5), forUpdate);
     }
 
-    private async Task<HistoryOutcome> CommitAtOnceAsync(ulong start, IReadOnlyList<Mutation> mutations)
+    private async Task<HistoryOutcome> AutoCommitAsync(ulong start, IReadOnlyList<Mutation> mutations)
     {
         var request = Prewrite(start, mutations);
         request.Mutations.AddRange(mutations);
         request.TryOnePc = true;
-        var answer = await AskAsync<PrewriteResponse>(mutations[0].Key, request, tries: 1);
-        if (answer is not { Errors.Count: 0 })
+        var response = await AskAsync<PrewriteResponse>(mutations[0].Key, request, tries: 1);
+        if (response is not { Errors.Count: 0 })
         {
             World.Coverage.Count("transactions: given up");
-            return answer is null ? HistoryOutcome.Unknown : HistoryOutcome.Failed;
+            return response is null ? HistoryOutcome.Unknown : HistoryOutcome.Failed;
         }
 
-        if (answer.OnePcCommitTs != 0)
+        if (response.OnePcCommitTs != 0)
         {
             World.Coverage.Count("transactions: commits in one phase");
             return HistoryOutcome.Ok;
@@ -249,18 +249,18 @@ internal abstract class TransactionClient(StoreCluster cluster, string name)
                 );
             if (isAsync && mutation == mutations[0])
                 request.Secondaries.AddRange(mutations.Skip(1).Select(m => m.Key));
-            var answer = await AskAsync<PrewriteResponse>(mutation.Key, request);
-            if (answer is not { Errors.Count: 0 })
+            var response = await AskAsync<PrewriteResponse>(mutation.Key, request);
+            if (response is not { Errors.Count: 0 })
             {
                 // An earlier attempt may have written the last lock, which commits an async transaction. Other clients
                 // may have found all locks, so they decide the outcome.
                 return isAsync && mutation == mutations[^1]
                     ? HistoryOutcome.Unknown
-                    : await GiveUpAsync(start, mutations.Select(m => m.Key), answer?.Errors);
+                    : await GiveUpAsync(start, mutations.Select(m => m.Key), response?.Errors);
             }
 
-            isAsync &= answer.MinCommitTs != 0;
-            commit = Math.Max(commit, answer.MinCommitTs);
+            isAsync &= response.MinCommitTs != 0;
+            commit = Math.Max(commit, response.MinCommitTs);
         }
 
         // An async transaction is committed as soon as all its locks are written.
@@ -281,11 +281,11 @@ internal abstract class TransactionClient(StoreCluster cluster, string name)
         var outcome = HistoryOutcome.Unknown;
         foreach (var key in keys)
         {
-            var answer = await AskAsync<BatchRollbackResponse>(
+            var response = await AskAsync<BatchRollbackResponse>(
                 key,
                 new BatchRollbackRequest { StartVersion = start, Keys = { key } }
             );
-            if (answer is not { Error: null })
+            if (response is not { Error: null })
                 break;
             outcome = HistoryOutcome.Failed;
             if (Dies())
@@ -300,7 +300,7 @@ internal abstract class TransactionClient(StoreCluster cluster, string name)
         var outcome = HistoryOutcome.Unknown;
         foreach (var mutation in mutations)
         {
-            var answer = await AskAsync<CommitResponse>(
+            var response = await AskAsync<CommitResponse>(
                 mutation.Key,
                 new CommitRequest
                 {
@@ -311,7 +311,7 @@ internal abstract class TransactionClient(StoreCluster cluster, string name)
             );
             // Another client has rolled this transaction back, or pushed its min commit timestamp. Give up:
             // the primary decides the outcome.
-            if (answer is not { Error: null })
+            if (response is not { Error: null })
                 break;
             outcome = HistoryOutcome.Ok;
             if (Dies())
@@ -337,12 +337,12 @@ internal abstract class TransactionClient(StoreCluster cluster, string name)
         while (true)
         {
             var get = new GetRequest { Key = key, Version = timestamp };
-            var answer = await AskReplicaAsync(get) ?? await AskAsync<GetResponse>(key, get);
-            if (answer is { Error: null })
-                return answer.NotFound ? null : answer.Value.ToStringUtf8();
-            if (answer is not null && BelowSafePoint.Is(answer.Error.Abort))
+            var response = await AskReplicaAsync(get) ?? await AskAsync<GetResponse>(key, get);
+            if (response is { Error: null })
+                return response.NotFound ? null : response.Value.ToStringUtf8();
+            if (response is not null && BelowSafePoint.Is(response.Error.Abort))
                 throw new TooOldException();
-            if (answer?.Error.Locked is { } found)
+            if (response?.Error.Locked is { } found)
                 await ResolveAsync(found, timestamp);
             await _requests.PauseAsync(0.2);
         }
@@ -362,16 +362,16 @@ internal abstract class TransactionClient(StoreCluster cluster, string name)
             cluster.Stores.Exists(s => SafeTsOf(s) >= get.Version) ? 0.8 : 0.05
         );
         request.Context.ReplicaRead = !isStale;
-        var answer = (GetResponse?)await _requests.SendAsync(cluster.Store(peer.StoreId), request);
-        if (answer?.RegionError?.DataIsNotReady is not null)
+        var response = (GetResponse?)await _requests.SendAsync(cluster.Store(peer.StoreId), request);
+        if (response?.RegionError?.DataIsNotReady is not null)
             World.Coverage.Count("transactions: stale reads not ready");
-        if (answer is not { RegionError: null })
+        if (response is not { RegionError: null })
             return null;
         if (isStale)
             World.Coverage.Count("transactions: stale reads answered");
         else if (peer.Id != known.Leader?.Id)
             World.Coverage.Count("transactions: reads answered by a follower");
-        return answer;
+        return response;
     }
 
     private async Task ResolveAsync(LockInfo found, ulong reader, bool forceSyncCommit = false)
@@ -400,23 +400,23 @@ internal abstract class TransactionClient(StoreCluster cluster, string name)
             commit = primary.MinCommitTs;
             foreach (var secondary in primary.Secondaries)
             {
-                var answer = await AskAsync<CheckSecondaryLocksResponse>(
+                var response = await AskAsync<CheckSecondaryLocksResponse>(
                     secondary,
                     new CheckSecondaryLocksRequest { StartVersion = primary.LockVersion, Keys = { secondary } }
                 );
-                if (answer is not { Error: null })
+                if (response is not { Error: null })
                     return;
-                if (answer.Locks is [{ UseAsyncCommit: false }])
+                if (response.Locks is [{ UseAsyncCommit: false }])
                 {
                     World.Coverage.Count("transactions: an async commit fell back half-way");
                     await ResolveAsync(found, reader, forceSyncCommit: true);
                     return;
                 }
 
-                if (answer.Locks is not [var other])
+                if (response.Locks is not [var other])
                 {
                     // The transaction is already decided.
-                    commit = answer.CommitTs;
+                    commit = response.CommitTs;
                     break;
                 }
 

@@ -45,10 +45,10 @@ internal sealed class TxnCaller(StoreCluster cluster, string name) : IRegionCall
                         : known.Leader ?? _world.Pick(known.Region.Peers);
                 var request = At(build(known.Region), known.Region, peer);
                 request.Context.ApiVersion = mode;
-                var answer = await SendAsync(cluster.Store(peer.StoreId), request);
-                if (answer is { RegionError: null })
-                    return (T)answer;
-                hint = answer?.RegionError?.NotLeader?.Leader ?? _world.Pick(known.Region.Peers);
+                var reply = await SendAsync(cluster.Store(peer.StoreId), request);
+                if (reply is { RegionError: null })
+                    return (T)reply;
+                hint = reply?.RegionError?.NotLeader?.Leader ?? _world.Pick(known.Region.Peers);
             }
 
             await PauseAsync(0.5);

@@ -35,7 +35,7 @@ internal sealed class WatchRun(StoreCluster cluster)
     private readonly List<SimWatcher> _running = [];
 
     /// <summary>All commits and range deletions, in the order in which some store first wrote them.</summary>
-    private readonly OrderedDictionary<(string Key, ulong Ts, bool IsErasure), KeyChange> _history = [];
+    private readonly OrderedDictionary<(string Key, ulong Ts, bool IsRangeDeletion), KeyChange> _history = [];
 
     public void Start()
     {
@@ -68,12 +68,18 @@ internal sealed class WatchRun(StoreCluster cluster)
 
     public void ObserveRegion(Protocol.Metapb.Region region)
     {
-        var erasure = new KeyChange(ChangeKind.DeleteRange, ErasingClient.Key.Memory, default)
+        var rangeDeletion = new KeyChange(ChangeKind.DeleteRange, RangeDeletingClient.Key.Memory, default)
         {
-            EndKey = ErasingClient.End.Memory,
+            EndKey = RangeDeletingClient.End.Memory,
         };
-        if (region.ErasedAt != 0)
-            Record(erasure with { CommitTimestamp = region.ErasedAt, StartTimestamp = region.ErasedAt });
+        if (region.RangeDeletedAt != 0)
+            Record(
+                rangeDeletion with
+                {
+                    CommitTimestamp = region.RangeDeletedAt,
+                    StartTimestamp = region.RangeDeletedAt,
+                }
+            );
     }
 
     /// <summary>
@@ -118,7 +124,7 @@ internal sealed class WatchRun(StoreCluster cluster)
 
     private void Check(SimWatcher watcher, List<KeyChange> history)
     {
-        var start = Position.Of(watcher.Options.From ?? watcher.Updates[0].Cursor!.Value);
+        var start = ChangePosition.Of(watcher.Options.From ?? watcher.Updates[0].Cursor!.Value);
         var copy = Apply([], history.Where(change => !PlaceOf(change).IsAfter(start)));
         var missing = history.FindAll(change => PlaceOf(change).IsAfter(start));
         foreach (var update in watcher.Updates)
@@ -139,7 +145,7 @@ internal sealed class WatchRun(StoreCluster cluster)
                 Apply(copy, [change]);
             }
 
-            var cursor = Position.Of(update.Cursor!.Value);
+            var cursor = ChangePosition.Of(update.Cursor!.Value);
             Check(
                 !start.IsAfter(cursor) && missing.TrueForAll(c => PlaceOf(c).IsAfter(cursor)),
                 $"{watcher.Options} skips {missing.FirstOrDefault()}"
@@ -213,7 +219,7 @@ internal sealed class WatchRun(StoreCluster cluster)
         return copy;
     }
 
-    private static Position PlaceOf(KeyChange change) => new(change.CommitTimestamp, change.StartTimestamp);
+    private static ChangePosition PlaceOf(KeyChange change) => new(change.CommitTimestamp, change.StartTimestamp);
 
     private static IEnumerable<KeyChange> ByKey(IEnumerable<KeyChange> changes) =>
         changes.OrderBy(c => $"{c.Key}", StringComparer.Ordinal);

@@ -135,13 +135,13 @@ internal sealed class OracleIncarnation(TimestampCluster cluster, OracleNode nod
             _oracle.Prepare(node.LeaseNow, node.Wall);
             Step(() =>
             {
-                var answers = _oracle.TakeAnswers(node.LeaseNow);
-                foreach (var answer in answers)
-                    cluster.Issued(this, answer);
+                var responses = _oracle.TakeResponses(node.LeaseNow);
+                foreach (var response in responses)
+                    cluster.Issued(this, response);
                 Step(() =>
                 {
-                    foreach (var answer in answers)
-                        cluster.Deliver(answer);
+                    foreach (var response in responses)
+                        cluster.Deliver(response);
                     if (Serves && _oracle.ExtendWindow(node.LeaseNow, node.Wall) is { } end)
                         Write(_state.ExtendTimestamps(end, cluster.Lease), WindowExtended);
                     else if (_isReleasing && !_isWriting)

@@ -8,7 +8,7 @@ internal sealed class OracleNode(World world, int id, double rate, TimeSpan orig
 {
     public const long Epoch = 1_700_000_000_000;
 
-    private JournalWatch? _journal;
+    private JournalTailTracker? _journal;
 
     public int Id => id;
 
@@ -23,7 +23,7 @@ internal sealed class OracleNode(World world, int id, double rate, TimeSpan orig
     public OracleIncarnation? Incarnation { get; set; }
 
     /// <summary>What the node's meta group member knows about the journal.</summary>
-    public JournalWatch Journal => _journal ??= new JournalWatch(() => Monotonic);
+    public JournalTailTracker Journal => _journal ??= new JournalTailTracker(() => Monotonic);
 
     /// <summary>The monotonic clock. Its rate differs between machines, and so does its origin.</summary>
     public TimeSpan Monotonic => origin + (Uptime.Now * rate);

@@ -104,17 +104,17 @@ internal sealed class TimestampCluster
         incarnation.Receive(new TimestampRequest(1, _ => World.Coverage.Count(probe)) { RaiseTo = target });
     }
 
-    public void Issued(OracleIncarnation by, TimestampOracle<TimestampRequest>.Answer answer)
+    public void Issued(OracleIncarnation by, TimestampOracle<TimestampRequest>.TimestampBatch response)
     {
-        var first = answer.Last - answer.Count + 1;
-        World.Trace($"incarnation {by.Id} issues {Show(first)} to {Show(answer.Last)}");
-        World.Check(first > answer.Caller.Floor, () =>
+        var first = response.Last - response.Count + 1;
+        World.Trace($"incarnation {by.Id} issues {Show(first)} to {Show(response.Last)}");
+        World.Check(first > response.Caller.Floor, () =>
             $"incarnation {by.Id} issued {Show(first)}; "
-            + $"{Show(answer.Caller.Floor)} had been delivered before the request arrived"
+            + $"{Show(response.Caller.Floor)} had been delivered before the request arrived"
         );
         World.Check(first > _lastIssued, () => $"incarnation {by.Id} issued {Show(first)} after {Show(_lastIssued)}");
-        World.Check(TimestampLayout.Physical(first) == TimestampLayout.Physical(answer.Last), () =>
-            $"the batch {Show(first)} to {Show(answer.Last)} is of two milliseconds"
+        World.Check(TimestampLayout.Physical(first) == TimestampLayout.Physical(response.Last), () =>
+            $"the batch {Show(first)} to {Show(response.Last)} is of two milliseconds"
         );
         if (
             TimestampLayout.Logical(first) == 0
@@ -124,7 +124,7 @@ internal sealed class TimestampCluster
             World.Coverage.Count("the counter of a millisecond was used up");
         if (TimestampLayout.Physical(first) > by.Node.Wall + 600_000)
             World.Coverage.Count("issued while the clock was far behind");
-        _lastIssued = answer.Last;
+        _lastIssued = response.Last;
         _requestsIssued++;
         // The highest time that any clock may have shown so far. A clock's error counts even after it was corrected,
         // because timestamps never go back.
@@ -137,16 +137,16 @@ internal sealed class TimestampCluster
             + (long)Config.Window.TotalMilliseconds
             + (_incarnations * TimestampOracle<TimestampRequest>.Reserve)
             + _requestsIssued;
-        World.Check(TimestampLayout.Physical(answer.Last) <= limit, () =>
-            $"{Show(answer.Last)} is {TimestampLayout.Physical(answer.Last) - clocks} ms ahead of every clock"
+        World.Check(TimestampLayout.Physical(response.Last) <= limit, () =>
+            $"{Show(response.Last)} is {TimestampLayout.Physical(response.Last) - clocks} ms ahead of every clock"
         );
-        World.Coverage.Count("timestamps issued", answer.Count);
+        World.Coverage.Count("timestamps issued", response.Count);
     }
 
-    public void Deliver(TimestampOracle<TimestampRequest>.Answer answer) => World.After(Delay(), () =>
+    public void Deliver(TimestampOracle<TimestampRequest>.TimestampBatch response) => World.After(Delay(), () =>
         {
-            HighestDelivered = Math.Max(HighestDelivered, Math.Max(answer.Last, answer.Caller.RaiseTo));
-            answer.Caller.Answered(answer.Last);
+            HighestDelivered = Math.Max(HighestDelivered, Math.Max(response.Last, response.Caller.RaiseTo));
+            response.Caller.Answered(response.Last);
         });
 
     /// <summary>Returns the delay of a message: up to 3 ms, but sometimes up to two leases.</summary>

@@ -203,7 +203,7 @@ public sealed class SnapshotReadTests : IDisposable
             ByteString.Empty,
             safePoint: 100,
             limit: 100,
-            maxLooks: 50,
+            maxSteps: 50,
             out _
         );
         Assert.Equal(["key00", "key01", "key02"], keys.Select(k => UserKey(k.Span)));

@@ -27,11 +27,11 @@ internal sealed class CallRecorder(HistoryWriter history, int number)
     )
     {
         var operation = history.Invoke(number, kind, invocation);
-        LostAnswers.During(() => history.AnswerLost(operation));
-        T answer;
+        LostAnswers.During(() => history.ResponseLost(operation));
+        T response;
         try
         {
-            answer = await call();
+            response = await call();
         }
         catch (Exception e)
         {
@@ -40,8 +40,8 @@ internal sealed class CallRecorder(HistoryWriter history, int number)
             throw;
         }
 
-        history.Complete(operation, HistoryWriter.Now, HistoryOutcome.Ok, json => result(json, answer));
-        return answer;
+        history.Complete(operation, HistoryWriter.Now, HistoryOutcome.Ok, json => result(json, response));
+        return response;
     }
 
     /// <summary>Returns Failed only if the client guarantees that the call had no effect.</summary>

@@ -51,7 +51,7 @@ internal sealed class CampaignImports(TikvClient client, CheckOptions options, A
         catch (TargetNotEmptyException e)
         {
             // An earlier attempt has failed after its commit. The rows are checked at the end.
-            messages($"{name} was complete already: {e.Message}");
+            messages($"{name} was already complete: {e.Message}");
         }
     }
 }

@@ -21,7 +21,7 @@ internal sealed class CampaignSecurity
     {
         _playground = new PlaygroundTls(directory);
         Folder = Path.Combine(directory, "certs");
-        new CertificateFolder(Folder).Issue(Tenant, [], TimeSpan.FromDays(30));
+        new CertificateDirectory(Folder).Issue(Tenant, [], TimeSpan.FromDays(30));
     }
 
     public string Folder { get; }
@@ -44,10 +44,10 @@ internal sealed class CampaignSecurity
 
     private static TikvTlsOptions TlsOf(string user, string folder)
     {
-        var certificates = new CertificateFolder(folder);
+        var certificates = new CertificateDirectory(folder);
         return new TikvTlsOptions
         {
-            AuthorityFile = certificates.CertificateFile(CertificateFolder.Authority),
+            CaFile = certificates.CertificateFile(CertificateDirectory.Ca),
             CertificateFile = certificates.CertificateFile(user),
             KeyFile = certificates.KeyFile(user),
         };

@@ -84,7 +84,7 @@ internal sealed class CheckReport
     private void PrintText(Output output)
     {
         output.Table(
-            ["operations", "ok", "failed", "unknown", "lost answers"],
+            ["operations", "ok", "failed", "unknown", "lost responses"],
             Kinds()
                 .Select(k =>
                     new[] { HistorySplitter.NameOf(k.Kind), Text(k.Ok), Text(k.Failed), Text(k.Unknown), Text(k.Lost) }

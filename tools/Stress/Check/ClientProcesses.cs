@@ -35,7 +35,8 @@ internal sealed class ClientProcesses(
     private string _routes = "";
 
     /// <summary>The running processes by process id. Thread-safe.</summary>
-    public IReadOnlyDictionary<int, Party> Parties => _running.ToDictionary(p => p.Value.Id, p => Party.Client(p.Key));
+    public IReadOnlyDictionary<int, NetworkEndpoint> Parties =>
+        _running.ToDictionary(p => p.Value.Id, p => NetworkEndpoint.Client(p.Key));
 
     /// <exception cref="CommandException">
     /// A process has exited on its own. Until that happens, the task doesn't complete.
@@ -103,7 +104,7 @@ internal sealed class ClientProcesses(
                 "--workload",
                 CheckOptions.NameOf(options.Workload),
                 .. options.Sites is { } sites
-                    ? [$"--site={sites.SiteOf(Party.Client(number))}"]
+                    ? [$"--site={sites.SiteOf(NetworkEndpoint.Client(number))}"]
                     : Array.Empty<string>(),
                 .. certificates is null ? Array.Empty<string>() : [$"--certificates={certificates}"],
             ]
@@ -147,7 +148,7 @@ internal sealed class ClientProcesses(
         _running.Clear();
     }
 
-    private static CommandException Failed(string why) => new(ExitCode.Failed, why);
+    private static CommandException Failed(string reason) => new(ExitCode.Failed, reason);
 
     private async Task WatchAsync(int number, Process process, string name)
     {

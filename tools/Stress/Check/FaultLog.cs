@@ -12,7 +12,7 @@ internal sealed class FaultLog
     private readonly Lock _gate = new();
     private readonly List<FaultDone> _done = [];
     private readonly SortedDictionary<FaultKind, int> _impossible = [];
-    private readonly HashSet<int> _underWay = [];
+    private readonly HashSet<int> _inProgress = [];
 
     public IReadOnlyList<FaultDone> Done
     {
@@ -38,8 +38,8 @@ internal sealed class FaultLog
     {
         lock (_gate)
         {
-            _underWay.Add(fault.Number);
-            return _underWay.Count > 1;
+            _inProgress.Add(fault.Number);
+            return _inProgress.Count > 1;
         }
     }
 
@@ -47,7 +47,7 @@ internal sealed class FaultLog
     {
         lock (_gate)
         {
-            _underWay.Remove(fault.Plan.Number);
+            _inProgress.Remove(fault.Plan.Number);
             _done.Add(fault);
         }
     }
@@ -56,7 +56,7 @@ internal sealed class FaultLog
     {
         lock (_gate)
         {
-            _underWay.Remove(fault.Number);
+            _inProgress.Remove(fault.Number);
             _impossible[fault.Kind] = _impossible.GetValueOrDefault(fault.Kind) + 1;
         }
     }

@@ -149,7 +149,7 @@ internal static class HistoryReader
         {
             var number = line.GetProperty("op").GetInt64();
             if (!_open.TryGetValue(number, out var index))
-                throw new FormatException($"operation {number} has lost an answer, but is not running");
+                throw new FormatException($"operation {number} has lost a response, but is not running");
             _operations[index] = _operations[index] with { LostTries = _operations[index].LostTries + 1 };
         }
 

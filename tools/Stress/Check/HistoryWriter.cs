@@ -64,7 +64,7 @@ internal sealed class HistoryWriter : IDisposable
     /// <summary>
     /// Records that an attempt was sent and will not be answered. Call it before the next attempt is sent.
     /// </summary>
-    public void AnswerLost(long number)
+    public void ResponseLost(long number)
     {
         lock (_gate)
         {

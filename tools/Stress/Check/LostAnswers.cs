@@ -23,7 +23,7 @@ internal sealed class LostAnswers : IObserver<DiagnosticListener>, IObserver<Key
 
     void IObserver<KeyValuePair<string, object?>>.OnNext(KeyValuePair<string, object?> told)
     {
-        if (told.Key == ClientEvents.AnswerLost)
+        if (told.Key == ClientEvents.ResponseLost)
             _onLost.Value?.Invoke();
     }
 

@@ -26,7 +26,7 @@ internal sealed class Nemesis(
     private const int MostRegions = 8;
 
     /// <summary>The highest number of faults in progress concurrently.</summary>
-    private const int MostAtOnce = 5;
+    private const int MaxConcurrent = 5;
     private static readonly TimeSpan _adminTimeout = TimeSpan.FromSeconds(5);
 
     /// <summary>How long other faults may keep PD away before the check gives up ending a shuffle.</summary>
@@ -37,7 +37,7 @@ internal sealed class Nemesis(
     private readonly Lock _gate = new();
 
     /// <summary>Stores and client processes that a fault has stopped.</summary>
-    private readonly HashSet<Party> _taken = [];
+    private readonly HashSet<NetworkEndpoint> _taken = [];
 
     private readonly IReadOnlyList<NodeProcess> _nodes = cluster.Processes.Nodes;
 
@@ -55,20 +55,20 @@ internal sealed class Nemesis(
     {
         _watch.Start();
         var late = TimeSpan.Zero;
-        var underWay = new List<(PlannedFault Fault, Task Done)>();
+        var inProgress = new List<(PlannedFault Fault, Task Done)>();
         foreach (var fault in plan)
         {
             var wait = fault.At + late - _watch.Elapsed;
             if (wait > TimeSpan.Zero)
                 await Task.Delay(wait, cancellation);
-            await ReadyAsync(fault, underWay, cancellation);
+            await ReadyAsync(fault, inProgress, cancellation);
             if (_watch.Elapsed >= options.Duration)
                 break;
             late = _watch.Elapsed - fault.At;
-            underWay.Add((fault, DoAsync(fault, cancellation)));
+            inProgress.Add((fault, DoAsync(fault, cancellation)));
         }
 
-        await Task.WhenAll(underWay.Select(f => f.Done));
+        await Task.WhenAll(inProgress.Select(f => f.Done));
     }
 
     /// <summary>
@@ -77,18 +77,18 @@ internal sealed class Nemesis(
     /// </summary>
     private async Task ReadyAsync(
         PlannedFault fault,
-        List<(PlannedFault Fault, Task Done)> underWay,
+        List<(PlannedFault Fault, Task Done)> inProgress,
         CancellationToken cancellation
     )
     {
         bool Is(PlannedFault other) => other.StoresAway(CheckOptions.Stores) > 0;
         var waitsForStores = Is(fault) && !fault.MayTakeMajority;
-        while (underWay.Count >= MostAtOnce || (waitsForStores && underWay.Any(f => Is(f.Fault))))
+        while (inProgress.Count >= MaxConcurrent || (waitsForStores && inProgress.Any(f => Is(f.Fault))))
         {
-            await Task.WhenAny(underWay.Select(f => f.Done));
-            foreach (var (_, done) in underWay.Where(f => f.Done.IsCompleted))
+            await Task.WhenAny(inProgress.Select(f => f.Done));
+            foreach (var (_, done) in inProgress.Where(f => f.Done.IsCompleted))
                 await done;
-            underWay.RemoveAll(f => f.Done.IsCompletedSuccessfully);
+            inProgress.RemoveAll(f => f.Done.IsCompletedSuccessfully);
         }
 
         if (waitsForStores)
@@ -125,7 +125,7 @@ internal sealed class Nemesis(
                 n => n.StartAsync(),
                 cancellation
             ),
-            FaultKind.PowerLoss when Gcc.Unavailable is { } why => throw new ImpossibleException(why),
+            FaultKind.PowerLoss when Gcc.Unavailable is { } reason => throw new ImpossibleException(reason),
             FaultKind.PowerLoss => AwayAsync(
                 fault,
                 "lost power, restarted",
@@ -185,7 +185,7 @@ internal sealed class Nemesis(
         finally
         {
             foreach (var victim in victims)
-                Release(Party.Store(victim.Number));
+                Release(NetworkEndpoint.Store(victim.Number));
         }
     }
 
@@ -200,7 +200,7 @@ internal sealed class Nemesis(
 
     private async Task<string> ClientKillAsync(PlannedFault fault, CancellationToken cancellation)
     {
-        var client = Party.Client(fault.Other);
+        var client = NetworkEndpoint.Client(fault.Other);
         lock (_gate)
             if (!_taken.Add(client))
                 throw new ImpossibleException($"client process {fault.Other} is not running");
@@ -230,7 +230,7 @@ internal sealed class Nemesis(
         {
             var inOrder = _nodes.Skip(first.Number - 1).Concat(_nodes.Take(first.Number - 1));
             var free = inOrder
-                .Where(n => n.Number != spared && !_taken.Contains(Party.Store(n.Number)))
+                .Where(n => n.Number != spared && !_taken.Contains(NetworkEndpoint.Store(n.Number)))
                 .GroupBy(n => UnitOf(n.Number))
                 .Take(count)
                 .SelectMany(unit => unit)
@@ -238,7 +238,7 @@ internal sealed class Nemesis(
             if (free.Count == 0)
                 throw new ImpossibleException("other faults affect all stores");
             foreach (var node in free)
-                _taken.Add(Party.Store(node.Number));
+                _taken.Add(NetworkEndpoint.Store(node.Number));
             return free;
         }
     }
@@ -246,7 +246,7 @@ internal sealed class Nemesis(
     /// <summary>Returns the name of what fails together with a store.</summary>
     private string UnitOf(int store) => options.Sites is { } sites ? $"site {sites.SiteOf(store)}" : $"store {store}";
 
-    private void Release(Party party)
+    private void Release(NetworkEndpoint party)
     {
         lock (_gate)
             _taken.Remove(party);
@@ -258,10 +258,10 @@ internal sealed class Nemesis(
     {
         var store = (await FirstAsync(fault, cancellation)).Number;
         var other = fault.Other != 0 && UnitOf(fault.Other) == UnitOf(store) ? fault.Store : fault.Other;
-        bool IsEnd(Party party) => fault.MeansAll || UnitOf(party.Number) == UnitOf(store);
-        bool IsOtherEnd(Party party) =>
+        bool IsEnd(NetworkEndpoint party) => fault.MeansAll || UnitOf(party.Number) == UnitOf(store);
+        bool IsOtherEnd(NetworkEndpoint party) =>
             fault.MeansAll || (!IsEnd(party) && (other == 0 || UnitOf(party.Number) == UnitOf(other)));
-        bool IsCut(Party from, Party to) =>
+        bool IsCut(NetworkEndpoint from, NetworkEndpoint to) =>
             from.IsStore
             && to.IsStore
             && Holds(fault.Direction, IsEnd(to) && IsOtherEnd(from), IsEnd(from) && IsOtherEnd(to));
@@ -274,9 +274,9 @@ internal sealed class Nemesis(
 
     private async Task<string> ClientPartitionAsync(PlannedFault fault, CancellationToken cancellation)
     {
-        var store = Party.Store((await FirstAsync(fault, cancellation)).Number);
-        bool IsClient(Party party) => !party.IsStore && (fault.Other == 0 || party.Number == fault.Other);
-        bool IsCut(Party from, Party to) =>
+        var store = NetworkEndpoint.Store((await FirstAsync(fault, cancellation)).Number);
+        bool IsClient(NetworkEndpoint party) => !party.IsStore && (fault.Other == 0 || party.Number == fault.Other);
+        bool IsCut(NetworkEndpoint from, NetworkEndpoint to) =>
             Holds(fault.Direction, to == store && IsClient(from), from == store && IsClient(to));
         await CutAsync(fault, IsCut, cancellation);
         var whom = fault.Other == 0 ? "all clients" : $"client process {fault.Other}";
@@ -287,11 +287,15 @@ internal sealed class Nemesis(
     private static bool Holds(CutDirection direction, bool isInward, bool isOutward) =>
         (direction != CutDirection.Out && isInward) || (direction != CutDirection.In && isOutward);
 
-    private async Task CutAsync(PlannedFault fault, Func<Party, Party, bool> holds, CancellationToken cancellation)
+    private async Task CutAsync(
+        PlannedFault fault,
+        Func<NetworkEndpoint, NetworkEndpoint, bool> holds,
+        CancellationToken cancellation
+    )
     {
         if (SocketOwners.Problem is { } problem)
             throw new ImpossibleException(problem);
-        var cut = new NetworkCut(holds, fault.Resets);
+        var cut = new NetworkPartition(holds, fault.Resets);
         cluster.Network.Begin(cut);
         try
         {
@@ -394,7 +398,7 @@ internal sealed class Nemesis(
     {
         await using var tikv = await ConnectAsync(cancellation);
         if (Interlocked.Exchange(ref _isShuffling, true))
-            throw new ImpossibleException("another shuffle is under way");
+            throw new ImpossibleException("another shuffle is in progress");
         var watch = Stopwatch.StartNew();
         IReadOnlyList<Operator> operators;
         try
@@ -539,5 +543,5 @@ internal sealed class Nemesis(
         string.Create(CultureInfo.InvariantCulture, $"{time.TotalSeconds:0.0} s");
 
     /// <summary>A fault can't be injected at the moment.</summary>
-    private sealed class ImpossibleException(string why) : Exception(why);
+    private sealed class ImpossibleException(string reason) : Exception(reason);
 }

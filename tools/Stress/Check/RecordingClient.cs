@@ -3,7 +3,7 @@ using TiKvActors.Client;
 namespace TiKvActors.Stress.Check;
 
 /// <summary>
-/// A <see cref="IRawClient"/> whose calls are recorded in a history. Results and exceptions are forwarded unchanged.
+/// An <see cref="IRawClient"/> whose calls are recorded in a history. Results and exceptions are forwarded unchanged.
 /// Thread-safe.
 /// </summary>
 internal sealed class RecordingClient(IRawClient client, HistoryWriter history, int number)

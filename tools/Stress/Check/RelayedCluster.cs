@@ -14,19 +14,19 @@ internal sealed class RelayedCluster : IAsyncDisposable
     private readonly List<StoreRelay> _relays;
     private readonly SiteLayout? _sites;
     private readonly string _data;
-    private readonly Func<IReadOnlyDictionary<int, Party>> _clients;
+    private readonly Func<IReadOnlyDictionary<int, NetworkEndpoint>> _clients;
 
     /// <param name="clients">Returns the client processes by process id. Called on any thread.</param>
     public RelayedCluster(
         PlaygroundOptions options,
-        Func<IReadOnlyDictionary<int, Party>> clients,
+        Func<IReadOnlyDictionary<int, NetworkEndpoint>> clients,
         Action<string> messages
     )
     {
         _clients = clients;
         _sites = options.Sites;
         _data = options.DataDirectory!;
-        Network = new Network(options.Sites);
+        Network = new SimulatedNetwork(options.Sites);
         _relays =
         [
             .. Enumerable
@@ -47,7 +47,7 @@ internal sealed class RelayedCluster : IAsyncDisposable
 
     public ProcessCluster Processes { get; }
 
-    public Network Network { get; }
+    public SimulatedNetwork Network { get; }
 
     /// <summary>The stores' disks, in their order. Empty without <see cref="SimulateDisks"/>.</summary>
     public IReadOnlyList<FaultFs> Disks { get; private set; } = [];
@@ -72,7 +72,7 @@ internal sealed class RelayedCluster : IAsyncDisposable
     {
         var name = _sites!.Names[site - 1];
         var routes = AddRoutes(Processes.Nodes.Where(n => _sites.SiteOf(n.Number) != name), _ =>
-            Task.FromResult<Party?>(Party.Client(site))
+            Task.FromResult<NetworkEndpoint?>(NetworkEndpoint.Client(site))
         );
         return Processes.ConnectAsync(
             new TikvClientOptions
@@ -91,7 +91,10 @@ internal sealed class RelayedCluster : IAsyncDisposable
             await relay.DisposeAsync();
     }
 
-    private Dictionary<string, string> AddRoutes(IEnumerable<NodeProcess> nodes, Func<Socket, Task<Party?>> ownerOf)
+    private Dictionary<string, string> AddRoutes(
+        IEnumerable<NodeProcess> nodes,
+        Func<Socket, Task<NetworkEndpoint?>> ownerOf
+    )
     {
         var added = nodes
             .SelectMany(node =>
@@ -110,16 +113,16 @@ internal sealed class RelayedCluster : IAsyncDisposable
         );
     }
 
-    private Task<Party?> FindOwnerAsync(Socket accepted) => Task.FromResult(OwnerOf(accepted));
+    private Task<NetworkEndpoint?> FindOwnerAsync(Socket accepted) => Task.FromResult(OwnerOf(accepted));
 
-    private Party? OwnerOf(Socket accepted)
+    private NetworkEndpoint? OwnerOf(Socket accepted)
     {
         if (SocketOwners.Problem is not null)
             return null;
-        var parties = new Dictionary<int, Party>(_clients());
+        var parties = new Dictionary<int, NetworkEndpoint>(_clients());
         foreach (var node in Processes.Nodes)
             if (node is { IsRunning: true, ProcessId: { } process })
-                parties[process] = Party.Store(node.Number);
+                parties[process] = NetworkEndpoint.Store(node.Number);
         return SocketOwners.Find(accepted, parties.Keys) is { } owner ? parties[owner] : null;
     }
 }

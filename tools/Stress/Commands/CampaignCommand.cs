@@ -12,7 +12,7 @@ internal static class CampaignCommand
 {
     public static Command Create()
     {
-        var minutes = Numbers.Option("--minutes", "Duration of the faults in minutes", 120, 1, 480);
+        var minutes = NumberOptions.Option("--minutes", "Duration of the faults in minutes", 120, 1, 480);
         var seed = CheckCommand.Seed();
         var command = new Command(
             "campaign",
@@ -38,8 +38,8 @@ internal static class CampaignCommand
         command.SetAction(
             async (parsed, cancellation) =>
             {
-                if (Gcc.Unavailable is { } why)
-                    throw new CommandException(ExitCode.Failed, why);
+                if (Gcc.Unavailable is { } reason)
+                    throw new CommandException(ExitCode.Failed, reason);
                 var output = new Output(
                     parsed.InvocationConfiguration.Output,
                     parsed.InvocationConfiguration.Error,

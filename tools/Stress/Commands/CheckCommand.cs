@@ -12,16 +12,22 @@ internal static class CheckCommand
 {
     public static Command Create()
     {
-        var seconds = Numbers.Option("--seconds", "Duration of the faults in seconds", 60, 1, 86_400);
-        var clients = Numbers.Option(
+        var seconds = NumberOptions.Option("--seconds", "Duration of the faults in seconds", 60, 1, 86_400);
+        var clients = NumberOptions.Option(
             "--clients",
             "Number of concurrent clients, in all client processes together",
             24,
             1,
             10_000
         );
-        var processes = Numbers.Option("--processes", "Number of client processes", 3, 1, 64);
-        var keys = Numbers.Option("--keys", "Number of distinct keys; fewer keys mean more conflicts", 60, 2, 9_999);
+        var processes = NumberOptions.Option("--processes", "Number of client processes", 3, 1, 64);
+        var keys = NumberOptions.Option(
+            "--keys",
+            "Number of distinct keys; fewer keys mean more conflicts",
+            60,
+            2,
+            9_999
+        );
         var workload = Workload();
         var seed = Seed();
         var faults = new Option<string>("--faults")

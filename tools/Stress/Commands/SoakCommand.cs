@@ -11,12 +11,12 @@ internal static class SoakCommand
 {
     public static Command Create()
     {
-        var minutes = Numbers.Option("--minutes", "Duration of the load in minutes", 120, 1, 10_080);
+        var minutes = NumberOptions.Option("--minutes", "Duration of the load in minutes", 120, 1, 10_080);
         var chart = SvgChart.Option("the figures");
         var command = new Command(
             "soak",
             """
-            Run a steady load for hours, and watch the use of resources
+            Run a steady load for hours, and monitor resource usage
 
             Starts three nodes with 512 MiB each in a temporary directory. The load has transactions, keys that expire,
             watches and clients that come and go, a log backup, and an open console. Needs Linux.

@@ -37,13 +37,13 @@ internal sealed class SoakRun(string directory, Action<string> messages)
         await using var client = await cluster.ConnectAsync(new TikvClientOptions(), cancellation);
         using var console = new HttpClient { BaseAddress = ManagementOf(cluster.Nodes[0]) };
         messages($"the console is at {console.BaseAddress}");
-        var feed = new Feed
+        var task = new LogBackupTask
         {
             Name = "soak",
             Location = _backupDirectory,
             KeepFor = _backupsKeptFor,
         };
-        await client.Admin.Feeds.CreateAsync(feed, cancellation);
+        await client.Admin.LogBackups.CreateAsync(task, cancellation);
 
         var load = new SoakLoad(cluster, client, console);
         var sampler = new ResourceSampler(token => MeasureAsync(cluster, load, token), messages);

@@ -21,7 +21,7 @@ tikv.pd.location-labels = [zone, host]
 tikv.tls {
   certificate-file = "/etc/tikvactors/tls/tls.crt"
   key-file = "/etc/tikvactors/tls/tls.key"
-  authority-file = "/etc/tikvactors/tls/ca.crt"
+  ca-file = "/etc/tikvactors/tls/ca.crt"
 }
 {{- else if .Values.tls.allowPlaintext }}
 tikv.allow-plaintext = on

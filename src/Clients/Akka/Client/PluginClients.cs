@@ -42,7 +42,7 @@ internal sealed class PluginClients(ActorSystem system) : IExtension
         return FindService<ITikvClient>()
             ?? throw new ConfigurationException(
                 "the plugin has no cluster: give it a connection string, or call AddTikvClient, "
-                    + "AddTiKvActors or WithTikv"
+                    + "AddTikvNode or WithTikv"
             );
     }
 

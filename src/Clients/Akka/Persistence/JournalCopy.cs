@@ -17,7 +17,7 @@ public sealed class JournalCopy
     private const int ParallelEntities = 16;
     private const int EventsPerRead = 500;
 
-    private static readonly TimeSpan _answerTimeout = TimeSpan.FromMinutes(5);
+    private static readonly TimeSpan _responseTimeout = TimeSpan.FromMinutes(5);
 
     private readonly JournalCopyOptions _options;
     private readonly ActorSystem _system;
@@ -168,7 +168,7 @@ public sealed class JournalCopy
             && await ReadAsync(id, copied + 1, highest, cancellationToken).ConfigureAwait(false) is [_, ..] events
         )
         {
-            foreach (var run in Runs.Of(events, stored => stored.Bytes))
+            foreach (var run in EventBatching.Of(events, stored => stored.Bytes))
             {
                 await _target.Writer.WriteAsync(id, copied, run[^1].SequenceNr, run).ConfigureAwait(false);
                 copied = run[^1].SequenceNr;
@@ -184,7 +184,7 @@ public sealed class JournalCopy
     /// <summary>
     /// Returns the source's first events in a range. Only a replay has manifests, and only a query has tags.
     /// </summary>
-    private async Task<List<StoredEvent>> ReadAsync(string id, long from, long to, CancellationToken cancellationToken)
+    private async Task<List<LoadedEvent>> ReadAsync(string id, long from, long to, CancellationToken cancellationToken)
     {
         var (events, _) = await ReplayAsync(id, from, to, EventsPerRead, cancellationToken).ConfigureAwait(false);
         if (events.Count == 0)
@@ -192,7 +192,7 @@ public sealed class JournalCopy
         var queried = await _options
             .ReadJournal.CurrentEventsByPersistenceId(id, events[0].SequenceNr, events[^1].SequenceNr)
             .RunWith(Sink.Seq<EventEnvelope>(), _system)
-            .WaitAsync(_answerTimeout, cancellationToken)
+            .WaitAsync(_responseTimeout, cancellationToken)
             .ConfigureAwait(false);
         var envelopes = queried.ToLookup(envelope => envelope.SequenceNr);
         return events.ConvertAll(stored =>
@@ -232,7 +232,7 @@ public sealed class JournalCopy
         try
         {
             _sourceJournal.Tell(new ReplayMessages(from, to, max, id, collector), collector);
-            return await result.Task.WaitAsync(_answerTimeout, cancellationToken).ConfigureAwait(false);
+            return await result.Task.WaitAsync(_responseTimeout, cancellationToken).ConfigureAwait(false);
         }
         finally
         {
@@ -255,12 +255,12 @@ public sealed class JournalCopy
         return loaded.Snapshot is not null;
 
         async Task<object> AskAsync(IActorRef store, object request) =>
-            await store.Ask(request, _answerTimeout, cancellationToken).ConfigureAwait(false) switch
+            await store.Ask(request, _responseTimeout, cancellationToken).ConfigureAwait(false) switch
             {
                 LoadSnapshotFailed failure => throw failure.Cause,
                 DeleteSnapshotsFailure failure => throw failure.Cause,
                 SaveSnapshotFailure failure => throw failure.Cause,
-                var answer => answer,
+                var response => response,
             };
     }
 

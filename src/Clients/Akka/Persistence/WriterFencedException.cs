@@ -15,7 +15,7 @@ public sealed class WriterFencedException : Exception
             id,
             highest > known
                 ? $"another actor with this persistence id has reached event {highest}, and this one only event {known}"
-                : $"the journal was set back from event {known} to event {highest}"
+                : $"the journal was reverted from event {known} to event {highest}"
         );
 
     internal static WriterFencedException BySnapshots(string id) =>

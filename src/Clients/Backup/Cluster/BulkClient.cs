@@ -34,7 +34,7 @@ internal sealed class BulkClient
 
     public ClusterConnection Connection => _client.Cluster;
 
-    public LockResolver Locks => _client.TxnCluster.Locks;
+    public LockResolver Locks => _client.TxnContext.Locks;
 
     /// <summary>How long a request may go without progress.</summary>
     public TimeSpan Timeout => TimeoutFactor * Connection.Environment.Options.CallTimeout;
@@ -62,7 +62,7 @@ internal sealed class BulkClient
         );
 
     public Call Start(string what, CancellationToken cancellation) =>
-        new(new Operation(what), CallKind.Read, Timeout, Connection.Environment, cancellation);
+        new(new CallDescription(what), CallKind.Read, Timeout, Connection.Environment, cancellation);
 
     public RegionRouter RouterOf(RowRange range) =>
         range.Kind == KeyKind.Raw ? Connection.Router : Connection.TxnRouter;
@@ -154,8 +154,8 @@ internal sealed class BulkClient
                         {
                             if (isExclusive && (start != region.Start || end != region.End))
                             {
-                                var borders = new[] { start, end }.Except([region.Start, region.End]);
-                                await TrySplitAsync(call, range, region, borders);
+                                var boundaries = new[] { start, end }.Except([region.Start, region.End]);
+                                await TrySplitAsync(call, range, region, boundaries);
                                 return null;
                             }
 
@@ -171,12 +171,12 @@ internal sealed class BulkClient
     /// <summary>Splits regions at the given request keys of a range.</summary>
     public async Task SplitAsync(RowRange range, IEnumerable<ByteString> keys, CancellationToken cancellation)
     {
-        var shares = new RegionShares(RouterOf(range), Connection.Environment);
-        foreach (var group in RegionShares.GroupSplitKeys(keys))
+        var shares = new RegionBatcher(RouterOf(range), Connection.Environment);
+        foreach (var group in RegionBatcher.GroupSplitKeys(keys))
         {
             await shares.RunAsync(
                 Start("splitting regions", cancellation),
-                ShareItem.Of(group),
+                BatchItem.Of(group),
                 async (call, region, share) =>
                     await TrySplitAsync(call, range, region, share.Select(item => item.RequestKey)) ? [] : share
             );
@@ -213,7 +213,7 @@ internal sealed class BulkClient
                         if (page is null)
                             return null;
                         if (page.Error is not null)
-                            throw KeyErrors.ToException(page.Error, call, Connection.Keys);
+                            throw KeyErrorConverter.ToException(page.Error, call, Connection.Keys);
                         if (page.Locks.Count > 0)
                             await take(page.Locks, token);
                         // The next page begins with the last lock again: the key after it may be too long.

@@ -231,7 +231,7 @@ internal sealed partial class BackupFiles(IBackupStorage storage, string name, B
     public Task<DataFile> WriteProbeAsync(CancellationToken cancellation)
     {
         var rows = new ArrayBufferWriter<byte>();
-        PackedRow.Write(rows, "probe"u8, [], livesUntil: 0);
+        PackedRow.Write(rows, "probe"u8, [], validUntil: 0);
         return WriteRowsAsync(rows.WrittenMemory, RowSum.Of(rows.WrittenSpan), cancellation);
     }
 
@@ -323,8 +323,8 @@ internal sealed partial class BackupFiles(IBackupStorage storage, string name, B
 
     private string PathOf(string file) => $"{Name}/{file}";
 
-    private BackupUnreadableException Damaged(string file, string why) =>
-        new($"{storage.Describe(PathOf(file))} is damaged: {why}");
+    private BackupUnreadableException Damaged(string file, string reason) =>
+        new($"{storage.Describe(PathOf(file))} is damaged: {reason}");
 
     [GeneratedRegex(@"\A[A-Za-z0-9_-][A-Za-z0-9._-]{0,99}\z")]
     private static partial Regex BackupName();

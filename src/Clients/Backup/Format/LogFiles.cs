@@ -23,7 +23,7 @@ internal sealed record LogSegment(string File, Manifest Manifest)
     /// <summary>Returns whether the segment's changes are from the history of a timeline.</summary>
     public bool IsIn(Timeline timeline) => timeline.Has(Manifest.Summary.Mark);
 
-    public HistoryPoint PointIn(string log) =>
+    public TimelinePoint PointIn(string log) =>
         new(log, Manifest.Summary.ClusterId, To, Manifest.Summary.Mark, Manifest.Summary.Timeline);
 }
 
@@ -58,8 +58,8 @@ internal sealed partial class LogFiles(IBackupStorage storage, string name, Back
     /// Returns the name of a log backup task's log. A task starts one with a higher number when its cluster was
     /// reverted to an older state.
     /// </summary>
-    public static string NameOf(FeedRecord feed, uint number) =>
-        $"{feed.Spec.Name}-{feed.CreatedAt}{(number == 0 ? "" : $"_{number:000}")}{Suffix}";
+    public static string NameOf(LogBackupRecord task, uint number) =>
+        $"{task.Spec.Name}-{task.CreatedAt}{(number == 0 ? "" : $"_{number:000}")}{Suffix}";
 
     /// <summary>Returns whether a log's log backup task has left it for another log.</summary>
     public static bool IsFollowedBy(string name, string other) =>
@@ -151,8 +151,8 @@ internal sealed partial class LogFiles(IBackupStorage storage, string name, Back
             ?? [];
         foreach (var foreign in segments.Except(own))
             problems.Add(
-                $"{storage.Describe($"{name}/{foreign.File}")} is of another cluster or keyspace than the rest of its "
-                    + "log"
+                $"{storage.Describe($"{name}/{foreign.File}")} belongs to another cluster or keyspace than the "
+                    + "rest of its log"
             );
         // A new log may have got its end file since the first read.
         if (end is null && own.Count > 0 && await storage.ReadAsync(EndPath, cancellation) is null)

@@ -96,7 +96,7 @@ internal static class ManifestCodec
             )
         {
             throw new BackupUnreadableException(
-                $"{name} is damaged: it is cut short, or is not the manifest of a backup",
+                $"{name} is damaged: it is truncated, or is not the manifest of a backup",
                 e
             );
         }
@@ -112,7 +112,7 @@ internal static class ManifestCodec
         {
             throw new BackupUnreadableException(
                 $"{name} describes a {type} backup of format version {version}, "
-                    + $"but this program reads only {expectedType} backups of version {Version}: use a newer program"
+                    + $"but this program reads only {expectedType} backups of version {Version}: use a newer release"
             );
         }
 

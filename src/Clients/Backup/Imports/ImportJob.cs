@@ -40,7 +40,7 @@ internal sealed class ImportJob(BulkClient cluster, TransferOptions options)
         return null;
     }
 
-    public async Task RunAsync(ImportPlan plan, Workers workers, CancellationToken cancellation)
+    public async Task RunAsync(ImportPlan plan, BackupWorkerPool workers, CancellationToken cancellation)
     {
         if (plan.Ranges.Count == 0)
             return;
@@ -61,8 +61,8 @@ internal sealed class ImportJob(BulkClient cluster, TransferOptions options)
                 import = await CloseAsync(import, plan, cancellation);
             if (import.State == ImportState.Writing)
             {
-                if (import.DonePieces == 0)
-                    await new RegionSpreader(cluster, options.OnNotice).RunAsync(plan, cancellation);
+                if (import.DoneChunks == 0)
+                    await new RegionPreSplitter(cluster, options.OnNotice).RunAsync(plan, cancellation);
                 await FillAsync(import, plan, workers, cancellation);
                 import = await AdvanceAsync(
                     new AdvanceImportRequest { Id = import.Id, State = ImportState.Committed },
@@ -89,7 +89,7 @@ internal sealed class ImportJob(BulkClient cluster, TransferOptions options)
                 throw EndedElsewhere(import.Id);
             options.OnNotice?.Invoke(
                 import.State == ImportState.Committed
-                    ? "all keys are written and verified, and the cluster opens them to clients by itself"
+                    ? "all keys are written and verified, and the cluster opens them to clients automatically"
                     : $"import {import.Id} is unfinished, and its keys are closed to clients. "
                         + $"Run it again to resume it, or undo it with tkv ctl import abort {import.Id}"
             );
@@ -142,7 +142,7 @@ internal sealed class ImportJob(BulkClient cluster, TransferOptions options)
             if (range.Kind == KeyKind.Transactional)
                 await CheckLocksAsync(range, isClosed: importId != 0, cancellation);
             var now = await cluster.TimestampAsync(cancellation);
-            var reader = new RowReader(
+            var reader = new PagedRowReader(
                 cluster,
                 range,
                 new ExportRowsRequest
@@ -204,15 +204,15 @@ internal sealed class ImportJob(BulkClient cluster, TransferOptions options)
 
     private Task CheckCommittedAsync(Import import, ImportPlan plan, CancellationToken cancellation) =>
         Concurrently.ForEachAsync(
-            plan.Pieces.ToAsyncEnumerable(),
+            plan.Chunks.ToAsyncEnumerable(),
             BackupFiles.Parallelism,
             async (source, token) =>
             {
-                var piece = await source.ReadAsync(token);
-                if (!await PieceWriter.IsStoredAsync(cluster, piece, importId: 0, token))
+                var chunk = await source.ReadAsync(token);
+                if (!await ImportChunkWriter.IsStoredAsync(cluster, chunk, importId: 0, token))
                 {
                     throw new JobEndedException(
-                        $"an earlier run has committed import {import.Id}, but the {piece.Range} differ from its rows "
+                        $"an earlier run has committed import {import.Id}, but the {chunk.Range} differ from its rows "
                             + "now. Unless clients or TTLs explain that, delete these keys and import them again"
                     );
                 }
@@ -223,7 +223,12 @@ internal sealed class ImportJob(BulkClient cluster, TransferOptions options)
     /// <summary>
     /// Writes all chunks. If a store is removed meanwhile, as by an unsafe recovery, checks them again.
     /// </summary>
-    private async Task FillAsync(Import import, ImportPlan plan, Workers workers, CancellationToken cancellation)
+    private async Task FillAsync(
+        Import import,
+        ImportPlan plan,
+        BackupWorkerPool workers,
+        CancellationToken cancellation
+    )
     {
         while (true)
         {
@@ -241,7 +246,12 @@ internal sealed class ImportJob(BulkClient cluster, TransferOptions options)
             [.. (await cluster.Admin.Stores.ListAsync(cancellation)).Select(store => (store.Id, store.State))];
     }
 
-    private async Task WriteAllAsync(Import import, ImportPlan plan, Workers workers, CancellationToken cancellation)
+    private async Task WriteAllAsync(
+        Import import,
+        ImportPlan plan,
+        BackupWorkerPool workers,
+        CancellationToken cancellation
+    )
     {
         var meter = new TransferMeter(options.Progress, "write", (long)import.TotalBytes, options.BytesPerSecond ?? 0);
         var done = new AdvanceImportRequest
@@ -251,26 +261,26 @@ internal sealed class ImportJob(BulkClient cluster, TransferOptions options)
             CommitTs = import.CommitTs,
         };
         // The groups that are done while an earlier one is not, by their first chunks.
-        var ahead = new Dictionary<ulong, (int Pieces, long Bytes)>();
+        var ahead = new Dictionary<ulong, (int Chunks, long Bytes)>();
         var uploadBytes = UploadBytes(import, workers);
         // Chunks are somewhat larger than their rows, and their last rows should not get their own file.
         var maxUploadBytes = 2 * uploadBytes;
-        var writer = new PieceWriter(cluster, import, meter, maxUploadBytes);
+        var writer = new ImportChunkWriter(cluster, import, meter, maxUploadBytes);
         var groupLength = (int)Math.Max(1, uploadBytes / BackupFiles.FileBytes);
         await Concurrently.ForEachAsync(
-            plan.Pieces.Chunk(groupLength).Index().ToAsyncEnumerable(),
+            plan.Chunks.Chunk(groupLength).Index().ToAsyncEnumerable(),
             workers.Parallelism,
             async (group, token) =>
             {
                 var first = group.Index * groupLength;
-                var bytes = await WriteAsync(group.Item, Math.Max(0, (int)import.DonePieces - first), token);
+                var bytes = await WriteAsync(group.Item, Math.Max(0, (int)import.DoneChunks - first), token);
                 AdvanceImportRequest progress;
                 lock (ahead)
                 {
                     ahead.Add((ulong)first, (group.Item.Length, bytes));
-                    while (ahead.Remove(done.DonePieces, out var next))
+                    while (ahead.Remove(done.DoneChunks, out var next))
                     {
-                        done.DonePieces += (ulong)next.Pieces;
+                        done.DoneChunks += (ulong)next.Chunks;
                         done.DoneBytes += (ulong)next.Bytes;
                     }
                     progress = done.Clone();
@@ -281,20 +291,20 @@ internal sealed class ImportJob(BulkClient cluster, TransferOptions options)
             cancellation
         );
 
-        async Task<long> WriteAsync(PieceSource[] group, int donePieces, CancellationToken token)
+        async Task<long> WriteAsync(ImportChunkSource[] group, int doneChunks, CancellationToken token)
         {
             if (group[group.Length / 2].Stored is { } middle)
             {
-                var restore = new PieceOrder.Types.Restore
+                var restore = new ChunkTask.Types.Restore
                 {
-                    Parts = { group.Select(piece => piece.Stored) },
+                    Parts = { group.Select(chunk => chunk.Stored) },
                     ImportId = import.Id,
                     CommitTs = import.CommitTs,
-                    DoneParts = donePieces,
+                    DoneParts = doneChunks,
                     MaxUploadBytes = maxUploadBytes,
                 };
                 var result = await workers.TryOnNodeAsync(
-                    new PieceOrder { Restore = restore },
+                    new ChunkTask { Restore = restore },
                     middle.ToRange(),
                     meter,
                     token
@@ -303,14 +313,14 @@ internal sealed class ImportJob(BulkClient cluster, TransferOptions options)
                     return restore.Parts.Sum(part => part.File.RowBytes);
             }
 
-            return await workers.RunHereAsync(() => writer.WriteAsync(group, donePieces, token), token);
+            return await workers.RunHereAsync(() => writer.WriteAsync(group, doneChunks, token), token);
         }
     }
 
     /// <summary>Returns how many bytes of rows each worker keeps in memory, to send them as one upload.</summary>
-    private long UploadBytes(Import import, Workers workers)
+    private long UploadBytes(Import import, BackupWorkerPool workers)
     {
-        var share = Math.Min((long)import.TotalBytes / BackupFiles.Parallelism, workers.PieceBytes);
+        var share = Math.Min((long)import.TotalBytes / BackupFiles.Parallelism, workers.ChunkBytes);
         var bytes = Math.Clamp(share, BackupFiles.FileBytes, MaxUploadBytes);
         // An upload goes at full speed, and the pause comes after it.
         return options.BytesPerSecond is > 0 and var rate ? Math.Min(bytes, rate / BackupFiles.Parallelism) : bytes;

@@ -6,15 +6,18 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Backup.Imports;
 
 /// <summary>All rows of a range, packed and in key order. It is small enough for memory.</summary>
-internal sealed record Piece(RowRange Range, ReadOnlyMemory<byte> Rows);
+internal sealed record ImportChunk(RowRange Range, ReadOnlyMemory<byte> Rows);
 
 /// <summary>A chunk that may not be in memory yet.</summary>
 /// <param name="Stored">The chunk's range and file; null if it has no file.</param>
-internal sealed record PieceSource(Func<CancellationToken, Task<Piece>> ReadAsync, BackupPart? Stored = null)
+internal sealed record ImportChunkSource(
+    Func<CancellationToken, Task<ImportChunk>> ReadAsync,
+    BackupPart? Stored = null
+)
 {
-    public static PieceSource Of(RowRange range, IRowFiles files, DataFile file) =>
+    public static ImportChunkSource Of(RowRange range, IRowFiles files, DataFile file) =>
         new(
-            async cancellation => new Piece(range, await files.ReadRowsAsync(file, cancellation)),
+            async cancellation => new ImportChunk(range, await files.ReadRowsAsync(file, cancellation)),
             range.ToMessage(file)
         );
 }
@@ -26,11 +29,11 @@ internal readonly record struct SizeSample(ByteString Key, long Keys, long Bytes
 /// <param name="Source">Equal if and only if two plans have the same chunks.</param>
 /// <param name="Ranges">The ranges that must be empty, and are fenced.</param>
 /// <param name="Samples">Describe all rows, in any order.</param>
-/// <param name="Pieces">The chunks in a fixed order.</param>
+/// <param name="Chunks">The chunks in a fixed order.</param>
 internal sealed record ImportPlan(
     string Description,
     string Source,
     IReadOnlyList<RowRange> Ranges,
     IReadOnlyList<SizeSample> Samples,
-    IEnumerable<PieceSource> Pieces
+    IEnumerable<ImportChunkSource> Chunks
 );

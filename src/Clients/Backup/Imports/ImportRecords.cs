@@ -41,7 +41,7 @@ internal sealed class ImportRecords(BulkClient cluster)
             if (imports.Find(import => import.State != ImportState.Writing) is not { } changing)
                 return imports;
             call.Failed(
-                Problem.Other,
+                FailureKind.Other,
                 $"import {changing.Id} ({changing.Description}) is closing or opening its regions"
             );
             await call.PauseAsync(BackoffKind.NotReady);

@@ -47,10 +47,10 @@ internal sealed class RowSorter : IDisposable
     /// <summary>True if it is time to call <see cref="EndRun"/>.</summary>
     public bool IsRunFull => _rows.WrittenCount + (_entries.Count * EntryBytes) >= _runBytes;
 
-    public void Add(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value, long livesUntil)
+    public void Add(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value, long validUntil)
     {
         var start = _rows.WrittenCount;
-        PackedRow.Write(_rows, key, value, livesUntil);
+        PackedRow.Write(_rows, key, value, validUntil);
         _entries.Add(new Entry(start, _rows.WrittenCount - value.Length - key.Length, key.Length));
     }
 

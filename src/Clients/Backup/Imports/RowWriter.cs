@@ -26,9 +26,9 @@ internal sealed class RowWriter(BulkClient cluster, Import import, ITransferMete
     private readonly record struct Batch(ReadOnlyMemory<byte> Rows, int Keys, long Bytes);
 
     /// <summary>Writes chunks. Those that follow each other in one region share their SST files.</summary>
-    public async Task WriteAsync(IEnumerable<Piece> pieces, CancellationToken cancellation)
+    public async Task WriteAsync(IEnumerable<ImportChunk> chunks, CancellationToken cancellation)
     {
-        var rest = pieces.Where(piece => !piece.Rows.IsEmpty).ToList();
+        var rest = chunks.Where(chunk => !chunk.Rows.IsEmpty).ToList();
         var limit = maxUploadBytes;
         Call? call = null;
         while (rest is [{ Range: var range, Rows: var rows }, ..])
@@ -60,7 +60,7 @@ internal sealed class RowWriter(BulkClient cluster, Import import, ITransferMete
                 rest[0] = rest[0] with { Rows = rest[0].Rows[batch.Rows.Length..] };
                 if (rest[0].Rows.IsEmpty)
                     rest.RemoveAt(0);
-                await meter.AddAndPaceAsync(batch.Keys, batch.Bytes, cancellation);
+                await meter.AddAndThrottleAsync(batch.Keys, batch.Bytes, cancellation);
             }
         }
     }
@@ -114,12 +114,12 @@ internal sealed class RowWriter(BulkClient cluster, Import import, ITransferMete
     /// <summary>
     /// Divides the first rows below an end into batches, at least one, until they have reached a length.
     /// </summary>
-    private List<Batch> TakeBatches(List<Piece> pieces, TikvBytes end, long length)
+    private List<Batch> TakeBatches(List<ImportChunk> chunks, TikvBytes end, long length)
     {
         var batches = new List<Batch>();
-        foreach (var piece in pieces.TakeWhile((piece, i) => i == 0 || Follows(piece.Range, pieces[i - 1].Range)))
+        foreach (var chunk in chunks.TakeWhile((chunk, i) => i == 0 || Follows(chunk.Range, chunks[i - 1].Range)))
         {
-            for (var rows = piece.Rows; !rows.IsEmpty; rows = rows[batches[^1].Rows.Length..])
+            for (var rows = chunk.Rows; !rows.IsEmpty; rows = rows[batches[^1].Rows.Length..])
             {
                 if (
                     batches.Count > 0

@@ -34,7 +34,7 @@ internal sealed class BackupJob(BulkClient cluster, BackupFiles files, BackupOpt
             await files.WriteManifestAsync(summary, content, cancellation);
             return new Manifest(summary, content, options.Key is not null).ToInfo(files.Name);
         }
-        catch (BackupException e) when (e is ErasedException || (e is RouteRefusedException && !isResumed))
+        catch (BackupException e) when (e is RangeDeletedException || (e is RouteRefusedException && !isResumed))
         {
             await (barrier?.DeleteAsync(cancellation) ?? Task.CompletedTask);
             await files.CheckUnfinishedAsync(cancellation);
@@ -59,7 +59,7 @@ internal sealed class BackupJob(BulkClient cluster, BackupFiles files, BackupOpt
 
         async Task CopyAllAsync(CancellationToken stop)
         {
-            using var workers = new Workers(cluster, options.Route, options.OnNotice);
+            using var workers = new BackupWorkerPool(cluster, options.Route, options.OnNotice);
             await workers.ProbeForWritingAsync(files, stop);
             var meter = await CreateMeterAsync(content, workers, stop);
             meter.Add(0, summary.Bytes);
@@ -101,7 +101,7 @@ internal sealed class BackupJob(BulkClient cluster, BackupFiles files, BackupOpt
     }
 
     private Task CopyGapsAsync(
-        Workers workers,
+        BackupWorkerPool workers,
         BackupProgress progress,
         long aliveAt,
         TransferMeter meter,
@@ -114,7 +114,7 @@ internal sealed class BackupJob(BulkClient cluster, BackupFiles files, BackupOpt
             .SelectMany(section =>
                 cluster.DivideAsync(section.Gaps(), cancellation).Select(range => (Section: section, Range: range))
             );
-        var copier = new RegionCopier(cluster, files, summary.Timestamp, aliveAt, meter);
+        var copier = new RegionBackupWriter(cluster, files, summary.Timestamp, aliveAt, meter);
         return Concurrently.ForEachAsync(
             regions,
             workers.Parallelism,
@@ -132,14 +132,14 @@ internal sealed class BackupJob(BulkClient cluster, BackupFiles files, BackupOpt
 
         async Task<List<Part>> CopyAsync(RowRange range, CancellationToken token)
         {
-            var copy = new PieceOrder.Types.Copy
+            var copy = new ChunkTask.Types.Copy
             {
                 Range = range.ToMessage(),
                 Version = summary.Timestamp,
                 AliveAt = aliveAt,
                 Probe = workers.Probe,
             };
-            var result = await workers.TryOnNodeAsync(new PieceOrder { Copy = copy }, range, meter, token);
+            var result = await workers.TryOnNodeAsync(new ChunkTask { Copy = copy }, range, meter, token);
             if (result is null)
                 return await workers.RunHereAsync(() => copier.CopyAsync(range, token), token);
             var parts = result.Parts.Select(part => part.ToPart()).ToList();
@@ -156,7 +156,7 @@ internal sealed class BackupJob(BulkClient cluster, BackupFiles files, BackupOpt
     {
         var found = await files.FindManifestAsync(cancellation);
         if (found is { IsComplete: true })
-            throw new BackupException($"backup {files} exists already: choose another name, or delete it");
+            throw new BackupException($"backup {files} already exists: choose another name, or delete it");
         var (summary, content) = await BackupPlan.CreateAsync(cluster, options, cancellation);
         var timeline = await cluster.MarkAsync(cancellation);
         summary = summary with { Mark = timeline.LastMark, LeadMillis = timeline.LeadAt(summary.Timestamp) };
@@ -173,12 +173,12 @@ internal sealed class BackupJob(BulkClient cluster, BackupFiles files, BackupOpt
                 throw new BackupException(
                     $"{files} is an unfinished backup of another cluster or other keys: choose another name"
                 );
-            var obstacle = timeline.WhyLost(found.Summary.Mark, found.Summary.Timestamp);
-            obstacle ??= await FindObstacleAsync(found.Summary, earlier, cancellation);
+            var blocker = timeline.CheckInHistory(found.Summary.Mark, found.Summary.Timestamp);
+            blocker ??= await FindBlockerAsync(found.Summary, earlier, cancellation);
             options.OnNotice?.Invoke(
-                obstacle is null ? $"resuming backup {files}" : $"beginning backup {files} again: {obstacle}"
+                blocker is null ? $"resuming backup {files}" : $"beginning backup {files} again: {blocker}"
             );
-            if (obstacle is null)
+            if (blocker is null)
                 return (found.Summary, earlier, IsResumed: true);
         }
 
@@ -194,19 +194,19 @@ internal sealed class BackupJob(BulkClient cluster, BackupFiles files, BackupOpt
 
     /// <summary>Sets the barrier of an unfinished backup, and checks its files.</summary>
     /// <returns>Why it cannot be resumed; null if it can.</returns>
-    private async Task<string?> FindObstacleAsync(Summary summary, Content content, CancellationToken cancellation)
+    private async Task<string?> FindBlockerAsync(Summary summary, Content content, CancellationToken cancellation)
     {
         if (!await TrySetBarrierAsync(summary, content, cancellation))
             return "garbage collection has passed its timestamp";
         // A damaged file fails the probe, too, and that must not end the job.
         var route = options.Route == TransferRoute.Nodes ? TransferRoute.Auto : options.Route;
-        using var workers = new Workers(cluster, route, notice: null);
+        using var workers = new BackupWorkerPool(cluster, route, notice: null);
         await workers.ProbeForReadingAsync(files, content.AllFiles(), cancellation);
         try
         {
             await Concurrently.KeepAliveAsync(
                 stop => workers.VerifyAsync(files, [.. content.AllFiles()], options.Progress, stop),
-                VersionHold.RenewalInterval,
+                BackupGcBarrier.RenewalInterval,
                 () => TrySetBarrierAsync(summary, content, cancellation),
                 cancellation
             );
@@ -222,12 +222,16 @@ internal sealed class BackupJob(BulkClient cluster, BackupFiles files, BackupOpt
         BarrierOf(summary, content) is not { } barrier || await barrier.TrySetAsync(cancellation);
 
     /// <returns>Null if the backup needs no old versions.</returns>
-    private VersionHold? BarrierOf(Summary summary, Content content) =>
+    private BackupGcBarrier? BarrierOf(Summary summary, Content content) =>
         content.Sections.Any(s => s.Range.Kind == KeyKind.Transactional)
-            ? new VersionHold(cluster, $"backup-{summary.Timestamp}", summary.Timestamp, _barrierTtl)
+            ? new BackupGcBarrier(cluster, $"backup-{summary.Timestamp}", summary.Timestamp, _barrierTtl)
             : null;
 
-    private async Task<TransferMeter> CreateMeterAsync(Content content, Workers workers, CancellationToken cancellation)
+    private async Task<TransferMeter> CreateMeterAsync(
+        Content content,
+        BackupWorkerPool workers,
+        CancellationToken cancellation
+    )
     {
         var sizes = new Dictionary<ulong, long>();
         foreach (var section in content.Sections)

@@ -83,8 +83,8 @@ internal sealed class BackupProgress(BulkClient cluster, BackupFiles files, Summ
     {
         var current = Snapshot();
         var timeline = await cluster.MarkAsync(cancellation);
-        if (timeline.WhyLost(_mark, summary.Timestamp) is { } why)
-            throw new BackupException($"backup {files} can't go on, because {why}");
+        if (timeline.CheckInHistory(_mark, summary.Timestamp) is { } reason)
+            throw new BackupException($"backup {files} can't continue, because {reason}");
         _mark = timeline.LastMark;
         return (current.Summary with { Mark = _mark, Timeline = timeline }, current.Content);
     }

@@ -59,9 +59,9 @@ internal sealed class BulkLoadJob(BulkClient cluster, BulkLoadOptions options)
             $"{range.Kind} {Convert.ToHexStringLower(_source.GetCurrentHash())}",
             range.InAllFamilies(),
             [.. sorter.Samples.Select(sample => sample with { Key = range.RequestKeyOf(sample.Key.Span) })],
-            Divide(range, sorter.Merge()).Select(piece => new PieceSource(_ => Task.FromResult(piece)))
+            Divide(range, sorter.Merge()).Select(chunk => new ImportChunkSource(_ => Task.FromResult(chunk)))
         );
-        using var workers = new Workers(cluster, TransferRoute.Client, notice: null);
+        using var workers = new BackupWorkerPool(cluster, TransferRoute.Client, notice: null);
         await _import.RunAsync(plan, workers, cancellation);
         return count;
     }
@@ -96,7 +96,7 @@ internal sealed class BulkLoadJob(BulkClient cluster, BulkLoadOptions options)
         );
     }
 
-    private static IEnumerable<Piece> Divide(RowRange range, IEnumerable<ReadOnlyMemory<byte>> sorted)
+    private static IEnumerable<ImportChunk> Divide(RowRange range, IEnumerable<ReadOnlyMemory<byte>> sorted)
     {
         var rows = NewBuffer();
         var bytes = 0;
@@ -104,9 +104,9 @@ internal sealed class BulkLoadJob(BulkClient cluster, BulkLoadOptions options)
         {
             if (bytes >= BackupFiles.FileBytes)
             {
-                var border = range.RequestKeyOf(new PackedRow(packed.Span).Key);
-                yield return new Piece(range with { End = border }, rows.WrittenMemory);
-                range = range with { Start = border };
+                var boundary = range.RequestKeyOf(new PackedRow(packed.Span).Key);
+                yield return new ImportChunk(range with { End = boundary }, rows.WrittenMemory);
+                range = range with { Start = boundary };
                 rows = NewBuffer();
                 bytes = 0;
             }
@@ -117,7 +117,7 @@ internal sealed class BulkLoadJob(BulkClient cluster, BulkLoadOptions options)
             rows.Write(row.Bytes);
         }
 
-        yield return new Piece(range, rows.WrittenMemory);
+        yield return new ImportChunk(range, rows.WrittenMemory);
 
         static ArrayBufferWriter<byte> NewBuffer() => new(BackupFiles.FileBytes + (BackupFiles.FileBytes / 8));
     }

@@ -28,7 +28,7 @@ internal sealed class FlashbackJob(BulkClient cluster, RowRange range, ulong ver
             throw new InvalidRequestException("the time of a flashback must be in the past");
         if ((await cluster.ClockAsync(cancellation)).Timeline.Skips(version))
             throw new InvalidRequestException(
-                $"the cluster has not issued timestamp {version}: PD was down then, or {Timeline.SetBack}"
+                $"the cluster has not issued timestamp {version}: PD was down then, or {Timeline.Reverted}"
             );
         if (await new ImportRecords(cluster).FindOverlappingAsync([range], cancellation) is { } import)
             throw ImportRecords.InTheWay(import);
@@ -37,7 +37,7 @@ internal sealed class FlashbackJob(BulkClient cluster, RowRange range, ulong ver
         await WaitForOldTransactionsAsync(cancellation);
         await ResolveEndedTransactionsAsync(startTs, cancellation);
         var id = $"flashback-{XxHash3.HashToUInt64([.. range.Start.Span, .. range.End.Span]):x16}";
-        var barrier = new VersionHold(cluster, id, version, _barrierTtl);
+        var barrier = new BackupGcBarrier(cluster, id, version, _barrierTtl);
         if (!await barrier.TrySetAsync(cancellation))
             await CheckSafePointAsync(cancellation);
 
@@ -102,7 +102,7 @@ internal sealed class FlashbackJob(BulkClient cluster, RowRange range, ulong ver
     {
         await foreach (var part in cluster.DivideAsync([range], cancellation))
         {
-            var reader = new RowReader(
+            var reader = new PagedRowReader(
                 cluster,
                 part,
                 new ExportRowsRequest
@@ -112,9 +112,9 @@ internal sealed class FlashbackJob(BulkClient cluster, RowRange range, ulong ver
                     ChecksumOnly = true,
                 }
             );
-            if ((await reader.ReadAsync(cancellation)).ErasedAt > version)
+            if ((await reader.ReadAsync(cancellation)).RangeDeletedAt > version)
                 throw new SnapshotTooOldException(
-                    "KvDeleteRange has erased versions here since that time: restore a backup instead"
+                    "KvDeleteRange has deleted versions here since that time: restore a backup instead"
                 );
         }
     }

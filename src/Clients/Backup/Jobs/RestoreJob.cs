@@ -39,7 +39,7 @@ internal sealed class RestoreJob
             var saved = $"{manifest.Summary.ApiMode}".ToLowerInvariant();
             var own = $"{cluster.ApiVersion}".ToLowerInvariant();
             throw new BackupException(
-                $"backup {files} is of API mode {saved}, but this cluster has API mode {own}: "
+                $"backup {files} has API mode {saved}, but this cluster has API mode {own}: "
                     + $"use a cluster that was created with tikv.pd.api-version = {saved} (--api {saved})"
             );
         }
@@ -110,11 +110,11 @@ internal sealed class RestoreJob
         var source = Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(string.Join('\n', names))));
         var existing = _sections.Select(s => FindPlaceOf(s.Range)).OfType<RowRange>().ToList();
         var resumed = await job.CheckTargetAsync(source, existing, cancellation);
-        using var workers = new Workers(_cluster, _options.Route, _options.OnNotice);
+        using var workers = new BackupWorkerPool(_cluster, _options.Route, _options.OnNotice);
         await workers.ProbeForReadingAsync(_files, parts.Select(part => part.File), cancellation);
         await workers.VerifyAsync(
             _files,
-            [.. parts.Skip((int)(resumed?.DonePieces ?? 0)).Select(p => p.File)],
+            [.. parts.Skip((int)(resumed?.DoneChunks ?? 0)).Select(p => p.File)],
             _options.Progress,
             cancellation
         );
@@ -139,7 +139,7 @@ internal sealed class RestoreJob
                     part.File.Rows.Bytes
                 )),
             ],
-            parts.Select(part => PieceSource.Of(PlaceOf(part.Range), _files, part.File))
+            parts.Select(part => ImportChunkSource.Of(PlaceOf(part.Range), _files, part.File))
         );
         await job.RunAsync(plan, workers, cancellation);
         return new RestoreResult(
@@ -166,11 +166,11 @@ internal sealed class RestoreJob
                 BackupFiles.Parallelism,
                 async (part, token) =>
                 {
-                    var piece = await ReadAsync(section.RangeOf(part), part.File, token);
-                    var (expected, found) = await RowReader.CompareAsync(
+                    var chunk = await ReadAsync(section.RangeOf(part), part.File, token);
+                    var (expected, found) = await PagedRowReader.CompareAsync(
                         _cluster,
-                        piece.Range,
-                        piece.Rows,
+                        chunk.Range,
+                        chunk.Rows,
                         importId: 0,
                         token
                     );
@@ -179,7 +179,7 @@ internal sealed class RestoreJob
                         inBackup += expected;
                         inCluster += found;
                     }
-                    await meter.AddAndPaceAsync(expected.Keys, expected.Bytes, token);
+                    await meter.AddAndThrottleAsync(expected.Keys, expected.Bytes, token);
                 },
                 cancellation
             );
@@ -191,7 +191,7 @@ internal sealed class RestoreJob
         return comparisons;
     }
 
-    private async Task<Piece> ReadAsync(RowRange saved, DataFile? file, CancellationToken cancellation) =>
+    private async Task<ImportChunk> ReadAsync(RowRange saved, DataFile? file, CancellationToken cancellation) =>
         new(PlaceOf(saved), file is null ? default : await _files.ReadRowsAsync(file, cancellation));
 
     private IEnumerable<SavedKeyspace> SelectedKeyspaces() =>

@@ -241,7 +241,7 @@ internal sealed class S3Storage : IBackupStorage
     private string Explain(Exception failure) =>
         failure switch
         {
-            OperationCanceledException => $"no answer within {AttemptTimeout.TotalSeconds:0.#} s",
+            OperationCanceledException => $"no response within {AttemptTimeout.TotalSeconds:0.#} s",
             // The SDK appends a body that it cannot parse.
             AmazonServiceException { StatusCode: > 0 } e =>
                 $"{(int)e.StatusCode} {e.ErrorCode}: {e.Message.Split(" Response Body:")[0]}",

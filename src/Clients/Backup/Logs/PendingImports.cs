@@ -63,7 +63,7 @@ internal sealed class PendingImports(BulkClient cluster, WatchedKeys keys)
     public async Task ResumeAsync(
         ulong checkpoint,
         IReadOnlyList<Import> pending,
-        LogWriter writer,
+        BackupLogWriter writer,
         CancellationToken cancellation
     )
     {
@@ -115,13 +115,18 @@ internal sealed class PendingImports(BulkClient cluster, WatchedKeys keys)
     private IEnumerable<RowRange> Outside(List<Import> imports) =>
         _ranges.SelectMany(range => range.Outside(ImportRecords.RangesOf(imports)));
 
-    private async Task CopyAsync(RowRange range, ulong timestamp, LogWriter writer, CancellationToken cancellation)
+    private async Task CopyAsync(
+        RowRange range,
+        ulong timestamp,
+        BackupLogWriter writer,
+        CancellationToken cancellation
+    )
     {
-        var reader = new RowReader(
+        var reader = new PagedRowReader(
             cluster,
             range,
             new ExportRowsRequest { Version = timestamp, PageBytes = PageBytes },
-            new FollowerChoice(cluster.Connection.Environment.NextRandom, ownStoreId: 0)
+            new FollowerSelector(cluster.Connection.Environment.NextRandom, ownStoreId: 0)
         );
         while (reader.Rest is not null)
         {

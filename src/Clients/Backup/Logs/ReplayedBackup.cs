@@ -13,7 +13,7 @@ namespace TiKvActors.Backup.Logs;
 /// earlier backup. The others are merged from these and from the log's last changes whenever they are read, so only the
 /// changes need temporary space.
 /// </summary>
-internal sealed class ReplayedBackup(BackupFiles full, ulong timestamp, LastChanges changes, string folder)
+internal sealed class ReplayedBackup(BackupFiles full, ulong timestamp, LatestChangeSorter changes, string folder)
     : IRowFiles,
         IDisposable
 {
@@ -21,10 +21,10 @@ internal sealed class ReplayedBackup(BackupFiles full, ulong timestamp, LastChan
     /// The rows of a full backup's file within a range, and the place of their changes in the temporary file.
     /// </summary>
     /// <param name="Prefix">What the keys in the file lack.</param>
-    private sealed record Recipe(RowRange Range, DataFile? File, ByteString Prefix, long Offset = 0, int Length = 0);
+    private sealed record FileSpec(RowRange Range, DataFile? File, ByteString Prefix, long Offset = 0, int Length = 0);
 
     private readonly FileStream _changeFile = TemporaryFile.Create(folder);
-    private readonly Dictionary<string, Recipe> _recipes = [];
+    private readonly Dictionary<string, FileSpec> _specs = [];
 
     public string Name => $"{full.Name} with its log up to timestamp {timestamp}";
 
@@ -44,17 +44,17 @@ internal sealed class ReplayedBackup(BackupFiles full, ulong timestamp, LastChan
         foreach (var range in ranges.OrderBy(range => range.Start, Comparer<ByteString>.Create(KeyRanges.Compare)))
         {
             var parts = new List<Part>();
-            foreach (var (whole, recipe) in Divide(saved, range))
+            foreach (var (whole, spec) in Divide(saved, range))
             {
-                for (var rest = recipe.Range; rest is not null; rest = rest.After(parts[^1].End))
+                for (var rest = spec.Range; rest is not null; rest = rest.After(parts[^1].End))
                 {
-                    var piece = recipe with { Range = TakeChanges(rest) };
+                    var chunk = spec with { Range = TakeChanges(rest) };
                     var isUnchanged =
                         rows.WrittenCount == 0
-                        && changes.ErasuresIn(rest).Count == 0
+                        && changes.RangeDeletionsIn(rest).Count == 0
                         && (whole.Prefix, whole.Start, whole.End) == (rest.Prefix, rest.Start, rest.End);
-                    var file = isUnchanged ? recipe.File : await AddAsync(piece, rows.WrittenMemory, cancellation);
-                    parts.Add(new Part(piece.Range.Start, piece.Range.End, file));
+                    var file = isUnchanged ? spec.File : await AddAsync(chunk, rows.WrittenMemory, cancellation);
+                    parts.Add(new Part(chunk.Range.Start, chunk.Range.End, file));
                     meter.Add(file?.Rows.Keys ?? 0, file?.Rows.Bytes ?? 0);
                 }
             }
@@ -87,16 +87,16 @@ internal sealed class ReplayedBackup(BackupFiles full, ulong timestamp, LastChan
 
     public async Task<ReadOnlyMemory<byte>> ReadRowsAsync(DataFile file, CancellationToken cancellation)
     {
-        if (!_recipes.TryGetValue(file.Name, out var recipe))
+        if (!_specs.TryGetValue(file.Name, out var spec))
             return await full.ReadRowsAsync(file, cancellation);
-        var changed = new byte[recipe.Length];
+        var changed = new byte[spec.Length];
         lock (_changeFile)
         {
-            _changeFile.Position = recipe.Offset;
+            _changeFile.Position = spec.Offset;
             _changeFile.ReadExactly(changed);
         }
 
-        return await MergeAsync(recipe, changed, cancellation);
+        return await MergeAsync(spec, changed, cancellation);
     }
 
     /// <summary>Checks the files that the replay has not read.</summary>
@@ -104,7 +104,7 @@ internal sealed class ReplayedBackup(BackupFiles full, ulong timestamp, LastChan
         IReadOnlyList<DataFile> files,
         IProgress<TransferProgress>? progress,
         CancellationToken cancellation
-    ) => full.VerifyAsync([.. files.Where(file => !_recipes.ContainsKey(file.Name))], progress, cancellation);
+    ) => full.VerifyAsync([.. files.Where(file => !_specs.ContainsKey(file.Name))], progress, cancellation);
 
     public override string ToString() => Name;
 
@@ -114,7 +114,7 @@ internal sealed class ReplayedBackup(BackupFiles full, ulong timestamp, LastChan
     /// Divides a range at the boundaries of the full backup's parts. A later keyspace lies within a part of another
     /// prefix.
     /// </summary>
-    private static IEnumerable<(RowRange Whole, Recipe Recipe)> Divide(Content saved, RowRange range) =>
+    private static IEnumerable<(RowRange Whole, FileSpec FileSpec)> Divide(Content saved, RowRange range) =>
         (
             from section in saved.Sections
             where section.Range.Kind == KeyKind.Transactional
@@ -125,47 +125,47 @@ internal sealed class ReplayedBackup(BackupFiles full, ulong timestamp, LastChan
                 Start = KeyRanges.MaxStart(range.Start, part.Start),
                 End = KeyRanges.MinEnd(range.End, part.End),
             }
-            select (Whole: section.RangeOf(part), Recipe: new Recipe(shared, part.File, section.Range.Prefix))
+            select (Whole: section.RangeOf(part), FileSpec: new FileSpec(shared, part.File, section.Range.Prefix))
         )
             .OrderBy(part => part.Whole.Start, Comparer<ByteString>.Create(KeyRanges.Compare))
-            .DefaultIfEmpty((range, new Recipe(range, null, range.Prefix)));
+            .DefaultIfEmpty((range, new FileSpec(range, null, range.Prefix)));
 
     /// <returns>Null if no row is left.</returns>
-    private async Task<DataFile?> AddAsync(Recipe recipe, ReadOnlyMemory<byte> changed, CancellationToken cancellation)
+    private async Task<DataFile?> AddAsync(FileSpec spec, ReadOnlyMemory<byte> changed, CancellationToken cancellation)
     {
-        var sum = RowSum.Of((await MergeAsync(recipe, changed, cancellation)).Span);
+        var sum = RowSum.Of((await MergeAsync(spec, changed, cancellation)).Span);
         if (sum.Keys == 0)
             return null;
         // A restore that is repeated gets the same names, and so resumes.
-        var name = $"{_recipes.Count}-{sum.Checksum:x16}";
-        _recipes.Add(name, recipe with { Offset = _changeFile.Position, Length = changed.Length });
+        var name = $"{_specs.Count}-{sum.Checksum:x16}";
+        _specs.Add(name, spec with { Offset = _changeFile.Position, Length = changed.Length });
         await _changeFile.WriteAsync(changed, cancellation);
         return new DataFile(name, 0, ByteString.Empty, sum);
     }
 
     private async Task<ReadOnlyMemory<byte>> MergeAsync(
-        Recipe recipe,
+        FileSpec spec,
         ReadOnlyMemory<byte> changed,
         CancellationToken cancellation
     ) =>
         Merge(
-            recipe,
-            (recipe.File is null ? default : await full.ReadRowsAsync(recipe.File, cancellation)).Span,
+            spec,
+            (spec.File is null ? default : await full.ReadRowsAsync(spec.File, cancellation)).Span,
             changed.Span
         );
 
-    private ReadOnlyMemory<byte> Merge(Recipe recipe, ReadOnlySpan<byte> saved, ReadOnlySpan<byte> changed)
+    private ReadOnlyMemory<byte> Merge(FileSpec spec, ReadOnlySpan<byte> saved, ReadOnlySpan<byte> changed)
     {
-        var range = recipe.Range;
-        var erasures = changes.ErasuresIn(recipe.Range);
+        var range = spec.Range;
+        var rangeDeletions = changes.RangeDeletionsIn(spec.Range);
         var merged = new ArrayBufferWriter<byte>();
         var next = PackedRow.All(changed);
         var hasChange = next.MoveNext();
         foreach (var row in PackedRow.All(saved))
         {
-            byte[] key = [.. recipe.Prefix.Span, .. row.Key];
+            byte[] key = [.. spec.Prefix.Span, .. row.Key];
             for (; hasChange && next.Current.Key.SequenceCompareTo(key) < 0; hasChange = next.MoveNext())
-                Apply(new LogRow(next.Current));
+                Apply(new BackupLogRow(next.Current));
             if (
                 !(hasChange && next.Current.Key.SequenceEqual(key))
                 && RegionKeys.Contains(range.Start.Span, range.End.Span, key)
@@ -174,24 +174,24 @@ internal sealed class ReplayedBackup(BackupFiles full, ulong timestamp, LastChan
         }
 
         for (; hasChange; hasChange = next.MoveNext())
-            Apply(new LogRow(next.Current));
+            Apply(new BackupLogRow(next.Current));
         return merged.WrittenMemory;
 
-        void Apply(LogRow change)
+        void Apply(BackupLogRow change)
         {
-            if (change.Kind == LogRow.Put)
+            if (change.Kind == BackupLogRow.Put)
                 Put(change.Key, change.Value, change.CommitTs);
         }
 
         void Put(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value, ulong commitTs)
         {
-            foreach (var erased in erasures)
+            foreach (var deleted in rangeDeletions)
             {
-                if (erased.Ts >= commitTs && RegionKeys.Contains(erased.Start.Span, erased.End.Span, key))
+                if (deleted.Ts >= commitTs && RegionKeys.Contains(deleted.Start.Span, deleted.End.Span, key))
                     return;
             }
 
-            PackedRow.Write(merged, key[range.Prefix.Length..], value, livesUntil: 0);
+            PackedRow.Write(merged, key[range.Prefix.Length..], value, validUntil: 0);
         }
     }
 }

@@ -25,7 +25,7 @@ public sealed class AdminApi
     public BackupScheduleApi BackupSchedules => new(_cluster);
 
     /// <summary>Manages the log backup tasks, which write log backups.</summary>
-    public FeedApi Feeds => new(_cluster);
+    public LogBackupApi LogBackups => new(_cluster);
 
     /// <summary>Spreads the cluster or a keyspace over sites.</summary>
     public SiteApi Sites => new(this);

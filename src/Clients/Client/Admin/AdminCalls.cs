@@ -13,7 +13,7 @@ internal static class AdminCalls
     public static string NodeAddress(string address) => Endpoint.Parse(address, Endpoint.ActorPort).ToString();
 
     public static Call StartRead(this ClusterConnection cluster, string what, CancellationToken cancellationToken) =>
-        cluster.Start(new Operation(what), CallKind.Read, cancellationToken);
+        cluster.Start(new CallDescription(what), CallKind.Read, cancellationToken);
 
     public static Task<T> AskPdAsync<T>(
         this ClusterConnection cluster,
@@ -39,7 +39,7 @@ internal static class AdminCalls
         where T : class, IPdResponse
     {
         var call = await cluster
-            .StartAsync(new Operation(what), CallKind.IdempotentWrite, cancellationToken)
+            .StartAsync(new CallDescription(what), CallKind.IdempotentWrite, cancellationToken)
             .ConfigureAwait(false);
         return await cluster.Pd.ChangeAsync<T>(call, build).ConfigureAwait(false);
     }
@@ -60,7 +60,7 @@ internal static class AdminCalls
         {
             while (isRunning(await cluster.AskPdAsync<T>(call, build).ConfigureAwait(false)))
             {
-                call.Failed(Problem.Other, "it still runs on PD's node; does its storage answer?");
+                call.Failed(FailureKind.Other, "it still runs on PD's node; does its storage respond?");
                 await call.PauseAsync(BackoffKind.NotReady).ConfigureAwait(false);
             }
         }
@@ -83,7 +83,7 @@ internal static class AdminCalls
     )
         where T : class, IMessage =>
         cluster.Nodes.AskAsync<T>(
-            cluster.Start(new Operation(what), kind, cancellationToken),
+            cluster.Start(new CallDescription(what), kind, cancellationToken),
             request,
             cluster.Environment.Options.AttemptTimeout
         );

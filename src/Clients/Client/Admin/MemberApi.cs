@@ -95,19 +95,19 @@ internal sealed class MemberApi(ClusterConnection cluster)
     {
         var response = await cluster
             .Nodes.AskAsync<MetaMembersResponse>(
-                cluster.Start(new Operation(what), kind, cancellationToken),
+                cluster.Start(new CallDescription(what), kind, cancellationToken),
                 request,
                 cluster.Environment.Options.MembersAttemptTimeout,
-                lacks: answer => answer.Verdict == Verdict.Unknown ? answer.Why : null
+                lacks: reply => reply.Verdict == Verdict.Unknown ? reply.Reason : null
             )
             .ConfigureAwait(false);
         return response.Verdict switch
         {
             Verdict.Accepted => response.Members,
-            Verdict.NotFound => throw new NoSuchMemberException(response.Why),
+            Verdict.NotFound => throw new NoSuchMemberException(response.Reason),
             // This also holds after a lost response: the group accepts a repeated change, so a refusal means that the
             // change was not recorded.
-            _ => throw new ServerErrorException($"{what} was refused: {response.Why}"),
+            _ => throw new ServerErrorException($"{what} was refused: {response.Reason}"),
         };
     }
 }

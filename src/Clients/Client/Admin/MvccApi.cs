@@ -129,7 +129,7 @@ internal sealed class MvccApi(ClusterConnection cluster)
                 && CachedRegion.Create(cluster.Keys, found.Region_, found.Leader) is { } region
             )
                 return region;
-            call.Failed(Problem.Other, "PD does not know all regions yet");
+            call.Failed(FailureKind.Other, "PD does not know all regions yet");
             await call.PauseAsync(BackoffKind.RegionMiss).ConfigureAwait(false);
         }
     }

@@ -25,7 +25,7 @@ internal sealed class NodeApi(ClusterConnection cluster)
     /// </summary>
     /// <param name="node">HOST:PORT of the node's actor protocol, as <see cref="ListAsync"/> shows it.</param>
     /// <returns>The reasons why the node should not stop; empty if it may.</returns>
-    public async Task<IReadOnlyList<string>> WhyUnsafeToStopAsync(
+    public async Task<IReadOnlyList<string>> CheckSafeToStopAsync(
         string node,
         CancellationToken cancellationToken = default
     )

@@ -35,7 +35,7 @@ internal sealed class PlacementRuleApi(ClusterConnection cluster, RegionBoundari
     {
         var response = await cluster
             .AskPdAsync<ListPlacementRulesResponse>(
-                "listing the groups of rules",
+                "listing the rule groups",
                 () => new ListPlacementRulesRequest(),
                 cancellationToken
             )

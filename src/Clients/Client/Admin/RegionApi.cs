@@ -117,18 +117,18 @@ internal sealed class RegionApi(ClusterConnection cluster, RegionBoundaries boun
     {
         var operation =
             keys.Count == 1
-                ? new Operation("split of the region at key", keys[0].Memory)
-                : new Operation("split of regions at", Count: keys.Count);
+                ? new CallDescription("split of the region at key", keys[0].Memory)
+                : new CallDescription("split of regions at", Count: keys.Count);
         await cluster.LearnKeyKindAsync(Begin()).ConfigureAwait(false);
         var isTransactional = kind == KeyKind.Transactional || cluster.KeyKind == KeyKind.Transactional;
         KeySpace space = isTransactional ? cluster.TxnKeys : cluster.Keys;
         var router = isTransactional ? cluster.TxnRouter : cluster.Router;
         var regions = new ConcurrentDictionary<ulong, Protocol.Metapb.Region>();
-        foreach (var group in RegionShares.GroupSplitKeys(keys.Select(key => RegionBoundaries.RequestKey(space, key))))
+        foreach (var group in RegionBatcher.GroupSplitKeys(keys.Select(key => RegionBoundaries.RequestKey(space, key))))
         {
             // Each group of keys has its own timeout.
-            await new RegionShares(router, cluster.Environment)
-                .RunAsync(Begin(), ShareItem.Of(group), SplitAsync)
+            await new RegionBatcher(router, cluster.Environment)
+                .RunAsync(Begin(), BatchItem.Of(group), SplitAsync)
                 .ConfigureAwait(false);
         }
 
@@ -141,7 +141,7 @@ internal sealed class RegionApi(ClusterConnection cluster, RegionBoundaries boun
 
         Call Begin() => cluster.Start(operation, CallKind.ConditionalWrite, cancellationToken);
 
-        async Task<IReadOnlyList<ShareItem>> SplitAsync(Call part, CachedRegion region, IReadOnlyList<ShareItem> share)
+        async Task<IReadOnlyList<BatchItem>> SplitAsync(Call part, CachedRegion region, IReadOnlyList<BatchItem> share)
         {
             var inside = share.Select(i => i.RequestKey).Where(key => key != region.Start).ToList();
             if (inside.Count == 0)
@@ -232,7 +232,7 @@ internal sealed class RegionApi(ClusterConnection cluster, RegionBoundaries boun
     )
     {
         var call = await boundaries.StartReadAsync("recovering regions", cancellationToken).ConfigureAwait(false);
-        var answer = await cluster
+        var reply = await cluster
             .AskPdAsync<RecoverRegionsResponse>(call, () => new RecoverRegionsRequest
                 {
                     StoreIds = { storeIds },
@@ -241,17 +241,17 @@ internal sealed class RegionApi(ClusterConnection cluster, RegionBoundaries boun
                 })
             .ConfigureAwait(false);
         return new RegionRecovery(
-            answer.WaitsForStoreIds,
-            [.. answer.Regions.Select(r => boundaries.Describe(r, null))],
+            reply.WaitsForStoreIds,
+            [.. reply.Regions.Select(r => boundaries.Describe(r, null))],
             [
-                .. answer.LostRanges.Select(r =>
+                .. reply.LostRanges.Select(r =>
                     boundaries.Describe(new Protocol.Metapb.Region { StartKey = r.StartKey, EndKey = r.EndKey }, null)
                 ),
             ],
-            (int)answer.RegionsWithoutLeader
+            (int)reply.RegionsWithoutLeader
         )
         {
-            LastHeard = answer.HeardAt.ToDictionary(
+            LastHeard = reply.HeardAt.ToDictionary(
                 store => store.Key,
                 store => store.Value > 0 ? DateTimeOffset.FromUnixTimeMilliseconds(store.Value) : (DateTimeOffset?)null
             ),

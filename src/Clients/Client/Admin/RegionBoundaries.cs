@@ -52,8 +52,8 @@ internal sealed class RegionBoundaries(ClusterConnection cluster)
     }
 
     public static ByteString RequestKey(KeySpace keys, TikvBytes key) =>
-        RequestLimits.CheckKey(key.Span) is { } complaint
-            ? throw new InvalidRequestException(complaint)
+        RequestLimits.CheckKey(key.Span) is { } error
+            ? throw new InvalidRequestException(error)
             : keys.ToRequestKey(key.Span);
 
     public RegionInfo Describe(RegionStatus status) => Describe(status.Region, status.Leader) with { Status = status };

@@ -50,12 +50,12 @@ public sealed class SiteApi
             s.State == StoreState.Up
         );
         if (
-            plan.WhyImpossible(
+            plan.CheckFeasible(
                 stores.CountBy(s => Sites.Of(s.Labels)).Where(site => site.Key.Length > 0).ToDictionary()
             ) is
-            { } why
+            { } reason
         )
-            throw new InvalidRequestException(why);
+            throw new InvalidRequestException(reason);
         await ReplaceAsync(plan.Keyspace, plan, cancellationToken).ConfigureAwait(false);
     }
 

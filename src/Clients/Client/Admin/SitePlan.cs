@@ -66,7 +66,7 @@ public sealed record SitePlan(IReadOnlyList<string> Sites, string Primary, Survi
 
     /// <param name="stores">The number of stores in each site.</param>
     /// <returns>Null if the plan is possible.</returns>
-    internal string? WhyImpossible(IReadOnlyDictionary<string, int> stores)
+    internal string? CheckFeasible(IReadOnlyDictionary<string, int> stores)
     {
         if (Sites.Append(Primary).FirstOrDefault(site => !stores.ContainsKey(site)) is { } unknown)
         {

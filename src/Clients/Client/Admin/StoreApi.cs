@@ -47,7 +47,7 @@ internal sealed class StoreApi(ClusterConnection cluster)
     public async Task<StoreStatistics> GetStatisticsAsync(ulong storeId, CancellationToken cancellationToken = default)
     {
         var call = new Call(
-            new Operation($"reading the statistics of store {storeId}"),
+            new CallDescription($"reading the statistics of store {storeId}"),
             CallKind.Read,
             cluster.Environment.Options.AttemptTimeout,
             cluster.Environment,
@@ -65,7 +65,7 @@ internal sealed class StoreApi(ClusterConnection cluster)
         }
         catch (DeadlineExceededException e)
         {
-            throw new ConnectionFailedException($"store {storeId} does not answer: {e.Message}", e);
+            throw new ConnectionFailedException($"store {storeId} does not respond: {e.Message}", e);
         }
     }
 
@@ -174,7 +174,7 @@ internal sealed class StoreApi(ClusterConnection cluster)
         }
         catch (DeadlineExceededException e)
         {
-            throw new ConnectionFailedException($"store {storeId} does not answer: {e.Message}", e);
+            throw new ConnectionFailedException($"store {storeId} does not respond: {e.Message}", e);
         }
     }
 

@@ -11,7 +11,7 @@ namespace TiKvActors.Client.Caching;
 /// </summary>
 public sealed class TikvCache : IBufferDistributedCache
 {
-    private const int MaxLostAnswers = 2;
+    private const int MaxLostResponses = 2;
 
     private readonly IRawClient _raw;
     private readonly TikvCacheOptions _options;
@@ -85,24 +85,25 @@ public sealed class TikvCache : IBufferDistributedCache
         AwaitWriteAsync(_raw.DeleteAsync(RawKey(key), token), token);
 
     /// <inheritdoc/>
-    public byte[]? Get(string key) => Blocking.Wait(GetAsync(key));
+    public byte[]? Get(string key) => SyncOverAsync.Wait(GetAsync(key));
 
     /// <inheritdoc/>
-    public bool TryGet(string key, IBufferWriter<byte> destination) => Blocking.Wait(TryGetAsync(key, destination));
+    public bool TryGet(string key, IBufferWriter<byte> destination) =>
+        SyncOverAsync.Wait(TryGetAsync(key, destination));
 
     /// <inheritdoc/>
     public void Set(string key, byte[] value, DistributedCacheEntryOptions options) =>
-        Blocking.Wait(SetAsync(key, value, options));
+        SyncOverAsync.Wait(SetAsync(key, value, options));
 
     /// <inheritdoc/>
     public void Set(string key, ReadOnlySequence<byte> value, DistributedCacheEntryOptions options) =>
-        Blocking.Wait(SetAsync(key, value, options));
+        SyncOverAsync.Wait(SetAsync(key, value, options));
 
     /// <inheritdoc/>
-    public void Refresh(string key) => Blocking.Wait(RefreshAsync(key));
+    public void Refresh(string key) => SyncOverAsync.Wait(RefreshAsync(key));
 
     /// <inheritdoc/>
-    public void Remove(string key) => Blocking.Wait(RemoveAsync(key));
+    public void Remove(string key) => SyncOverAsync.Wait(RemoveAsync(key));
 
     /// <summary>
     /// Reports a cancelled write as the users of <see cref="IDistributedCache"/> expect it, even if it was sent.
@@ -128,7 +129,7 @@ public sealed class TikvCache : IBufferDistributedCache
     {
         var rawKey = RawKey(key);
         var began = Now;
-        var lostAnswers = 0;
+        var lostResponses = 0;
         var entry = await _raw.GetAsync(rawKey, token).ConfigureAwait(false);
         while (entry is not null)
         {
@@ -153,7 +154,7 @@ public sealed class TikvCache : IBufferDistributedCache
                     return entry;
                 entry = swap.Previous;
             }
-            catch (UndeterminedException) when (++lostAnswers <= MaxLostAnswers)
+            catch (UndeterminedException) when (++lostResponses <= MaxLostResponses)
             {
                 entry = await _raw.GetAsync(rawKey, token).ConfigureAwait(false);
             }

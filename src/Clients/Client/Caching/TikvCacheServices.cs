@@ -13,7 +13,7 @@ public static class TikvCacheServices
     /// API mode has no TTLs.
     /// </summary>
     /// <param name="clientName">
-    /// The name of a keyed client. Null: the client of <c>AddTikvClient</c> or <c>AddTiKvActors</c>.
+    /// The name of a keyed client. Null: the client of <c>AddTikvClient</c> or <c>AddTikvNode</c>.
     /// </param>
     /// <returns><paramref name="services"/>.</returns>
     public static IServiceCollection AddTikvCache(

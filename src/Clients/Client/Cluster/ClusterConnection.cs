@@ -62,7 +62,7 @@ internal sealed class ClusterConnection : IAsyncDisposable
 
     public TimelineClient Timeline { get; }
 
-    public ICallerQueue Callers => _transport.Callers;
+    public IContinuationQueue Callers => _transport.Callers;
 
     public FeedConnections Feeds => _transport.Feeds;
 
@@ -95,7 +95,7 @@ internal sealed class ClusterConnection : IAsyncDisposable
         catch (TimeoutException e)
         {
             throw new ConnectionFailedException(
-                $"no answer from {Environment.Options.Endpoints} in time: is PD running there?",
+                $"no response from {Environment.Options.Endpoints} in time: is PD running there?",
                 e
             );
         }
@@ -103,7 +103,7 @@ internal sealed class ClusterConnection : IAsyncDisposable
 
     /// <summary>Starts a call, and connects within its timeout if necessary.</summary>
     /// <inheritdoc cref="OpenAsync" path="/exception"/>
-    public ValueTask<Call> StartAsync(Operation operation, CallKind kind, CancellationToken cancellation)
+    public ValueTask<Call> StartAsync(CallDescription operation, CallKind kind, CancellationToken cancellation)
     {
         var call = Start(operation, kind, cancellation);
         return _parts is null ? ConnectFirstAsync(call) : new(call);
@@ -129,13 +129,13 @@ internal sealed class ClusterConnection : IAsyncDisposable
         _parts = Cluster with { KeyKind = identity.KeyKind };
     }
 
-    public Call Start(Operation operation, CallKind kind, CancellationToken cancellation) =>
+    public Call Start(CallDescription operation, CallKind kind, CancellationToken cancellation) =>
         new(operation, kind, Environment.Options.CallTimeout, Environment, cancellation);
 
     /// <returns>The first of <paramref name="count"/> consecutive timestamps.</returns>
     public async Task<ulong> GetTimestampsAsync(int count, CancellationToken cancellation)
     {
-        var call = await StartAsync(new Operation("getting a timestamp"), CallKind.Read, cancellation)
+        var call = await StartAsync(new CallDescription("getting a timestamp"), CallKind.Read, cancellation)
             .ConfigureAwait(false);
         return await Timestamps.GetAsync(count, call).ConfigureAwait(false);
     }
@@ -180,7 +180,7 @@ internal sealed class ClusterConnection : IAsyncDisposable
     {
         var options = Environment.Options;
         var call = new Call(
-            new Operation("connecting"),
+            new CallDescription("connecting"),
             CallKind.Read,
             options.ConnectTimeout,
             Environment,

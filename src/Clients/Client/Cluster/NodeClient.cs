@@ -48,14 +48,14 @@ internal sealed class NodeClient(PdClient pd, ITransport transport)
                     problem = $"{endpoint}: {lack}";
                 }
 
-                call.Failed(Problem.Other, problem);
+                call.Failed(FailureKind.Other, problem);
                 refused += isRefused ? 1 : 0;
             }
 
             refusedRounds = refused == endpoints.Count ? refusedRounds + 1 : 0;
             if (refusedRounds == MaxRefusedRounds)
                 throw new ConnectionFailedException(
-                    $"no answer from {string.Join(", ", endpoints)} ({problem}): are nodes running there?"
+                    $"no response from {string.Join(", ", endpoints)} ({problem}): are nodes running there?"
                 );
             await call.PauseAsync(BackoffKind.Pd).ConfigureAwait(false);
         }
@@ -70,7 +70,7 @@ internal sealed class NodeClient(PdClient pd, ITransport transport)
         where TResponse : class, IMessage
     {
         using var attempt = call.StartAttempt(timeout);
-        var delivery = new Delivery();
+        var delivery = new DeliveryState();
         try
         {
             return (
@@ -85,7 +85,7 @@ internal sealed class NodeClient(PdClient pd, ITransport transport)
                 call.MarkUndeterminedUnlessRead();
             return call.Cancellation.IsCancellationRequested
                 ? throw call.Cancelled()
-                : (null, $"{endpoint}: no answer within {attempt.Timeout.TotalSeconds:0.#} s", false);
+                : (null, $"{endpoint}: no response within {attempt.Timeout.TotalSeconds:0.#} s", false);
         }
         catch (NodeUnreachableException e) when (e.Status == StatusCode.Unimplemented)
         {

@@ -51,22 +51,22 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
             try
             {
                 var call = new Call(
-                    new Operation("listing members"),
+                    new CallDescription("listing members"),
                     CallKind.Read,
                     timeout * _addresses.Length,
                     environment,
                     closing
                 );
-                var answer = await AskOnceAsync<GetMembersResponse>(call, () => new GetMembersRequest())
+                var reply = await AskOnceAsync<GetMembersResponse>(call, () => new GetMembersRequest())
                     .ConfigureAwait(false);
-                if (answer?.Header.ClusterId == ClusterId)
+                if (reply?.Header.ClusterId == ClusterId)
                 {
-                    var members = answer
+                    var members = reply
                         .Members.SelectMany(member => member.ClientUrls)
                         .Select(AddressOf)
                         .OfType<string>();
                     _addresses = [.. endpoints.Select(endpoint => endpoint.ToString()).Union(members)];
-                    await SwitchToLeaderAsync(call, answer).ConfigureAwait(false);
+                    await SwitchToLeaderAsync(call, reply).ConfigureAwait(false);
                 }
             }
             catch (Exception e) when (e is TikvException or OperationCanceledException or ObjectDisposedException)
@@ -94,56 +94,56 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
             foreach (var endpoint in endpoints)
             {
                 if (call.Remaining == TimeSpan.Zero)
-                    throw NoEndpointAnswered(problems, isTlsFailure);
+                    throw NoEndpointResponded(problems, isTlsFailure);
                 var address = endpoint.ToString();
-                var answer = await TryAsync<GetClusterIdentityResponse>(
+                var reply = await TryAsync<GetClusterIdentityResponse>(
                         call,
                         address,
                         new GetClusterIdentityRequest(),
                         environment.Options.PdAttemptTimeout
                     )
                     .ConfigureAwait(false);
-                if (answer.Status == StatusCode.Unimplemented)
-                    answer = await IdentifyTikvAsync(call, address).ConfigureAwait(false);
+                if (reply.Status == StatusCode.Unimplemented)
+                    reply = await IdentifyTikvAsync(call, address).ConfigureAwait(false);
                 if (
                     ClusterId != 0
-                    && answer.Response is { Header.Error: null } other
+                    && reply.Response is { Header.Error: null } other
                     && other.Header.ClusterId != ClusterId
                 )
-                    answer = new(null, $"{endpoint} now belongs to another cluster", IsRefused: true);
-                if (answer.Response is { Header.Error: null } identity)
+                    reply = new(null, $"{endpoint} now belongs to another cluster", IsRefused: true);
+                if (reply.Response is { Header.Error: null } identity)
                 {
                     if (ClusterId == 0)
                         await CrossCheckAsync(call, address, identity.Header.ClusterId).ConfigureAwait(false);
                     ClusterId = identity.Header.ClusterId;
-                    IsTikv = answer.Status is not null;
+                    IsTikv = reply.Status is not null;
                     // For TiKV's PD, the current endpoint is already set to the leader.
-                    if (answer.Status is null)
+                    if (reply.Status is null)
                         _current = ListedAddressOf(identity.LeaderUrl) ?? address;
                     return identity;
                 }
 
                 problems.Add(
-                    answer switch
+                    reply switch
                     {
-                        { Problem: null } => $"{endpoint}: {answer.Response!.Header.Error.Message}",
+                        { Problem: null } => $"{endpoint}: {reply.Response!.Header.Error.Message}",
                         { WasCutOff: true } when environment.Options.Tls is not null =>
-                            $"{answer.Problem}; is this a PD port with TLS, do both sides show a certificate that the "
+                            $"{reply.Problem}; is this a PD port with TLS, do both sides show a certificate that the "
                                 + "other one trusts, and has neither expired?",
                         // Typical for the port of the actor protocol, which nodes use among themselves.
                         { WasCutOff: true } =>
                             $"{endpoint} does not speak gRPC without TLS, or has just stopped; if it is the port of "
                                 + $"the actor protocol, use the node's PD port (usually {Endpoint.DefaultPort})",
-                        _ => answer.Problem,
+                        _ => reply.Problem,
                     }
                 );
-                isTlsFailure |= answer.IsTlsFailure;
-                refused += answer.IsRefused ? 1 : 0;
+                isTlsFailure |= reply.IsTlsFailure;
+                refused += reply.IsRefused ? 1 : 0;
             }
 
             refusedRounds = refused == endpoints.Count ? refusedRounds + 1 : 0;
             if (refusedRounds == MaxRefusedRounds)
-                throw NoEndpointAnswered(problems, isTlsFailure);
+                throw NoEndpointResponded(problems, isTlsFailure);
             await call.PauseAsync(BackoffKind.Pd).ConfigureAwait(false);
         }
     }
@@ -156,21 +156,21 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
         var addresses = _addresses;
         if (addresses.Length == 1)
             return;
-        var answers = await Task.WhenAll(
+        var responses = await Task.WhenAll(
                 addresses.Select(address =>
                     TryAsync<GetMembersResponse>(call, address, new GetMembersRequest(), _crossCheckTimeout)
                 )
             )
             .ConfigureAwait(false);
-        var pdNodes = PdNodesIn(answers[Array.IndexOf(addresses, answered)].Response);
-        foreach (var (address, answer) in addresses.Zip(answers))
+        var pdNodes = PdNodesIn(responses[Array.IndexOf(addresses, answered)].Response);
+        foreach (var (address, reply) in addresses.Zip(responses))
         {
-            if (answer.Response?.Header is { ClusterId: not 0 } header && header.ClusterId != clusterId)
+            if (reply.Response?.Header is { ClusterId: not 0 } header && header.ClusterId != clusterId)
                 throw new ConnectionFailedException(
                     $"the endpoints belong to different clusters: {answered} to cluster {clusterId}, and {address} to "
                         + $"cluster {header.ClusterId}. List the nodes of only one, or stop the stray node"
                 );
-            if (pdNodes.Count > 0 && PdNodesIn(answer.Response) is { Count: > 0 } others && !others.Overlaps(pdNodes))
+            if (pdNodes.Count > 0 && PdNodesIn(reply.Response) is { Count: > 0 } others && !others.Overlaps(pdNodes))
                 throw new ConnectionFailedException(
                     $"the endpoints {answered} and {address} have no PD node in common, so one of their clusters "
                         + "is a copy of the other. List the nodes of only one"
@@ -216,28 +216,28 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
         {
             call.ThrowIfEnded();
             var address = _current;
-            var answer = await TryAsync<TResponse>(call, address, build(), environment.Options.PdAttemptTimeout)
+            var reply = await TryAsync<TResponse>(call, address, build(), environment.Options.PdAttemptTimeout)
                 .ConfigureAwait(false);
-            switch (answer.Response)
+            switch (reply.Response)
             {
-                case null when answer.Status is StatusCode.FailedPrecondition:
+                case null when reply.Status is StatusCode.FailedPrecondition:
                     // The address may belong to another cluster by now, so the call fails only if all refuse it.
                     await ChooseNextEndpointAsync(call, address, isThere: false).ConfigureAwait(false);
                     refused++;
                     if (refused < _addresses.Length)
                         break;
-                    throw call.Refused($"PD answered {answer.Status}: {answer.Problem}");
-                case null when answer.Status is StatusCode.Unimplemented or StatusCode.InvalidArgument:
-                    throw call.Refused($"PD answered {answer.Status}: {answer.Problem}");
+                    throw call.Refused($"PD answered {reply.Status}: {reply.Problem}");
+                case null when reply.Status is StatusCode.Unimplemented or StatusCode.InvalidArgument:
+                    throw call.Refused($"PD answered {reply.Status}: {reply.Problem}");
                 case null:
-                    if (!answer.IsCutShort || !call.FailedOnTls)
+                    if (!reply.IsCutShort || !call.FailedOnTls)
                         call.Failed(
-                            answer.IsTlsFailure ? Problem.Tls : Problem.NoPd,
-                            $"PD does not answer: {answer.Problem}"
+                            reply.IsTlsFailure ? FailureKind.Tls : FailureKind.NoPd,
+                            $"PD does not respond: {reply.Problem}"
                         );
                     if (isChange)
                         call.MarkUndeterminedUnlessRead();
-                    await ChooseNextEndpointAsync(call, address, isThere: answer.Status is not null)
+                    await ChooseNextEndpointAsync(call, address, isThere: reply.Status is not null)
                         .ConfigureAwait(false);
                     silent++;
                     if (silent / _addresses.Length >= rounds)
@@ -248,7 +248,7 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
                 case { Header.Error: null } response:
                     return response;
                 case { Header.Error.Type: ErrorType.NotBootstrapped } waiting:
-                    call.Failed(Problem.NotBootstrapped, waiting.Header.Error.Message);
+                    call.Failed(FailureKind.NotBootstrapped, waiting.Header.Error.Message);
                     if (rounds == 1)
                         return null;
                     await call.PauseAsync(BackoffKind.Pd).ConfigureAwait(false);
@@ -317,7 +317,7 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
     /// Identifies a cluster of TiKV. TiKV's PD returns the cluster's id and PD's leader, but not the API mode of the
     /// stores.
     /// </summary>
-    private async Task<Answer<GetClusterIdentityResponse>> IdentifyTikvAsync(Call call, string address)
+    private async Task<CallResult<GetClusterIdentityResponse>> IdentifyTikvAsync(Call call, string address)
     {
         var members = await TryAsync<GetMembersResponse>(
                 call,
@@ -346,7 +346,7 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
         return new(identity, null, StatusCode.Unimplemented);
     }
 
-    private async Task<Answer<TResponse>> TryAsync<TResponse>(
+    private async Task<CallResult<TResponse>> TryAsync<TResponse>(
         Call call,
         string address,
         IPdRequest request,
@@ -358,7 +358,9 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
         using var attempt = call.StartAttempt(timeout);
         try
         {
-            var response = await transport.AskAsync(address, request, new Delivery(), attempt).ConfigureAwait(false);
+            var response = await transport
+                .AskAsync(address, request, new DeliveryState(), attempt)
+                .ConfigureAwait(false);
             return response is TResponse { Header: not null } expected
                 ? new(expected, null)
                 : new(
@@ -375,7 +377,7 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
         {
             return new(
                 null,
-                $"{address}: no answer within {attempt.Timeout.TotalSeconds:0.#} s",
+                $"{address}: no response within {attempt.Timeout.TotalSeconds:0.#} s",
                 IsCutShort: attempt.Timeout < timeout
             );
         }
@@ -398,9 +400,9 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
         }
     }
 
-    private ConnectionFailedException NoEndpointAnswered(List<string> problems, bool isTlsFailure) =>
+    private ConnectionFailedException NoEndpointResponded(List<string> problems, bool isTlsFailure) =>
         new(
-            $"no answer from {string.Join(", ", endpoints)} ({string.Join("; ", problems.Distinct())})"
+            $"no response from {string.Join(", ", endpoints)} ({string.Join("; ", problems.Distinct())})"
                 + (isTlsFailure ? "" : ": is PD running there?")
         );
 
@@ -408,7 +410,7 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
     /// <param name="IsRefused">True if there is no connection.</param>
     /// <param name="WasCutOff">True if the connection had been established before it was lost.</param>
     /// <param name="IsCutShort">True if the attempt ended early, because the time of the whole call was over.</param>
-    private readonly record struct Answer<TResponse>(
+    private readonly record struct CallResult<TResponse>(
         TResponse? Response,
         string? Problem,
         StatusCode? Status = null,

@@ -20,7 +20,7 @@ internal sealed class TimelineClient(PdClient pd, TimestampClient timestamps, Cl
             var response = await AskAsync(call, marks).ConfigureAwait(false);
             if (Covers(response, now))
                 return response;
-            call.Failed(Problem.NoPd, "PD is moving to another node");
+            call.Failed(FailureKind.NoPd, "PD is moving to another node");
             await call.PauseAsync(BackoffKind.Pd).ConfigureAwait(false);
         }
     }
@@ -58,7 +58,7 @@ internal sealed class TimelineClient(PdClient pd, TimestampClient timestamps, Cl
         {
             if (_shared is null or { IsCompleted: true })
             {
-                var operation = new Operation($"finding the era of timestamp {timestamp}");
+                var operation = new CallDescription($"finding the era of timestamp {timestamp}");
                 _shared = AskAsync(
                     new Call(operation, CallKind.Read, environment.Options.CallTimeout, environment, default),
                     marks: false

@@ -11,7 +11,7 @@ namespace TiKvActors.Client.Cluster;
 /// asked before it was sent; later callers are served by the next request. So a timestamp is always greater than every
 /// timestamp that PD issued before the call. Thread-safe. Compare PD's client/clients/tso.
 /// </summary>
-internal sealed class TimestampClient(PdClient pd, ICallerQueue callers, ClientEnvironment environment)
+internal sealed class TimestampClient(PdClient pd, IContinuationQueue callers, ClientEnvironment environment)
 {
     private static readonly TimeSpan _maxReadingAge = TimeSpan.FromSeconds(1);
 
@@ -134,7 +134,7 @@ internal sealed class TimestampClient(PdClient pd, ICallerQueue callers, ClientE
     private async Task AskAsync(List<Waiter> batch)
     {
         var call = new Call(
-            new Operation("getting a timestamp"),
+            new CallDescription("getting a timestamp"),
             CallKind.Read,
             Remaining(batch[0]),
             environment,
@@ -159,14 +159,14 @@ internal sealed class TimestampClient(PdClient pd, ICallerQueue callers, ClientE
     /// <summary>
     /// Fails the callers that have timed out, at least the first one. The others wait for the next request.
     /// </summary>
-    private void GiveUp(List<Waiter> batch, Exception why)
+    private void GiveUp(List<Waiter> batch, Exception reason)
     {
         // The batch is in arrival order.
         var over = Math.Max(1, batch.Count(w => Remaining(w) <= TimeSpan.Zero));
         lock (_lock)
             _waiting.InsertRange(0, batch[over..]);
         for (var i = 0; i < over; i++)
-            batch[i].Fail(why);
+            batch[i].Fail(reason);
     }
 
     private TimeSpan Remaining(Waiter waiter) =>
@@ -179,7 +179,7 @@ internal sealed class TimestampClient(PdClient pd, ICallerQueue callers, ClientE
         private readonly Call _call;
         private readonly CancellationTokenRegistration _cancelled;
 
-        public Waiter(int count, Call call, long since, ICallerQueue callers)
+        public Waiter(int count, Call call, long since, IContinuationQueue callers)
             : base(callers)
         {
             Count = count;

@@ -51,15 +51,15 @@ internal sealed class ClientEnvironment(TikvClientOptions options)
 
     public override void OnSending(Context context, string address) => ClientTelemetry.NoteRequest(context, address);
 
-    public override void OnAttemptFailed(Operation operation, Problem problem, string text) =>
+    public override void OnAttemptFailed(CallDescription operation, FailureKind problem, string text) =>
         Telemetry.NoteRetry(operation, problem.ToString(), text);
 
     [UnconditionalSuppressMessage("Trimming", "IL2026", Justification = "The event has no payload to reflect on.")]
-    public override void OnAnswerLost()
+    public override void OnResponseLost()
     {
-        Telemetry.Log.AnswerLost();
+        Telemetry.Log.ResponseLost();
         if (ClientEvents.Listener.IsEnabled())
-            ClientEvents.Listener.Write(ClientEvents.AnswerLost, null);
+            ClientEvents.Listener.Write(ClientEvents.ResponseLost, null);
     }
 
     public override string? RefusalIn(IRegionResponse response)
@@ -82,7 +82,7 @@ internal sealed class ClientEnvironment(TikvClientOptions options)
             pairs.Select(p => p.Error?.Abort).FirstOrDefault(abort => !string.IsNullOrEmpty(abort));
     }
 
-    public override Exception Refused(Operation operation, string text, ulong? closedBy)
+    public override Exception Refused(CallDescription operation, string text, ulong? closedBy)
     {
         if (PermissionDenied.Is(text))
             return new PermissionDeniedException($"{operation} failed: {text}");
@@ -94,13 +94,13 @@ internal sealed class ClientEnvironment(TikvClientOptions options)
         return new ServerErrorException($"{operation} failed: {text}") { ClosedBy = closedBy };
     }
 
-    public override Exception Invalid(Operation operation, string text) =>
+    public override Exception Invalid(CallDescription operation, string text) =>
         new InvalidRequestException($"{operation} was refused: {text}");
 
-    public override Exception Undetermined(Operation operation, string text) =>
+    public override Exception Undetermined(CallDescription operation, string text) =>
         new UndeterminedException(
             $"the outcome of {operation} is unknown: "
-                + $"it may or may not have happened ({text}); read the data before you repeat the call"
+                + $"it may or may not have happened ({text}); read the data before you retry the call"
         );
 
     public override bool IsUndetermined(Exception exception) => exception is UndeterminedException;
@@ -110,31 +110,31 @@ internal sealed class ClientEnvironment(TikvClientOptions options)
         var (operation, limit, tries, (problem, text, _), replicas) = timeout;
         var message = $"{operation} did not finish within {limit} ({tries}; last: {text})";
         // Responses then wait in this process, so whatever seems to have gone wrong in the cluster may not have.
-        if (PoolThreads.Starvation is { } starvation)
+        if (ThreadPoolCompensation.Starvation is { } starvation)
             return new DeadlineExceededException($"{starvation}. Probably for that reason, {message}");
         return problem switch
         {
-            Problem.Tls => new ConnectionFailedException(message),
+            FailureKind.Tls => new ConnectionFailedException(message),
             // A missing quorum takes precedence over the last failure: it often causes others, such as an unavailable
             // PD.
-            _ when problem == Problem.NoLeader || replicas.LacksQuorum => new DeadlineExceededException(
+            _ when problem == FailureKind.NoLeader || replicas.LacksQuorum => new DeadlineExceededException(
                 $"{operation} did not finish within {limit} ({tries}): {replicas}. "
                     + "A region needs a majority of its voters: are enough stores running?"
             ),
-            Problem.ServerIsBusy => new ServerIsBusyException(
+            FailureKind.ServerIsBusy => new ServerIsBusyException(
                 $"{message}: send fewer requests at a time, or increase the timeout"
             ),
-            Problem.DiskFull => new DiskFullException(
+            FailureKind.DiskFull => new DiskFullException(
                 $"{message}: delete keys, free space on that store's disk, or make the disk larger"
             ),
-            Problem.Locked => new LockTimeoutException(
+            FailureKind.Locked => new LockTimeoutException(
                 $"{message}: that transaction is still running, or its client has died and its locks expire soon; "
                     + "try again, or increase the timeout"
             ),
-            Problem.NoPd => new DeadlineExceededException(
+            FailureKind.NoPd => new DeadlineExceededException(
                 $"{message}. PD needs a majority of its members: are enough of them running?"
             ),
-            Problem.NotBootstrapped => new DeadlineExceededException(
+            FailureKind.NotBootstrapped => new DeadlineExceededException(
                 $"{message}: start the stores that the cluster waits for"
             ),
             _ => new DeadlineExceededException(message),

@@ -23,7 +23,7 @@ internal sealed class ContentRoot(string directory)
             ? null
             : tls with
             {
-                AuthorityFile = Resolve(tls.AuthorityFile),
+                CaFile = Resolve(tls.CaFile),
                 CertificateFile = Resolve(tls.CertificateFile),
                 KeyFile = Resolve(tls.KeyFile),
             };

@@ -192,7 +192,7 @@ public sealed record TikvClientOptions : IBindableOptions
 
     /// <summary>
     /// Reads a connection string: endpoints and options, separated by commas, such as
-    /// <c>pd1:2379,pd2:2379,keyspace=shop,callTimeout=5s,tls.authorityFile=ca.pem</c>. The options are the properties
+    /// <c>pd1:2379,pd2:2379,keyspace=shop,callTimeout=5s,tls.caFile=ca.pem</c>. The options are the properties
     /// of this class, in any case. A time is <c>500ms</c>, <c>5s</c>, <c>2m</c>, <c>1h</c> or <c>00:00:05</c>.
     /// <c>tls=true</c> turns TLS on, and so does each option of <see cref="TikvTlsOptions"/>.
     /// </summary>
@@ -222,12 +222,12 @@ public sealed record TikvClientOptions : IBindableOptions
         // A lone "tls" would be taken for a host name, and the client would not use TLS.
         if (parts[false].FirstOrDefault(part => part[0].ToUpperInvariant() is "TLS" or "SSL") is [var flag])
             throw new InvalidRequestException($"\"{flag}\" is not an endpoint: write tls=true");
-        var settings = parts[true].Select(part => new Setting(part[0].Split('.'), part[1]));
+        var settings = parts[true].Select(part => new OptionValue(part[0].Split('.'), part[1]));
         if (parts[false].Any())
             settings = settings.Append(
-                new Setting([nameof(Endpoints)], string.Join(',', parts[false].Select(part => part[0])))
+                new OptionValue([nameof(Endpoints)], string.Join(',', parts[false].Select(part => part[0])))
             );
-        StrictSettings.Bind(this, settings, prefix: "");
+        StrictOptionsBinder.Bind(this, settings, prefix: "");
         return this;
 
         static bool HasSemicolonOption(string value) => value.Contains(';') && value.Contains('=');

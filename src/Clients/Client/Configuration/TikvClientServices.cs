@@ -105,7 +105,7 @@ public static class TikvClientServices
         ?? throw new InvalidOperationException(
             name is null
                 ? "the application's services have no client: "
-                    + "call AddTikvClient or AddTiKvActors (WithTikv can't add services)"
+                    + "call AddTikvClient or AddTikvNode (WithTikv can't add services)"
                 : $"the application's services have no client named \"{name}\": call AddKeyedTikvClient"
         );
 
@@ -146,7 +146,7 @@ public static class TikvClientServices
             );
         if (section is IConfigurationSection { Value: { } connectionString })
             options.Apply(connectionString);
-        StrictSettings.Bind(options, section);
+        StrictOptionsBinder.Bind(options, section);
     }
 
     private static string Required(string name)

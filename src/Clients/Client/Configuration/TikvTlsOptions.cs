@@ -11,7 +11,7 @@ public sealed record TikvTlsOptions : IBindableOptions
     /// <summary>
     /// The file with the certificates of the CAs that the client trusts. Null: the CAs that the machine trusts.
     /// </summary>
-    public string? AuthorityFile { get; set; }
+    public string? CaFile { get; set; }
 
     /// <summary>
     /// The file with the client's own certificate, for servers that ask for one. Needs <see cref="KeyFile"/>.

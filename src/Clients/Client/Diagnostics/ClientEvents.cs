@@ -16,7 +16,7 @@ internal static class ClientEvents
     /// The client has sent a write and got no response, so the write may have taken effect. If the client sends it
     /// again, it may take effect twice.
     /// </summary>
-    public const string AnswerLost = "tikv.client.answer-lost";
+    public const string ResponseLost = "tikv.client.response-lost";
 
     internal static readonly DiagnosticListener Listener = new(ListenerName);
 }

@@ -33,7 +33,7 @@ internal sealed class ClientTelemetry(TikvClientOptions options)
     private static readonly Counter<long> _retries = _meter.CreateCounter<long>(
         "tikv.client.retries",
         "{attempt}",
-        "The attempts that have failed for a reason that another attempt may overcome."
+        "The attempts that have failed for a reason that a retry may resolve."
     );
 
     private readonly string _keyspace = options.Keyspace ?? "DEFAULT";
@@ -82,7 +82,7 @@ internal sealed class ClientTelemetry(TikvClientOptions options)
         IsObserved ? RecordAsync(operation, WithState(call, state), batchSize: 0) : call(state);
 
     /// <param name="reason">One of few words, because it is an attribute of a metric.</param>
-    public void NoteRetry(Operation operation, string reason, string text)
+    public void NoteRetry(CallDescription operation, string reason, string text)
     {
         var tag = new KeyValuePair<string, object?>("tikv.retry.reason", reason);
         _retries.Add(1, tag, new("db.namespace", _keyspace));

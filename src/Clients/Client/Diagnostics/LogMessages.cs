@@ -15,8 +15,8 @@ internal static partial class LogMessages
     public static partial void NotConnected(this ILogger log, string reason);
 
     [LoggerMessage(3, LogLevel.Debug, "An attempt has failed: {Operation}: {Reason}")]
-    public static partial void AttemptFailed(this ILogger log, Operation operation, string reason);
+    public static partial void AttemptFailed(this ILogger log, CallDescription operation, string reason);
 
-    [LoggerMessage(4, LogLevel.Warning, "The answer to a write was lost, so the write may have taken effect")]
-    public static partial void AnswerLost(this ILogger log);
+    [LoggerMessage(4, LogLevel.Warning, "The response to a write was lost, so the write may have taken effect")]
+    public static partial void ResponseLost(this ILogger log);
 }

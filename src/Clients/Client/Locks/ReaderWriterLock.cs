@@ -3,7 +3,7 @@ using Medallion.Threading;
 namespace TiKvActors.Client.Locks;
 
 /// <summary>Presents the three modes of one lock as DistributedLock's reader-writer lock. Thread-safe.</summary>
-internal sealed class ReaderWriterLock(LockKey key) : IDistributedUpgradeableReaderWriterLock
+internal sealed class ReaderWriterLock(DistributedLockStore key) : IDistributedUpgradeableReaderWriterLock
 {
     private readonly IDistributedLock _read = new TikvLock(key, LockMode.Shared, int.MaxValue);
     private readonly IDistributedLock _write = new TikvLock(key, LockMode.Exclusive, 1);

@@ -8,9 +8,9 @@ public sealed record TikvLeader(string Owner, long FencingToken);
 /// <summary>Elects one of several processes: the leader is the holder of a lock. Thread-safe.</summary>
 public sealed class TikvElection
 {
-    private readonly LockKey _key;
+    private readonly DistributedLockStore _key;
 
-    internal TikvElection(LockKey key) => _key = key;
+    internal TikvElection(DistributedLockStore key) => _key = key;
 
     /// <summary>
     /// Waits until this process leads, and calls <paramref name="lead"/>. If the leadership is lost, campaigns again.

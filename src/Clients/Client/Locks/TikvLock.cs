@@ -8,10 +8,10 @@ namespace TiKvActors.Client.Locks;
 /// </summary>
 public sealed class TikvLock : IDistributedLock, IDistributedSemaphore
 {
-    private readonly LockKey _key;
+    private readonly DistributedLockStore _key;
     private readonly LockMode _mode;
 
-    internal TikvLock(LockKey key, LockMode mode, int maxCount)
+    internal TikvLock(DistributedLockStore key, LockMode mode, int maxCount)
     {
         _key = key;
         _mode = mode;
@@ -56,11 +56,11 @@ public sealed class TikvLock : IDistributedLock, IDistributedSemaphore
 
     /// <inheritdoc cref="TryAcquireAsync"/>
     public TikvLockHandle? TryAcquire(TimeSpan timeout = default, CancellationToken cancellationToken = default) =>
-        Blocking.Wait(TryAcquireAsync(timeout, cancellationToken));
+        SyncOverAsync.Wait(TryAcquireAsync(timeout, cancellationToken));
 
     /// <inheritdoc cref="AcquireAsync"/>
     public TikvLockHandle Acquire(TimeSpan? timeout = null, CancellationToken cancellationToken = default) =>
-        Blocking.Wait(AcquireAsync(timeout, cancellationToken));
+        SyncOverAsync.Wait(AcquireAsync(timeout, cancellationToken));
 
     IDistributedSynchronizationHandle? IDistributedLock.TryAcquire(
         TimeSpan timeout,

@@ -16,7 +16,7 @@ public class TikvLockHandle : IDistributedSynchronizationHandle
     private readonly CancellationTokenSource _lost = new();
     private readonly ITimer _renewal;
     private readonly ITimer _expiry;
-    private volatile Grant _grant;
+    private volatile LeaseGrant _grant;
     private bool _hasEnded;
     private volatile bool _isReleased;
 
@@ -26,7 +26,7 @@ public class TikvLockHandle : IDistributedSynchronizationHandle
     /// <summary>The latest deadline of a commit whose outcome is unknown.</summary>
     private DateTimeOffset _inDoubtUntil;
 
-    internal TikvLockHandle(LockKey key, Grant grant)
+    internal TikvLockHandle(DistributedLockStore key, LeaseGrant grant)
     {
         Key = key;
         _grant = grant;
@@ -63,9 +63,9 @@ public class TikvLockHandle : IDistributedSynchronizationHandle
         }
     }
 
-    private protected LockKey Key { get; }
+    private protected DistributedLockStore Key { get; }
 
-    private protected Holder Holder => _grant.Holder;
+    private protected LockHolder Holder => _grant.Holder;
 
     /// <summary>
     /// Commits a transaction only while the lock is held. The next holder sees the transaction's writes, or they never
@@ -127,7 +127,7 @@ public class TikvLockHandle : IDistributedSynchronizationHandle
     public void Dispose()
     {
         GC.SuppressFinalize(this);
-        Blocking.Wait(DisposeAsync());
+        SyncOverAsync.Wait(DisposeAsync());
     }
 
     /// <returns>False if the lock stays taken until its lease expires.</returns>
@@ -158,7 +158,7 @@ public class TikvLockHandle : IDistributedSynchronizationHandle
 
     /// <summary>Handles the response to a renewal or an upgrade. Responses may come in any order.</summary>
     /// <param name="grant">Null if the lock's record no longer has this holder.</param>
-    private protected void Extend(Grant? grant)
+    private protected void Extend(LeaseGrant? grant)
     {
         lock (_gate)
         {

@@ -65,9 +65,9 @@ public sealed class TikvLockProvider
         string name
     ) => CreateReaderWriterLock(name);
 
-    private LockKey KeyOf(string name)
+    private DistributedLockStore KeyOf(string name)
     {
         ArgumentException.ThrowIfNullOrEmpty(name);
-        return new LockKey(name, _client, _options, _log);
+        return new DistributedLockStore(name, _client, _options, _log);
     }
 }

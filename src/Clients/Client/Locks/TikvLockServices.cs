@@ -13,7 +13,7 @@ public static class TikvLockServices
     /// start if it has no client, or if an option is out of its range.
     /// </summary>
     /// <param name="clientName">
-    /// The name of a keyed client. Null: the client of <c>AddTikvClient</c> or <c>AddTiKvActors</c>.
+    /// The name of a keyed client. Null: the client of <c>AddTikvClient</c> or <c>AddTikvNode</c>.
     /// </param>
     /// <returns><paramref name="services"/>.</returns>
     public static IServiceCollection AddTikvLocks(

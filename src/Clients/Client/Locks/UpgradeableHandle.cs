@@ -4,7 +4,7 @@ using TiKvActors.Protocol.Common;
 namespace TiKvActors.Client.Locks;
 
 /// <summary>The handle of a reader that may become the writer. The upgrade gives it a new fencing token.</summary>
-internal sealed class UpgradeableHandle(LockKey key, Grant grant)
+internal sealed class UpgradeableHandle(DistributedLockStore key, LeaseGrant grant)
     : TikvLockHandle(key, grant),
         IDistributedLockUpgradeableHandle
 {
@@ -30,8 +30,8 @@ internal sealed class UpgradeableHandle(LockKey key, Grant grant)
     }
 
     public bool TryUpgradeToWriteLock(TimeSpan timeout, CancellationToken cancellationToken) =>
-        Blocking.Wait(TryUpgradeToWriteLockAsync(timeout, cancellationToken));
+        SyncOverAsync.Wait(TryUpgradeToWriteLockAsync(timeout, cancellationToken));
 
     public void UpgradeToWriteLock(TimeSpan? timeout, CancellationToken cancellationToken) =>
-        Blocking.Wait(UpgradeToWriteLockAsync(timeout, cancellationToken));
+        SyncOverAsync.Wait(UpgradeToWriteLockAsync(timeout, cancellationToken));
 }

@@ -22,11 +22,11 @@ internal sealed partial class RawClient
             "raw.batch_get",
             async () =>
             {
-                var operation = new Operation("batch get of", Count: keys.Count);
+                var operation = new CallDescription("batch get of", Count: keys.Count);
                 var call = await StartAsync(operation, CallKind.Read, cancellationToken).ConfigureAwait(false);
                 var items = ItemsOf(keys);
                 var values = new byte[]?[keys.Count];
-                await new RegionShares(Router, cluster.Environment)
+                await new RegionBatcher(Router, cluster.Environment)
                     .RunAsync(
                         call,
                         items,
@@ -39,10 +39,10 @@ internal sealed partial class RawClient
                                 .ConfigureAwait(false);
                             if (response is null)
                                 return share;
-                            ShareItem.TakeValues(share, response.Pairs, values);
+                            BatchItem.TakeValues(share, response.Pairs, values);
                             return [];
                         },
-                        hasLargeAnswers: true
+                        hasLargeResponses: true
                     )
                     .ConfigureAwait(false);
                 return values;
@@ -67,22 +67,22 @@ internal sealed partial class RawClient
                     haveOwnTtls |= pair.Ttl is not null && TtlSeconds(pair.Ttl) != seconds;
                 }
 
-                var operation = new Operation($"batch put of {pairs.Count} pairs{PartialWriteNote}");
+                var operation = new CallDescription($"batch put of {pairs.Count} pairs{PartialWriteNote}");
                 var call = await StartAsync(operation, CallKind.IdempotentWrite, cancellationToken)
                     .ConfigureAwait(false);
                 var last = new Dictionary<ByteString, int>();
                 for (var i = 0; i < pairs.Count; i++)
                     last[Keys.ToRequestKey(pairs[i].Key.Span)] = i;
-                var items = last.Select(e => new ShareItem(
+                var items = last.Select(e => new BatchItem(
                         e.Value,
                         e.Key,
                         e.Key.Length + pairs[e.Value].Value.Length + PairOverheadBytes
                     ))
                     .ToList();
 
-                KvPair Pair(ShareItem item) =>
+                KvPair Pair(BatchItem item) =>
                     new() { Key = item.RequestKey, Value = ByteString.CopyFrom(pairs[item.Index].Value.Span) };
-                await new RegionShares(Router, cluster.Environment)
+                await new RegionBatcher(Router, cluster.Environment)
                     .RunAsync(call, items, async (part, region, share) =>
                     {
                         var response = await Router
@@ -110,10 +110,10 @@ internal sealed partial class RawClient
             "raw.batch_delete",
             async () =>
             {
-                var operation = new Operation($"batch delete of {keys.Count} keys{PartialWriteNote}");
+                var operation = new CallDescription($"batch delete of {keys.Count} keys{PartialWriteNote}");
                 var call = await StartAsync(operation, CallKind.IdempotentWrite, cancellationToken)
                     .ConfigureAwait(false);
-                await new RegionShares(Router, cluster.Environment)
+                await new RegionBatcher(Router, cluster.Environment)
                     .RunAsync(call, ItemsOf(keys), async (part, region, share) =>
                     {
                         var response = await Router
@@ -131,13 +131,13 @@ internal sealed partial class RawClient
     private static int Count<T>(IReadOnlyList<T> items, [CallerArgumentExpression(nameof(items))] string name = "") =>
         items?.Count ?? throw new ArgumentNullException(name);
 
-    private List<ShareItem> ItemsOf(IReadOnlyList<TikvBytes> keys)
+    private List<BatchItem> ItemsOf(IReadOnlyList<TikvBytes> keys)
     {
-        var items = new List<ShareItem>(keys.Count);
+        var items = new List<BatchItem>(keys.Count);
         foreach (var key in keys)
         {
             Check(RequestLimits.CheckKey(key.Span));
-            items.Add(new ShareItem(items.Count, Keys.ToRequestKey(key.Span), key.Length + PairOverheadBytes));
+            items.Add(new BatchItem(items.Count, Keys.ToRequestKey(key.Span), key.Length + PairOverheadBytes));
         }
         return items;
     }

@@ -28,7 +28,7 @@ internal sealed partial class RawClient
             Check(RequestLimits.CheckEntry(key.Span, value.Length));
             var seconds = TtlSeconds(ttl);
             var call = await StartAsync(
-                    new Operation("put of key", key.Memory),
+                    new CallDescription("put of key", key.Memory),
                     CallKind.IdempotentWrite,
                     cancellationToken
                 )
@@ -50,7 +50,7 @@ internal sealed partial class RawClient
         {
             Check(RequestLimits.CheckKey(key.Span));
             var call = await StartAsync(
-                    new Operation("delete of key", key.Memory),
+                    new CallDescription("delete of key", key.Memory),
                     CallKind.IdempotentWrite,
                     cancellationToken
                 )
@@ -75,7 +75,7 @@ internal sealed partial class RawClient
             );
             var seconds = TtlSeconds(ttl);
             var call = await StartAsync(
-                    new Operation("compare-and-swap of key", key.Memory),
+                    new CallDescription("compare-and-swap of key", key.Memory),
                     CallKind.ConditionalWrite,
                     cancellationToken
                 )
@@ -103,7 +103,7 @@ internal sealed partial class RawClient
         {
             Check(RequestLimits.CheckKey(key.Span));
             var call = await StartAsync(
-                    new Operation("reading the TTL of key", key.Memory),
+                    new CallDescription("reading the TTL of key", key.Memory),
                     CallKind.Read,
                     cancellationToken
                 )
@@ -125,7 +125,7 @@ internal sealed partial class RawClient
         where T : class
     {
         Check(RequestLimits.CheckKey(key.Span));
-        var call = await StartAsync(new Operation("get of key", key.Memory), CallKind.Read, cancellationToken)
+        var call = await StartAsync(new CallDescription("get of key", key.Memory), CallKind.Read, cancellationToken)
             .ConfigureAwait(false);
         var requestKey = Keys.ToRequestKey(key.Span);
         var response = await Router

@@ -12,7 +12,7 @@ internal sealed partial class RawClient
     public Task DeleteRangeAsync(TikvBytes start, TikvBytes end, CancellationToken cancellationToken = default) =>
         Telemetry.ObserveAsync("raw.delete_range", async () =>
         {
-            var operation = new Operation($"delete of range {Describe(start, end)}{PartialWriteNote}");
+            var operation = new CallDescription($"delete of range {Describe(start, end)}{PartialWriteNote}");
             var call = await StartAsync(operation, CallKind.IdempotentWrite, cancellationToken).ConfigureAwait(false);
             await ForEachRegionAsync<RawDeleteRangeResponse>(
                     call,
@@ -31,7 +31,7 @@ internal sealed partial class RawClient
     ) => Telemetry.ObserveAsync("raw.checksum", async () =>
         {
             var total = new RawChecksum();
-            var operation = new Operation($"checksum of range {Describe(start, end)}");
+            var operation = new CallDescription($"checksum of range {Describe(start, end)}");
             var call = await StartAsync(operation, CallKind.Read, cancellationToken).ConfigureAwait(false);
             await ForEachRegionAsync<RawChecksumResponse>(
                     call,

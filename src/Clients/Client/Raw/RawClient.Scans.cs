@@ -48,7 +48,8 @@ internal sealed partial class RawClient
         [EnumeratorCancellation] CancellationToken cancellationToken
     )
     {
-        await StartAsync(new Operation("starting a scan"), CallKind.Read, cancellationToken).ConfigureAwait(false);
+        await StartAsync(new CallDescription("starting a scan"), CallKind.Read, cancellationToken)
+            .ConfigureAwait(false);
         var cursor = new ScanCursor(
             Keys.ToRequestStart(range.Start.Span),
             Keys.ToRequestEnd(range.End.Span),
@@ -78,7 +79,7 @@ internal sealed partial class RawClient
     )
     {
         var from = options.Reverse ? range.End : range.Start;
-        var call = cluster.Start(new Operation("scan from", from.Memory), CallKind.Read, cancellationToken);
+        var call = cluster.Start(new CallDescription("scan from", from.Memory), CallKind.Read, cancellationToken);
         while (true)
         {
             var region = await cursor.LocateAsync(Router, call).ConfigureAwait(false);

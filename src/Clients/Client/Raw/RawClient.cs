@@ -16,13 +16,13 @@ internal sealed partial class RawClient(ClusterConnection cluster) : IRawClient
 
     private ClientTelemetry Telemetry => cluster.Environment.Telemetry;
 
-    private ValueTask<Call> StartAsync(Operation operation, CallKind kind, CancellationToken cancellationToken) =>
+    private ValueTask<Call> StartAsync(CallDescription operation, CallKind kind, CancellationToken cancellationToken) =>
         cluster.StartAsync(operation, kind, cancellationToken);
 
-    private static void Check(string? complaint)
+    private static void Check(string? error)
     {
-        if (complaint is not null)
-            throw new InvalidRequestException(complaint);
+        if (error is not null)
+            throw new InvalidRequestException(error);
     }
 
     /// <returns>The TTL in seconds, rounded up; 0 for keys that do not expire.</returns>

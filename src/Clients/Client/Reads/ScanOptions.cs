@@ -19,9 +19,9 @@ public sealed record ScanOptions
     /// </exception>
     internal void Check(ReadOnlySpan<byte> start, ReadOnlySpan<byte> end)
     {
-        var complaint = RequestLimits.CheckRange(start, end)
+        var error = RequestLimits.CheckRange(start, end)
             ?? (Limit is <= 0 ? $"scan limit {Limit}: a limit is at least 1 (leave it out to scan everything)" : null);
-        if (complaint is not null)
-            throw new InvalidRequestException(complaint);
+        if (error is not null)
+            throw new InvalidRequestException(error);
     }
 }

@@ -12,7 +12,7 @@ public sealed class TikvBytesJsonConverter : JsonConverter<TikvBytes>
 {
     /// <inheritdoc/>
     public override TikvBytes Read(ref Utf8JsonReader reader, Type typeToConvert, JsonSerializerOptions options) =>
-        JsonText.Read(ref reader, Convert.FromBase64String);
+        JsonStringReader.Read(ref reader, Convert.FromBase64String);
 
     /// <inheritdoc/>
     public override void Write(Utf8JsonWriter writer, TikvBytes value, JsonSerializerOptions options) =>

@@ -12,7 +12,7 @@ public sealed class TupleKeyJsonConverter : JsonConverter<TupleKey>
 {
     /// <inheritdoc/>
     public override TupleKey Read(ref Utf8JsonReader reader, Type typeToConvert, JsonSerializerOptions options) =>
-        JsonText.Read(ref reader, text => TupleKey.FromBytes(Convert.FromBase64String(text)));
+        JsonStringReader.Read(ref reader, text => TupleKey.FromBytes(Convert.FromBase64String(text)));
 
     /// <inheritdoc/>
     public override void Write(Utf8JsonWriter writer, TupleKey value, JsonSerializerOptions options) =>

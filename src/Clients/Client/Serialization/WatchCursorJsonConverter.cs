@@ -12,7 +12,7 @@ public sealed class WatchCursorJsonConverter : JsonConverter<WatchCursor>
 {
     /// <inheritdoc/>
     public override WatchCursor Read(ref Utf8JsonReader reader, Type typeToConvert, JsonSerializerOptions options) =>
-        JsonText.Read(ref reader, WatchCursor.Parse);
+        JsonStringReader.Read(ref reader, WatchCursor.Parse);
 
     /// <inheritdoc/>
     public override void Write(Utf8JsonWriter writer, WatchCursor value, JsonSerializerOptions options) =>

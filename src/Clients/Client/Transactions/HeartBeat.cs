@@ -7,12 +7,12 @@ namespace TiKvActors.Client.Transactions;
 /// <summary>Keeps a transaction's primary lock from expiring, until it is disposed of. Thread-safe.</summary>
 internal sealed class HeartBeat : IDisposable
 {
-    private readonly TxnCluster _cluster;
+    private readonly TxnContext _cluster;
     private readonly ByteString _primary;
     private readonly ulong _startTs;
     private readonly CancellationTokenSource _end;
 
-    public HeartBeat(TxnCluster cluster, ByteString primary, ulong startTs)
+    public HeartBeat(TxnContext cluster, ByteString primary, ulong startTs)
     {
         _cluster = cluster;
         _primary = primary;
@@ -56,7 +56,7 @@ internal sealed class HeartBeat : IDisposable
     private Task BeatOnceAsync(CancellationToken end)
     {
         var call = _cluster.Start(
-            new Operation("heartbeat of a transaction"),
+            new CallDescription("heartbeat of a transaction"),
             CallKind.Read,
             end,
             _cluster.Options.LockTtl / 2

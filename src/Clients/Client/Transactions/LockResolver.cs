@@ -12,11 +12,11 @@ namespace TiKvActors.Client.Transactions;
 /// </summary>
 internal sealed class LockResolver
 {
-    private readonly TxnCluster _cluster;
+    private readonly TxnContext _cluster;
     private readonly TransactionResolver _transactions;
     private readonly ConcurrentDictionary<ulong, byte> _resolving = new();
 
-    public LockResolver(TxnCluster cluster)
+    public LockResolver(TxnContext cluster)
     {
         _cluster = cluster;
         _transactions = new TransactionResolver(ResolveInBackground);
@@ -26,7 +26,7 @@ internal sealed class LockResolver
     /// Handles the locks that a read has found. The caller can then retry, with the updated <paramref name="passed"/>.
     /// Compare client-go's txnkv/txnlock/lock_resolver.go.
     /// </summary>
-    public async Task ResolveForReadAsync(Call call, IReadOnlyList<LockInfo> locks, ulong readTs, PassedLocks passed)
+    public async Task ResolveForReadAsync(Call call, IReadOnlyList<LockInfo> locks, ulong readTs, BypassedLocks passed)
     {
         LockInfo? inTheWay = null;
         var requests = new Requests(_cluster, call);
@@ -74,7 +74,7 @@ internal sealed class LockResolver
     /// answered, its exception names the lock.
     /// </summary>
     public void NoteLock(Call call, LockInfo met) =>
-        call.Failed(Problem.Locked, KeyErrors.Describe(met, _cluster.Keys));
+        call.Failed(FailureKind.Locked, KeyErrorConverter.Describe(met, _cluster.Keys));
 
     /// <summary>
     /// Determines whether a transaction is committed. If its records and locks leave that open, rolls it back.
@@ -110,7 +110,7 @@ internal sealed class LockResolver
             return;
         _cluster.Background.Run(async () =>
         {
-            var call = _cluster.Start(new Operation("resolving locks"), CallKind.Read, CancellationToken.None);
+            var call = _cluster.Start(new CallDescription("resolving locks"), CallKind.Read, CancellationToken.None);
             try
             {
                 await _transactions.ResolveAsync(new Requests(_cluster, call), locks, status).ConfigureAwait(false);
@@ -123,7 +123,7 @@ internal sealed class LockResolver
     }
 
     /// <summary>Sends requests within the deadline of a call.</summary>
-    private sealed class Requests(TxnCluster cluster, Call call) : ILockRequests
+    private sealed class Requests(TxnContext cluster, Call call) : ILockRequests
     {
         public Task<T> SendAsync<T>(ByteString key, Func<IRegionRequest> build)
             where T : class, IRegionResponse =>
@@ -136,12 +136,12 @@ internal sealed class LockResolver
         ) =>
             cluster.SendAllAsync(
                 call.ForAuxiliaryRequests(),
-                ShareItem.Of(keys),
+                BatchItem.Of(keys),
                 some => InModeOf(some.First(), build(some)),
                 take
             );
 
-        public Exception ToException(KeyError error) => KeyErrors.ToException(error, call, cluster.Keys);
+        public Exception ToException(KeyError error) => KeyErrorConverter.ToException(error, call, cluster.Keys);
 
         /// <summary>A backup also encounters the locks of clients that use API V1 in an API v2 cluster.</summary>
         private IRegionRequest InModeOf(ByteString key, IRegionRequest request)

@@ -10,7 +10,7 @@ internal static class OwnWrites
     /// <param name="own">The transaction's own keys, in the order of the scan.</param>
     public static async IAsyncEnumerable<Pair> OverlayAsync(
         IAsyncEnumerable<Pair> snapshot,
-        IReadOnlyList<OwnValue> own,
+        IReadOnlyList<BufferedValue> own,
         ScanOptions options,
         KeySpace keys
     )
@@ -39,13 +39,13 @@ internal static class OwnWrites
                 yield return written;
         }
 
-        int Compare(OwnValue mine, byte[] key)
+        int Compare(BufferedValue mine, byte[] key)
         {
             var order = keys.ToUserKey(mine.RequestKey).Span.SequenceCompareTo(key);
             return options.Reverse ? -order : order;
         }
 
-        Pair? Read(OwnValue mine) =>
+        Pair? Read(BufferedValue mine) =>
             mine.Value is not { } value
                 ? null
                 : new Pair(keys.ToUserKey(mine.RequestKey).ToArray(), options.KeysOnly ? [] : value.ToByteArray());

@@ -14,7 +14,7 @@ namespace TiKvActors.Client.Transactions;
 /// repeated after the last lock request has been answered, and a lock request is sent only after the last release has
 /// been answered.
 /// </remarks>
-internal sealed class PessimisticLocks(TxnCluster cluster, ulong startTs)
+internal sealed class PessimisticLocks(TxnContext cluster, ulong startTs)
 {
     private readonly CancellationTokenSource _end = new();
 
@@ -42,8 +42,8 @@ internal sealed class PessimisticLocks(TxnCluster cluster, ulong startTs)
     /// <exception cref="OperationCanceledException">
     /// The token was cancelled, or all locks have been released.
     /// </exception>
-    public async Task<TakenLock[]> TakeAsync(
-        IReadOnlyList<WantedLock> wanted,
+    public async Task<AcquiredLock[]> TakeAsync(
+        IReadOnlyList<KeyToLock> wanted,
         ByteString primary,
         ulong readTs,
         TimeSpan? wait,
@@ -51,7 +51,7 @@ internal sealed class PessimisticLocks(TxnCluster cluster, ulong startTs)
     )
     {
         using var stop = CancellationTokenSource.CreateLinkedTokenSource(cancellation, _end.Token);
-        var operation = new Operation("locking", Count: wanted.Count);
+        var operation = new CallDescription("locking", Count: wanted.Count);
         var call = cluster.Start(operation, CallKind.Lock, stop.Token, wait + cluster.Options.CallTimeout);
         await call.WaitAsync(_released).ConfigureAwait(false);
         var keys = wanted.Select(one => one.Key);
@@ -68,11 +68,11 @@ internal sealed class PessimisticLocks(TxnCluster cluster, ulong startTs)
             throw;
         }
 
-        async Task<TakenLock[]> RunAsync()
+        async Task<AcquiredLock[]> RunAsync()
         {
             try
             {
-                return await new LockStatement(cluster, call, startTs, readTs, primary, wanted, wait)
+                return await new PessimisticLockCall(cluster, call, startTs, readTs, primary, wanted, wait)
                     .RunAsync()
                     .ConfigureAwait(false);
             }
@@ -123,7 +123,7 @@ internal sealed class PessimisticLocks(TxnCluster cluster, ulong startTs)
     {
         lock (_gate)
         {
-            var items = ShareItem.Of(keys.Where(_requested.Contains));
+            var items = BatchItem.Of(keys.Where(_requested.Contains));
             _requested.ExceptWith(items.Select(item => item.RequestKey));
             if (_requested.Count == 0)
                 Forget();
@@ -133,7 +133,7 @@ internal sealed class PessimisticLocks(TxnCluster cluster, ulong startTs)
         }
     }
 
-    private async Task ReleaseAsync(IReadOnlyList<ShareItem> items, Task answered)
+    private async Task ReleaseAsync(IReadOnlyList<BatchItem> items, Task answered)
     {
         if (!answered.IsCompleted)
         {
@@ -145,9 +145,9 @@ internal sealed class PessimisticLocks(TxnCluster cluster, ulong startTs)
         await SendReleaseAsync(items).ConfigureAwait(false);
     }
 
-    private Task SendReleaseAsync(IReadOnlyList<ShareItem> items) =>
+    private Task SendReleaseAsync(IReadOnlyList<BatchItem> items) =>
         cluster.SendAllAsync(
-            cluster.Start(new Operation("release of locks"), CallKind.Read, CancellationToken.None),
+            cluster.Start(new CallDescription("release of locks"), CallKind.Read, CancellationToken.None),
             items,
             share => new PessimisticRollbackRequest
             {

@@ -12,16 +12,16 @@ internal sealed class Snapshot : ISnapshot
     /// <summary>The estimated size of a key in a request, in addition to its bytes.</summary>
     private const int KeyOverheadBytes = 16;
 
-    private readonly TxnCluster _cluster;
+    private readonly TxnContext _cluster;
     private readonly SnapshotOptions _options;
-    private readonly PassedLocks _passed = new();
+    private readonly BypassedLocks _passed = new();
     private ulong _timestamp;
 
     /// <param name="timestamp">
-    /// The timestamp to read at. 0: the first read determines it and holds it in <see cref="SafePointKeeper"/>; the
-    /// transaction that owns the snapshot releases it.
+    /// The timestamp to read at. 0: the first read determines it and holds it in <see cref="ServiceSafePointUpdater"/>;
+    /// the transaction that owns the snapshot releases it.
     /// </param>
-    internal Snapshot(TxnCluster cluster, ulong timestamp, SnapshotOptions? options = null)
+    internal Snapshot(TxnContext cluster, ulong timestamp, SnapshotOptions? options = null)
     {
         _cluster = cluster;
         _timestamp = timestamp;
@@ -41,7 +41,7 @@ internal sealed class Snapshot : ISnapshot
         _cluster.Telemetry.ObserveAsync("txn.get", async () =>
         {
             var call = await _cluster
-                .StartReadAsync(new Operation("get of key", key.Memory), cancellationToken)
+                .StartReadAsync(new CallDescription("get of key", key.Memory), cancellationToken)
                 .ConfigureAwait(false);
             var requestKey = _cluster.RequestKey(key);
             await EnsureTimestampAsync(call).ConfigureAwait(false);
@@ -76,10 +76,10 @@ internal sealed class Snapshot : ISnapshot
             async () =>
             {
                 var call = await _cluster
-                    .StartReadAsync(new Operation("batch get of", Count: keys.Count), cancellationToken)
+                    .StartReadAsync(new CallDescription("batch get of", Count: keys.Count), cancellationToken)
                     .ConfigureAwait(false);
                 var items = keys.Select(
-                        (key, i) => new ShareItem(i, _cluster.RequestKey(key), key.Length + KeyOverheadBytes)
+                        (key, i) => new BatchItem(i, _cluster.RequestKey(key), key.Length + KeyOverheadBytes)
                     )
                     .ToList();
                 var values = new byte[]?[keys.Count];
@@ -115,10 +115,10 @@ internal sealed class Snapshot : ISnapshot
                                     .ConfigureAwait(false)
                             )
                                 return share;
-                            ShareItem.TakeValues(share, response.Pairs, values);
+                            BatchItem.TakeValues(share, response.Pairs, values);
                             return [];
                         },
-                        hasLargeAnswers: true
+                        hasLargeResponses: true
                     )
                     .ConfigureAwait(false);
                 return values;
@@ -164,7 +164,7 @@ internal sealed class Snapshot : ISnapshot
     )
     {
         var first = await _cluster
-            .StartReadAsync(new Operation("starting a scan"), cancellationToken)
+            .StartReadAsync(new CallDescription("starting a scan"), cancellationToken)
             .ConfigureAwait(false);
         await EnsureTimestampAsync(first).ConfigureAwait(false);
         // Keep the versions until the enumeration ends, however long the caller takes.
@@ -181,7 +181,7 @@ internal sealed class Snapshot : ISnapshot
             while (left > 0 && !cursor.IsDone)
             {
                 var call = _cluster.Start(
-                    new Operation("scan from", (options.Reverse ? end : start).Memory),
+                    new CallDescription("scan from", (options.Reverse ? end : start).Memory),
                     CallKind.Read,
                     cancellationToken
                 );
@@ -249,14 +249,14 @@ internal sealed class Snapshot : ISnapshot
     /// <returns>True if there were locks: the request must be sent again, with a new context.</returns>
     private async Task<bool> TryResolveLocksAsync(Call call, IEnumerable<KeyError?> errors)
     {
-        var locks = KeyErrors.LocksIn(errors, call, _cluster.Keys);
+        var locks = KeyErrorConverter.LocksIn(errors, call, _cluster.Keys);
         if (locks.Count == 0)
             return false;
         await _cluster.Locks.ResolveForReadAsync(call, locks, Timestamp, _passed).ConfigureAwait(false);
         return true;
     }
 
-    private ReplicaChoice? ChooseReplicas() =>
+    private ReplicaSelector? ChooseReplicas() =>
         _options is { ReplicaRead: ReplicaRead.Leader, StaleRead: false }
             ? null
             : new(_options, _cluster.Options.Site, _cluster.NextRandom);

@@ -115,8 +115,8 @@ public sealed class TikvSequence
             async transaction =>
             {
                 var stored = await transaction.LockAsync(_key).ConfigureAwait(false);
-                var before = StoredNumbers.Parse(_key, stored);
-                await transaction.PutAsync(_key, StoredNumbers.Format(checked(before + count))).ConfigureAwait(false);
+                var before = CounterEncoding.Parse(_key, stored);
+                await transaction.PutAsync(_key, CounterEncoding.Format(checked(before + count))).ConfigureAwait(false);
                 return before + 1;
             },
             _options

@@ -18,7 +18,7 @@ internal sealed class Transaction : ITransaction
     /// <summary>Enough for about 100,000 single keys.</summary>
     private const long MaxReadSetBytes = 32 << 20;
 
-    private readonly TxnCluster _cluster;
+    private readonly TxnContext _cluster;
     private readonly Snapshot _start;
     private readonly TransactionSnapshot _snapshot;
     private readonly bool _isReadOnly;
@@ -49,7 +49,7 @@ internal sealed class Transaction : ITransaction
     /// The snapshot's timestamp. 0: the first read or the commit determines it; not allowed for pessimistic
     /// transactions.
     /// </param>
-    internal Transaction(TxnCluster cluster, ulong startTimestamp, TransactionOptions? options)
+    internal Transaction(TxnContext cluster, ulong startTimestamp, TransactionOptions? options)
     {
         _cluster = cluster;
         _start = new Snapshot(cluster, startTimestamp);
@@ -161,7 +161,7 @@ internal sealed class Transaction : ITransaction
         void Insert(WriteBuffer writes, ByteString requestKey, ByteString bytes)
         {
             if (!writes.TryInsert(requestKey, bytes))
-                throw KeyErrors.Exists(requestKey, _cluster.Keys);
+                throw KeyErrorConverter.Exists(requestKey, _cluster.Keys);
         }
     }
 
@@ -173,8 +173,8 @@ internal sealed class Transaction : ITransaction
     {
         using var running = StartCall();
         using (EnterIfOpen())
-            _counterShard ??= (int)(_cluster.NextRandom() * StoredNumbers.Shards);
-        var key = StoredNumbers.KeyOfShard(counter, _counterShard.Value);
+            _counterShard ??= (int)(_cluster.NextRandom() * CounterEncoding.Shards);
+        var key = CounterEncoding.KeyOfShard(counter, _counterShard.Value);
         var values = await LockAsync([key], wait: null, isCounterShard: true, cancellationToken).ConfigureAwait(false);
         var value = values[0];
         var requestKey = _cluster.RequestKey(key);
@@ -183,8 +183,8 @@ internal sealed class Transaction : ITransaction
             // A concurrent call may have added to the shard meanwhile.
             if (_writes.Find(requestKey) is { IsWritten: true } own)
                 value = own.KnownValue?.ToByteArray();
-            var sum = checked(StoredNumbers.Parse(key, value) + amount);
-            _writes.Put(requestKey, ByteString.CopyFromUtf8(StoredNumbers.Format(sum)));
+            var sum = checked(CounterEncoding.Parse(key, value) + amount);
+            _writes.Put(requestKey, ByteString.CopyFromUtf8(CounterEncoding.Format(sum)));
         }
     }
 
@@ -217,7 +217,7 @@ internal sealed class Transaction : ITransaction
         // This does not count as a read of the snapshot: it returns only keys that it has locked.
         await _snapshot.RefreshIfUnreadAsync(cancellationToken).ConfigureAwait(false);
         var locked = new List<Pair>();
-        var candidates = AvailableKeys.FindAsync(_cluster, _snapshot.Current, range, cancellationToken);
+        var candidates = UnlockedKeyScanner.FindAsync(_cluster, _snapshot.Current, range, cancellationToken);
         await foreach (var requestKey in candidates.ConfigureAwait(false))
         {
             if (await TryLockAsync(requestKey, cancellationToken).ConfigureAwait(false) is { } value)
@@ -258,9 +258,9 @@ internal sealed class Transaction : ITransaction
                 if (_writes.Primary is not { } primary)
                     return;
                 var isNew = StartTimestamp == 0;
-                var call = _cluster.Start(new Operation("starting a commit"), CallKind.Read, cancellationToken);
+                var call = _cluster.Start(new CallDescription("starting a commit"), CallKind.Read, cancellationToken);
                 var startTs = await _start.EnsureTimestampAsync(call).ConfigureAwait(false);
-                var committer = new Committer(
+                var committer = new TwoPhaseCommitter(
                     _cluster,
                     startTs,
                     isNew ? startTs + 1 : 0,
@@ -348,12 +348,12 @@ internal sealed class Transaction : ITransaction
     }
 
     /// <returns>Null if the commit need not check the reads.</returns>
-    private ReadCheck? PlanReadCheck()
+    private ReadSetValidator? PlanReadCheck()
     {
         if (!_isSerializable)
             return null;
         lock (_gate)
-            return ReadCheck.Of(_cluster, StartTimestamp, _reads!, _writes);
+            return ReadSetValidator.Of(_cluster, StartTimestamp, _reads!, _writes);
     }
 
     /// <returns>False if the caller must read the key from the snapshot.</returns>
@@ -419,7 +419,7 @@ internal sealed class Transaction : ITransaction
     )
     {
         var range = new ReadRange(_cluster.Keys.ToRequestStart(start.Span), _cluster.Keys.ToRequestEnd(end.Span));
-        List<OwnValue> own;
+        List<BufferedValue> own;
         ScanProgress? progress;
         using (await TakeTurnAsync(cancellationToken).ConfigureAwait(false))
         {
@@ -469,8 +469,8 @@ internal sealed class Transaction : ITransaction
     {
         using var running = StartCall();
         ThrowIfReadOnly();
-        if (RequestLimits.CheckEntry(key.Span, value.Length) is { } complaint)
-            throw new InvalidRequestException(complaint);
+        if (RequestLimits.CheckEntry(key.Span, value.Length) is { } error)
+            throw new InvalidRequestException(error);
         var requestKey = _cluster.Keys.ToRequestKey(key.Span);
         var bytes = ByteString.CopyFrom(value.Span);
         using var turn = await TakeTurnAsync(cancellationToken).ConfigureAwait(false);
@@ -528,9 +528,9 @@ internal sealed class Transaction : ITransaction
         CancellationToken cancellationToken
     )
     {
-        List<WantedLock> wanted;
+        List<KeyToLock> wanted;
         using (EnterIfOpen())
-            wanted = _writes.FindUnlocked(requestKeys).ConvertAll(key => new WantedLock(key, mustBeUnchanged(key)));
+            wanted = _writes.FindUnlocked(requestKeys).ConvertAll(key => new KeyToLock(key, mustBeUnchanged(key)));
         if (wanted.Count == 0)
             return;
         try
@@ -560,7 +560,7 @@ internal sealed class Transaction : ITransaction
 
         try
         {
-            WantedLock wanted = new(requestKey, MustBeUnchanged: true);
+            KeyToLock wanted = new(requestKey, MustBeUnchanged: true);
             await TakeLocksAsync([wanted], wait: TimeSpan.Zero, cancellationToken).ConfigureAwait(false);
         }
         catch (TikvException e) when (e is LockTimeoutException or WriteConflictException)
@@ -577,9 +577,9 @@ internal sealed class Transaction : ITransaction
             return _writes.Find(requestKey)!.KnownValue;
     }
 
-    private async Task TakeLocksAsync(List<WantedLock> wanted, TimeSpan? wait, CancellationToken cancellationToken)
+    private async Task TakeLocksAsync(List<KeyToLock> wanted, TimeSpan? wait, CancellationToken cancellationToken)
     {
-        TakenLock[] taken;
+        AcquiredLock[] taken;
         try
         {
             var primary = _writes.Primary ?? wanted[0].Key;

@@ -6,9 +6,9 @@ namespace TiKvActors.Client.Transactions;
 /// <inheritdoc cref="ITransactionClient"/>
 internal sealed class TransactionClient : ITransactionClient
 {
-    private readonly TxnCluster _cluster;
+    private readonly TxnContext _cluster;
 
-    internal TransactionClient(TxnCluster cluster) => _cluster = cluster;
+    internal TransactionClient(TxnContext cluster) => _cluster = cluster;
 
     public Task<ITransaction> BeginAsync(
         TransactionOptions? options = null,
@@ -23,7 +23,7 @@ internal sealed class TransactionClient : ITransactionClient
         options ??= new TransactionOptions();
         ArgumentOutOfRangeException.ThrowIfZero(options.StartTimestamp ?? 1, nameof(options.StartTimestamp));
         var call = await _cluster
-            .StartReadAsync(new Operation("starting a transaction"), cancellationToken)
+            .StartReadAsync(new CallDescription("starting a transaction"), cancellationToken)
             .ConfigureAwait(false);
         var startTs = options.StartTimestamp ?? await _cluster.TimestampAsync(call).ConfigureAwait(false);
         await _cluster.CheckIssuedAsync(startTs, call).ConfigureAwait(false);
@@ -37,7 +37,7 @@ internal sealed class TransactionClient : ITransactionClient
         _cluster.Telemetry.ObserveAsync<ISnapshot>("txn.snapshot", async () =>
         {
             var call = await _cluster
-                .StartReadAsync(new Operation("creating a snapshot"), cancellationToken)
+                .StartReadAsync(new CallDescription("creating a snapshot"), cancellationToken)
                 .ConfigureAwait(false);
             return new Snapshot(_cluster, await _cluster.TimestampAsync(call).ConfigureAwait(false), options);
         });
@@ -47,7 +47,7 @@ internal sealed class TransactionClient : ITransactionClient
         {
             ArgumentOutOfRangeException.ThrowIfLessThan(age, TimeSpan.Zero);
             var call = await _cluster
-                .StartReadAsync(new Operation("creating a snapshot"), cancellationToken)
+                .StartReadAsync(new CallDescription("creating a snapshot"), cancellationToken)
                 .ConfigureAwait(false);
             var past = await _cluster.PastTimestampAsync(age, call).ConfigureAwait(false);
             return new Snapshot(_cluster, past, new SnapshotOptions { StaleRead = true });
@@ -69,7 +69,7 @@ internal sealed class TransactionClient : ITransactionClient
         {
             ArgumentOutOfRangeException.ThrowIfZero(startTimestamp);
             var call = await _cluster
-                .StartReadAsync(new Operation("looking up the outcome of a commit"), cancellationToken)
+                .StartReadAsync(new CallDescription("looking up the outcome of a commit"), cancellationToken)
                 .ConfigureAwait(false);
             var status = await _cluster
                 .Locks.DecideAsync(call, _cluster.RequestKey(primaryKey), startTimestamp)
@@ -80,7 +80,7 @@ internal sealed class TransactionClient : ITransactionClient
     public async Task<TikvBytes> FindRegionStartAsync(TikvBytes key, CancellationToken cancellationToken = default)
     {
         var call = await _cluster
-            .StartReadAsync(new Operation("finding the region of key", key.Memory), cancellationToken)
+            .StartReadAsync(new CallDescription("finding the region of key", key.Memory), cancellationToken)
             .ConfigureAwait(false);
         var region = await _cluster.Router.LocateAsync(call, _cluster.RequestKey(key)).ConfigureAwait(false);
         return _cluster.Keys.Contains(region.Start) ? _cluster.Keys.ToUserKey(region.Start) : default;
@@ -99,8 +99,10 @@ internal sealed class TransactionClient : ITransactionClient
     )
     {
         ArgumentNullException.ThrowIfNull(body);
-        var call = await _cluster.StartReadAsync(new Operation("transaction"), cancellationToken).ConfigureAwait(false);
-        TurnQueues<ByteString>.Turn? turn = null;
+        var call = await _cluster
+            .StartReadAsync(new CallDescription("transaction"), cancellationToken)
+            .ConfigureAwait(false);
+        KeyedMutex<ByteString>.Turn? turn = null;
         try
         {
             while (true)
@@ -125,7 +127,7 @@ internal sealed class TransactionClient : ITransactionClient
                     when (run is not { MayBeCommitted: true } && call.Remaining > TimeSpan.Zero)
                 {
                     failure = e;
-                    _cluster.Telemetry.NoteRetry(new Operation("transaction"), "Conflict", e.Message);
+                    _cluster.Telemetry.NoteRetry(new CallDescription("transaction"), "Conflict", e.Message);
                 }
 
                 // After a write conflict, no backoff is needed: the other transaction has committed or is committing,

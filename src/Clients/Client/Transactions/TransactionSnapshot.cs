@@ -12,7 +12,7 @@ namespace TiKvActors.Client.Transactions;
 /// <param name="start">
 /// The snapshot at the start timestamp. The transaction holds it against GC, which covers later ones.
 /// </param>
-internal sealed class TransactionSnapshot(TxnCluster cluster, Snapshot start)
+internal sealed class TransactionSnapshot(TxnContext cluster, Snapshot start)
 {
     /// <summary>The lock with the highest timestamp above the snapshot; null unless the snapshot is outdated.</summary>
     private (ByteString Key, ulong Timestamp)? _newerLock;
@@ -22,7 +22,7 @@ internal sealed class TransactionSnapshot(TxnCluster cluster, Snapshot start)
     /// <summary>True once a read has started. <see cref="Current"/> doesn't change after that.</summary>
     public bool HasReads { get; private set; }
 
-    public void NoteLock(ByteString key, TakenLock taken)
+    public void NoteLock(ByteString key, AcquiredLock taken)
     {
         if (taken.ForUpdateTs > (_newerLock?.Timestamp ?? Current.Timestamp))
             _newerLock = (key, taken.ForUpdateTs);
@@ -42,7 +42,7 @@ internal sealed class TransactionSnapshot(TxnCluster cluster, Snapshot start)
     {
         if (HasReads || _newerLock is not { } newer)
             return;
-        var call = cluster.Start(new Operation("creating a snapshot"), CallKind.Read, cancellation);
+        var call = cluster.Start(new CallDescription("creating a snapshot"), CallKind.Read, cancellation);
         var now = await cluster.TimestampAsync(call).ConfigureAwait(false);
         // A store may have chosen a commit timestamp that PD has not reached yet.
         while (now < newer.Timestamp)
@@ -61,8 +61,9 @@ internal sealed class TransactionSnapshot(TxnCluster cluster, Snapshot start)
     {
         var key = cluster.Keys.ToUserKey(requestKey).ToArray();
         return new WriteConflictException(
-            $"the call that locked key {KeyText.Brief(key)} met a commit that is newer than this transaction's earlier "
-                + "reads, so further reads would be outdated: run it again, and lock keys before the first read",
+            $"the call that locked key {KeyText.Brief(key)} encountered a commit that is newer than this "
+                + "transaction's earlier reads, so further reads would be outdated: run it again, "
+                + "and lock keys before the first read",
             key,
             conflictTimestamp: 0
         );

@@ -22,7 +22,7 @@ internal sealed class BufferedKey(ByteString requestKey)
     public bool IsLocked { get; set; }
 
     /// <summary>The key's lock at its store; null in an optimistic transaction.</summary>
-    public TakenLock? Taken { get; set; }
+    public AcquiredLock? Taken { get; set; }
 
     public bool IsWritten => Op != Op.Lock;
 
@@ -63,7 +63,7 @@ internal sealed class BufferedKey(ByteString requestKey)
 
 /// <summary>A transaction's own view of a key at one point in time.</summary>
 /// <param name="Value">Null if the key is absent.</param>
-internal readonly record struct OwnValue(ByteString RequestKey, ByteString? Value);
+internal readonly record struct BufferedValue(ByteString RequestKey, ByteString? Value);
 
 /// <summary>The keys that a transaction writes or locks, in key order. One caller at a time.</summary>
 internal sealed class WriteBuffer(TikvClientOptions settings)
@@ -143,7 +143,7 @@ internal sealed class WriteBuffer(TikvClientOptions settings)
     /// Marks a key from <see cref="FindUnlocked"/> as locked. The commit ensures that it has not changed.
     /// </summary>
     /// <param name="taken">Null in an optimistic transaction.</param>
-    public void Lock(ByteString requestKey, TakenLock? taken)
+    public void Lock(ByteString requestKey, AcquiredLock? taken)
     {
         var own = Find(requestKey) ?? AddForChange(requestKey, 0);
         own.IsLocked = true;
@@ -164,7 +164,7 @@ internal sealed class WriteBuffer(TikvClientOptions settings)
     /// <returns>
     /// The keys in the range whose values the transaction knows without asking a store, in key order.
     /// </returns>
-    public List<OwnValue> Range(ByteString start, ByteString end)
+    public List<BufferedValue> Range(ByteString start, ByteString end)
     {
         if (_keys.Max is not { } last || ByteStringOrder.Instance.Compare(start, last.RequestKey) > 0)
             return [];
@@ -174,7 +174,7 @@ internal sealed class WriteBuffer(TikvClientOptions settings)
                 .GetViewBetween(new BufferedKey(start), last)
                 .TakeWhile(own => end.IsEmpty || ByteStringOrder.Instance.Compare(own.RequestKey, end) < 0)
                 .Where(own => own.IsKnown)
-                .Select(own => new OwnValue(own.RequestKey, own.KnownValue)),
+                .Select(own => new BufferedValue(own.RequestKey, own.KnownValue)),
         ];
     }
 

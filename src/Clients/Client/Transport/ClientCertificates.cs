@@ -12,7 +12,7 @@ internal sealed class ClientCertificates : IDisposable
 {
     private readonly TikvTlsOptions _files;
     private readonly Lock _gate = new();
-    private string? _authorityText;
+    private string? _caText;
     private (string Certificate, string Key) _ownTexts;
     private X509ChainPolicy? _policy;
     private SslStreamCertificateContext? _own;
@@ -20,9 +20,9 @@ internal sealed class ClientCertificates : IDisposable
     /// <exception cref="InvalidRequestException">A certificate or key cannot be read.</exception>
     public ClientCertificates(TikvTlsOptions files)
     {
-        if (files.AuthorityFile is "")
+        if (files.CaFile is "")
             throw new InvalidRequestException(
-                "AuthorityFile is empty: name a file, or leave it out to trust the machine's authorities"
+                "CaFile is empty: name a file, or leave it out to trust the machine's CAs"
             );
         if (files.CertificateFile is null != files.KeyFile is null)
             throw new InvalidRequestException(
@@ -71,17 +71,17 @@ internal sealed class ClientCertificates : IDisposable
     /// <returns>Why a file cannot be used; null if all can.</returns>
     private string? Reload()
     {
-        var ofAuthorities = TryLoad(_files.AuthorityFile, LoadAuthorities);
+        var caError = TryLoad(_files.CaFile, LoadCas);
         var ofOwn = TryLoad($"{_files.CertificateFile} with {_files.KeyFile}", LoadOwn);
-        return ofAuthorities ?? ofOwn;
+        return caError ?? ofOwn;
     }
 
-    private void LoadAuthorities()
+    private void LoadCas()
     {
-        if (_files.AuthorityFile is null)
+        if (_files.CaFile is null)
             return;
-        var text = File.ReadAllText(_files.AuthorityFile);
-        if (text == _authorityText)
+        var text = File.ReadAllText(_files.CaFile);
+        if (text == _caText)
             return;
         var policy = new X509ChainPolicy
         {
@@ -92,7 +92,7 @@ internal sealed class ClientCertificates : IDisposable
         if (policy.CustomTrustStore.Count == 0)
             throw new CryptographicException("it contains no certificate in PEM format");
         _policy = policy;
-        _authorityText = text;
+        _caText = text;
     }
 
     private void LoadOwn()

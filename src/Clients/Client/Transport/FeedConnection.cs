@@ -74,7 +74,7 @@ internal sealed class FeedConnection
         Exception cause = new IOException("the stream has ended");
         using var silence = new CancellationTokenSource(timeout);
         using var closing = silence.Token.Register(() =>
-            _connection.Close($"no answer within {timeout.TotalSeconds:0.#} s")
+            _connection.Close($"no response within {timeout.TotalSeconds:0.#} s")
         );
         try
         {

@@ -44,7 +44,7 @@ internal sealed class GrpcConnection : IDisposable
     /// The connection failed or broke, or the server refuses the call.
     /// </exception>
     /// <exception cref="OperationCanceledException">The attempt ended first.</exception>
-    public async Task<IMessage> CallAsync(IMessage request, Delivery delivery, CallAttempt attempt)
+    public async Task<IMessage> CallAsync(IMessage request, DeliveryState delivery, CallAttempt attempt)
     {
         try
         {
@@ -85,7 +85,7 @@ internal sealed class GrpcConnection : IDisposable
         }
         catch (RpcException e)
         {
-            return IsAnswer(e);
+            return IsResponse(e);
         }
         catch (ObjectDisposedException)
         {
@@ -98,7 +98,7 @@ internal sealed class GrpcConnection : IDisposable
         var tlsProblem = _closedBecause is null ? FindTlsProblem(failure) : null;
         return new(_address, _closedBecause ?? tlsProblem ?? Describe(failure))
         {
-            Status = failure is RpcException e && IsAnswer(e) ? e.StatusCode : null,
+            Status = failure is RpcException e && IsResponse(e) ? e.StatusCode : null,
             WasConnected = _stream is not null,
             IsTlsFailure = tlsProblem is not null,
         };
@@ -117,7 +117,7 @@ internal sealed class GrpcConnection : IDisposable
     /// <summary>
     /// Returns whether the status comes from the server, and not from the gRPC library because the connection was lost.
     /// </summary>
-    private static bool IsAnswer(RpcException e) =>
+    private static bool IsResponse(RpcException e) =>
         e.Status.DebugException is null && e.StatusCode is not (StatusCode.Cancelled or StatusCode.DeadlineExceeded);
 
     private string? FindTlsProblem(Exception failure)

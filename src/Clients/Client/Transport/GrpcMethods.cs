@@ -12,10 +12,10 @@ using TiKvActors.Protocol.Tikvpb;
 namespace TiKvActors.Client.Transport;
 
 /// <summary>A request that is sent as a unary call.</summary>
-/// <param name="Delivery">
+/// <param name="DeliveryState">
 /// Records that the request is sent. That happens when gRPC serializes it, which it does once there is a connection.
 /// </param>
-internal sealed record UnaryRequest(IMessage Message, Delivery Delivery);
+internal sealed record UnaryRequest(IMessage Message, DeliveryState Delivery);
 
 /// <summary>The gRPC methods of all requests that are sent as unary calls, and the streams.</summary>
 internal static class GrpcMethods

@@ -18,7 +18,7 @@ internal sealed class GrpcTransport(TikvClientOptions options) : ITransport
     private readonly ConcurrentDictionary<string, Lazy<Pd>> _pds = new();
     private volatile bool _isClosed;
 
-    public ICallerQueue Callers { get; } = new CallerQueue();
+    public IContinuationQueue Callers { get; } = new ContinuationQueue();
 
     public bool DiscoversPd => true;
 
@@ -28,7 +28,7 @@ internal sealed class GrpcTransport(TikvClientOptions options) : ITransport
     public Task<IRegionResponse> SendAsync(
         string address,
         IRegionRequest request,
-        Delivery delivery,
+        DeliveryState delivery,
         CallAttempt attempt
     )
     {
@@ -37,8 +37,8 @@ internal sealed class GrpcTransport(TikvClientOptions options) : ITransport
         var store = _stores.GetOrAdd(address, static (address, self) => self.NewStore(address), this);
         if (!store.Pending.TryEnter())
         {
-            var why = $"{options.MaxPendingRequests} requests are already waiting for this store";
-            return Task.FromException<IRegionResponse>(new NodeUnreachableException(address, why, isBusy: true));
+            var reason = $"{options.MaxPendingRequests} requests are already waiting for this store";
+            return Task.FromException<IRegionResponse>(new NodeUnreachableException(address, reason, isBusy: true));
         }
 
         var bytes = request.CalculateSize();
@@ -52,7 +52,12 @@ internal sealed class GrpcTransport(TikvClientOptions options) : ITransport
         return streamed.Task;
     }
 
-    public async Task<IMessage> AskAsync(string address, IMessage request, Delivery delivery, CallAttempt attempt) =>
+    public async Task<IMessage> AskAsync(
+        string address,
+        IMessage request,
+        DeliveryState delivery,
+        CallAttempt attempt
+    ) =>
         request is TsoRequest timestamps
             ? await PdAt(address).Timestamps.AskAsync(timestamps, attempt).ConfigureAwait(false)
             : await PdAt(address).Connection.CallAsync(request, delivery, attempt).ConfigureAwait(false);
@@ -71,7 +76,7 @@ internal sealed class GrpcTransport(TikvClientOptions options) : ITransport
         Store store,
         StoreConnection connection,
         IRegionRequest request,
-        Delivery delivery,
+        DeliveryState delivery,
         CallAttempt attempt
     )
     {
@@ -115,9 +120,9 @@ internal sealed class GrpcTransport(TikvClientOptions options) : ITransport
         private readonly Lazy<StoreConnection> _scans;
         private readonly Lazy<StoreConnection> _locks;
 
-        public Store(string address, GrpcConnector connector, TikvClientOptions options, ICallerQueue callers)
+        public Store(string address, GrpcConnector connector, TikvClientOptions options, IContinuationQueue callers)
         {
-            Pending = new PendingLimit(options.MaxPendingRequests);
+            Pending = new PendingRequestLimiter(options.MaxPendingRequests);
             _reads = NewConnection(isPipelined: true);
             _writes = NewConnection();
             _largeWrites = NewConnection();
@@ -128,7 +133,7 @@ internal sealed class GrpcTransport(TikvClientOptions options) : ITransport
                 new(() => new StoreConnection(connector, address, options, callers, isPipelined));
         }
 
-        public PendingLimit Pending { get; }
+        public PendingRequestLimiter Pending { get; }
 
         public StoreConnection ConnectionFor(IMessage request, int bytes) =>
             (

@@ -7,7 +7,7 @@ namespace TiKvActors.Client.Transport;
 internal interface ITransport : IStoreTransport, IAsyncDisposable
 {
     /// <summary>The queue through which answered callers resume.</summary>
-    ICallerQueue Callers { get; }
+    IContinuationQueue Callers { get; }
 
     /// <summary>The streams of watches.</summary>
     FeedConnections Feeds { get; }
@@ -22,7 +22,7 @@ internal interface ITransport : IStoreTransport, IAsyncDisposable
     /// The connection failed or broke, or the node refuses the call.
     /// </exception>
     /// <exception cref="OperationCanceledException">The attempt ended first.</exception>
-    Task<IMessage> AskAsync(string address, IMessage request, Delivery delivery, CallAttempt attempt);
+    Task<IMessage> AskAsync(string address, IMessage request, DeliveryState delivery, CallAttempt attempt);
 }
 
 /// <summary>A node could not be reached, or did not accept a request.</summary>

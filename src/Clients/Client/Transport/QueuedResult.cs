@@ -1,9 +1,10 @@
 namespace TiKvActors.Client.Transport;
 
 /// <summary>
-/// A result whose caller resumes through an <see cref="ICallerQueue"/>. Only the first outcome counts. Thread-safe.
+/// A result whose caller resumes through an <see cref="IContinuationQueue"/>. Only the first outcome counts.
+/// Thread-safe.
 /// </summary>
-internal abstract class QueuedResult<T>(ICallerQueue callers)
+internal abstract class QueuedResult<T>(IContinuationQueue callers)
 {
     private readonly TaskCompletionSource<T> _source = new();
     private T _value = default!;

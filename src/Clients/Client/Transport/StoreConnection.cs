@@ -28,14 +28,14 @@ internal sealed class StoreConnection : IAsyncDisposable
     private readonly GrpcConnector _connector;
     private readonly string _address;
     private readonly TikvClientOptions _options;
-    private readonly ICallerQueue _callers;
+    private readonly IContinuationQueue _callers;
     private readonly bool _isPipelined;
     private readonly Channel<StreamedRequest> _waiting = Channel.CreateUnbounded<StreamedRequest>(
         new UnboundedChannelOptions { SingleReader = true, AllowSynchronousContinuations = true }
     );
 
     private readonly ConcurrentDictionary<ulong, StreamedRequest> _unanswered = new();
-    private readonly NodeSilence _silence = new();
+    private readonly UnresponsiveNodeDetector _silence = new();
     private readonly Timer _watch;
     private readonly TimeSpan _watchInterval;
     private readonly Task _running;
@@ -57,7 +57,7 @@ internal sealed class StoreConnection : IAsyncDisposable
         GrpcConnector connector,
         string address,
         TikvClientOptions options,
-        ICallerQueue callers,
+        IContinuationQueue callers,
         bool isPipelined
     )
     {
@@ -67,7 +67,7 @@ internal sealed class StoreConnection : IAsyncDisposable
         _callers = callers;
         _isPipelined = isPipelined;
         _connection = new GrpcConnection(connector, address);
-        _watchInterval = options.SilenceTimeout / NodeSilence.ChecksPerTimeout;
+        _watchInterval = options.SilenceTimeout / UnresponsiveNodeDetector.ChecksPerTimeout;
         // The stream serves all calls, so it must not inherit the trace of the first one.
         using var detached = ExecutionContext.SuppressFlow();
         _watch = new Timer(
@@ -113,7 +113,7 @@ internal sealed class StoreConnection : IAsyncDisposable
     /// <summary>Sends a request as a unary call, because it cannot be part of a batch.</summary>
     /// <exception cref="NodeUnreachableException">The connection failed or broke.</exception>
     /// <exception cref="OperationCanceledException">The attempt ended first.</exception>
-    public async Task<IMessage> CallAsync(IRegionRequest request, Delivery delivery, CallAttempt attempt)
+    public async Task<IMessage> CallAsync(IRegionRequest request, DeliveryState delivery, CallAttempt attempt)
     {
         Interlocked.Increment(ref _calls);
         try
@@ -270,14 +270,14 @@ internal sealed class StoreConnection : IAsyncDisposable
     }
 
     /// <param name="end">Cancelled when no more responses can arrive.</param>
-    private async Task ReceiveAsync(IAsyncStreamReader<BatchCommandsResponse> answers, CancellationTokenSource end)
+    private async Task ReceiveAsync(IAsyncStreamReader<BatchCommandsResponse> responses, CancellationTokenSource end)
     {
         try
         {
-            while (await answers.MoveNext(CancellationToken.None).ConfigureAwait(false))
+            while (await responses.MoveNext(CancellationToken.None).ConfigureAwait(false))
             {
                 _silence.RecordActivity();
-                CompleteRequests(answers.Current);
+                CompleteRequests(responses.Current);
             }
         }
         finally
@@ -353,7 +353,7 @@ internal sealed class StoreConnection : IAsyncDisposable
         silent.Close(
             string.Create(
                 CultureInfo.InvariantCulture,
-                $"gave no sign of life for {_options.SilenceTimeout.TotalSeconds:0.###} s"
+                $"did not respond for {_options.SilenceTimeout.TotalSeconds:0.###} s"
             )
         );
         if (_isClosed)

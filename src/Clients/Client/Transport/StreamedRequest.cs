@@ -9,11 +9,11 @@ namespace TiKvActors.Client.Transport;
 internal sealed class StreamedRequest(
     IRegionRequest request,
     int bytes,
-    Delivery delivery,
+    DeliveryState delivery,
     CallAttempt attempt,
-    PendingLimit pending,
+    PendingRequestLimiter pending,
     StoreConnection connection,
-    ICallerQueue callers
+    IContinuationQueue callers
 ) : QueuedResult<IRegionResponse>(callers)
 {
     private long _writtenAt;
@@ -22,7 +22,7 @@ internal sealed class StreamedRequest(
 
     public int Bytes => bytes;
 
-    public Delivery Delivery => delivery;
+    public DeliveryState Delivery => delivery;
 
     public CallAttempt Attempt => attempt;
 

@@ -92,7 +92,13 @@ internal sealed class Subscriptions(ClusterConnection cluster, RegionRouter rout
     private async Task<(CachedRegion Region, string Address, ulong ReadIndex)> AskLeaderAsync(WatchSpan span)
     {
         var timeout = 2 * cluster.Environment.Options.AttemptTimeout;
-        var call = new Call(new Operation("subscribing"), CallKind.Read, timeout, cluster.Environment, _end.Token);
+        var call = new Call(
+            new CallDescription("subscribing"),
+            CallKind.Read,
+            timeout,
+            cluster.Environment,
+            _end.Token
+        );
         while (true)
         {
             var region = await router.LocateAsync(call, span.Start).ConfigureAwait(false);
@@ -100,10 +106,10 @@ internal sealed class Subscriptions(ClusterConnection cluster, RegionRouter rout
                 await router
                     .TryAsync<ReadIndexResponse>(call, region, () => new ReadIndexRequest())
                     .ConfigureAwait(false)
-                    is { } answer
+                    is { } response
                 && await router.AddressOfAsync(call, region.Target.StoreId).ConfigureAwait(false) is { } address
             )
-                return (region, address, answer.ReadIndex);
+                return (region, address, response.ReadIndex);
         }
     }
 

@@ -50,7 +50,7 @@ public sealed record WatchOptions
             range.End.Length > RequestLimits.MaxKeyBytes && range.End.Span[^1] == 0
                 ? range.End.Span[..^1]
                 : range.End.Span;
-        var complaint = RequestLimits.CheckRange(range.Start.Span, end)
+        var error = RequestLimits.CheckRange(range.Start.Span, end)
             ?? this switch
             {
                 _ when range.End.Span is [0] || (!range.End.IsEmpty && range.Start == range.End) =>
@@ -62,7 +62,7 @@ public sealed record WatchOptions
                 { MaxBufferBytes: < 1024 } => "MaxBufferBytes must be at least 1024",
                 _ => null,
             };
-        if (complaint is not null)
-            throw new InvalidRequestException(complaint);
+        if (error is not null)
+            throw new InvalidRequestException(error);
     }
 }

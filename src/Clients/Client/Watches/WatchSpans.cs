@@ -17,7 +17,7 @@ internal sealed class WatchSpan(ByteString start, ByteString end)
     public ulong ResolvedTs { get; set; }
 
     /// <summary>The timestamp of the last range deletion that was received.</summary>
-    public ulong ErasureTs { get; set; }
+    public ulong RangeDeletionTs { get; set; }
 
     /// <summary>Whether the next raw rows follow a gap.</summary>
     public bool NeedsReset { get; set; }
@@ -28,7 +28,7 @@ internal sealed class WatchSpan(ByteString start, ByteString end)
     public int Failures { get; set; }
 
     /// <summary>What has blocked the span since its last progress.</summary>
-    public string? Obstacle { get; set; }
+    public string? Blocker { get; set; }
 }
 
 internal enum SpanState
@@ -88,7 +88,11 @@ internal sealed class WatchSpans
     {
         if (RegionKeys.CompareEnds(span.End.Span, regionEnd.Span) > 0)
         {
-            var rest = new WatchSpan(regionEnd, span.End) { ResolvedTs = span.ResolvedTs, ErasureTs = span.ErasureTs };
+            var rest = new WatchSpan(regionEnd, span.End)
+            {
+                ResolvedTs = span.ResolvedTs,
+                RangeDeletionTs = span.RangeDeletionTs,
+            };
             rest.NeedsReset = span.NeedsReset;
             span.End = regionEnd;
             Release(_byStart[regionEnd] = rest);
@@ -99,14 +103,14 @@ internal sealed class WatchSpans
             !span.End.IsEmpty
             && _byStart.GetValueOrDefault(span.End) is { State: SpanState.Unsubscribed } next
             && RegionKeys.CompareEnds(next.End.Span, regionEnd.Span) <= 0
-            && Math.Max(span.ErasureTs, next.ErasureTs) <= Math.Min(span.ResolvedTs, next.ResolvedTs)
+            && Math.Max(span.RangeDeletionTs, next.RangeDeletionTs) <= Math.Min(span.ResolvedTs, next.ResolvedTs)
         )
         {
             _byStart.Remove(next.Start);
             next.State = SpanState.Gone;
             span.End = next.End;
             span.ResolvedTs = Math.Min(span.ResolvedTs, next.ResolvedTs);
-            span.ErasureTs = Math.Max(span.ErasureTs, next.ErasureTs);
+            span.RangeDeletionTs = Math.Max(span.RangeDeletionTs, next.RangeDeletionTs);
             span.NeedsReset |= next.NeedsReset;
         }
     }

@@ -16,14 +16,14 @@ internal sealed class WatchState
     private readonly WatchedKeys _keys;
     private readonly WatchOptions _options;
     private readonly ulong _clusterId;
-    private readonly CommitOrder _order;
+    private readonly CommitOrderSorter _order;
     private readonly DeliveredKeys _deliveredKeys;
 
     /// <summary>The changes that need not wait for a resolved timestamp.</summary>
     private List<KeyChange> _changes = [];
 
     /// <summary>Everything up to here was delivered.</summary>
-    private Position _position;
+    private ChangePosition _position;
     private WatchCursor? _cursor;
     private bool _hasBegun;
     private bool _owesMark;
@@ -34,12 +34,12 @@ internal sealed class WatchState
         _keys = keys;
         _options = options;
         _clusterId = clusterId;
-        _order = new CommitOrder(options.MaxBufferBytes);
+        _order = new CommitOrderSorter(options.MaxBufferBytes);
         _deliveredKeys = new DeliveredKeys(options.MaxBufferBytes);
         _hasBegun = options.From is not null || options is { Raw: true, CurrentValues: true };
         _owesMark = options.Raw;
         if (options.From is { } from)
-            MoveTo(Position.Of(from));
+            MoveTo(ChangePosition.Of(from));
         Spans.Reset(keys.Ranges, options.From is null ? 0 : _position.Checkpoint);
     }
 
@@ -95,7 +95,7 @@ internal sealed class WatchState
                 KeysOnly = _options.KeysOnly,
                 IsPrompt = _options.Ordered,
                 UntilTs = _order.Ceiling?.CommitTs ?? 0,
-                KnownErasureTs = span.ErasureTs,
+                KnownRangeDeletionTs = span.RangeDeletionTs,
             },
         };
     }
@@ -112,10 +112,10 @@ internal sealed class WatchState
                 break;
             case Event.EventOneofCase.ResolvedTs when received.ResolvedTs > span.ResolvedTs:
                 span.ResolvedTs = received.ResolvedTs;
-                span.Obstacle = null;
+                span.Blocker = null;
                 break;
             case Event.EventOneofCase.LongTxn when received.LongTxn.TxnInfo is [var blocker, ..]:
-                span.Obstacle = blocker.Primary.IsEmpty
+                span.Blocker = blocker.Primary.IsEmpty
                     ? $"the restore, bulk load or flashback {blocker.StartTs}, "
                         + $"which has closed region {received.RegionId}"
                     : $"transaction {blocker.StartTs} with primary key "
@@ -129,13 +129,13 @@ internal sealed class WatchState
     }
 
     /// <summary>Records that a span's subscription has ended, or could not begin.</summary>
-    public void Fail(WatchSpan span, string obstacle)
+    public void Fail(WatchSpan span, string waitingFor)
     {
         if (span.State == SpanState.Gone)
             return;
         span.NeedsReset |= _options.Raw && _hasBegun && span.State is SpanState.CatchingUp or SpanState.Live;
         _owesMark |= span.NeedsReset;
-        span.Obstacle = obstacle;
+        span.Blocker = waitingFor;
         span.Failures++;
         Spans.Release(span);
     }
@@ -171,18 +171,18 @@ internal sealed class WatchState
         _hasProgressed = false;
         if (!isWaiting)
             return null;
-        var last = Spans.All.MinBy(span => (span.State == SpanState.Live, span.ResolvedTs, span.Obstacle is null))!;
+        var last = Spans.All.MinBy(span => (span.State == SpanState.Live, span.ResolvedTs, span.Blocker is null))!;
         var keys = _keys.UserKeyOf(last.Start) is { IsEmpty: false } first
             ? $"the keys from {KeyText.Brief(first.Span)}"
             : "the first keys";
-        var obstacle = last.Obstacle
+        var waitingFor = last.Blocker
             ?? last.State switch
             {
                 SpanState.Unsubscribed => $"the leader of {keys}",
                 SpanState.Live => $"a safe timestamp of {keys}, which needs PD and most of their replicas",
                 _ => $"a store to read the past changes of {keys}",
             };
-        return new WatchUpdate(UpdateKind.Waiting, [], _cursor) { WaitingFor = obstacle };
+        return new WatchUpdate(UpdateKind.Waiting, [], _cursor) { WaitingFor = waitingFor };
     }
 
     private void Receive(WatchSpan span, IEnumerable<Row> rows)
@@ -198,7 +198,7 @@ internal sealed class WatchState
                 );
             span.State = SpanState.CatchingUp;
             span.NeedsReset = false;
-            span.Obstacle = null;
+            span.Blocker = null;
             Accepted++;
         }
 
@@ -217,8 +217,8 @@ internal sealed class WatchState
     private void Receive(WatchSpan span, Row row)
     {
         if (row.OpType == Row.Types.OpType.DeleteRange)
-            span.ErasureTs = row.CommitTs;
-        if (!_options.Raw && !Position.Of(row).IsAfter(_position))
+            span.RangeDeletionTs = row.CommitTs;
+        if (!_options.Raw && !ChangePosition.Of(row).IsAfter(_position))
             return;
         if (_options.Ordered)
             _order.Add(row);
@@ -248,7 +248,7 @@ internal sealed class WatchState
             Spans.Reset(_keys.Ranges, ceiling.Checkpoint);
             Pass++;
         }
-        else if (new Position(resolvedTs).IsAfter(before))
+        else if (new ChangePosition(resolvedTs).IsAfter(before))
         {
             _deliveredKeys.ForgetUpTo(resolvedTs);
             updates.Add(MarkAt(resolvedTs));
@@ -257,11 +257,11 @@ internal sealed class WatchState
 
     private WatchUpdate MarkAt(ulong timestamp)
     {
-        MoveTo(new Position(timestamp));
+        MoveTo(new ChangePosition(timestamp));
         return new WatchUpdate(UpdateKind.Progress, [], _cursor);
     }
 
-    private void MoveTo(Position position)
+    private void MoveTo(ChangePosition position)
     {
         _position = position;
         _hasProgressed = true;

@@ -27,7 +27,7 @@ internal sealed class Watcher(
         if (cluster.Pd.IsTikv)
             throw new InvalidRequestException("watches need a cluster of TiKvActors, but this is one of TiKV");
         var state = new WatchState(getKeys(), options, cluster.Pd.ClusterId);
-        var guard = new HistoryGuard(cluster, options.From ?? default, other =>
+        var guard = new TimelineGuard(cluster, options.From ?? default, other =>
             new Watcher(cluster, transactions, getKeys, other).RunAsync(cancellation)
         );
         var accepted = 0L;
@@ -42,7 +42,7 @@ internal sealed class Watcher(
                     if (accepted != state.Accepted)
                         guard.NoteSubscription();
                     accepted = state.Accepted;
-                    var admitting = guard.AdmitAsync(HistoryGuard.EndOf(update), end.Token);
+                    var admitting = guard.AdmitAsync(TimelineGuard.EndOf(update), end.Token);
                     while (!await EndsSoonAsync(admitting).ConfigureAwait(false))
                         yield return new WatchUpdate(UpdateKind.Waiting, [], cursor)
                         {
@@ -71,7 +71,7 @@ internal sealed class Watcher(
 
     private async IAsyncEnumerable<WatchUpdate> ReceiveAsync(
         WatchState state,
-        HistoryGuard guard,
+        TimelineGuard guard,
         [EnumeratorCancellation] CancellationToken cancellation
     )
     {
@@ -143,10 +143,10 @@ internal sealed class Watcher(
                 $"the cursor is from cluster {from.ClusterId}, but this is {cluster.Pd.ClusterId}"
             );
         var now = await cluster.GetTimestampsAsync(1, cancellation).ConfigureAwait(false);
-        var call = cluster.Start(new Operation("reading the timeline"), CallKind.Read, cancellation);
+        var call = cluster.Start(new CallDescription("reading the timeline"), CallKind.Read, cancellation);
         var timeline = (await cluster.Timeline.GetAsync(call).ConfigureAwait(false)).Timeline;
-        if (timeline.WhyLost(from.Era, from.Timestamp) is { } why)
-            throw HistoryLostException.After(from.Timestamp, why);
+        if (timeline.CheckInHistory(from.Era, from.Timestamp) is { } reason)
+            throw HistoryLostException.After(from.Timestamp, reason);
         // A caller's "now" may be slightly ahead of PD's clock, but nothing can be read there.
         if (from.Timestamp > now + (options.CurrentValues ? 0 : (ulong)TimestampLayout.Compose(2000, 0)))
             throw new InvalidRequestException(

@@ -25,7 +25,7 @@ internal sealed class BackupCommand
         WithCommonOptions(
             new Command(
                 "backup",
-                "Back up a cluster to a folder or to S3, and manage backups\n\nExample: tkv backup create ./backups"
+                "Back up a cluster to a directory or to S3, and manage backups\n\nExample: tkv backup create ./backups"
             )
             {
                 Create(),
@@ -35,7 +35,7 @@ internal sealed class BackupCommand
                 Compare(),
                 Delete(),
                 BackupScheduleCommand.Create(_common),
-                new FeedCommand(_common).Create(),
+                new LogBackupCommand(_common).Create(),
             }
         );
 
@@ -173,7 +173,7 @@ internal sealed class BackupCommand
                     Printer(parsed).List(backups);
                 else if (logs.Count == 0)
                     display.Notice(
-                        $"{location} has no backups. A location is the folder above the backups' own folders"
+                        $"{location} has no backups. A location is the directory above the backups' own directories"
                     );
                 Printer(parsed).Logs(logs);
             }
@@ -279,7 +279,7 @@ internal sealed class BackupCommand
         return WithAction(
             new Command(
                 "delete",
-                "Delete a backup, or the log of a removed feed\n\nExample: tkv backup delete ./backups before-upgrade"
+                "Delete a backup, or the log of a removed task\n\nExample: tkv backup delete ./backups before-upgrade"
             )
             {
                 _flags.Location,

@@ -15,7 +15,7 @@ internal sealed class BackupFlags
     public Argument<string> Location { get; } =
         new("LOCATION")
         {
-            Description = "Where the backups are: a folder, or s3://BUCKET/PREFIX[?endpoint=URL&region=NAME]",
+            Description = "Where the backups are: a directory, or s3://BUCKET/PREFIX[?endpoint=URL&region=NAME]",
         };
 
     public Argument<string?> Name { get; } =
@@ -41,7 +41,7 @@ internal sealed class BackupFlags
         new("--rate")
         {
             Description =
-                "Size of the keys and values to move in a second, such as 50MiB, or 'unlimited' "
+                "Size of the keys and values to move per second, such as 50MiB, or 'unlimited' "
                 + $"(default when backing up: {BackupOptions.DefaultBytesPerSecondPerCore >> 20}MiB for each core "
                 + $"of the nodes, at least {BackupOptions.DefaultBytesPerSecondPerStore >> 20}MiB for each store; "
                 + "otherwise unlimited)",
@@ -75,14 +75,14 @@ internal sealed class BackupFlags
     public Option<string?> To { get; } =
         new("--to")
         {
-            Description = $"Take the transactional keys of this time from a log: 'latest', {PastTimes.Forms}",
+            Description = $"Take the transactional keys of this time from a log: 'latest', {PastTimeParser.Forms}",
             HelpName = "TIME",
         };
 
     public Option<string?> TempDir { get; } =
         new("--temp-dir")
         {
-            Description = "Folder in which --to sorts the log (default: the system's)",
+            Description = "Directory in which --to sorts the log (default: the system's)",
             HelpName = "DIR",
         };
 
@@ -99,13 +99,13 @@ internal sealed class BackupFlags
         {
             null => options,
             "latest" => options with { ToTimestamp = ulong.MaxValue },
-            var text when PastTimes.TryParseTimestamp(text) is { } given => options with
+            var text when PastTimeParser.TryParseTimestamp(text) is { } given => options with
             {
                 ToTimestamp = Math.Min(long.MaxValue, given),
             },
             var text => options with
             {
-                ToTime = (await PastTimes.ParseTimeAsync(To.Name, text, client, cancellation)).Time,
+                ToTime = (await PastTimeParser.ParseTimeAsync(To.Name, text, client, cancellation)).Time,
             },
         };
 

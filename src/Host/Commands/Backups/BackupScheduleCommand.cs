@@ -23,7 +23,7 @@ internal static class BackupScheduleCommand
     public static Command Create(CommonOptions common) =>
         new(
             "schedule",
-            "Let the cluster make backups by itself, and delete old ones\n\nExample: tkv backup schedule list"
+            "Let the cluster take backups automatically, and delete old ones\n\nExample: tkv backup schedule list"
         )
         {
             Add(common),
@@ -35,11 +35,8 @@ internal static class BackupScheduleCommand
                 "Stop a schedule's current backup, and begin no further ones",
                 async (schedules, name, cancellation) => [await schedules.PauseAsync(name, cancellation)]
             ),
-            Change(
-                common,
-                "resume",
-                "Let a paused schedule make backups again",
-                async (schedules, name, cancellation) => [await schedules.ResumeAsync(name, cancellation)]
+            Change(common, "resume", "Resume a paused schedule", async (schedules, name, cancellation) =>
+                [await schedules.ResumeAsync(name, cancellation)]
             ),
             Change(
                 common,
@@ -70,14 +67,14 @@ internal static class BackupScheduleCommand
         };
         var keepFor = new Option<string?>("--keep-for")
         {
-            Description = "Keep the backups of this time, such as 30d",
+            Description = "Keep backups for this long, such as 30d",
             HelpName = "TIME",
         };
         var command = new Command(
             "add",
             "Add a schedule\n\n"
-                + "The node that runs PD makes the backups. "
-                + "So all PD nodes must share the folder, and have S3's credentials and the encryption key. "
+                + "The node that runs PD takes the backups. "
+                + "So all PD nodes must share the directory, and have S3's credentials and the encryption key. "
                 + "Stores that have these, too, write their regions in parallel. "
                 + "Paths must be absolute. Without --keep and --keep-for, all backups are kept.\n\n"
                 + "Example: tkv backup schedule add nightly s3://backups/shop --cron @daily --keep 7"
@@ -109,7 +106,7 @@ internal static class BackupScheduleCommand
             };
             BackupSchedulePrinter.Print(output, [await schedules.AddAsync(schedule, cancellation)]);
             output.Flush();
-            output.Message($"to see that it works, make the first backup now: tkv backup schedule run {schedule.Name}");
+            output.Message($"to see that it works, take the first backup now: tkv backup schedule run {schedule.Name}");
         });
     }
 
@@ -128,7 +125,7 @@ internal static class BackupScheduleCommand
     {
         var name = NameArgument();
         var noWait = new Option<bool>("--no-wait") { Description = "Return as soon as PD has accepted the request" };
-        var command = new Command("run", Describe("run", "Make a schedule's backup now, and wait for it"))
+        var command = new Command("run", Describe("run", "Take a schedule's backup now, and wait for it"))
         {
             name,
             noWait,

@@ -51,7 +51,7 @@ internal static class BackupSchedulePrinter
     }
 
     private static string State(BackupScheduleInfo info) =>
-        Names.Of(info.State)
+        EnumNames.Of(info.State)
         + (info.Current is { Bytes: > 0 } run ? $" ({Sizes.Text(run.Bytes)})" : "")
         + (info.IsOverdue ? ", overdue" : "");
 
@@ -89,7 +89,7 @@ internal static class BackupSchedulePrinter
             json.WriteNumber("bytesPerSecond", rate);
         json.WriteString("encryptionKeyFile", schedule.KeyFile);
         json.WriteString("encryptionKeyEnv", schedule.KeyVariable);
-        json.WriteString("state", Names.Of(info.State));
+        json.WriteString("state", EnumNames.Of(info.State));
         json.WriteBoolean("overdue", info.IsOverdue);
         json.WriteNumber("failures", info.Failures);
         json.WriteString("lastError", info.LastError);

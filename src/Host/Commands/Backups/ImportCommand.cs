@@ -37,7 +37,7 @@ internal static class ImportCommand
                     }
                     else if (imports.Count == 0)
                     {
-                        output.Message("no restore or bulk load is under way");
+                        output.Message("no restore or bulk load is in progress");
                     }
                     else
                     {

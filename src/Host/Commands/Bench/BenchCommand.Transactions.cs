@@ -8,7 +8,7 @@ namespace TiKvActors.Host.Commands.Bench;
 /// <summary>The commands <c>tkv bench txn|counter|scan</c>, which put a load on transactional keys.</summary>
 internal static partial class BenchCommand
 {
-    private static readonly Option<int> _writes = Numbers.Option(
+    private static readonly Option<int> _writes = NumberOptions.Option(
         "--writes",
         "Number of keys that each transaction writes",
         1,
@@ -16,7 +16,7 @@ internal static partial class BenchCommand
         300_000
     );
 
-    private static readonly Option<int> _reads = Numbers.Option(
+    private static readonly Option<int> _reads = NumberOptions.Option(
         "--reads",
         "Number of random keys that each transaction reads, before it writes others; missing ones are stored first",
         0,
@@ -34,9 +34,9 @@ internal static partial class BenchCommand
         Description = "Take numbers from sequences, instead of adding to counters",
     };
 
-    private static readonly Option<int> _block = Numbers.Option(
+    private static readonly Option<int> _block = NumberOptions.Option(
         "--block",
-        "Most numbers that a sequence reserves ahead; with 1, its numbers are ordered over all clients",
+        "Maximum count of numbers that a sequence reserves ahead; with 1, its numbers are ordered over all clients",
         1024,
         1,
         1_000_000
@@ -84,8 +84,8 @@ internal static partial class BenchCommand
         {
             if (result.GetValue(_increment) && result.GetResult(_reads)?.Given<int>() > 0)
                 result.AddError("--increment cannot be used with --reads, whose random values would count, too");
-            if (result.GetValue(_increment) && result.GetResult(_valueBytes)?.Given<int>() < TxnLoad.CounterBytes)
-                result.AddError($"--increment needs a --value-size of at least {TxnLoad.CounterBytes}");
+            if (result.GetValue(_increment) && result.GetResult(_valueBytes)?.Given<int>() < TxnWorkload.CounterBytes)
+                result.AddError($"--increment needs a --value-size of at least {TxnWorkload.CounterBytes}");
         });
         command.SetAction(
             async (parsed, cancellation) =>
@@ -96,13 +96,13 @@ internal static partial class BenchCommand
                 var pessimistic = parsed.GetValue(_pessimistic);
                 var increment = parsed.GetValue(_increment);
                 var serializable = parsed.GetValue(_serializable);
-                var load = new TxnLoad(client, writes, pessimistic, increment, parsed.GetValue(_apart))
+                var load = new TxnWorkload(client, writes, pessimistic, increment, parsed.GetValue(_apart))
                 {
                     Reads = parsed.GetValue(_reads),
                     Keys = parsed.GetValue(_keyCount),
                     Isolation = serializable ? TransactionIsolation.Serializable : null,
                 };
-                var stored = new ScanLoad(client, load.Keys);
+                var stored = new ScanWorkload(client, load.Keys);
                 var before = increment ? await load.SumAsync(cancellation) : 0;
                 var name =
                     $"{(serializable ? "serializable " : "")}{(pessimistic ? "pessimistic " : "")}"
@@ -117,7 +117,7 @@ internal static partial class BenchCommand
                     after: async result =>
                     {
                         if (increment)
-                            result.Increments = new Increments(
+                            result.Increments = new IncrementCheck(
                                 load.Writes,
                                 unchecked(await load.SumAsync(cancellation) - before),
                                 result.Undetermined * writes
@@ -145,7 +145,7 @@ internal static partial class BenchCommand
             async (parsed, cancellation) =>
             {
                 await using var tikv = await _common.ConnectAsync(parsed, cancellation);
-                var load = new CounterLoad(tikv.Transactions, parsed.GetValue(_block));
+                var load = new CounterWorkload(tikv.Transactions, parsed.GetValue(_block));
                 var isSequence = parsed.GetValue(_sequence);
                 var options = Load(parsed, isSequence ? "sequence" : "counter") with { ValueBytes = 0 };
                 var operations = LoadGenerator.Only(isSequence ? load.NextAsync : load.AddAsync);
@@ -159,7 +159,7 @@ internal static partial class BenchCommand
     {
         await using var tikv = await _common.ConnectAsync(parsed, cancellation);
         var client = tikv.Transactions;
-        var load = new ScanLoad(client, parsed.GetValue(_keyCount));
+        var load = new ScanWorkload(client, parsed.GetValue(_keyCount));
         // Taken at the first read, when all keys are stored.
         var snapshot = new Lazy<Task<ISnapshot>>(() => client.SnapshotAsync(cancellation));
         return await Run(
@@ -184,7 +184,7 @@ internal static partial class BenchCommand
             {
                 await using var tikv = await _common.ConnectAsync(parsed, cancellation);
                 var client = tikv.Transactions;
-                var load = new ScanLoad(client, parsed.GetValue(_keyCount));
+                var load = new ScanWorkload(client, parsed.GetValue(_keyCount));
                 return await Run(
                     parsed,
                     cancellation,

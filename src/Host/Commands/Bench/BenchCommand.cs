@@ -18,42 +18,42 @@ internal static partial class BenchCommand
 
     private static readonly CommonOptions _common = new();
 
-    private static readonly Option<int> _clients = Numbers.Option(
+    private static readonly Option<int> _clients = NumberOptions.Option(
         "--clients",
         "Number of concurrent clients, each with one operation at a time",
         64,
         1,
         100_000
     );
-    private static readonly Option<int> _seconds = Numbers.Option(
+    private static readonly Option<int> _seconds = NumberOptions.Option(
         "--seconds",
         "Duration of the measurement in seconds",
         10,
         1,
         86_400
     );
-    private static readonly Option<int> _warmup = Numbers.Option(
+    private static readonly Option<int> _warmup = NumberOptions.Option(
         "--warmup",
         "Duration of the warm-up before the measurement, in seconds",
         3,
         0,
         3_600
     );
-    private static readonly Option<int> _keyCount = Numbers.Option(
+    private static readonly Option<int> _keyCount = NumberOptions.Option(
         "--keys",
         "Number of distinct keys",
         100_000,
         1,
         int.MaxValue
     );
-    private static readonly Option<int> _batch = Numbers.Option(
+    private static readonly Option<int> _batch = NumberOptions.Option(
         "--batch",
         "Number of timestamps that a client requests in one call",
         1,
         1,
         (int)TimestampLayout.LogicalCount
     );
-    private static readonly Option<int> _valueBytes = Numbers.Option(
+    private static readonly Option<int> _valueBytes = NumberOptions.Option(
         "--value-size",
         "Size of each value in bytes",
         100,
@@ -65,17 +65,17 @@ internal static partial class BenchCommand
         Description = "Make the first keys a hot spot: choose keys by Zipf's law instead of uniformly",
     };
 
-    private static readonly Option<int> _recordBytes = Numbers.Option(
+    private static readonly Option<int> _recordBytes = NumberOptions.Option(
         "--value-size",
         "Size of each record in bytes",
-        YcsbLoad.RecordBytes,
+        YcsbWorkload.RecordBytes,
         0,
         MaxValueBytes
     );
 
-    private static readonly Option<int> _rate = Numbers.Option(
+    private static readonly Option<int> _rate = NumberOptions.Option(
         "--rate",
-        "Operations a second, in an open loop: latencies include the wait for a free client (0: as fast as possible)",
+        "Operations per second, in an open loop: latencies include the wait for a free client (0: as fast as possible)",
         0,
         0,
         100_000_000
@@ -203,8 +203,9 @@ internal static partial class BenchCommand
                         ValueBytes = parsed.GetValue(_recordBytes),
                         IsZipfian = true,
                     },
-                    (client, options, progress, c) => RawPrefill.RunAsync(client, options, YcsbLoad.Key, progress, c),
-                    (client, _, options) => new YcsbLoad(client, options).MixOf(letter)
+                    (client, options, progress, c) =>
+                        RawPrefill.RunAsync(client, options, YcsbWorkload.Key, progress, c),
+                    (client, _, options) => new YcsbWorkload(client, options).MixOf(letter)
                 );
             }
         );
@@ -255,7 +256,7 @@ internal static partial class BenchCommand
                 line.Done();
             }
 
-            var before = await ServerCost.ReadAsync(admin, cancellation);
+            var before = await ServerResourceUsage.ReadAsync(admin, cancellation);
             var progress = new ProgressLine(
                 parsed.InvocationConfiguration.Error,
                 options.Workload,
@@ -269,7 +270,7 @@ internal static partial class BenchCommand
                 cancellation
             );
             progress.Done();
-            var cost = (await ServerCost.ReadAsync(admin, cancellation)).Since(before);
+            var cost = (await ServerResourceUsage.ReadAsync(admin, cancellation)).Since(before);
             if (after is not null)
                 await after(result);
             BenchReport.Print(output, result, cost);

@@ -40,7 +40,7 @@ internal sealed class CommonOptions
 
     private readonly Option<double> _timeout = new("--timeout")
     {
-        Description = "Time limit for one operation, in seconds",
+        Description = "Timeout for one operation, in seconds",
         HelpName = "SECONDS",
         DefaultValueFactory = _ => 20,
         // The library's own parser ignores commas, so it would read 1,5 as 15.
@@ -79,7 +79,7 @@ internal sealed class CommonOptions
     {
         if (parsed.GetValue(_endpoint) is { } given)
             return given;
-        return SystemText.Variable(EndpointVariable) ?? DefaultEndpoints;
+        return Utf8InputValidator.Variable(EndpointVariable) ?? DefaultEndpoints;
     }
 
     /// <summary>Runs a command that needs only raw keys.</summary>

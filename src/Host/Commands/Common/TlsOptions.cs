@@ -9,7 +9,7 @@ internal sealed class TlsOptions
 {
     private readonly Option<FileInfo?> _cacert = PemFile(
         "--cacert",
-        "Certificates of the authorities that signed the nodes' certificates; turns on TLS"
+        "Certificates of the CAs that signed the nodes' certificates; turns on TLS"
     );
     private readonly Option<FileInfo?> _cert = PemFile(
         "--cert",
@@ -34,14 +34,14 @@ internal sealed class TlsOptions
             ? null
             : new TikvTlsOptions
             {
-                AuthorityFile = authority,
+                CaFile = authority,
                 CertificateFile = certificate,
                 KeyFile = key,
             };
     }
 
     private static string? PathOf(ParseResult parsed, Option<FileInfo?> option) =>
-        parsed.GetValue(option)?.FullName ?? SystemText.Variable(VariableOf(option.Name));
+        parsed.GetValue(option)?.FullName ?? Utf8InputValidator.Variable(VariableOf(option.Name));
 
     private static string VariableOf(string option) => $"TKV_{option.TrimStart('-').ToUpperInvariant()}";
 

@@ -317,8 +317,8 @@ internal static class RawCommand
         };
         ttl.Validators.Add(result =>
         {
-            if (RequestLimits.CheckTtl(result.Given<long>()) is { } complaint)
-                result.AddError($"--ttl: {complaint}");
+            if (RequestLimits.CheckTtl(result.Given<long>()) is { } error)
+                result.AddError($"--ttl: {error}");
         });
         return ttl;
     }

@@ -50,7 +50,8 @@ internal sealed class TransferCommands(CommonOptions common, KeyNotation keys, b
         var temporary = new Option<string?>("--temp-dir")
         {
             Description =
-                "Folder in which a bulk load sorts; it needs room for all keys and values (default: $TMPDIR or /tmp)",
+                "Directory in which a bulk load sorts; it needs space for all keys and values (default: $TMPDIR or "
+                + "/tmp)",
             HelpName = "DIR",
         };
         var command = new Command(
@@ -222,7 +223,7 @@ internal sealed class TransferCommands(CommonOptions common, KeyNotation keys, b
         var (start, end) = RawCommand.RangeArguments();
         var at = new Option<string?>("--at")
         {
-            Description = $"Time of the snapshot (default: now): {PastTimes.Forms}",
+            Description = $"Time of the snapshot (default: now): {PastTimeParser.Forms}",
             HelpName = "TIME",
         };
         var command = new Command(
@@ -262,7 +263,7 @@ internal sealed class TransferCommands(CommonOptions common, KeyNotation keys, b
                         _ when !isTransactional => null,
                         null => await client.Transactions.SnapshotAsync(cancellation),
                         { } time => client.Transactions.SnapshotAt(
-                            await PastTimes.ParseAsync(at.Name, time, client, cancellation)
+                            await PastTimeParser.ParseAsync(at.Name, time, client, cancellation)
                         ),
                     };
                     var pairs = snapshot?.ScanAsync(from, to, null, cancellation)

@@ -41,7 +41,7 @@ internal sealed class WatchCommand
     };
     private readonly Option<string?> _from = new("--from")
     {
-        Description = $"Begin after a cursor, {PastTimes.Forms}",
+        Description = $"Begin after a cursor, {PastTimeParser.Forms}",
         HelpName = "CURSOR|TIME",
     };
     private readonly Option<int?> _limit = new("--limit")
@@ -57,8 +57,8 @@ internal sealed class WatchCommand
             """
             Print the changes of a key, a prefix or a range as they happen
 
-            Each line has the time of the commit, the kind of change, the key and the value, separated by tabs. Ctrl-C ends the watch,
-            and prints the cursor from which it resumes.
+            Each line has the time of the commit, the kind of change, the key and the value, separated by tabs. Ctrl-C
+            stops the watch, and prints the cursor from which it resumes.
 
             Example: tkv watch user: --prefix --from 5m
             """
@@ -103,7 +103,7 @@ internal sealed class WatchCommand
         if (parsed.GetValue(_from) is { } from)
             start = WatchCursor.TryParse(from, out var given)
                 ? given
-                : WatchCursor.At(await PastTimes.ParseAsync(_from.Name, from, client, cancellation));
+                : WatchCursor.At(await PastTimeParser.ParseAsync(_from.Name, from, client, cancellation));
         var options = new WatchOptions
         {
             Raw = parsed.GetValue(_raw),

@@ -49,7 +49,7 @@ internal sealed class WatchPrinter(
                 (string[])
                     [
                         TimeOf(change.CommitTimestamp),
-                        Names.Of(change.Kind),
+                        EnumNames.Of(change.Kind),
                         format(change.Key),
                         format(IsOfRange(change) ? change.EndKey : change.Value),
                         format(change.PreviousValue ?? default),
@@ -67,7 +67,7 @@ internal sealed class WatchPrinter(
         foreach (var change in update.Changes)
         {
             json.WriteStartObject();
-            json.WriteString("kind", Names.Of(change.Kind));
+            json.WriteString("kind", EnumNames.Of(change.Kind));
             json.WriteString("key", format(change.Key));
             if (IsOfRange(change))
                 json.WriteString("end", format(change.EndKey));

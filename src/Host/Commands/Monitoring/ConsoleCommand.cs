@@ -65,7 +65,7 @@ internal static class ConsoleCommand
                     OpenBrowser(url, output);
                 if (proxy is not null)
                     output.Message(
-                        $"forwarding to {target}; the address works for one browser, and Ctrl-C ends the proxy"
+                        $"forwarding to {target}; the address works for one browser, and Ctrl-C stops the proxy"
                     );
                 output.Flush();
                 if (proxy is not null)
@@ -119,7 +119,8 @@ internal static class ConsoleCommand
                     : "Do both sides trust each other?";
             throw new CommandException(
                 ExitCode.Failed,
-                $"no console at {target} ({(e is HttpRequestException ? e.GetBaseException().Message : "no answer")}). "
+                $"no console at {target} "
+                    + $"({(e is HttpRequestException ? e.GetBaseException().Message : "no response")}). "
                     + $"Is this a node's management port, usually {DefaultPort}? {hint}"
             );
         }

@@ -15,7 +15,7 @@ internal static class FindingPrinter
 
     /// <summary>Returns healthy, warning or critical. A cluster with notes is healthy.</summary>
     public static string Health(ClusterReport report) =>
-        Worst(report) is { } worst and > Severity.Note ? Names.Of(worst) : "healthy";
+        Worst(report) is { } worst and > Severity.Note ? EnumNames.Of(worst) : "healthy";
 
     public static Style StyleOf(ClusterReport report) => StyleOf(Worst(report));
 
@@ -44,7 +44,8 @@ internal static class FindingPrinter
             );
             foreach (var finding in findings)
             {
-                var problem = findings.Count > 1 ? $"{Names.Of(finding.Severity)}: {finding.Problem}" : finding.Problem;
+                var problem =
+                    findings.Count > 1 ? $"{EnumNames.Of(finding.Severity)}: {finding.Problem}" : finding.Problem;
                 PrintWrapped(problem);
                 PrintWrapped(finding.Remedy);
             }
@@ -108,7 +109,7 @@ internal static class FindingPrinter
         foreach (var finding in findings)
         {
             json.WriteStartObject();
-            json.WriteString("severity", Names.Of(finding.Severity));
+            json.WriteString("severity", EnumNames.Of(finding.Severity));
             json.WriteString("check", finding.Check);
             json.WriteString("problem", finding.Problem);
             json.WriteString("remedy", finding.Remedy);
@@ -124,7 +125,7 @@ internal static class FindingPrinter
     private static (string Result, Severity? Severity, string? Cause) ResultOf(ClusterReport report, string check)
     {
         if (report.Findings.FirstOrDefault(f => f.Check == check || f.RelatedChecks.Contains(check)) is { } worst)
-            return (Names.Of(worst.Severity), worst.Severity, worst.Check == check ? null : worst.Check);
+            return (EnumNames.Of(worst.Severity), worst.Severity, worst.Check == check ? null : worst.Check);
         return (report.SkippedChecks.Contains(check) ? "unknown" : "ok", null, null);
     }
 }

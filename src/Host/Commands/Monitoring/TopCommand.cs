@@ -16,14 +16,14 @@ internal static class TopCommand
 
     public static Command Create(CommonOptions common, KeyNotation keys)
     {
-        var interval = Numbers.Option(
+        var interval = NumberOptions.Option(
             "--interval",
             "Seconds between two snapshots",
             byDefault: 2,
             least: 1,
             most: 3600
         );
-        var count = Numbers.Option(
+        var count = NumberOptions.Option(
             "--count",
             "Number of snapshots after which to end; 0: no end",
             byDefault: 0,

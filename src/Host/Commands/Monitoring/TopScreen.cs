@@ -32,7 +32,7 @@ internal static class TopScreen
         List<IRenderable> rows = snapshot.Report is not { } report
             ?
             [
-                Headline(time, "no node answers", FindingPrinter.StyleOf(Severity.Critical), ""),
+                Headline(time, "no node responds", FindingPrinter.StyleOf(Severity.Critical), ""),
                 new Text(snapshot.Error),
             ]
             :
@@ -65,7 +65,7 @@ internal static class TopScreen
         foreach (var finding in report.Findings.Take(MaxFindings))
         {
             yield return new Paragraph(
-                $"{Names.Of(finding.Severity)}: ",
+                $"{EnumNames.Of(finding.Severity)}: ",
                 FindingPrinter.StyleOf(finding.Severity)
             ).Append(finding.Problem);
         }
@@ -124,7 +124,7 @@ internal static class TopScreen
         [
             node.Address,
             node.StoreId == 0 ? "-" : $"{node.StoreId}",
-            node.Error.Length > 0 ? "away" : Count(load?.Reads),
+            node.Error.Length > 0 ? "down" : Count(load?.Reads),
             Count(load?.Writes),
             Count(load?.Errors),
             Latency(load?.P99Micros ?? 0),

@@ -30,7 +30,7 @@ internal static class ClusterCommand
     {
         var command = new Command(
             "show",
-            "List the members and their versions, as seen by the first endpoint that answers"
+            "List the members and their versions, as seen by the first endpoint that responds"
                 + "\n\nExample: tkv ctl cluster show --endpoint 127.0.0.1:2380"
         );
         command.SetAction((parsed, cancellation) => RunAsync(common, parsed, async (client, output) =>
@@ -54,7 +54,7 @@ internal static class ClusterCommand
                     var watch = Stopwatch.StartNew();
                     while (true)
                     {
-                        var (state, why) = await TryGetNodesAsync(client, cancellation);
+                        var (state, reason) = await TryGetNodesAsync(client, cancellation);
                         if (state?.Self.Status == "Up")
                         {
                             Print(state, output);
@@ -64,7 +64,7 @@ internal static class ClusterCommand
                         if (watch.Elapsed > common.Timeout(parsed))
                             throw new CommandException(
                                 ExitCode.Failed,
-                                $"{why}: check that it runs, and its PD nodes, "
+                                $"{reason}: check that it runs, and its PD nodes, "
                                     + "too (all of them for the cluster's first start, else a majority)"
                             );
                         await Task.Delay(_pollInterval, cancellation);
@@ -76,7 +76,7 @@ internal static class ClusterCommand
     /// <returns>
     /// The nodes, or the reason why the asked node is not Up. A node accepts no connections until it is ready.
     /// </returns>
-    private static async Task<(ClusterStateResponse? State, string Why)> TryGetNodesAsync(
+    private static async Task<(ClusterStateResponse? State, string Reason)> TryGetNodesAsync(
         AdminApi client,
         CancellationToken cancellation
     )
@@ -84,7 +84,7 @@ internal static class ClusterCommand
         try
         {
             var state = await client.Nodes.ListAsync(cancellation);
-            return (state, $"{state.Self.Address} is {Standing(state)}");
+            return (state, $"{state.Self.Address} is {DescribeStatus(state)}");
         }
         catch (ConnectionFailedException e)
         {
@@ -107,7 +107,7 @@ internal static class ClusterCommand
         command.SetAction((parsed, cancellation) => RunAsync(common, parsed, async (client, output) =>
                 {
                     var address = await FindAsync(client, parsed.GetRequiredValue(node), cancellation);
-                    var reasons = await client.Nodes.WhyUnsafeToStopAsync(address, cancellation);
+                    var reasons = await client.Nodes.CheckSafeToStopAsync(address, cancellation);
                     if (output.Json)
                         output.JsonLine(json => ClusterJson.WriteSafeToStop(json, reasons));
                     else
@@ -124,7 +124,7 @@ internal static class ClusterCommand
         Change(
             common,
             "leave",
-            "Stop a node remotely\n\nIt hands its leaders to other nodes, leaves the cluster and exits.",
+            "Stop a node remotely\n\nIt transfers its leaders to other nodes, leaves the cluster and exits.",
             "is leaving the cluster: its process exits after other nodes have taken over its leaders",
             (client, node, cancellation) => client.Nodes.LeaveAsync(node, cancellation)
         );
@@ -133,7 +133,7 @@ internal static class ClusterCommand
         Change(
             common,
             "down",
-            "Remove a node that no longer answers\n\nIf it is still running, it restarts and joins again.",
+            "Remove a node that no longer responds\n\nIf it is still running, it restarts and joins again.",
             "is marked as down",
             (client, node, cancellation) => client.Nodes.DownAsync(node, cancellation)
         );
@@ -251,10 +251,10 @@ internal static class ClusterCommand
         if (state.Versions is { } versions)
             output.Line(Describe(versions));
         if (!state.Members.Any(m => m.Address == state.Self.Address))
-            output.Message($"the node that answered, {state.Self.Address}, is {Standing(state)}");
+            output.Message($"the node that responded, {state.Self.Address}, is {DescribeStatus(state)}");
     }
 
-    private static string Standing(ClusterStateResponse state) =>
+    private static string DescribeStatus(ClusterStateResponse state) =>
         state.Members.Any(m => m.Address == state.Self.Address) ? state.Self.Status : "not a member";
 
     private static async Task<int> RunAsync(

@@ -24,12 +24,13 @@ internal static class CompactCommand
         };
         var command = new Command(
             "compact",
-            "Return the disk space of deleted, overwritten and expired data\n\n"
+            "Reclaim the disk space of deleted, overwritten and expired data\n\n"
                 + "It rewrites all files of one store after the other.\n\n"
-                + "Stores return most of that space by themselves within a minute or two. This command returns all "
+                + "Stores reclaim most of that space automatically within a minute or two. This command reclaims all "
                 + "of it now.\n"
-                + "A store serves meanwhile, but more slowly. If the command is interrupted, the current store goes "
-                + "on.\n\n"
+                + "A store keeps serving, but more slowly. If the command is interrupted, "
+                + "the current store continues.\n\n"
+                + ""
                 + "Example: tkv ctl compact 4"
         )
         {

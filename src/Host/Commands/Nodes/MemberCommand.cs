@@ -221,8 +221,8 @@ internal static class MemberCommand
                 $"member {m.Id} waits until the node at {m.Address} takes it, which needs the role pd"
             ),
             { Role: Role.Waiting } m => Text($"member {m.Id} is about to become a learner"),
-            { Role: Role.Learner, Removed: false, Answers: false } m => Text(
-                $"member {m.Id} is a learner and does not answer"
+            { Role: Role.Learner, Removed: false, Responds: false } m => Text(
+                $"member {m.Id} is a learner and does not respond"
             ),
             { Role: Role.Learner, Removed: false } m => Text($"member {m.Id} is a learner and is catching up"),
             { Removed: true } m => Text($"member {m.Id} is about to be removed"),
@@ -244,14 +244,14 @@ internal static class MemberCommand
         else
         {
             output.Table(
-                ["member", "address", "role", "answers", "entries behind", "replaces"],
+                ["member", "address", "role", "responds", "entries behind", "replaces"],
                 shown.Select(m =>
                     new[]
                     {
                         Text($"{m.Id}"),
                         m.Address,
                         RoleOf(m),
-                        m.Answers ? "yes" : "no",
+                        m.Responds ? "yes" : "no",
                         Text($"{m.Behind}"),
                         m.Replaces == 0 ? "" : Text($"{m.Replaces}"),
                     }
@@ -270,7 +270,7 @@ internal static class MemberCommand
             json.WriteString("address", member.Address);
             json.WriteString("role", member.Role.ToString().ToLowerInvariant());
             json.WriteBoolean("leader", member.Leads);
-            json.WriteBoolean("answers", member.Answers);
+            json.WriteBoolean("responds", member.Responds);
             json.WriteNumber("behind", member.Behind);
             json.WriteBoolean("leaving", member.Removed);
             json.WriteBoolean("known", member.Known);

@@ -20,7 +20,7 @@ internal sealed class SiteCommand(CommonOptions common)
 
     private readonly Option<bool> _noWait = new("--no-wait")
     {
-        Description = "Return at once; PD moves everything in the background",
+        Description = "Return immediately; PD moves everything in the background",
     };
 
     public Command Create() =>
@@ -186,10 +186,10 @@ internal sealed class SiteCommand(CommonOptions common)
     )
     {
         var report = await tikv.Admin.Monitoring.GetReportAsync(new NodeReportRequest(), cancellation);
-        if (report.Nodes.Any(node => node.Site == plan.Primary) && CountAnswering(report, plan.Primary) == 0)
+        if (report.Nodes.Any(node => node.Site == plan.Primary) && CountResponding(report, plan.Primary) == 0)
             throw new CommandException(
                 ExitCode.Failed,
-                $"site {plan.Primary} can't be the primary one: none of its stores answers"
+                $"site {plan.Primary} can't be the primary one: none of its stores responds"
             );
         await tikv.Admin.Sites.SetAsync(plan, cancellation);
         output.Message($"stored the plan of {Owner(plan.Keyspace)}");
@@ -210,7 +210,7 @@ internal sealed class SiteCommand(CommonOptions common)
     }
 
     /// <summary>Counts by the nodes' responses, because PD takes longer to notice a failure.</summary>
-    private static int CountAnswering(ClusterReport report, string site) =>
+    private static int CountResponding(ClusterReport report, string site) =>
         report.Nodes.Count(node => node is { StoreId: not 0, Error: "" } && node.Site == site);
 
     private static string Owner(string? keyspace) => keyspace is null ? "the cluster" : $"keyspace {keyspace}";
@@ -228,7 +228,7 @@ internal sealed class SiteCommand(CommonOptions common)
             .Where(s => s.Store.State != Protocol.Metapb.StoreState.Tombstone)
             .GroupBy(
                 s => Sites.Of(s.Store.Labels),
-                (name, stores) => new Site(name, [.. stores], CountAnswering(report, name))
+                (name, stores) => new Site(name, [.. stores], CountResponding(report, name))
             )
             .OrderBy(site => site.Name, StringComparer.Ordinal)
             .ToList();
@@ -270,7 +270,7 @@ internal sealed class SiteCommand(CommonOptions common)
                     {
                         Owner(plan.Keyspace),
                         plan.Primary,
-                        $"survive {Names.Of(plan.Survives)} loss",
+                        $"survive {EnumNames.Of(plan.Survives)} loss",
                         string.Join(
                             ',',
                             plan.Sites.Where(site => plan.VotersIn(site) > 0)
@@ -327,7 +327,7 @@ internal sealed class SiteCommand(CommonOptions common)
             json.WriteStartObject();
             json.WriteString("keyspace", plan.Keyspace);
             json.WriteString("primary", plan.Primary);
-            json.WriteString("survive", Names.Of(plan.Survives));
+            json.WriteString("survive", EnumNames.Of(plan.Survives));
             json.WriteStartObject("voters");
             foreach (var site in plan.Sites)
                 json.WriteNumber(site, plan.VotersIn(site));

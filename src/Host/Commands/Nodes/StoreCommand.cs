@@ -80,7 +80,7 @@ internal static class StoreCommand
         var force = new Option<bool>("--force")
         {
             Description =
-                "Declare the store destroyed for good, so that a new store can use its address at once; "
+                "Declare the store permanently destroyed, so that a new store can use its address immediately; "
                 + "refused while the store is alive",
         };
         var command = new Command(
@@ -166,8 +166,8 @@ internal static class StoreCommand
 
     private static Command Limit(CommonOptions common)
     {
-        var limit = new Argument<string>("REPLICAS") { Description = "Number of replicas a minute" };
-        return Change(common, "limit", "Set how many replicas a store may get in a minute", "4 15", [limit], parsed =>
+        var limit = new Argument<string>("REPLICAS") { Description = "Number of replicas per minute" };
+        return Change(common, "limit", "Set how many replicas a store may get per minute", "4 15", [limit], parsed =>
             [("limit", parsed.GetRequiredValue(limit))]
         );
     }
@@ -275,7 +275,7 @@ internal static class StoreCommand
                 $"weights   {policy.LeaderWeight} for leaders, {policy.RegionWeight} for regions"
             )
         );
-        output.Line(string.Create(CultureInfo.InvariantCulture, $"limit     {policy.Limit} new replicas a minute"));
+        output.Line(string.Create(CultureInfo.InvariantCulture, $"limit     {policy.Limit} new replicas per minute"));
         if (store.Condition == StoreCondition.Removing && store.RemainingMillis > 0)
             output.Line($"removed   in about {Duration(TimeSpan.FromMilliseconds(store.RemainingMillis))}");
         if (store.Damage.Length > 0)

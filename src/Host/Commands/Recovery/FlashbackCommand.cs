@@ -27,7 +27,7 @@ internal static class FlashbackCommand
         };
         var to = new Option<string>("--to")
         {
-            Description = $"Time to go back to: {PastTimes.Forms}",
+            Description = $"Time to go back to: {PastTimeParser.Forms}",
             HelpName = "TIME",
             Required = true,
         };
@@ -56,7 +56,7 @@ internal static class FlashbackCommand
                             ExitCode.BadUsage,
                             "give either START and END, neither of them empty, or --all"
                         );
-                    var timestamp = await PastTimes.ParseAsync(
+                    var timestamp = await PastTimeParser.ParseAsync(
                         to.Name,
                         parsed.GetRequiredValue(to),
                         client,

@@ -13,7 +13,7 @@ namespace TiKvActors.Host.Commands.Recovery;
 internal static class ResetPdCommand
 {
     private const string Description = """
-        Make a stopped node the only PD node, after most PD nodes were lost for good
+        Make a stopped node the only PD node, after most PD nodes were permanently lost
 
         Works on the node's data directory, without a cluster. Run it on one node only: a PD node if one is left, else any store.
         Ids and timestamps move ahead of all that were issued. The other PD members can never return.
@@ -138,7 +138,7 @@ internal static class ResetPdCommand
 
     private static string Describe(PdReset reset) =>
         reset.HasState
-            ? $"member {Text([reset.Member])} goes on without "
+            ? $"member {Text([reset.Member])} continues without "
                 + $"{(reset.Others.Count == 0 ? "other members" : Text(reset.Others))}. "
                 + "PD's last changes, such as new keyspaces or settings, may be lost"
             : $"this node has no copy of PD's state. It becomes member {Text([reset.Member])} in place of "

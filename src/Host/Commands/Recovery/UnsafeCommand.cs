@@ -30,13 +30,13 @@ internal static class UnsafeCommand
     {
         var ids = new Argument<ulong[]>("STORE_ID")
         {
-            Description = "Ids of the stores that are destroyed for good, as 'tkv ctl store list' shows them",
+            Description = "Ids of the stores that are permanently destroyed, as 'tkv ctl store list' shows them",
             Arity = ArgumentArity.OneOrMore,
         };
         var command = new Command(
             "recover",
             "Recover regions that lost the majority of their replicas with destroyed stores\n\n"
-                + "The remaining replicas go on alone, even learners. "
+                + "The remaining replicas continue alone, even learners. "
                 + "Writes that only the destroyed stores had are lost.\n"
                 + "The command shows what it would do and asks first. It can be interrupted and repeated.\n"
                 + "It fails if it makes no progress for the time of --timeout.\n\n"
@@ -56,7 +56,7 @@ internal static class UnsafeCommand
                         cancellation
                     );
                     await recovery.RunAsync(
-                        question => ConfirmAsync(parsed, output, question, cancellation),
+                        request => ConfirmAsync(parsed, output, request, cancellation),
                         bytes => keys.Format(parsed, bytes)
                     );
                 }));
@@ -66,7 +66,7 @@ internal static class UnsafeCommand
     private static async Task ConfirmAsync(
         ParseResult parsed,
         Output output,
-        string question,
+        string request,
         CancellationToken cancellation
     )
     {
@@ -78,7 +78,7 @@ internal static class UnsafeCommand
                 ExitCode.BadUsage,
                 "not confirmed: nothing was changed. Without a terminal the command cannot ask, so add --yes"
             );
-        await Console.Error.WriteAsync($"{question} Type yes to go on: ");
+        await Console.Error.WriteAsync($"{request} Type yes to continue: ");
         if ((await Console.In.NextLineAsync(cancellation))?.Trim() != "yes")
             throw new CommandException(ExitCode.Failed, "not confirmed: this step was not begun");
     }
@@ -96,7 +96,7 @@ internal static class UnsafeCommand
 
         public async Task RunAsync(Func<string, Task> confirm, RegionPrinter.KeyFormat format)
         {
-            var stores = $"{Words.Plural(storeIds.Length, "store")} {string.Join(", ", storeIds)}";
+            var stores = $"{EnglishText.Plural(storeIds.Length, "store")} {string.Join(", ", storeIds)}";
             var found = await UntilAsync(isConfirmed: false, fills: false, now => now.WaitsForStores.Count == 0);
             Show(found, format);
             if (found.Regions.Count + found.LostRanges.Count == 0)
@@ -107,7 +107,7 @@ internal static class UnsafeCommand
                 );
                 End([], format);
                 output.Message(
-                    "no region lacks a majority. To give up a destroyed store, use tkv ctl store remove ID --force"
+                    "no region lacks a majority. To remove a destroyed store, use tkv ctl store remove ID --force"
                 );
                 return;
             }
@@ -124,7 +124,7 @@ internal static class UnsafeCommand
                 if (lost.Count != told)
                     Show(found, format);
                 await confirm(
-                    $"{Words.Count(lost.Count, "empty region")} will be created for the keys without any replica."
+                    $"{EnglishText.Count(lost.Count, "empty region")} will be created for the keys without any replica."
                 );
                 await UntilAsync(isConfirmed: true, fills: true, now =>
                     now is { WaitsForStores.Count: 0, Regions.Count: 0, WithoutLeader: 0, LostRanges.Count: 0 }
@@ -138,7 +138,7 @@ internal static class UnsafeCommand
         private async Task<RegionRecovery> UntilAsync(bool isConfirmed, bool fills, Func<RegionRecovery, bool> isDone)
         {
             var told = "";
-            var progress = new StallWatch(timeout, TimeProvider.System);
+            var progress = new StallDetector(timeout, TimeProvider.System);
             while (true)
             {
                 var now = await admin.Regions.RecoverAsync(storeIds, isConfirmed, fills, cancellation);
@@ -164,7 +164,7 @@ internal static class UnsafeCommand
                 )
                     throw new CommandException(
                         ExitCode.Failed,
-                        $"no progress for {timeout.TotalSeconds:0} s: {told}. Repeat the command to go on"
+                        $"no progress for {timeout.TotalSeconds:0} s: {told}. Repeat the command to continue"
                     );
                 await Task.Delay(_pollInterval, cancellation);
             }
@@ -173,17 +173,17 @@ internal static class UnsafeCommand
         private static string Describe(RegionRecovery now, bool fills) =>
             now.WaitsForStores.Count > 0
                 ? $"waiting for the regions of store {string.Join(", ", now.WaitsForStores)}"
-                : $"{Words.Count(now.Regions.Count, "region")} without a majority, "
+                : $"{EnglishText.Count(now.Regions.Count, "region")} without a majority, "
                     + $"{now.WithoutLeader} more without a leader"
-                    + (fills ? $", {Words.Count(now.LostRanges.Count, "empty region")} to create" : "");
+                    + (fills ? $", {EnglishText.Count(now.LostRanges.Count, "empty region")} to create" : "");
 
         private void Show(RegionRecovery found, RegionPrinter.KeyFormat format)
         {
             if (found.Regions.Count > 0)
             {
                 output.Message(
-                    $"{Words.Count(found.Regions.Count, "region")} lost the majority of the replicas, "
-                        + "and can go on without them. The last writes may be lost:"
+                    $"{EnglishText.Count(found.Regions.Count, "region")} lost the majority of the replicas, "
+                        + "and can continue without them. The last writes may be lost:"
                 );
                 Show(found.Regions, format);
                 ShowLoss(found);
@@ -192,7 +192,7 @@ internal static class UnsafeCommand
             if (found.LostRanges.Count > 0)
             {
                 output.Message(
-                    $"{Words.Count(found.LostRanges.Count, "key range")} without any replica. The data is lost. "
+                    $"{EnglishText.Count(found.LostRanges.Count, "key range")} without any replica. The data is lost. "
                         + "The keys can't be used until they have new regions:"
                 );
                 Show(found.LostRanges, format);
@@ -208,7 +208,8 @@ internal static class UnsafeCommand
             );
             if (inherited > 0)
                 output.Message(
-                    $"A learner's copy takes over in {Words.Count(inherited, "region")}, because no voter is left."
+                    $"A learner's copy takes over in {EnglishText.Count(inherited, "region")}, "
+                        + "because no voter is left."
                 );
             output.Message(
                 "Writes are lost from about a second before the remaining replicas last heard from their leader's "
@@ -231,8 +232,8 @@ internal static class UnsafeCommand
                 Json(lost, format);
             else
                 output.Line(
-                    $"all regions have leaders: {Words.Count(_recovered.Count, "region")} recovered, "
-                        + $"{Words.Count(lost.Count, "empty region")} created"
+                    $"all regions have leaders: {EnglishText.Count(_recovered.Count, "region")} recovered, "
+                        + $"{EnglishText.Count(lost.Count, "empty region")} created"
                 );
         }
 

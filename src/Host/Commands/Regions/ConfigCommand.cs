@@ -24,7 +24,7 @@ internal static class ConfigCommand
         var wait = new Option<bool>("--wait") { Description = "Then wait until every region has all its replicas" };
         var set = new Command(
             "set",
-            "Change a setting at once; PD remembers it\n\nExample: tkv ctl config set region-schedule-limit 8\n"
+            "Change a setting immediately; PD remembers it\n\nExample: tkv ctl config set region-schedule-limit 8\n"
                 + "Example: tkv ctl config set max-replicas 5 --wait"
         )
         {
@@ -86,7 +86,7 @@ internal static class ConfigCommand
     )
     {
         var told = "";
-        var progress = new StallWatch(timeout, TimeProvider.System);
+        var progress = new StallDetector(timeout, TimeProvider.System);
         while (true)
         {
             var now = await admin.Stores.GetReplicationAsync(cancellation);

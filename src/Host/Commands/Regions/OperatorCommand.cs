@@ -66,7 +66,7 @@ internal static class OperatorCommand
                                 Text(o.RegionId),
                                 o.Kind,
                                 Goal(o),
-                                Names.Of(o.Status),
+                                EnumNames.Of(o.Status),
                                 Seconds(o.RunningMillis),
                                 o.Detail.Length > 0 ? o.Detail : o.Reason,
                             }
@@ -122,7 +122,7 @@ internal static class OperatorCommand
                 json.WriteNumber("leaderStore", one.LeaderStoreId);
             if (one.MergeIntoRegionId != 0)
                 json.WriteNumber("mergeInto", one.MergeIntoRegionId);
-            json.WriteString("status", Names.Of(one.Status));
+            json.WriteString("status", EnumNames.Of(one.Status));
             json.WriteNumber("runningMs", one.RunningMillis);
             if (one.Status != OperatorStatus.Running)
                 json.WriteNumber("endedMs", one.EndedMillis);

@@ -78,7 +78,7 @@ internal sealed class PlacementCommand(CommonOptions common, KeyNotation keys)
         role.AcceptOnlyFromAmong([.. PlacementRule.RoleNames]);
         var index = new Option<int>("--index")
         {
-            Description = "Place of the rule in its group (default: 0)",
+            Description = "Position of the rule in its group (default: 0)",
             HelpName = "N",
         };
         var overrides = new Option<bool>("--override")
@@ -121,7 +121,7 @@ internal sealed class PlacementCommand(CommonOptions common, KeyNotation keys)
         };
         var command = new Command(
             "set",
-            "Say how many replicas a key range has, and on which stores; PD moves them at once\n\n"
+            "Set how many replicas a key range has, and on which stores; PD moves them immediately\n\n"
                 + "Of the rules without a group, the one with the narrowest range counts, "
                 + "for voters and for learners separately.\n"
                 + "Rules with a group add up, as in TiKV's PD. The default rule is in the group pd. "
@@ -232,7 +232,7 @@ internal sealed class PlacementCommand(CommonOptions common, KeyNotation keys)
         };
 
     private static string Replicas(PlacementRuleStatus status) =>
-        Words.Count(status.Replicas, status.Rule.RoleName)
+        EnglishText.Count(status.Replicas, status.Rule.RoleName)
         + (status.Rule.IsolationLevel is { Length: > 0 } level ? $", one per {level}" : "");
 
     private static void Json(Output output, PlacementRuleInfo info, RegionPrinter.KeyFormat format) =>
@@ -245,7 +245,7 @@ internal sealed class PlacementCommand(CommonOptions common, KeyNotation keys)
             if (info.Range.Keyspace is { } keyspace)
             {
                 json.WriteNumber("keyspace", keyspace.Id.Value);
-                json.WriteString("keys", Names.Of(keyspace.Keys));
+                json.WriteString("keys", EnumNames.Of(keyspace.Keys));
             }
 
             json.WriteString("start", format(info.Range.StartKey));
@@ -262,7 +262,7 @@ internal sealed class PlacementCommand(CommonOptions common, KeyNotation keys)
             {
                 json.WriteStartObject();
                 json.WriteString("key", constraint.Key);
-                json.WriteString("op", Names.Of(constraint.Operator));
+                json.WriteString("op", EnumNames.Of(constraint.Operator));
                 json.WriteStartArray("values");
                 foreach (var value in constraint.Values)
                     json.WriteStringValue(value);

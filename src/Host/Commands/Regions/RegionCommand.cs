@@ -19,7 +19,7 @@ internal sealed class RegionCommand(CommonOptions common, KeyNotation keys)
             List(),
             Show(),
             Check(),
-            Why(),
+            Explain(),
             Split(),
             Merge(),
             TransferLeader(),
@@ -42,7 +42,7 @@ internal sealed class RegionCommand(CommonOptions common, KeyNotation keys)
             HelpName = "NAME",
         };
         problem.AcceptOnlyFromAmong([
-            .. Enum.GetValues<RegionProblem>().Where(p => p != RegionProblem.NoProblem).Select(Names.Of),
+            .. Enum.GetValues<RegionProblem>().Where(p => p != RegionProblem.NoProblem).Select(EnumNames.Of),
         ]);
         var sort = new Option<string>("--sort")
         {
@@ -50,7 +50,7 @@ internal sealed class RegionCommand(CommonOptions common, KeyNotation keys)
             DefaultValueFactory = _ => "key",
         };
         sort.AcceptOnlyFromAmong("key", "size", "keys", "writes", "reads");
-        var limit = Numbers.Option("--limit", "Maximum number of regions", 1000, 1, 10_000);
+        var limit = NumberOptions.Option("--limit", "Maximum number of regions", 1000, 1, 10_000);
         var command = new Command(
             "list",
             "List the regions with their sizes and loads\n\nExample: tkv ctl region list --sort writes --limit 10"
@@ -67,8 +67,8 @@ internal sealed class RegionCommand(CommonOptions common, KeyNotation keys)
                         new RegionFilter
                         {
                             StoreId = parsed.GetValue(store),
-                            Problem = Names.Parse<RegionProblem>(parsed.GetValue(problem)),
-                            Order = Names.Parse<RegionOrder>($"by-{parsed.GetValue(sort)}"),
+                            Problem = EnumNames.Parse<RegionProblem>(parsed.GetValue(problem)),
+                            Order = EnumNames.Parse<RegionOrder>($"by-{parsed.GetValue(sort)}"),
                             Limit = parsed.GetValue(limit),
                         },
                         cancellation
@@ -107,7 +107,7 @@ internal sealed class RegionCommand(CommonOptions common, KeyNotation keys)
             "check",
             "Count the regions that have a problem\n\n"
                 + "The exit status is 1 if there are any.\n\n"
-                + "PD repairs most problems by itself. 'tkv ctl region why ID' says what it waits for.\n"
+                + "PD repairs most problems automatically. 'tkv ctl region why ID' says what it waits for.\n"
                 + "Replicas that differ (inconsistent-peer) wait for your choice: see 'tkv ctl region verify'.\n\n"
                 + "Example: tkv ctl region check"
         );
@@ -134,7 +134,7 @@ internal sealed class RegionCommand(CommonOptions common, KeyNotation keys)
             output.Table(
                 ["problem", "regions", "examples"],
                 found.Problems.Select(p =>
-                    new[] { Names.Of(p.Problem), Text(p.Regions), string.Join(", ", p.SampleRegionIds) }
+                    new[] { EnumNames.Of(p.Problem), Text(p.Regions), string.Join(", ", p.SampleRegionIds) }
                 )
             );
         }
@@ -144,7 +144,7 @@ internal sealed class RegionCommand(CommonOptions common, KeyNotation keys)
         output.Line(
             found.Problems.Count == 0
                 ? $"{Text(found.Regions)} regions, no problems"
-                : $"{Text(found.Regions)} regions in all"
+                : $"{Text(found.Regions)} regions in total"
         );
     }
 
@@ -158,7 +158,7 @@ internal sealed class RegionCommand(CommonOptions common, KeyNotation keys)
             foreach (var problem in found.Problems)
             {
                 json.WriteStartObject();
-                json.WriteString("problem", Names.Of(problem.Problem));
+                json.WriteString("problem", EnumNames.Of(problem.Problem));
                 json.WriteNumber("regions", problem.Regions);
                 json.WriteStartArray("examples");
                 foreach (var id in problem.SampleRegionIds)
@@ -171,12 +171,12 @@ internal sealed class RegionCommand(CommonOptions common, KeyNotation keys)
             json.WriteEndObject();
         });
 
-    private Command Why()
+    private Command Explain()
     {
         var id = Id();
         var command = new Command(
             "why",
-            "Explain a region's place, and what prevents a move or a merge\n\n"
+            "Explain a region's placement, and what prevents a move or a merge\n\n"
                 + "The exit status is 3 if it does not exist.\n\n"
                 + "Example: tkv ctl region why 4"
         )
@@ -204,13 +204,13 @@ internal sealed class RegionCommand(CommonOptions common, KeyNotation keys)
                         if (finding.Candidates.Count == 0)
                             continue;
                         output.Table(
-                            ["  store", "score", "obstacle"],
+                            ["  store", "score", "blocker"],
                             finding.Candidates.Select(c =>
                                 new[]
                                 {
                                     $"  {Text(c.StoreId)}",
                                     c.Score.ToString("0.##", CultureInfo.InvariantCulture),
-                                    c.Obstacle.Length == 0 ? "-" : c.Obstacle,
+                                    c.Blocker.Length == 0 ? "-" : c.Blocker,
                                 }
                             )
                         );
@@ -236,8 +236,8 @@ internal sealed class RegionCommand(CommonOptions common, KeyNotation keys)
                     json.WriteStartObject();
                     json.WriteNumber("store", candidate.StoreId);
                     json.WriteNumber("score", candidate.Score);
-                    if (candidate.Obstacle.Length > 0)
-                        json.WriteString("obstacle", candidate.Obstacle);
+                    if (candidate.Blocker.Length > 0)
+                        json.WriteString("blocker", candidate.Blocker);
                     json.WriteEndObject();
                 }
 
@@ -289,7 +289,7 @@ internal sealed class RegionCommand(CommonOptions common, KeyNotation keys)
     private Command Merge() =>
         StartOperator(
             "merge",
-            "Merge a region into an adjacent one\n\nPD merges small regions by itself.\n\n"
+            "Merge a region into an adjacent one\n\nPD merges small regions automatically.\n\n"
                 + "Example: tkv ctl region merge 4 8",
             [Id(), new("INTO") { Description = "Id of the adjacent region that takes over the keys" }],
             (scheduling, ids, cancellation) => scheduling.MergeRegionAsync(ids[0], ids[1], cancellation)
@@ -298,7 +298,7 @@ internal sealed class RegionCommand(CommonOptions common, KeyNotation keys)
     private Command TransferLeader() =>
         StartOperator(
             "transfer-leader",
-            "Let another store lead a region\n\nExample: tkv ctl region transfer-leader 4 2",
+            "Transfer a region's leadership to another store\n\nExample: tkv ctl region transfer-leader 4 2",
             [Id(), new("STORE") { Description = "Id of the new leader's store, which must have a replica" }],
             (scheduling, ids, cancellation) => scheduling.TransferLeaderAsync(ids[0], ids[1], cancellation)
         );
@@ -318,7 +318,8 @@ internal sealed class RegionCommand(CommonOptions common, KeyNotation keys)
     private Command Scatter() =>
         StartOperator(
             "scatter",
-            "Move the replicas and the leader of a region to stores that have few\n\nExample: tkv ctl region scatter 4",
+            "Move the replicas and the leader of a region to stores with few regions\n\n"
+                + "Example: tkv ctl region scatter 4",
             [Id()],
             (scheduling, ids, cancellation) => scheduling.ScatterRegionAsync(ids[0], cancellation)
         );

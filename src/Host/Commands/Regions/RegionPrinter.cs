@@ -121,7 +121,7 @@ internal static class RegionPrinter
             json.WriteNumber("readsPerSecond", PerSecond(region, s => s.ReadRequests));
             json.WriteStartArray("problems");
             foreach (var problem in status.Problems)
-                json.WriteStringValue(Names.Of(problem));
+                json.WriteStringValue(EnumNames.Of(problem));
             json.WriteEndArray();
         }
 
@@ -135,7 +135,7 @@ internal static class RegionPrinter
         region.Status?.Statistics is { Millis: > 0 } load ? count(load) * 1000.0 / load.Millis : 0;
 
     private static string Problems(RegionInfo region) =>
-        region.Status is { Problems.Count: > 0 } status ? string.Join(", ", status.Problems.Select(Names.Of)) : "-";
+        region.Status is { Problems.Count: > 0 } status ? string.Join(", ", status.Problems.Select(EnumNames.Of)) : "-";
 
     public static string Keyspace(RegionInfo region) =>
         region.Keyspace is { } keyspace ? $"{keyspace.Id} {keyspace.Keys.ToString().ToLowerInvariant()}" : "-";

@@ -29,9 +29,9 @@ internal static class SchedulerCommand
         {
             List(common, keys),
             Change(common, keys, "add", "Start a scheduler", SchedulerChange.Add),
-            Change(common, keys, "remove", "Stop a scheduler for good", SchedulerChange.Remove),
-            Change(common, keys, "pause", "Stop a scheduler for a while", SchedulerChange.Pause, pause),
-            Change(common, keys, "resume", "End the pause of a scheduler", SchedulerChange.Resume),
+            Change(common, keys, "remove", "Stop a scheduler permanently", SchedulerChange.Remove),
+            Change(common, keys, "pause", "Pause a scheduler", SchedulerChange.Pause, pause),
+            Change(common, keys, "resume", "Resume a paused scheduler", SchedulerChange.Resume),
         };
     }
 

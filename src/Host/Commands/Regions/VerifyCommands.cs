@@ -160,12 +160,15 @@ internal static class VerifyCommands
             : await admin.Regions.VerifyAsync(id, cancellation);
 
     private static string Summary(List<Verdict> verdicts) =>
-        $"{Words.Count(verdicts.Count, "region")} verified: "
-        + string.Join(", ", verdicts.CountBy(v => v).OrderBy(c => c.Key).Select(c => $"{c.Value} {Names.Of(c.Key)}"));
+        $"{EnglishText.Count(verdicts.Count, "region")} verified: "
+        + string.Join(
+            ", ",
+            verdicts.CountBy(v => v).OrderBy(c => c.Key).Select(c => $"{c.Value} {EnumNames.Of(c.Key)}")
+        );
 
     private static void Print(Output output, RegionVerification result)
     {
-        output.Line($"region {Text(result.Region.Id)}: {Names.Of(result.Verdict)}");
+        output.Line($"region {Text(result.Region.Id)}: {EnumNames.Of(result.Verdict)}");
         output.Table(
             ["  store", "peer", "hash", "rows", "bytes", "problem"],
             result.Replicas.Select(r =>
@@ -186,7 +189,7 @@ internal static class VerifyCommands
         {
             json.WriteStartObject();
             json.WriteNumber("id", result.Region.Id);
-            json.WriteString("verdict", Names.Of(result.Verdict));
+            json.WriteString("verdict", EnumNames.Of(result.Verdict));
             json.WriteNumber("index", result.Index);
             json.WriteStartArray("replicas");
             foreach (var replica in result.Replicas)

@@ -15,7 +15,7 @@ internal static class CertCommand
     {
         var folder = new Option<string>("--dir")
         {
-            Description = "Folder of the authority and its certificates",
+            Description = "Directory of the CA and its certificates",
             HelpName = "DIR",
             DefaultValueFactory = _ => "certs",
             Recursive = true,
@@ -23,42 +23,34 @@ internal static class CertCommand
         var create = new Command(
             "create",
             """
-            Create an authority, or a certificate that it signs
+            Create a CA, or a certificate that it signs
 
             Example:
-              tkv cert create authority
+              tkv cert create ca
               tkv cert create node db1 --host db1.example.com --host 10.0.0.1
               tkv cert create user shop-app
             """
         )
         {
             folder,
-            Authority(folder),
+            Ca(folder),
             Node(folder),
             Issuing(folder, "user", "a user, which is named USER in grants", "shop-app", _ => []),
         };
-        return new Command("cert", "Create certificates for TLS\n\nExample: tkv cert create authority") { create };
+        return new Command("cert", "Create certificates for TLS\n\nExample: tkv cert create ca") { create };
     }
 
-    private static Command Authority(Option<string> folder)
+    private static Command Ca(Option<string> folder)
     {
         var validFor = ValidFor("3650d");
-        var command = new Command(
-            "authority",
-            "Create an authority: ca.pem, and its secret ca.key\n\nExample: tkv cert create authority"
-        )
+        var command = new Command("ca", "Create a CA: ca.pem, and its secret ca.key\n\nExample: tkv cert create ca")
         {
             validFor,
         };
         command.SetAction(parsed =>
         {
-            var certificates = new CertificateFolder(parsed.GetRequiredValue(folder));
-            Report(
-                parsed,
-                certificates,
-                CertificateFolder.Authority,
-                certificates.CreateAuthority(Read(parsed, validFor))
-            );
+            var certificates = new CertificateDirectory(parsed.GetRequiredValue(folder));
+            Report(parsed, certificates, CertificateDirectory.Ca, certificates.CreateCa(Read(parsed, validFor)));
         });
         return command;
     }
@@ -111,9 +103,9 @@ internal static class CertCommand
         };
         command.SetAction(parsed =>
         {
-            var certificates = new CertificateFolder(parsed.GetRequiredValue(folder));
+            var certificates = new CertificateDirectory(parsed.GetRequiredValue(folder));
             var given = parsed.GetRequiredValue(name);
-            if (certificates.Has(given) && given != CertificateFolder.Authority && !parsed.GetValue(renew))
+            if (certificates.Has(given) && given != CertificateDirectory.Ca && !parsed.GetValue(renew))
                 throw new CommandException(
                     ExitCode.Failed,
                     $"{certificates.CertificateFile(given)} exists: replace it with --renew"
@@ -139,7 +131,12 @@ internal static class CertCommand
             : throw new CommandException(ExitCode.BadUsage, $"{validFor.Name} must be from 1s to {_maxValidity.Days}d");
     }
 
-    private static void Report(ParseResult parsed, CertificateFolder certificates, string name, DateTimeOffset end) =>
+    private static void Report(
+        ParseResult parsed,
+        CertificateDirectory certificates,
+        string name,
+        DateTimeOffset end
+    ) =>
         parsed.InvocationConfiguration.Output.Write(
             string.Create(
                 CultureInfo.InvariantCulture,

@@ -118,7 +118,7 @@ internal static class PlaygroundCommand
                 result.GetValue(demo)
                 && (result.GetValue(noGrpc) || result.GetResult(api)?.Tokens is [{ Value: not "v2" }])
             )
-                result.AddError("--demo cannot be used with --no-grpc, or with another --api than v2");
+                result.AddError("--demo cannot be used with --no-grpc, or with an --api other than v2");
             if (
                 result.GetResult(tidb) != null
                 && (result.GetValue(noGrpc) || result.GetResult(api)?.Tokens is [{ Value: "v1ttl" }])
@@ -307,8 +307,7 @@ internal static class PlaygroundCommand
     private static Option<bool> NoGrpc() =>
         new("--no-grpc")
         {
-            Description =
-                "Do not open the ports for clients (PD from 2379, stores from 20160, status of stores from 20180)",
+            Description = "Do not open the client ports (PD from 2379, stores from 20160, status of stores from 20180)",
         };
 
     private static Option<int> PortOffset()

@@ -27,7 +27,7 @@ internal static class ServerCommand
     {
         Description =
             "After Ctrl-C or SIGTERM, keep serving for up to this time, such as 2m, "
-            + "until the cluster can spare the node (default: stop at once)",
+            + "until the node is safe to stop (default: stop immediately)",
         HelpName = "TIME",
     };
 
@@ -110,7 +110,7 @@ internal static class ServerCommand
         var noGrpc = new Option<bool>("--no-grpc")
         {
             Description =
-                "Do not open the ports for clients (PD 2379, store 20160, status of the store 20180; settings: "
+                "Do not open the client ports (PD 2379, store 20160, status of the store 20180; settings: "
                 + "tikv.grpc)",
         };
         var allowPlaintext = new Option<bool>("--allow-plaintext")
@@ -128,7 +128,7 @@ internal static class ServerCommand
         var probes = new Option<string?>("--probes")
         {
             Description =
-                "Further port without TLS, for Kubernetes and load balancers; "
+                "Additional port without TLS, for Kubernetes and load balancers; "
                 + "it has only the statuses of /alive and /ready (default: none)",
             HelpName = "HOST:PORT",
         };
@@ -158,24 +158,25 @@ internal static class ServerCommand
                 {
                     ConfigFiles = parsed.GetValue(config) is { Length: > 0 } files
                         ? [.. files.Select(f => f.FullName)]
-                        : Split(SystemText.Variable("TKV_CONFIG")),
+                        : Split(Utf8InputValidator.Variable("TKV_CONFIG")),
                     Settings = parsed.GetValue(set) ?? [],
                     LogFormat = parsed.GetValue(logFormat),
-                    Roles = parsed.GetValue(role) ?? SystemText.Variable("TKV_ROLE"),
-                    DataDirectory = parsed.GetValue(data)?.FullName ?? SystemText.Variable("TKV_DATA"),
-                    Site = parsed.GetValue(site) ?? SystemText.Variable("TKV_SITE"),
-                    ApiMode = parsed.GetValue(api) ?? SystemText.Variable("TKV_API"),
-                    Host = parsed.GetValue(host) ?? SystemText.Variable("TKV_HOST"),
-                    AdvertisedHost = parsed.GetValue(advertiseHost) ?? SystemText.Variable("TKV_ADVERTISE_HOST"),
-                    Port = parsed.GetValue(port) ?? PortOf(SystemText.Variable("TKV_PORT")),
+                    Roles = parsed.GetValue(role) ?? Utf8InputValidator.Variable("TKV_ROLE"),
+                    DataDirectory = parsed.GetValue(data)?.FullName ?? Utf8InputValidator.Variable("TKV_DATA"),
+                    Site = parsed.GetValue(site) ?? Utf8InputValidator.Variable("TKV_SITE"),
+                    ApiMode = parsed.GetValue(api) ?? Utf8InputValidator.Variable("TKV_API"),
+                    Host = parsed.GetValue(host) ?? Utf8InputValidator.Variable("TKV_HOST"),
+                    AdvertisedHost = parsed.GetValue(advertiseHost)
+                        ?? Utf8InputValidator.Variable("TKV_ADVERTISE_HOST"),
+                    Port = parsed.GetValue(port) ?? PortOf(Utf8InputValidator.Variable("TKV_PORT")),
                     PortOffset = parsed.GetValue(portOffset),
                     HasGrpc = !parsed.GetValue(noGrpc),
                     AllowsPlaintext = parsed.GetValue(allowPlaintext),
-                    Probes = AddressOf(parsed.GetValue(probes) ?? SystemText.Variable("TKV_PROBES")),
+                    Probes = AddressOf(parsed.GetValue(probes) ?? Utf8InputValidator.Variable("TKV_PROBES")),
                     StopWait = StopWaitOf(parsed),
                     Join = parsed.GetValue(join) is { Length: > 0 } nodes
                         ? [.. nodes.SelectMany(Split)]
-                        : Split(SystemText.Variable("TKV_JOIN") ?? SystemText.Variable("TKV_SEED")),
+                        : Split(Utf8InputValidator.Variable("TKV_JOIN") ?? Utf8InputValidator.Variable("TKV_SEED")),
                 };
                 var output = new Output(
                     parsed.InvocationConfiguration.Output,
@@ -204,7 +205,7 @@ internal static class ServerCommand
     {
         if (
             !parsed.CommandResult.Command.Options.Contains(_stopWait)
-            || (parsed.GetValue(_stopWait) ?? SystemText.Variable("TKV_STOP_WAIT")) is not { } text
+            || (parsed.GetValue(_stopWait) ?? Utf8InputValidator.Variable("TKV_STOP_WAIT")) is not { } text
         )
             return TimeSpan.Zero;
         var wait = DurationOption.Parse(_stopWait.Name, text);

@@ -9,7 +9,7 @@ internal sealed class SiteFlags
 {
     private readonly Option<string?> _sites = new("--sites")
     {
-        Description = "Imitate sites with these numbers of nodes; the first site is the primary one",
+        Description = "Simulate sites with these numbers of nodes; the first site is the primary one",
         HelpName = "a=2,b=2,c=1",
     };
 

@@ -26,14 +26,11 @@ internal sealed class AccessCommand(CommonOptions common)
             GrantCommand("grant", "Give a user a grant", (access, grant, cancellation) =>
                 access.GrantAsync(grant, cancellation)
             ),
-            GrantCommand("revoke", "Take a grant away, also from open connections", (access, grant, cancellation) =>
+            GrantCommand("revoke", "Revoke a grant, also for open connections", (access, grant, cancellation) =>
                 access.RevokeAsync(grant, cancellation)
             ),
             WithAction(
-                new Command("remove", "Take all grants of a user away\n\nExample: tkv ctl user remove shop-app")
-                {
-                    _user,
-                },
+                new Command("remove", "Revoke all grants of a user\n\nExample: tkv ctl user remove shop-app") { _user },
                 async (parsed, tikv, output, cancellation) =>
                 {
                     Warn(output, await tikv.Admin.Access.RemoveUserAsync(parsed.GetRequiredValue(_user), cancellation));
@@ -46,7 +43,7 @@ internal sealed class AccessCommand(CommonOptions common)
         new("access", "Turn access control on or off\n\nExample: tkv ctl access show")
         {
             WithAction(
-                new Command("show", "Say whether access control is on\n\nExample: tkv ctl access show"),
+                new Command("show", "Show whether access control is on\n\nExample: tkv ctl access show"),
                 async (_, tikv, output, cancellation) =>
                     PrintState(output, (await tikv.Admin.Access.GetAsync(cancellation)).IsEnabled)
             ),
@@ -71,7 +68,7 @@ internal sealed class AccessCommand(CommonOptions common)
         };
         var requests = new Option<string?>("--requests")
         {
-            Description = $"Requests that each store admits in a second, or '{Unlimited}'",
+            Description = $"Requests that each store admits per second, or '{Unlimited}'",
             HelpName = "N",
         };
         var size = new Option<string?>("--size")
@@ -216,7 +213,7 @@ internal sealed class AccessCommand(CommonOptions common)
     {
         if (unconfirmed.Count > 0)
             output.Alert(
-                $"warning: no answer from {string.Join(", ", unconfirmed)}. A node gets the change when it reaches PD"
+                $"warning: no response from {string.Join(", ", unconfirmed)}. A node gets the change when it reaches PD"
             );
     }
 

@@ -28,8 +28,9 @@ internal static class LockCommand
             "lock",
             "Show the oldest locks of transactions\n\n"
                 + "The primary key of a transaction records whether it was committed. "
-                + "Once the lock on the primary key has expired, clients resolve the transaction's other locks when "
-                + "they meet them, and stores do so in the background.\n\nExample: tkv ctl lock --limit 3"
+                + "Once the lock on the primary key has expired, "
+                + "clients resolve the transaction's other locks when they encounter them, "
+                + "and stores do so in the background.\n\nExample: tkv ctl lock --limit 3"
         )
         {
             limit,

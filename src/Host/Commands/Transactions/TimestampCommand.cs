@@ -16,7 +16,7 @@ internal static class TimestampCommand
         {
             Arity = ArgumentArity.ZeroOrOne,
             Description =
-                "Timestamp to explain, without asking PD how far it was ahead of the time of day (default: "
+                "Timestamp to explain, without asking PD how far it was ahead of wall-clock time (default: "
                 + "request a new one)",
         };
         given.Validators.Add(result =>

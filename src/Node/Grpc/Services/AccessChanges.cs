@@ -17,7 +17,7 @@ internal sealed class AccessChanges(NodeActors actors)
 
     public async Task<ChangeAccessResponse> MakeAsync(ChangeAccessRequest request, ServerCallContext context)
     {
-        var caller = Callers.Of(context.GetHttpContext());
+        var caller = CallerIdentification.Of(context.GetHttpContext());
         if (request.Enable && caller.Kind == CallerKind.Anonymous)
             throw RpcErrors.Of(
                 StatusCode.FailedPrecondition,
@@ -54,7 +54,10 @@ internal sealed class AccessChanges(NodeActors actors)
     /// <returns>Whether the node has confirmed the policy, or a newer one.</returns>
     private async Task<bool> TellAsync(string node, AccessPolicy policy)
     {
-        var keeper = node == actors.Node.Address ? actors.Local(AccessKeeper.Name) : actors.At(node, AccessKeeper.Name);
+        var keeper =
+            node == actors.Node.Address
+                ? actors.Local(AccessPolicyUpdater.Name)
+                : actors.At(node, AccessPolicyUpdater.Name);
         try
         {
             return (await keeper.Ask<AccessPolicy>(policy, _confirmationTimeout).ConfigureAwait(false)).Version

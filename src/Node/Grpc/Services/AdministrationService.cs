@@ -144,14 +144,20 @@ internal sealed class AdministrationService(NodeActors actors) : Administration.
         ServerCallContext context
     ) => actors.AskPdAsync<ListBackupSchedulesResponse>(request, context);
 
-    public override Task<FeedResponse> CreateFeed(CreateFeedRequest request, ServerCallContext context) =>
-        actors.AskPdAsync<FeedResponse>(request, context);
+    public override Task<LogBackupResponse> CreateLogBackup(
+        CreateLogBackupRequest request,
+        ServerCallContext context
+    ) => actors.AskPdAsync<LogBackupResponse>(request, context);
 
-    public override Task<FeedResponse> ChangeFeed(ChangeFeedRequest request, ServerCallContext context) =>
-        actors.AskPdAsync<FeedResponse>(request, context);
+    public override Task<LogBackupResponse> ChangeLogBackup(
+        ChangeLogBackupRequest request,
+        ServerCallContext context
+    ) => actors.AskPdAsync<LogBackupResponse>(request, context);
 
-    public override Task<ListFeedsResponse> ListFeeds(ListFeedsRequest request, ServerCallContext context) =>
-        actors.AskPdAsync<ListFeedsResponse>(request, context);
+    public override Task<ListLogBackupsResponse> ListLogBackups(
+        ListLogBackupsRequest request,
+        ServerCallContext context
+    ) => actors.AskPdAsync<ListLogBackupsResponse>(request, context);
 
     public override Task<GetAccessResponse> GetAccess(GetAccessRequest request, ServerCallContext context) =>
         actors.AskPdAsync<GetAccessResponse>(request, context);
@@ -168,8 +174,8 @@ internal sealed class AdministrationService(NodeActors actors) : Administration.
         AskStoreAsync<CompactStoreResponse>(request.StoreId, "space", request, context);
 
     public override Task<HeatMap> GetHeatMap(HeatMapRequest request, ServerCallContext context) =>
-        HeatGrid.WhyInvalid(request) is { } why
-            ? throw RpcErrors.Of(StatusCode.InvalidArgument, why)
+        HeatGrid.Validate(request) is { } reason
+            ? throw RpcErrors.Of(StatusCode.InvalidArgument, reason)
             : AskNodeAsync<HeatMap>("heat", request, context);
 
     public override Task<MetaMembersResponse> ChangeMembers(MetaMembersRequest request, ServerCallContext context) =>
@@ -181,7 +187,7 @@ internal sealed class AdministrationService(NodeActors actors) : Administration.
     ) => AskNodeAsync<ClusterStateResponse>("cluster", request, context);
 
     public override Task<ClusterReport> GetClusterReport(ClusterReportRequest request, ServerCallContext context) =>
-        _reporter.GatherAsync(request.Nodes ?? new NodeReportRequest(), CallTime.Of(context));
+        _reporter.GatherAsync(request.Nodes ?? new NodeReportRequest(), CallDeadline.Of(context));
 
     public override Task<ClusterChangeResponse> ChangeCluster(
         ClusterChangeRequest request,
@@ -196,7 +202,7 @@ internal sealed class AdministrationService(NodeActors actors) : Administration.
 
     /// <param name="name">The actor that responds, <c>/user/tikv/{name}</c>.</param>
     private Task<T> AskNodeAsync<T>(string name, Google.Protobuf.IMessage request, ServerCallContext context) =>
-        NodeActors.AskAsync<T>(actors.Local(name), request, CallTime.Of(context));
+        NodeActors.AskAsync<T>(actors.Local(name), request, CallDeadline.Of(context));
 
     /// <param name="storeId">0: this node's store.</param>
     /// <param name="name">The actor that answers on the store's node, <c>/user/tikv/{name}</c>.</param>
@@ -229,7 +235,7 @@ internal sealed class AdministrationService(NodeActors actors) : Administration.
         if (found.Store is not { } store)
             throw RpcErrors.Of(StatusCode.NotFound, found.Header.Error.Message);
         return await NodeActors
-            .AskAsync<T>(actors.At(store.Address, name), request, CallTime.Of(context))
+            .AskAsync<T>(actors.At(store.Address, name), request, CallDeadline.Of(context))
             .ConfigureAwait(false);
     }
 }

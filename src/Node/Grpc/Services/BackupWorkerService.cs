@@ -14,17 +14,17 @@ namespace TiKvActors.Node.Grpc.Services;
 /// Serves <c>tikvactors.BackupWorker</c>. It accepts the locations and keys that a backup schedule may have, and uses
 /// the node's own credentials.
 /// </summary>
-internal sealed class BackupWorkerService(NodeActors actors, Lazy<TikvClient> client, PieceAudit audit)
+internal sealed class BackupWorkerService(NodeActors actors, Lazy<TikvClient> client, BackupAccessAudit audit)
     : BackupWorker.BackupWorkerBase
 {
-    private readonly PieceMemory _memory = new(actors.Node.Settings.Budget.BackupBytes);
+    private readonly BackupMemoryQuota _memory = new(actors.Node.Settings.Budget.BackupBytes);
 
-    public override Task<WorkerOffer> ProbeLocation(LocationProbe request, ServerCallContext context) =>
+    public override Task<WorkerCapacity> ProbeLocation(LocationProbe request, ServerCallContext context) =>
         UseAsync(request.Backup, async (files, _) =>
         {
             await files.ReadRowsAsync(request.File.ToFile(), context.CancellationToken);
             var written = request.Writes ? await files.WriteProbeAsync(context.CancellationToken) : null;
-            return new WorkerOffer
+            return new WorkerCapacity
             {
                 Written = written?.ToMessage(),
                 Cores = Environment.ProcessorCount,
@@ -32,9 +32,9 @@ internal sealed class BackupWorkerService(NodeActors actors, Lazy<TikvClient> cl
             };
         });
 
-    public override async Task RunPiece(
-        IAsyncStreamReader<PieceOrder> requestStream,
-        IServerStreamWriter<PieceReport> responseStream,
+    public override async Task RunChunk(
+        IAsyncStreamReader<ChunkTask> requestStream,
+        IServerStreamWriter<ChunkProgress> responseStream,
         ServerCallContext context
     )
     {
@@ -45,23 +45,23 @@ internal sealed class BackupWorkerService(NodeActors actors, Lazy<TikvClient> cl
         // The job ends its stream first, so that its last write cannot fail.
         await requestStream.MoveNext(cancellation);
 
-        async Task<PieceReport> RunAsync(BackupFiles files, ulong storeId)
+        async Task<ChunkProgress> RunAsync(BackupFiles files, ulong storeId)
         {
-            audit.Record(Callers.Of(context.GetHttpContext()), order);
+            audit.Record(CallerIdentification.Of(context.GetHttpContext()), order);
             using var memory = await _memory.TakeAsync(order, KeepAliveAsync, cancellation);
             return await BulkClient.RunAsync(
                 client.Value,
                 cluster =>
-                    new PieceRunner(cluster, files, storeId, order, ReportAsync, TimeProvider.System).RunAsync(
+                    new BackupChunkRunner(cluster, files, storeId, order, ReportAsync, TimeProvider.System).RunAsync(
                         cancellation
                     ),
                 cancellation
             );
         }
 
-        Task KeepAliveAsync() => ReportAsync(new PieceReport(), cancellation);
+        Task KeepAliveAsync() => ReportAsync(new ChunkProgress(), cancellation);
 
-        async Task ReportAsync(PieceReport report, CancellationToken token)
+        async Task ReportAsync(ChunkProgress report, CancellationToken token)
         {
             await responseStream.WriteAsync(report, CancellationToken.None);
             await ReadAsync(token);
@@ -69,7 +69,7 @@ internal sealed class BackupWorkerService(NodeActors actors, Lazy<TikvClient> cl
             await Task.Yield();
         }
 
-        async Task<PieceOrder> ReadAsync(CancellationToken token)
+        async Task<ChunkTask> ReadAsync(CancellationToken token)
         {
             var hasOrder = await requestStream.MoveNext(token);
             return hasOrder ? requestStream.Current : throw RpcErrors.Of(StatusCode.Cancelled, "the job has ended");
@@ -80,7 +80,7 @@ internal sealed class BackupWorkerService(NodeActors actors, Lazy<TikvClient> cl
     private async Task<T> UseAsync<T>(BackupAddress? backup, Func<BackupFiles, ulong, Task<T>> use)
     {
         backup ??= new BackupAddress();
-        if (BackupValidation.WhyInvalid(backup) is { } invalid)
+        if (BackupValidation.Validate(backup) is { } invalid)
             throw RpcErrors.Of(StatusCode.InvalidArgument, invalid);
         if (actors.Node.Engines?.Ident is not { } store || store.ClusterId != backup.ClusterId)
             throw RpcErrors.Of(StatusCode.FailedPrecondition, $"this node has no store of cluster {backup.ClusterId}");

@@ -23,7 +23,7 @@ internal sealed class BatchStream
 
     private const string Stopped = "the store has stopped or is restarting";
 
-    private readonly Channel<(MeteredResponses Responses, int Bytes)> _answers = Channel.CreateUnbounded<(
+    private readonly Channel<(MeteredResponses Responses, int Bytes)> _responses = Channel.CreateUnbounded<(
         MeteredResponses,
         int
     )>(new UnboundedChannelOptions { SingleReader = true, SingleWriter = true });
@@ -56,8 +56,8 @@ internal sealed class BatchStream
     }
 
     /// <summary>
-    /// Releases a slot of <see cref="LargeMessages"/> when the batch's largest request is answered. Call it before the
-    /// batch is submitted.
+    /// Releases a slot of <see cref="LargeMessageLimiter"/> when the batch's largest request is answered. Call it
+    /// before the batch is submitted.
     /// </summary>
     public void EndWhenAnswered(BatchCommandsRequest batch, IDisposable turn)
     {
@@ -102,7 +102,7 @@ internal sealed class BatchStream
     /// </exception>
     public async Task TakeAllAsync(Func<BatchCommandsResponse, Task> send, CancellationToken cancellation)
     {
-        await foreach (var ((batch, reserved), bytes) in _answers.Reader.ReadAllAsync(cancellation))
+        await foreach (var ((batch, reserved), bytes) in _responses.Reader.ReadAllAsync(cancellation))
         {
             await send(batch);
             _memory.Release(reserved);
@@ -133,7 +133,7 @@ internal sealed class BatchStream
             responses = responses with { ReservedBytes = 0 };
         }
 
-        _answers.Writer.TryWrite((responses, bytes));
+        _responses.Writer.TryWrite((responses, bytes));
         Interlocked.Add(ref _unanswered, -responses.Batch.RequestIds.Count);
     }
 
@@ -174,6 +174,6 @@ internal sealed class BatchStream
 
         /// <summary>Completes the responses. This also runs when the actor system stops.</summary>
         protected override void PostStop() =>
-            stream._answers.Writer.TryComplete(IsDone ? null : RpcErrors.Unavailable(Stopped));
+            stream._responses.Writer.TryComplete(IsDone ? null : RpcErrors.Unavailable(Stopped));
     }
 }

@@ -17,7 +17,7 @@ internal sealed class ChangeDataService(NodeActors actors) : ChangeData.ChangeDa
         IServerStreamWriter<ChangeDataEvent> responseStream,
         ServerCallContext context
     ) =>
-        new Connection(actors.Feeds, StreamPermit.Of(context)).RunAsync(
+        new Connection(actors.Feeds, StreamAuthorization.Of(context)).RunAsync(
             requestStream,
             responseStream,
             context.CancellationToken
@@ -38,7 +38,7 @@ internal sealed class ChangeDataService(NodeActors actors) : ChangeData.ChangeDa
             : EventFeed(requestStream, responseStream, context);
     }
 
-    private sealed class Connection(IActorRef feeds, StreamPermit? permit) : IFeedClient
+    private sealed class Connection(IActorRef feeds, StreamAuthorization? permit) : IFeedClient
     {
         private const int MaxWaitingRequests = 64;
 
@@ -66,7 +66,7 @@ internal sealed class ChangeDataService(NodeActors actors) : ChangeData.ChangeDa
             feeds.Tell(new FeedMessage.Open(this));
             try
             {
-                await Duplex.RunAsync(
+                await DuplexStreaming.RunAsync(
                     cancellation,
                     token => ReadAsync(requests, token),
                     token => WriteAsync(responses, token)
@@ -101,8 +101,8 @@ internal sealed class ChangeDataService(NodeActors actors) : ChangeData.ChangeDa
             request is { WindowUpdate: null, Deregister: null, NotifyTxnStatus: null }
                 ? permit?.Require(rules =>
                     KeyspaceFinder.OfRegionKeys(request.StartKey, request.EndKey, rules.HasKeyspaces) is { } keyspace
-                        ? new Permission(Level.Read, keyspace)
-                        : new Permission(Level.Admin)
+                        ? new Permission(AccessLevel.Read, keyspace)
+                        : new Permission(AccessLevel.Admin)
                 )
                 : null;
 

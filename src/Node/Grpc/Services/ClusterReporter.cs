@@ -31,24 +31,24 @@ internal sealed class ClusterReporter(NodeActors actors, TimeProvider clock)
     /// </summary>
     private static readonly TimeSpan _maxPause = TimeSpan.FromMinutes(10);
 
-    private volatile PdAnswer? _last;
+    private volatile PdResponses? _last;
     private long _gatheredAt;
 
     /// <param name="CheckedAt">When PD was asked for <paramref name="Regions"/>, as a timestamp of the clock.</param>
-    private sealed record PdAnswer(
+    private sealed record PdResponses(
         GetClusterIdentityResponse Identity,
         GetStoreStatusResponse Status,
         CheckRegionsResponse Regions,
         long CheckedAt,
         ListBackupSchedulesResponse Schedules,
         ListImportsResponse Imports,
-        ListFeedsResponse Feeds,
+        ListLogBackupsResponse LogBackups,
         GetAccessResponse Access,
         Timeline Timeline
     );
 
     /// <summary>Returns what has responded within 1.5 s. The report says what is missing.</summary>
-    public async Task<ClusterReport> GatherAsync(NodeReportRequest parts, CallTime time)
+    public async Task<ClusterReport> GatherAsync(NodeReportRequest parts, CallDeadline time)
     {
         time = time.AtMost(_timeout);
         var node = actors.Node;
@@ -88,7 +88,7 @@ internal sealed class ClusterReporter(NodeActors actors, TimeProvider clock)
             report.Regions.VoterSets.Clear();
             report.BackupSchedules = pd.Schedules;
             report.Imports = pd.Imports;
-            report.Feeds = pd.Feeds;
+            report.LogBackups = pd.LogBackups;
             report.Timeline = pd.Timeline;
             report.Limits = new()
             {
@@ -108,7 +108,7 @@ internal sealed class ClusterReporter(NodeActors actors, TimeProvider clock)
         return report;
     }
 
-    private static IEnumerable<StoreStatus> WithoutTombstones(PdAnswer pd) =>
+    private static IEnumerable<StoreStatus> WithoutTombstones(PdResponses pd) =>
         pd.Status.Stores.Where(s => s.Condition != StoreCondition.Tombstone);
 
     /// <summary>Returns the stores that PD has last reported, to this node's store or for a report.</summary>
@@ -123,17 +123,17 @@ internal sealed class ClusterReporter(NodeActors actors, TimeProvider clock)
         string address,
         ClusterStateResponse cluster,
         NodeReportRequest parts,
-        CallTime time
+        CallDeadline time
     )
     {
         var isSelf = address == cluster.Self.Address;
-        if (!isSelf && IsAway(address, cluster))
+        if (!isSelf && IsUnavailable(address, cluster))
             return new NodeReport { Address = address, Error = "it is unreachable" };
         var sent = clock.GetUtcNow();
         var sentAt = clock.GetTimestamp();
         var monitor = isSelf ? actors.Local("monitor") : actors.At(address, "monitor");
         if (await TryAskAsync<NodeReport>(monitor, parts, time).ConfigureAwait(false) is not { } report)
-            return new NodeReport { Address = address, Error = $"it did not answer within {Seconds(time)}" };
+            return new NodeReport { Address = address, Error = $"it did not respond within {Seconds(time)}" };
         if (isSelf)
             return report;
         var roundTrip = clock.GetElapsedTime(sentAt);
@@ -142,11 +142,11 @@ internal sealed class ClusterReporter(NodeActors actors, TimeProvider clock)
         return report;
     }
 
-    private static bool IsAway(string address, ClusterStateResponse cluster) =>
+    private static bool IsUnavailable(string address, ClusterStateResponse cluster) =>
         cluster.Members.Where(m => m.Address == address).ToList() is [_, ..] members
         && members.TrueForAll(m => m.Unreachable || m.Status == nameof(MemberStatus.Down));
 
-    private async Task<MetaMembersResponse?> AskMetaAsync(CallTime time)
+    private async Task<MetaMembersResponse?> AskMetaAsync(CallDeadline time)
     {
         var list = new MetaMembersRequest { List = new MetaMembersRequest.Types.List() };
         var response = await TryAskAsync<MetaMembersResponse>(actors.Local("members"), list, time)
@@ -155,15 +155,15 @@ internal sealed class ClusterReporter(NodeActors actors, TimeProvider clock)
     }
 
     /// <returns>PD's response, or why there is none.</returns>
-    private async Task<(PdAnswer? Answer, string Error)> AskPdAsync(
+    private async Task<(PdResponses? Response, string Error)> AskPdAsync(
         TikvExtension node,
         ClusterStateResponse cluster,
-        CallTime time
+        CallDeadline time
     )
     {
         if (cluster.Members.Count == 0)
             return (null, $"the node that reports, {node.Address}, is not a member of the cluster");
-        if (cluster.Pd != node.Address && IsAway(cluster.Pd, cluster))
+        if (cluster.Pd != node.Address && IsUnavailable(cluster.Pd, cluster))
             return (null, $"its node, {cluster.Pd}, is unreachable");
         var began = clock.GetTimestamp();
         var identity = await AskAsync<GetClusterIdentityResponse>(new GetClusterIdentityRequest(), clusterId: 0)
@@ -175,7 +175,7 @@ internal sealed class ClusterReporter(NodeActors actors, TimeProvider clock)
         var askingStatus = AskAsync<GetStoreStatusResponse>(new GetStoreStatusRequest(), clusterId);
         var askingSchedules = AskAsync<ListBackupSchedulesResponse>(new ListBackupSchedulesRequest(), clusterId);
         var askingImports = AskAsync<ListImportsResponse>(new ListImportsRequest(), clusterId);
-        var askingFeeds = AskAsync<ListFeedsResponse>(new ListFeedsRequest(), clusterId);
+        var askingLogBackups = AskAsync<ListLogBackupsResponse>(new ListLogBackupsRequest(), clusterId);
         var askingAccess = AskAsync<GetAccessResponse>(new GetAccessRequest(), clusterId);
         var askingTimeline = AskAsync<GetTimelineResponse>(new GetTimelineRequest(), clusterId);
         var regions = recent?.Regions
@@ -184,7 +184,7 @@ internal sealed class ClusterReporter(NodeActors actors, TimeProvider clock)
         var status = await askingStatus.ConfigureAwait(false);
         var schedules = await askingSchedules.ConfigureAwait(false);
         var imports = await askingImports.ConfigureAwait(false);
-        var feeds = await askingFeeds.ConfigureAwait(false);
+        var logBackups = await askingLogBackups.ConfigureAwait(false);
         var access = await askingAccess.ConfigureAwait(false);
         if (status is not { Header.Error: null })
             return Failed(status);
@@ -194,8 +194,8 @@ internal sealed class ClusterReporter(NodeActors actors, TimeProvider clock)
             return Failed(schedules);
         if (imports is not { Header.Error: null })
             return Failed(imports);
-        if (feeds is not { Header.Error: null })
-            return Failed(feeds);
+        if (logBackups is not { Header.Error: null })
+            return Failed(logBackups);
         if (access is not { Header.Error: null })
             return Failed(access);
         var timeline = await askingTimeline.ConfigureAwait(false);
@@ -203,14 +203,14 @@ internal sealed class ClusterReporter(NodeActors actors, TimeProvider clock)
             return Failed(timeline);
         var checkedAt = recent?.CheckedAt ?? began;
         return (
-            _last = new PdAnswer(
+            _last = new PdResponses(
                 identity,
                 status,
                 regions,
                 checkedAt,
                 schedules,
                 imports,
-                feeds,
+                logBackups,
                 access,
                 timeline.Timeline
             ),
@@ -231,15 +231,15 @@ internal sealed class ClusterReporter(NodeActors actors, TimeProvider clock)
             );
         }
 
-        (PdAnswer?, string) Failed(IPdResponse? response) =>
-            (null, response?.Header.Error.Message ?? $"it did not answer within {Seconds(time)}");
+        (PdResponses?, string) Failed(IPdResponse? response) =>
+            (null, response?.Header.Error.Message ?? $"it did not respond within {Seconds(time)}");
     }
 
     private static TimeSpan ReuseOf(CheckRegionsResponse check) =>
         TimeSpan.FromTicks(Math.Min(_reusePerRegion.Ticks * (long)check.Regions, _maxReuse.Ticks));
 
     /// <returns>Null if the actor does not respond in time.</returns>
-    private static async Task<T?> TryAskAsync<T>(Akka.Actor.ICanTell actor, object request, CallTime time)
+    private static async Task<T?> TryAskAsync<T>(Akka.Actor.ICanTell actor, object request, CallDeadline time)
         where T : class
     {
         // Akka would treat a timeout of zero as infinite.
@@ -255,6 +255,6 @@ internal sealed class ClusterReporter(NodeActors actors, TimeProvider clock)
         }
     }
 
-    private static string Seconds(CallTime time) =>
+    private static string Seconds(CallDeadline time) =>
         string.Create(CultureInfo.InvariantCulture, $"{time.Left?.TotalSeconds:0.#} s");
 }

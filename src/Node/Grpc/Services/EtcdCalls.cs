@@ -31,10 +31,10 @@ internal sealed class EtcdCalls(NodeActors actors)
     public async Task<EtcdResponse> AskAsync(EtcdRequest request, CancellationToken cancellation)
     {
         Check(request);
-        var isRepeatable = RequestRules.IsRepeatable(request);
+        var isRepeatable = EtcdRequestRules.IsRepeatable(request);
         var timeout = isRepeatable ? _readTimeout : _writeTimeout;
         if (isRepeatable && request.Poll is { WaitId: not 0 })
-            timeout += EventPoll.MaxWait;
+            timeout += WatchEventPoll.MaxWait;
         var began = Stopwatch.GetTimestamp();
         while (true)
         {
@@ -57,9 +57,9 @@ internal sealed class EtcdCalls(NodeActors actors)
     {
         try
         {
-            EtcdException.ThrowIf(request.CalculateSize() > RequestRules.MaxBytes, EtcdError.RequestTooLarge);
+            EtcdException.ThrowIf(request.CalculateSize() > EtcdRequestRules.MaxBytes, EtcdError.RequestTooLarge);
             if (request.Operation is { } operation)
-                RequestRules.Check(operation);
+                EtcdRequestRules.Check(operation);
         }
         catch (EtcdException e)
         {
@@ -71,7 +71,7 @@ internal sealed class EtcdCalls(NodeActors actors)
     {
         // etcd's clients spread their calls over all nodes, and don't retry a write. So a node that is starting lets
         // them wait.
-        if (actors.WhyClosed is not null)
+        if (actors.ClosedReason is not null)
             return new EtcdResponse { Error = EtcdError.NotServing };
         try
         {

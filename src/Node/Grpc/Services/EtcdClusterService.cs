@@ -11,7 +11,7 @@ internal sealed class EtcdClusterService(PdMembers members) : Protocol.Etcdserve
 {
     public override async Task<MemberListResponse> MemberList(MemberListRequest request, ServerCallContext context)
     {
-        var now = await members.AskAsync(CallTime.Of(context)).ConfigureAwait(false);
+        var now = await members.AskAsync(CallDeadline.Of(context)).ConfigureAwait(false);
         return new MemberListResponse
         {
             Header = new ResponseHeader

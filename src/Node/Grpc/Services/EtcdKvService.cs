@@ -13,8 +13,8 @@ internal sealed class EtcdKvService(EtcdCalls calls, SafePointKey safePoint) : K
     {
         if (SavedSafePoint.IsReadBy(request))
             return await safePoint.ReadAsync(request, await calls.HeaderAsync(context.CancellationToken), context);
-        var answer = await ExecuteAsync(new RequestOp { RequestRange = request }, context);
-        return new RangeResponse(answer.Operation.ResponseRange) { Header = answer.Header };
+        var response = await ExecuteAsync(new RequestOp { RequestRange = request }, context);
+        return new RangeResponse(response.Operation.ResponseRange) { Header = response.Header };
     }
 
     public override async Task<PutResponse> Put(PutRequest request, ServerCallContext context)
@@ -22,20 +22,20 @@ internal sealed class EtcdKvService(EtcdCalls calls, SafePointKey safePoint) : K
         RefuseTidbThatCannotServe(request, context);
         if (SavedSafePoint.IsWrittenBy(request))
             return await safePoint.WriteAsync(request, await calls.HeaderAsync(context.CancellationToken), context);
-        var answer = await ExecuteAsync(new RequestOp { RequestPut = request }, context);
-        return new PutResponse(answer.Operation.ResponsePut) { Header = answer.Header };
+        var response = await ExecuteAsync(new RequestOp { RequestPut = request }, context);
+        return new PutResponse(response.Operation.ResponsePut) { Header = response.Header };
     }
 
     public override async Task<DeleteRangeResponse> DeleteRange(DeleteRangeRequest request, ServerCallContext context)
     {
-        var answer = await ExecuteAsync(new RequestOp { RequestDeleteRange = request }, context);
-        return new DeleteRangeResponse(answer.Operation.ResponseDeleteRange) { Header = answer.Header };
+        var response = await ExecuteAsync(new RequestOp { RequestDeleteRange = request }, context);
+        return new DeleteRangeResponse(response.Operation.ResponseDeleteRange) { Header = response.Header };
     }
 
     public override async Task<TxnResponse> Txn(TxnRequest request, ServerCallContext context)
     {
-        var answer = await ExecuteAsync(new RequestOp { RequestTxn = request }, context);
-        return new TxnResponse(answer.Operation.ResponseTxn) { Header = answer.Header };
+        var response = await ExecuteAsync(new RequestOp { RequestTxn = request }, context);
+        return new TxnResponse(response.Operation.ResponseTxn) { Header = response.Header };
     }
 
     public override async Task<CompactionResponse> Compact(CompactionRequest request, ServerCallContext context) =>
@@ -51,7 +51,7 @@ internal sealed class EtcdKvService(EtcdCalls calls, SafePointKey safePoint) : K
     private static void RefuseTidbThatCannotServe(PutRequest request, ServerCallContext context)
     {
         var isRegistration = request.Key.Span.IndexOf("/tidb/server/info/"u8) >= 0;
-        if (isRegistration && Callers.Of(context.GetHttpContext()).Kind == CallerKind.User)
+        if (isRegistration && CallerIdentification.Of(context.GetHttpContext()).Kind == CallerKind.User)
             throw RpcErrors.Of(
                 StatusCode.FailedPrecondition,
                 "TiDB needs a certificate that is also valid for servers: "

@@ -9,8 +9,8 @@ internal sealed class EtcdLeaseService(EtcdCalls calls) : Lease.LeaseBase
 {
     public override async Task<LeaseGrantResponse> LeaseGrant(LeaseGrantRequest request, ServerCallContext context)
     {
-        var answer = await calls.AskAsync(new EtcdRequest { Grant = request }, context.CancellationToken);
-        return new LeaseGrantResponse(answer.Grant) { Header = answer.Header };
+        var response = await calls.AskAsync(new EtcdRequest { Grant = request }, context.CancellationToken);
+        return new LeaseGrantResponse(response.Grant) { Header = response.Header };
     }
 
     public override async Task<LeaseRevokeResponse> LeaseRevoke(
@@ -33,12 +33,12 @@ internal sealed class EtcdLeaseService(EtcdCalls calls) : Lease.LeaseBase
     )
     {
         var cancellation = context.CancellationToken;
-        return Duplex.AnswerAllAsync(requestStream, responseStream, context, RenewAsync);
+        return DuplexStreaming.AnswerAllAsync(requestStream, responseStream, context, RenewAsync);
 
         async Task<LeaseKeepAliveResponse> RenewAsync(LeaseKeepAliveRequest request)
         {
-            var answer = await calls.AskAsync(new EtcdRequest { KeepAlive = request }, cancellation);
-            return new LeaseKeepAliveResponse(answer.KeepAlive) { Header = answer.Header };
+            var response = await calls.AskAsync(new EtcdRequest { KeepAlive = request }, cancellation);
+            return new LeaseKeepAliveResponse(response.KeepAlive) { Header = response.Header };
         }
     }
 
@@ -47,13 +47,13 @@ internal sealed class EtcdLeaseService(EtcdCalls calls) : Lease.LeaseBase
         ServerCallContext context
     )
     {
-        var answer = await calls.AskAsync(new EtcdRequest { TimeToLive = request }, context.CancellationToken);
-        return new LeaseTimeToLiveResponse(answer.TimeToLive) { Header = answer.Header };
+        var response = await calls.AskAsync(new EtcdRequest { TimeToLive = request }, context.CancellationToken);
+        return new LeaseTimeToLiveResponse(response.TimeToLive) { Header = response.Header };
     }
 
     public override async Task<LeaseLeasesResponse> LeaseLeases(LeaseLeasesRequest request, ServerCallContext context)
     {
-        var answer = await calls.AskAsync(new EtcdRequest { Leases = request }, context.CancellationToken);
-        return new LeaseLeasesResponse(answer.Leases) { Header = answer.Header };
+        var response = await calls.AskAsync(new EtcdRequest { Leases = request }, context.CancellationToken);
+        return new LeaseLeasesResponse(response.Leases) { Header = response.Header };
     }
 }

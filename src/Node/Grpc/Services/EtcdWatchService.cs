@@ -21,7 +21,7 @@ internal sealed class EtcdWatchService(EtcdCalls calls) : Watch.WatchBase
     {
         // The channel is never completed: watches continue after the client has sent its last request.
         var requests = Channel.CreateBounded<WatchRequest>(1);
-        return Duplex.RunAsync(
+        return DuplexStreaming.RunAsync(
             context.CancellationToken,
             async cancellation =>
             {
@@ -63,9 +63,9 @@ internal sealed class EtcdWatchService(EtcdCalls calls) : Watch.WatchBase
     private async Task<EtcdResponse> PollAsync(EtcdRequest poll, Task nextRequest, CancellationToken cancellation)
     {
         using var waiting = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
-        var answer = calls.AskAsync(poll, waiting.Token);
-        if (await Task.WhenAny(answer, nextRequest) == answer)
-            return await answer;
+        var reply = calls.AskAsync(poll, waiting.Token);
+        if (await Task.WhenAny(reply, nextRequest) == reply)
+            return await reply;
         await waiting.CancelAsync();
         return await calls.AskAsync(new EtcdRequest { Poll = new EtcdPoll(poll.Poll) { WaitId = 0 } }, cancellation);
     }

@@ -8,7 +8,7 @@ namespace TiKvActors.Node.Grpc.Services;
 
 /// <summary>
 /// Serves <c>import_sstpb.ImportSST</c>, with which TiDB builds indexes and imports tables. It turns these calls into
-/// the parts of an upload (docs/internals/table-files.md).
+/// the parts of an upload (docs/internals/sst-files.md).
 /// </summary>
 internal sealed class ImportService(NodeActors actors, KvService kv) : ImportSST.ImportSSTBase
 {
@@ -36,7 +36,7 @@ internal sealed class ImportService(NodeActors actors, KvService kv) : ImportSST
 
         try
         {
-            var upload = new PairUpload(kv, leader, meta, context);
+            var upload = new SstUpload(kv, leader, meta, context);
             await upload.WriteAsync(batches);
             return new WriteResponse { Metas = { meta } };
         }
@@ -58,7 +58,7 @@ internal sealed class ImportService(NodeActors actors, KvService kv) : ImportSST
             throw RpcErrors.Of(StatusCode.InvalidArgument, "an ingestion takes a region, and the rows of one Write");
         try
         {
-            var upload = new PairUpload(kv, request.Context, request.Ssts[0], context);
+            var upload = new SstUpload(kv, request.Context, request.Ssts[0], context);
             return new IngestResponse { Error = await upload.IngestAsync() };
         }
         catch (InvalidDataException e)
@@ -105,5 +105,5 @@ internal sealed class ImportService(NodeActors actors, KvService kv) : ImportSST
         };
     }
 
-    private static WriteResponse Refusal(string why) => new() { Error = new Error { Message = why } };
+    private static WriteResponse Refusal(string reason) => new() { Error = new Error { Message = reason } };
 }

@@ -11,12 +11,12 @@ namespace TiKvActors.Node.Grpc.Services;
 
 /// <summary>Serves <c>tikvpb.Tikv</c>: passes requests to <c>/user/tikv/kv</c>.</summary>
 /// <param name="access">
-/// Checks the requests in batches; <see cref="CallGuard"/> checks all others. Null: none are checked.
+/// Checks the requests in batches; <see cref="GrpcAuthorizer"/> checks all others. Null: none are checked.
 /// </param>
 internal sealed class KvService(
     NodeActors actors,
-    StoreCallRules rules,
-    LargeMessages largeBatches,
+    StoreCallLimits rules,
+    LargeMessageLimiter largeBatches,
     NodeAccess? access = null
 ) : Tikv.TikvBase
 {
@@ -188,7 +188,7 @@ internal sealed class KvService(
         var stream = new BatchStream(actors.System, actors.AnyGateway(), MemoryOf(context));
         try
         {
-            await Duplex
+            await DuplexStreaming
                 .RunAsync(
                     context.CancellationToken,
                     cancellation => SubmitAllAsync(requestStream, stream, context, cancellation),
@@ -211,7 +211,7 @@ internal sealed class KvService(
     )
         where TResponse : IMessage
     {
-        var time = timeout is null ? CallTime.Of(context) : new CallTime(timeout, context.CancellationToken);
+        var time = timeout is null ? CallDeadline.Of(context) : new CallDeadline(timeout, context.CancellationToken);
         rules.Prepare(request, time.Left);
         var metered = new MeteredRequest(request, MemoryOf(context));
         var response = await NodeActors
@@ -233,7 +233,7 @@ internal sealed class KvService(
 
     /// <summary>Passes a request to the store itself, not to a region.</summary>
     private Task<TResponse> AskStoreAsync<TResponse>(IMessage request, ServerCallContext context) =>
-        NodeActors.AskAsync<TResponse>(actors.Kv, request, CallTime.Of(context));
+        NodeActors.AskAsync<TResponse>(actors.Kv, request, CallDeadline.Of(context));
 
     private async Task SubmitAllAsync(
         IAsyncStreamReader<BatchCommandsRequest> requests,
@@ -242,7 +242,7 @@ internal sealed class KvService(
         CancellationToken cancellation
     )
     {
-        var caller = Callers.Of(context.GetHttpContext());
+        var caller = CallerIdentification.Of(context.GetHttpContext());
         var body = context.GetHttpContext().Request.BodyReader;
         while (true)
         {
@@ -251,7 +251,7 @@ internal sealed class KvService(
             if (!hasBatch)
                 break;
             var (batch, refusals) = Screen(caller, requests.Current);
-            var left = CallTime.Of(context).Left;
+            var left = CallDeadline.Of(context).Left;
             foreach (var request in batch.Requests)
             {
                 if (request.Message() is IRegionRequest message)
@@ -279,7 +279,7 @@ internal sealed class KvService(
         for (var i = 0; i < batch.RequestIds.Count; i++)
         {
             var request = i < batch.Requests.Count ? batch.Requests[i] : new BatchCommandsRequest.Types.Request();
-            if (request.Message() is IRegionRequest message && access?.Screen(caller, message) is { } answer)
+            if (request.Message() is IRegionRequest message && access?.Screen(caller, message) is { } reply)
             {
                 if (refusals is null)
                     admitted = new()
@@ -287,7 +287,7 @@ internal sealed class KvService(
                         Requests = { batch.Requests.Take(i) },
                         RequestIds = { batch.RequestIds.Take(i) },
                     };
-                (refusals ??= new()).Responses.Add(BatchCommandsCases.ToResponse(answer));
+                (refusals ??= new()).Responses.Add(BatchCommandsCases.ToResponse(reply));
                 refusals.RequestIds.Add(batch.RequestIds[i]);
                 if (refusals.RequestIds.Count > MaxRefusals)
                     throw RpcErrors.Of(

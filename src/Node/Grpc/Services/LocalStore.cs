@@ -15,7 +15,7 @@ namespace TiKvActors.Node.Grpc.Services;
 /// <param name="address">host:port under which PD lists the store.</param>
 internal sealed class LocalStore(
     NodeActors actors,
-    StoreCallRules rules,
+    StoreCallLimits rules,
     NodeAccess access,
     string address,
     int maxRequestBytes
@@ -49,7 +49,7 @@ internal sealed class LocalStore(
                 $"a request of {bytes.Length} bytes exceeds tikv.grpc.max-receiving-size"
             );
         var copy = (IRegionRequest)request.Descriptor.Parser.ParseFrom(bytes);
-        if (access.Screen(Callers.InProcess, copy) is { } refusal)
+        if (access.Screen(CallerIdentification.InProcess, copy) is { } refusal)
             return refusal;
         rules.Prepare(copy, timeout);
 

@@ -15,7 +15,7 @@ internal sealed class MetaStorageService(PdMembers members) : MetaStorage.MetaSt
         {
             Header = new ResponseHeader
             {
-                ClusterId = (await members.AskAsync(CallTime.Of(context)).ConfigureAwait(false)).Header.ClusterId,
+                ClusterId = (await members.AskAsync(CallDeadline.Of(context)).ConfigureAwait(false)).Header.ClusterId,
                 Revision = 1,
             },
         };

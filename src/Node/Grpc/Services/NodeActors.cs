@@ -14,13 +14,13 @@ internal sealed class NodeActors(Func<ActorSystem> system)
     /// <summary>The timeout of calls without a deadline.</summary>
     private static readonly TimeSpan _defaultTimeout = TimeSpan.FromSeconds(60);
 
-    private volatile string? _whyClosed;
+    private volatile string? _closedReason;
 
     /// <summary>Why requests to PD and the store are refused; null once they are accepted.</summary>
-    public string? WhyClosed
+    public string? ClosedReason
     {
-        get => _whyClosed;
-        set => _whyClosed = value;
+        get => _closedReason;
+        set => _closedReason = value;
     }
 
     public ActorSystem System => system();
@@ -56,10 +56,10 @@ internal sealed class NodeActors(Func<ActorSystem> system)
 
     /// <exception cref="RpcException">PD does not respond, or the request is for another cluster.</exception>
     public Task<T> AskPdAsync<T>(IPdRequest request, ServerCallContext call)
-        where T : IPdResponse => AskPdAsync<T>(request, CallTime.Of(call));
+        where T : IPdResponse => AskPdAsync<T>(request, CallDeadline.Of(call));
 
     /// <inheritdoc cref="AskPdAsync{T}(IPdRequest,ServerCallContext)"/>
-    public async Task<T> AskPdAsync<T>(IPdRequest request, CallTime time)
+    public async Task<T> AskPdAsync<T>(IPdRequest request, CallDeadline time)
         where T : IPdResponse
     {
         ThrowIfClosed();
@@ -74,7 +74,7 @@ internal sealed class NodeActors(Func<ActorSystem> system)
     }
 
     /// <exception cref="RpcException">DEADLINE_EXCEEDED: the actor does not respond.</exception>
-    public static async Task<T> AskAsync<T>(ICanTell actor, object request, CallTime time)
+    public static async Task<T> AskAsync<T>(ICanTell actor, object request, CallDeadline time)
     {
         try
         {
@@ -94,7 +94,7 @@ internal sealed class NodeActors(Func<ActorSystem> system)
 
     private void ThrowIfClosed()
     {
-        if (WhyClosed is { } why)
-            throw RpcErrors.Unavailable(why);
+        if (ClosedReason is { } reason)
+            throw RpcErrors.Unavailable(reason);
     }
 }

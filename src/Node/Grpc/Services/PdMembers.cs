@@ -13,7 +13,7 @@ internal sealed class PdMembers(NodeActors actors)
 
     /// <summary>Asks PD for its members. The request also tells PD where clients reach this node's port.</summary>
     /// <exception cref="RpcException">UNAVAILABLE: PD does not serve.</exception>
-    public async Task<GetMembersResponse> AskAsync(CallTime time)
+    public async Task<GetMembersResponse> AskAsync(CallDeadline time)
     {
         var self = Self();
         var response = await actors.AskPdAsync<GetMembersResponse>(new GetMembersRequest { From = self }, time);
@@ -37,7 +37,7 @@ internal sealed class PdMembers(NodeActors actors)
     {
         try
         {
-            await AskAsync(new CallTime(_healthTimeout, cancellation));
+            await AskAsync(new CallDeadline(_healthTimeout, cancellation));
             return true;
         }
         catch (RpcException)

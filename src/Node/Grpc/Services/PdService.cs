@@ -22,7 +22,7 @@ internal sealed class PdService(NodeActors actors, PdMembers members) : PD.PDBas
     private readonly RegionSplitter _splitter = new(actors);
 
     public override Task<GetMembersResponse> GetMembers(GetMembersRequest request, ServerCallContext context) =>
-        members.AskAsync(CallTime.Of(context));
+        members.AskAsync(CallDeadline.Of(context));
 
     public override async Task<GetClusterInfoResponse> GetClusterInfo(
         GetClusterInfoRequest request,
@@ -30,7 +30,7 @@ internal sealed class PdService(NodeActors actors, PdMembers members) : PD.PDBas
     ) =>
         new()
         {
-            Header = (await members.AskAsync(CallTime.Of(context)).ConfigureAwait(false)).Header,
+            Header = (await members.AskAsync(CallDeadline.Of(context)).ConfigureAwait(false)).Header,
             ServiceModes = { ServiceMode.PdSvcMode },
         };
 
@@ -118,7 +118,7 @@ internal sealed class PdService(NodeActors actors, PdMembers members) : PD.PDBas
     public override async Task<GetExternalTimestampResponse> GetExternalTimestamp(
         GetExternalTimestampRequest request,
         ServerCallContext context
-    ) => new() { Header = (await members.AskAsync(CallTime.Of(context)).ConfigureAwait(false)).Header };
+    ) => new() { Header = (await members.AskAsync(CallDeadline.Of(context)).ConfigureAwait(false)).Header };
 
     public override Task WatchGlobalConfig(
         WatchGlobalConfigRequest request,
@@ -180,12 +180,12 @@ internal sealed class PdService(NodeActors actors, PdMembers members) : PD.PDBas
     }
 
     public override Task<SplitRegionsResponse> SplitRegions(SplitRegionsRequest request, ServerCallContext context) =>
-        _splitter.SplitAsync(request, CallTime.Of(context));
+        _splitter.SplitAsync(request, CallDeadline.Of(context));
 
     public override Task<SplitAndScatterRegionsResponse> SplitAndScatterRegions(
         SplitAndScatterRegionsRequest request,
         ServerCallContext context
-    ) => _splitter.SplitAsync(request, CallTime.Of(context));
+    ) => _splitter.SplitAsync(request, CallDeadline.Of(context));
 
     private async Task<GetRegionResponse> RegionAsync(IPdRequest request, ServerCallContext context)
     {
@@ -245,15 +245,15 @@ internal sealed class PdService(NodeActors actors, PdMembers members) : PD.PDBas
         where TRequest : class, IPdRequest
         where TResponse : class, IPdResponse
     {
-        return Duplex.AnswerAllAsync(requests, responses, context, AskAsync, complete);
+        return DuplexStreaming.AnswerAllAsync(requests, responses, context, AskAsync, complete);
 
-        Task<TResponse> AskAsync(TRequest request) => AskInStreamAsync<TResponse>(request, CallTime.Of(context));
+        Task<TResponse> AskAsync(TRequest request) => AskInStreamAsync<TResponse>(request, CallDeadline.Of(context));
     }
 
     /// <exception cref="RpcException">
     /// UNAVAILABLE if PD doesn't respond in time. Clients then open another stream.
     /// </exception>
-    private async Task<TResponse> AskInStreamAsync<TResponse>(IPdRequest request, CallTime time)
+    private async Task<TResponse> AskInStreamAsync<TResponse>(IPdRequest request, CallDeadline time)
         where TResponse : IPdResponse
     {
         try
@@ -262,7 +262,7 @@ internal sealed class PdService(NodeActors actors, PdMembers members) : PD.PDBas
         }
         catch (RpcException e) when (e.StatusCode == StatusCode.DeadlineExceeded)
         {
-            throw RpcErrors.Unavailable($"PD does not answer: {e.Status.Detail}");
+            throw RpcErrors.Unavailable($"PD does not respond: {e.Status.Detail}");
         }
     }
 }

@@ -21,7 +21,7 @@ internal sealed class RegionSplitter(NodeActors actors)
     /// </summary>
     private static readonly TimeSpan _reportTimeout = TimeSpan.FromSeconds(30);
 
-    public async Task<SplitRegionsResponse> SplitAsync(SplitRegionsRequest request, CallTime time)
+    public async Task<SplitRegionsResponse> SplitAsync(SplitRegionsRequest request, CallDeadline time)
     {
         var (header, regions, percentage) = await SplitAsync(request.Header, request.SplitKeys, time);
         return new SplitRegionsResponse
@@ -33,7 +33,10 @@ internal sealed class RegionSplitter(NodeActors actors)
     }
 
     /// <summary>Splits regions, and asks PD to scatter the new ones.</summary>
-    public async Task<SplitAndScatterRegionsResponse> SplitAsync(SplitAndScatterRegionsRequest request, CallTime time)
+    public async Task<SplitAndScatterRegionsResponse> SplitAsync(
+        SplitAndScatterRegionsRequest request,
+        CallDeadline time
+    )
     {
         var (header, regions, percentage) = await SplitAsync(request.Header, request.SplitKeys, time);
         var scattered =
@@ -59,7 +62,7 @@ internal sealed class RegionSplitter(NodeActors actors)
     private async Task<(ResponseHeader Header, IReadOnlyList<ulong> Regions, ulong Percentage)> SplitAsync(
         RequestHeader? header,
         IEnumerable<ByteString> splitKeys,
-        CallTime time
+        CallDeadline time
     )
     {
         var keys = splitKeys.Where(k => !k.IsEmpty).Distinct().ToList();
@@ -84,16 +87,16 @@ internal sealed class RegionSplitter(NodeActors actors)
 
         async Task<IReadOnlyList<ulong>> BeginningWithAsync(IReadOnlyList<ByteString> starts)
         {
-            var answer = await actors.AskPdAsync<QueryRegionResponse>(
+            var reply = await actors.AskPdAsync<QueryRegionResponse>(
                 new QueryRegionRequest { Header = header, Keys = { starts } },
                 time
             );
             // PD may still know the region as it was before the split: then it begins before the key.
             return
             [
-                .. answer
+                .. reply
                     .KeyIdMap.Zip(starts, (id, start) =>
-                        id != 0 && answer.RegionsById[id].Region.StartKey == start ? id : 0
+                        id != 0 && reply.RegionsById[id].Region.StartKey == start ? id : 0
                     )
                     .Where(id => id != 0),
             ];
@@ -107,7 +110,7 @@ internal sealed class RegionSplitter(NodeActors actors)
         GetClusterIdentityResponse identity,
         GetRegionResponse first,
         IReadOnlyList<ByteString> keys,
-        CallTime time
+        CallDeadline time
     )
     {
         var storeId = (first.Leader ?? first.Region.Peers[0]).StoreId;

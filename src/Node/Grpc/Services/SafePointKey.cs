@@ -57,8 +57,11 @@ internal sealed class SafePointKey(NodeActors actors)
                 Target = target,
             };
             var moved = await actors.AskPdAsync<AdvanceTxnSafePointResponse>(advance, context);
-            if ((moved.Header.Error?.Message ?? moved.BlockerDescription) is { Length: > 0 } why)
-                throw RpcErrors.Of(StatusCode.FailedPrecondition, $"the safe point cannot advance to {target}: {why}");
+            if ((moved.Header.Error?.Message ?? moved.BlockerDescription) is { Length: > 0 } reason)
+                throw RpcErrors.Of(
+                    StatusCode.FailedPrecondition,
+                    $"the safe point cannot advance to {target}: {reason}"
+                );
         }
 
         return new PutResponse { Header = header };

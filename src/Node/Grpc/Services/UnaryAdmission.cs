@@ -15,7 +15,11 @@ namespace TiKvActors.Node.Grpc.Services;
 /// in progress. Such a call can't wait unread, because a few of them would fill the window of their connection.
 /// Thread-safe.
 /// </summary>
-internal sealed class UnaryAdmission(IEnumerable<ServiceDescriptor> services, LargeMessages turns, NodeAccess? access)
+internal sealed class UnaryAdmission(
+    IEnumerable<ServiceDescriptor> services,
+    LargeMessageLimiter turns,
+    NodeAccess? access
+)
 {
     private static readonly TimeSpan _backoff = TimeSpan.FromMilliseconds(100);
 
@@ -35,11 +39,11 @@ internal sealed class UnaryAdmission(IEnumerable<ServiceDescriptor> services, La
 
     /// <summary>A caller without grants will be denied, and must not hold a slot until then.</summary>
     private bool MayTakeTurn(HttpContext context) =>
-        access?.Rules.Authorize(Callers.Of(context), new Permission(Level.User)) is null;
+        access?.Rules.Authorize(CallerIdentification.Of(context), new Permission(AccessLevel.User)) is null;
 
     private async Task ServeOrRefuseAsync(HttpContext context, RequestDelegate serve, byte[] refusal)
     {
-        var length = await LargeMessages
+        var length = await LargeMessageLimiter
             .PeekLengthAsync(context.Request.BodyReader, context.RequestAborted)
             .ConfigureAwait(false);
         if (turns.TryTakeTurn(length, out var turn))
@@ -62,7 +66,7 @@ internal sealed class UnaryAdmission(IEnumerable<ServiceDescriptor> services, La
             "this node has too many large requests in progress (tikv.gateway.max-requests-size)",
             _backoff
         );
-        var header = new byte[LargeMessages.HeaderBytes];
+        var header = new byte[LargeMessageLimiter.HeaderBytes];
         BinaryPrimitives.WriteInt32BigEndian(header.AsSpan(1), response.CalculateSize());
         return [.. header, .. response.ToByteArray()];
     }

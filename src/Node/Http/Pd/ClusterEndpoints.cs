@@ -72,7 +72,11 @@ internal static class ClusterEndpoints
         var members = await call.MembersAsync();
         var list = new MetaMembersRequest { List = new MetaMembersRequest.Types.List() };
         var group = await NodeActors.AskAsync<MetaMembersResponse>(call.Actors.Local("members"), list, call.Time);
-        var healthy = group.Members.Where(m => m.Answers).Select(m => m.Id).Append(members.Leader.MemberId).ToHashSet();
+        var healthy = group
+            .Members.Where(m => m.Responds)
+            .Select(m => m.Id)
+            .Append(members.Leader.MemberId)
+            .ToHashSet();
         return members.Members.Select(m => new
         {
             m.Name,

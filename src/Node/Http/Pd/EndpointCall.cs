@@ -48,7 +48,7 @@ internal sealed class EndpointCall
     public NodeActors Actors { get; }
 
     /// <summary>How long the endpoint waits for each response of an actor.</summary>
-    public CallTime Time => new(_timeout, _http.RequestAborted);
+    public CallDeadline Time => new(_timeout, _http.RequestAborted);
 
     public JsonInput Body => _body.Read();
 
@@ -74,7 +74,9 @@ internal sealed class EndpointCall
     /// </summary>
     public ByteString PathAfter(string prefix)
     {
-        var path = ZeroEscapes.Unmask(_http.Features.GetRequiredFeature<IHttpRequestFeature>().RawTarget.Split('?')[0]);
+        var path = NulEscapeRewriter.Unmask(
+            _http.Features.GetRequiredFeature<IHttpRequestFeature>().RawTarget.Split('?')[0]
+        );
         var start = path.IndexOf(prefix, StringComparison.OrdinalIgnoreCase);
         return start < 0 ? ByteString.Empty : EndpointKeys.Unescape(path[(start + prefix.Length)..]);
     }

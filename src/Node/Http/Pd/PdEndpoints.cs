@@ -93,9 +93,9 @@ internal sealed class PdEndpoints
             if (!HttpMethods.IsGet(http.Request.Method) && http.Request.Headers.Origin.Count > 0)
                 throw RpcErrors.Of(StatusCode.PermissionDenied, "web endpoints may not change the cluster");
             var request = await EndpointCall.ReadAsync(http, _actors);
-            var answer = await handler(request);
+            var response = await handler(request);
             request.RefuseUnread();
-            await WriteAsync(http, StatusCodes.Status200OK, answer);
+            await WriteAsync(http, StatusCodes.Status200OK, response);
         }
         catch (RpcException e)
         {

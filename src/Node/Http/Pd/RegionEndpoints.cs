@@ -192,14 +192,14 @@ internal static class RegionEndpoints
         var start = request.StartKey;
         while (true)
         {
-            var answer = await call.AskAsync<ListRegionsResponse>(
+            var response = await call.AskAsync<ListRegionsResponse>(
                 new ListRegionsRequest(request) { StartKey = start, Limit = (uint)(limit - found.Count) }
             );
-            found.AddRange(answer.Regions);
+            found.AddRange(response.Regions);
             if (
-                !answer.HasMore
+                !response.HasMore
                 || found.Count >= limit
-                || answer.Regions is not [.., { Region.EndKey: { IsEmpty: false } next }]
+                || response.Regions is not [.., { Region.EndKey: { IsEmpty: false } next }]
             )
                 return found;
             start = next;

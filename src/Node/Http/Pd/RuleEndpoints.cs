@@ -38,7 +38,7 @@ internal static class RuleEndpoints
                 (call, known) =>
                     RuleJson.Describe(
                         GroupOf(call, known)
-                            ?? throw EndpointErrors.NotFound($"there is no group of rules {call.Route("group")}")
+                            ?? throw EndpointErrors.NotFound($"there is no rule group {call.Route("group")}")
                     )
             )
         );
@@ -136,7 +136,7 @@ internal static class RuleEndpoints
             RegionProblem.MisplacedPeer,
             RegionProblem.MisplacedLeader,
         ];
-        var answers = await Task.WhenAll(
+        var responses = await Task.WhenAll(
             problems.Select(problem =>
                 call.AskAsync<ListRegionsResponse>(
                     new ListRegionsRequest
@@ -149,7 +149,7 @@ internal static class RuleEndpoints
                 )
             )
         );
-        return Array.TrueForAll(answers, answer => answer.Regions.Count == 0) ? "REPLICATED" : "INPROGRESS";
+        return Array.TrueForAll(responses, response => response.Regions.Count == 0) ? "REPLICATED" : "INPROGRESS";
     }
 
     private static List<JsonInput> ListIn(EndpointCall call, string what) =>

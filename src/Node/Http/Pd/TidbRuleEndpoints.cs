@@ -16,7 +16,7 @@ internal static class TidbRuleEndpoints
     /// <summary>The rank that TiDB wants this group to have.</summary>
     private const int TiFlashIndex = 120;
 
-    private const string NoLabels = "table attributes are not supported, nor other region labels than schedule=deny";
+    private const string NoLabels = "table attributes are not supported, nor region labels other than schedule=deny";
 
     /// <summary>PD forgets its pauses when it moves to another node, so it promises no long ones.</summary>
     private static readonly TimeSpan _maxPause = TimeSpan.FromHours(1);
@@ -26,21 +26,21 @@ internal static class TidbRuleEndpoints
     public static void Map(PdEndpoints endpoints)
     {
         endpoints.Get($"v1/config/rule_group/{TiFlashGroup}", _ =>
-            Answer(new { Id = TiFlashGroup, Index = TiFlashIndex })
+            Respond(new { Id = TiFlashGroup, Index = TiFlashIndex })
         );
-        endpoints.Get("v1/config/region-label/rules", _ => Answer(_none));
+        endpoints.Get("v1/config/region-label/rules", _ => Respond(_none));
         endpoints.Get("v1/config/region-label/rules/ids", FindLabelRules);
         endpoints.Patch("v1/config/region-label/rules", ChangeLabelRules);
         endpoints.Post("v1/config/region-label/rule", PauseRangeAsync);
     }
 
-    private static Task<object?> Answer(object value) => Task.FromResult<object?>(value);
+    private static Task<object?> Respond(object value) => Task.FromResult<object?>(value);
 
     private static Task<object?> FindLabelRules(EndpointCall call)
     {
         // No id matches, but a body that the endpoint has not read would be refused.
         call.Body.ReadAll();
-        return Answer(_none);
+        return Respond(_none);
     }
 
     private static Task<object?> ChangeLabelRules(EndpointCall call)

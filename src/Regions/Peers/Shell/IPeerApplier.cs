@@ -26,5 +26,5 @@ internal interface IPeerApplier
     /// Asks the applier which locks exist, to advance the region's safe timestamp. The response goes to the store:
     /// <see cref="SafeTimestamps.Resolved"/>.
     /// </summary>
-    void Resolve(SafeTsQuestion question);
+    void Resolve(ResolveTsRequest request);
 }

@@ -1,6 +1,6 @@
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Storage.Data;
-using TiKvActors.Storage.Tables;
+using TiKvActors.Storage.Sst;
 using Region = TiKvActors.Protocol.Metapb.Region;
 
 namespace TiKvActors.Regions.Peers.Shell;

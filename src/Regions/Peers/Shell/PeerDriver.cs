@@ -25,7 +25,7 @@ internal sealed class PeerDriver
     private readonly IPeerWorkers _workers;
     private readonly IPeerTransport _transport;
     private readonly RegionLoad _load;
-    private readonly SizeWatch _size;
+    private readonly RegionSizeTracker _size;
     private readonly SplitIdRequests _splitIds;
     private readonly SplitChecker _splitChecker;
     private readonly TxnPdRequests _transactions;
@@ -34,9 +34,9 @@ internal sealed class PeerDriver
     private readonly MergeJobs _merges;
     private readonly SnapshotTransfers _snapshots;
     private readonly LogTruncator _truncator;
-    private readonly EntryFiles _files;
-    private readonly Ingestions _ingestions;
-    private readonly Uploads _uploads;
+    private readonly ImportedSstFiles _files;
+    private readonly SstIngester _ingestions;
+    private readonly SstUploads _uploads;
 
     // The peer, and those of its parts that the driver calls.
     private readonly Peer _peer;
@@ -48,7 +48,7 @@ internal sealed class PeerDriver
     private readonly LogCompaction _compaction;
 
     /// <summary>The ranges without values that the region's applier knows; null if no applier is registered.</summary>
-    private ClearedRanges? _cleared;
+    private EmptyRangeCache? _cleared;
     private bool _isStopped;
 
     public PeerDriver(
@@ -75,7 +75,7 @@ internal sealed class PeerDriver
         _workers = workers;
         _transport = transport;
         _load = new RegionLoad(context.Counters);
-        _size = new SizeWatch(context.Config.Split);
+        _size = new RegionSizeTracker(context.Config.Split);
         _reporter = new PeerReporter(context, _replica, _raft, _size, _load, transport);
         _splitIds = new SplitIdRequests(context, _replica, peer.Split, transport);
         _splitChecker = new SplitChecker(context, peer, _replica, _size, _load, _splitIds, _reporter, workers);
@@ -91,9 +91,18 @@ internal sealed class PeerDriver
             transport
         );
         _truncator = truncator;
-        _files = new EntryFiles(context, peer, _replica, _raft, peer.IncomingSnapshot, peer.Merge, workers, transport);
-        _ingestions = new Ingestions(context, _replica, applier, workers);
-        _uploads = new Uploads(
+        _files = new ImportedSstFiles(
+            context,
+            peer,
+            _replica,
+            _raft,
+            peer.IncomingSnapshot,
+            peer.Merge,
+            workers,
+            transport
+        );
+        _ingestions = new SstIngester(context, _replica, applier, workers);
+        _uploads = new SstUploads(
             context,
             _replica,
             _raft,
@@ -334,7 +343,7 @@ internal sealed class PeerDriver
             case PeerMessage.Applied applied:
                 OnApplied(applied);
                 break;
-            case Ingestions.Ingested:
+            case SstIngester.Ingested:
                 _ingestions.OnIngested();
                 break;
             case PeerMessage.Tick:
@@ -351,7 +360,7 @@ internal sealed class PeerDriver
                 break;
             case PeerMessage.Resolve resolve:
                 if (_reads.Resolve(resolve.Timestamp) is { } bound)
-                    _applier.Resolve(new SafeTsQuestion(_context.RegionId, resolve.Timestamp, _raft.Term, bound));
+                    _applier.Resolve(new ResolveTsRequest(_context.RegionId, resolve.Timestamp, _raft.Term, bound));
                 break;
             case PeerMessage.Decided decided:
                 OnDecided(decided);
@@ -420,7 +429,7 @@ internal sealed class PeerDriver
             case PeerMessage.Decided or PeerMessage.ReadFailed or PeerMessage.LogEntriesRead or PeerMessage.ApplyFailed:
             case PeerMessage.SnapshotMade or PeerMessage.SnapshotDelivered or PeerMessage.SnapshotPullFailed:
             case LogTruncator.DataSynced or MergeJobs.MergeStored or RegionMeasured or RegionToVerify:
-            case Ingestions.Ingested or PeerMessage.SubmitInternal or PeerMessage.Tick or RaftMessage:
+            case SstIngester.Ingested or PeerMessage.SubmitInternal or PeerMessage.Tick or RaftMessage:
                 // Responses that the installation has made obsolete, and messages that Raft resends.
                 return true;
             default:
@@ -571,6 +580,6 @@ internal sealed class PeerDriver
         _context.Counters.FailedReads.Add(1);
         if (_context.DamageOf(cause) is { } damage)
             _transport.TellStore(damage);
-        _transfer.StepAside();
+        _transfer.YieldLeadership();
     }
 }

@@ -14,15 +14,15 @@ internal sealed class PeerReporter(
     PeerContext context,
     Replica replica,
     RaftNode raft,
-    SizeWatch size,
+    RegionSizeTracker size,
     RegionLoad load,
     IPeerTransport transport
 )
 {
-    private readonly Leaderships _leaderships = context.Counters.Leaderships;
-    private readonly TallyShare _leaderless = new(context.Counters.Leaderless);
-    private readonly TallyShare _waiting = new(context.Counters.LockWaiters);
-    private readonly TallyShare _waits = new(context.Counters.LockWaits);
+    private readonly LeadershipTable _leaderships = context.Counters.Leaderships;
+    private readonly CounterContribution _leaderless = new(context.Counters.Leaderless);
+    private readonly CounterContribution _waiting = new(context.Counters.LockWaiters);
+    private readonly CounterContribution _waits = new(context.Counters.LockWaits);
 
     /// <summary>
     /// The peers to which this leader cannot append yet, because they lack data or have not responded.
@@ -104,7 +104,7 @@ internal sealed class PeerReporter(
     }
 
     /// <summary>Tells PD the size. The heartbeats of a new leader don't contain it until it is measured.</summary>
-    public void ReportSize()
+    public void ReportTrimmer()
     {
         UpdateLeadership();
         SendHeartbeat();

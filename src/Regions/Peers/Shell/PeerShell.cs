@@ -214,7 +214,7 @@ internal sealed class PeerShell(
         if (!_isSizeCheckScheduled && Driver.NeedsSizeCheck)
         {
             _isSizeCheckScheduled = true;
-            actor.TellLater(PeerMessage.CheckSize.Instance, SizeWatch.EstimateInterval);
+            actor.TellLater(PeerMessage.CheckSize.Instance, RegionSizeTracker.EstimateInterval);
         }
     }
 
@@ -470,10 +470,10 @@ internal sealed class PeerShell(
     }
 
     /// <summary>Keeps a damaged peer from voting and answering. The store reports it, so that PD replaces it.</summary>
-    private void Refuse(string why)
+    private void Refuse(string reason)
     {
-        context.Events.PeerDamaged(context.RegionId, context.PeerId, why);
-        transport.TellStore(new StoreMessage.ReplicaDamaged(context.RegionId, context.PeerId, why));
+        context.Events.PeerDamaged(context.RegionId, context.PeerId, reason);
+        transport.TellStore(new StoreMessage.ReplicaDamaged(context.RegionId, context.PeerId, reason));
         _phase = Phase.Refusing;
     }
 

@@ -56,7 +56,7 @@ internal sealed class RangeChanges(PeerContext context, RaftNode raft, IPeerTran
         context.Ranges.Own([derived, .. created]);
         context.FailPoints.Hit(RegionFailPoints.SplitOwned);
         transport.TellStore(new StoreMessage.RegionsCreated(created, campaign));
-        context.FailPoints.Hit(RegionFailPoints.SplitTold);
+        context.FailPoints.Hit(RegionFailPoints.SplitReported);
     }
 
     /// <summary>Gives the source region's range to this region, and asks the store to stop the source's peer.</summary>

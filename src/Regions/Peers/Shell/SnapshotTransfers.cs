@@ -1,6 +1,6 @@
 using TiKvActors.Protocol.Eraftpb;
 using TiKvActors.Protocol.RaftServerpb;
-using TiKvActors.Storage.Tables;
+using TiKvActors.Storage.Sst;
 
 namespace TiKvActors.Regions.Peers.Shell;
 
@@ -85,7 +85,7 @@ internal sealed class SnapshotTransfers(
             if (made.Index > replica.AppliedIndex)
                 continue;
             _snapshotsMade.RemoveAt(i);
-            outgoing.Provide(made.ToPeer, made.Region, made.Index, made.Tally);
+            outgoing.Provide(made.ToPeer, made.Region, made.Index, made.MvccStats);
         }
     }
 

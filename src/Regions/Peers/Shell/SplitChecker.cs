@@ -13,7 +13,7 @@ internal sealed class SplitChecker(
     PeerContext context,
     Peer peer,
     Replica replica,
-    SizeWatch size,
+    RegionSizeTracker size,
     RegionLoad load,
     SplitIdRequests splitIds,
     PeerReporter reporter,
@@ -80,8 +80,8 @@ internal sealed class SplitChecker(
         if (!MaySplit || splitIds.Waiting.Count > 0)
             return;
         var next = size.Next(context.Now);
-        if (next != Measurement.None)
-            workers.Measure(replica.Region, isSearch: next == Measurement.Search);
+        if (next != SizeCheckKind.None)
+            workers.Measure(replica.Region, isSearch: next == SizeCheckKind.Search);
     }
 
     public void OnMeasured(RegionMeasured result)
@@ -94,7 +94,7 @@ internal sealed class SplitChecker(
         if (!peer.IsLeader)
             return;
         if (!wasKnown)
-            reporter.ReportSize();
+            reporter.ReportTrimmer();
         MeasureIfDue();
         if (result.SplitKeys.Count == 0)
             return;
@@ -132,9 +132,9 @@ internal sealed class SplitChecker(
         );
     }
 
-    private void Split(IReadOnlyList<ByteString> keys, SplitReason reason, string why)
+    private void Split(IReadOnlyList<ByteString> keys, SplitReason reason, string error)
     {
-        context.Events.SplitRequested(context.RegionId, context.PeerId, keys.Count + 1, why);
+        context.Events.SplitRequested(context.RegionId, context.PeerId, keys.Count + 1, error);
         peer.Submit(new AutoSplitRequest(replica.CurrentContext(), keys, reason, context.Events), context.Now);
     }
 }

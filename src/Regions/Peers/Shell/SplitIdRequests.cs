@@ -66,7 +66,7 @@ internal sealed class SplitIdRequests(
         if (!_splitsAtPd.TryPeek(out var split) || now - _splitAskedAt < context.Config.SplitIdsTimeout)
             return;
         _splitsAtPd.Dequeue();
-        peerSplit.Propose(split, null, "PD does not answer");
+        peerSplit.Propose(split, null, "PD does not respond");
         if (_splitsAtPd.TryPeek(out var next))
             AskPd(next);
     }

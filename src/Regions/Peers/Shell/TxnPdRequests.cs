@@ -75,7 +75,7 @@ internal sealed class TxnPdRequests(
             }
         );
 
-    public WaitForEntry ToEntry(LockWait wait)
+    public WaitForEntry ToEntry(LockWaiter wait)
     {
         var key = RegionKeys.ToTxnKey(wait.Key);
         return new WaitForEntry

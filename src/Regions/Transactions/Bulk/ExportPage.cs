@@ -47,7 +47,7 @@ internal sealed class ExportPage(ExportRowsRequest request, APIVersion mode, Byt
                 return EndAt(cursor.Key, hasMore: true);
             var value = RawValue.Decode(mode, cursor.Key, cursor.Value);
             if (!value.IsExpiredAt(aliveAt))
-                Add(cursor.Key, value.UserValue, value.LivesUntil == long.MaxValue ? 0 : value.LivesUntil);
+                Add(cursor.Key, value.UserValue, value.ValidUntil == long.MaxValue ? 0 : value.ValidUntil);
         }
 
         return EndAt(end.Span, hasMore: false);
@@ -64,7 +64,7 @@ internal sealed class ExportPage(ExportRowsRequest request, APIVersion mode, Byt
             if (scanner.Row.Error is not null)
                 return EndAtLock(scanner);
             if (scanner.Row.Value is { } value)
-                Add(scanner.Key, value.Span, livesUntil: 0);
+                Add(scanner.Key, value.Span, validUntil: 0);
         }
 
         return EndAt(end.Span, hasMore: false);
@@ -72,13 +72,13 @@ internal sealed class ExportPage(ExportRowsRequest request, APIVersion mode, Byt
 
     private bool IsFull(long keysPassed) => _packedBytes >= _pageBytes || keysPassed > MaxKeysPassed;
 
-    private void Add(ReadOnlySpan<byte> regionKey, ReadOnlySpan<byte> value, long livesUntil)
+    private void Add(ReadOnlySpan<byte> regionKey, ReadOnlySpan<byte> value, long validUntil)
     {
         if (request.ChecksumOnly)
             _rows.ResetWrittenCount();
         else if (_sum.Keys == 0)
             _rows.GetSpan(_pageBytes + (_pageBytes / 16));
-        var row = PackedRow.Write(_rows, RequestKeyOf(regionKey)[request.Space.Prefix.Length..], value, livesUntil);
+        var row = PackedRow.Write(_rows, RequestKeyOf(regionKey)[request.Space.Prefix.Length..], value, validUntil);
         _sum += RowSum.Of(row);
         _packedBytes += row.Bytes.Length;
     }

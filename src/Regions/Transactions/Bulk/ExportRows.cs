@@ -104,7 +104,7 @@ internal sealed class ExportRows(
                 Error = new KeyError { Abort = BelowSafePoint.Describe(request.Version, safePoint) },
             };
         var response = page.ReadTransactional(snapshot);
-        response.ErasedAt = region.ErasedAt;
+        response.RangeDeletedAt = region.RangeDeletedAt;
         if (request.ImportId != 0 && !request.ChecksumOnly)
             response.LastWriteTs = FindLastWrite(snapshot, RegionKeyOf(response.EndKey, request.Kind, Scope.Mode));
         return response;

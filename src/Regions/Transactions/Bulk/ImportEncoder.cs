@@ -37,7 +37,7 @@ internal sealed class ImportEncoder(
     {
         if (request.Kind == KeyKind.Raw)
         {
-            put(_rawFamily, regionKey, RawValue.Encode(scope.Mode, row.Value, RawValue.ExpiryAt(row.LivesUntil)));
+            put(_rawFamily, regionKey, RawValue.Encode(scope.Mode, row.Value, RawValue.ExpiryAt(row.ValidUntil)));
             return;
         }
 
@@ -63,7 +63,7 @@ internal sealed class ImportEncoder(
             return $"invalid key mode: key {KeyText.Brief(key)} is not of the request's kind";
         if (scope.Mode == APIVersion.V2 && !hasKeyspace && TxnKeys.CheckUnreserved(key) is { } reserved)
             return reserved;
-        return row.LivesUntil != 0 && (kind == KeyKind.Transactional || scope.Mode == APIVersion.V1)
+        return row.ValidUntil != 0 && (kind == KeyKind.Transactional || scope.Mode == APIVersion.V1)
             ? $"key {KeyText.Brief(key)} cannot expire: only raw keys in the API modes v1ttl and v2 can"
             : null;
     }

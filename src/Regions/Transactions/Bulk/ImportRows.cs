@@ -109,6 +109,6 @@ internal sealed class ImportRows(ImportRowsRequest request, TimeSpan deadline, R
         // The first family usually gets all values.
         if (!_rows.TryGetValue(cf, out var rows))
             _rows.Add(cf, rows = _rows.Count == 0 ? new(request.Rows.Length * 5 / 4) : new());
-        PackedRow.Write(rows, key, value, livesUntil: 0);
+        PackedRow.Write(rows, key, value, validUntil: 0);
     }
 }

@@ -5,7 +5,7 @@ using TiKvActors.Protocol.Metapb;
 using TiKvActors.Protocol.Rows;
 using TiKvActors.Regions.Transactions.Raw;
 using TiKvActors.Storage;
-using TiKvActors.Storage.Tables;
+using TiKvActors.Storage.Sst;
 
 namespace TiKvActors.Regions.Transactions.Bulk;
 
@@ -15,7 +15,7 @@ internal sealed class UploadRows(ImportRowsRequest request, TimeSpan deadline, R
 {
     public override bool IsToOpenRegion => request.ImportId == 0;
 
-    public override void WriteTo(FileBuilder files, Region region, UploadedKeys keys)
+    public override void WriteTo(SstBuilder files, Region region, UploadedKeys keys)
     {
         var onlyEnds = Part is { IsLast: true, Number: > 0 };
         // An applier has to see each row of the lock CF.
@@ -39,7 +39,7 @@ internal sealed class UploadRows(ImportRowsRequest request, TimeSpan deadline, R
 
     public override void Succeed() => scope.Responder.Respond(new ImportRowsResponse());
 
-    public override void Refuse(string why) => scope.Responder.Respond(new ImportRowsResponse { Error = why });
+    public override void Refuse(string reason) => scope.Responder.Respond(new ImportRowsResponse { Error = reason });
 
     public override void Fail(Error error) => scope.Responder.Respond(new ImportRowsResponse { RegionError = error });
 }

@@ -21,12 +21,12 @@ internal sealed class BatchRollback(BatchRollbackRequest request) : TxnCommand
         foreach (var key in _keys)
         {
             var record = KeyRollbacks.RollBackAny(reader, writes, key, request.StartVersion, isProtected: false);
-            if (record.Fate != TxnFate.Committed)
+            if (record.Status != TxnRecordStatus.Committed)
                 continue;
             var error = KeyErrors.AlreadyCommitted(key, request.StartVersion, record);
-            return new TxnDecision.Answer(new BatchRollbackResponse { Error = error });
+            return new TxnDecision.Respond(new BatchRollbackResponse { Error = error });
         }
 
-        return new TxnDecision.Answer(new BatchRollbackResponse(), writes);
+        return new TxnDecision.Respond(new BatchRollbackResponse(), writes);
     }
 }

@@ -43,9 +43,9 @@ internal sealed class CheckSecondaryLocks(CheckSecondaryLocksRequest request) : 
                 isOwn ? null : found,
                 isProtected: true
             );
-            return new TxnDecision.Answer(new CheckSecondaryLocksResponse { CommitTs = record.CommitTs }, writes);
+            return new TxnDecision.Respond(new CheckSecondaryLocksResponse { CommitTs = record.CommitTs }, writes);
         }
 
-        return new TxnDecision.Answer(response);
+        return new TxnDecision.Respond(response);
     }
 }

@@ -36,7 +36,7 @@ internal sealed class CheckTxnStatus(CheckTxnStatusRequest request) : TxnCommand
             found?.StartTs == request.LockTs
                 ? DecideLocked(reader, writes, found)
                 : DecideMissing(reader, writes, found);
-        return new TxnDecision.Answer(response, writes);
+        return new TxnDecision.Respond(response, writes);
     }
 
     private CheckTxnStatusResponse DecideLocked(MvccReader reader, TxnWrites writes, LockRecord found)
@@ -48,7 +48,7 @@ internal sealed class CheckTxnStatus(CheckTxnStatusRequest request) : TxnCommand
             return StillLocked(found, isPushed: false);
         if (
             found.IsLockedWithConflict
-            && reader.FindTransaction(Key.Span, found.StartTs) is { Fate: not TxnFate.Unknown } record
+            && reader.FindTransaction(Key.Span, found.StartTs) is { Status: not TxnRecordStatus.Unknown } record
         )
         {
             // The lock was set by a request that arrived after the end of the transaction.
@@ -84,7 +84,7 @@ internal sealed class CheckTxnStatus(CheckTxnStatusRequest request) : TxnCommand
         }
 
         var record = KeyRollbacks.RollBack(reader, writes, Key, found);
-        return record.Fate == TxnFate.Committed
+        return record.Status == TxnRecordStatus.Committed
             ? Decided(record)
             : new CheckTxnStatusResponse { Action = Action.TtlexpireRollback };
     }
@@ -111,7 +111,7 @@ internal sealed class CheckTxnStatus(CheckTxnStatusRequest request) : TxnCommand
         if (!request.RollbackIfNotExist || request.ResolvingPessimisticLock)
         {
             var known = reader.FindTransaction(Key.Span, request.LockTs);
-            if (known.Fate != TxnFate.Unknown)
+            if (known.Status != TxnRecordStatus.Unknown)
                 return Decided(known);
             return request.RollbackIfNotExist
                 ? new CheckTxnStatusResponse { Action = Action.LockNotExistDoNothing }
@@ -119,7 +119,7 @@ internal sealed class CheckTxnStatus(CheckTxnStatusRequest request) : TxnCommand
         }
 
         var record = KeyRollbacks.RollBackUnlocked(reader, writes, Key, request.LockTs, other, isProtected: true);
-        return record.Fate == TxnFate.Unknown
+        return record.Status == TxnRecordStatus.Unknown
             ? new CheckTxnStatusResponse { Action = Action.LockNotExistRollback }
             : Decided(record);
     }

@@ -27,11 +27,11 @@ internal sealed class Cleanup(CleanupRequest request) : TxnCommand
             && !TxnTimes.IsExpired(found, request.CurrentTs)
         )
         {
-            return new TxnDecision.Answer(new CleanupResponse { Error = KeyErrors.Locked(Key, found) });
+            return new TxnDecision.Respond(new CleanupResponse { Error = KeyErrors.Locked(Key, found) });
         }
 
         var writes = new TxnWrites();
         var record = KeyRollbacks.RollBackAny(reader, writes, Key, request.StartVersion, isProtected: true);
-        return new TxnDecision.Answer(new CleanupResponse { CommitVersion = record.CommitTs }, writes);
+        return new TxnDecision.Respond(new CleanupResponse { CommitVersion = record.CommitTs }, writes);
     }
 }

@@ -49,9 +49,9 @@ internal sealed class CollectGarbage(GCRequest request, ByteString from, int pag
     private static TxnDecision EndPage(GCRequest request, GCResponse page, TxnWrites? writes = null)
     {
         if (request.OnePage)
-            return new TxnDecision.Answer(page, writes);
+            return new TxnDecision.Respond(page, writes);
         return page.ResumeKey.IsEmpty
-            ? new TxnDecision.Answer(new GCResponse(), writes)
+            ? new TxnDecision.Respond(new GCResponse(), writes)
             : new TxnDecision.Next(new CollectGarbage(request, page.ResumeKey, SmallPage), writes);
     }
 

@@ -21,10 +21,10 @@ internal sealed class Commit(CommitRequest request) : TxnCommand
         foreach (var key in _keys)
         {
             if (KeyCommits.Commit(reader, writes, key, request.StartVersion, request.CommitVersion) is { } error)
-                return new TxnDecision.Answer(new CommitResponse { Error = error }, StopPushes(reader, key, error));
+                return new TxnDecision.Respond(new CommitResponse { Error = error }, StopPushes(reader, key, error));
         }
 
-        return new TxnDecision.Answer(new CommitResponse { CommitVersion = request.CommitVersion }, writes);
+        return new TxnDecision.Respond(new CommitResponse { CommitVersion = request.CommitVersion }, writes);
     }
 
     /// <summary>

@@ -26,10 +26,10 @@ internal sealed class Flashback(FlashbackToVersionRequest request, ByteString? a
     {
         // The flashback has finished, and other transactions may have written since.
         if (!region.IsInFlashback)
-            return new TxnDecision.Answer(new FlashbackToVersionResponse());
+            return new TxnDecision.Respond(new FlashbackToVersionResponse());
         // GC may have removed the values of that version.
         if (request.Version < region.GcSafePoint)
-            return new TxnDecision.Answer(
+            return new TxnDecision.Respond(
                 new FlashbackToVersionResponse
                 {
                     Error = Protocol.Errors.BelowSafePoint.Describe(request.Version, region.GcSafePoint),
@@ -58,7 +58,7 @@ internal sealed class Flashback(FlashbackToVersionRequest request, ByteString? a
         public override IReadOnlyList<ByteString> Keys => [];
 
         public override TxnDecision Decide(MvccReader reader, Region region) =>
-            new TxnDecision.SetFlashback(0, new TxnDecision.Answer(new FlashbackToVersionResponse()));
+            new TxnDecision.SetFlashback(0, new TxnDecision.Respond(new FlashbackToVersionResponse()));
     }
 
     private sealed class Step(FlashbackToVersionRequest request, List<ByteString> keys, Flashback? next) : TxnCommand

@@ -22,7 +22,7 @@ internal static class KeyCommits
         var found = reader.ReadLock(key.Span);
         if (found is null || found.StartTs != startTs)
         {
-            return reader.FindTransaction(key.Span, startTs).Fate == TxnFate.Committed
+            return reader.FindTransaction(key.Span, startTs).Status == TxnRecordStatus.Committed
                 ? null
                 : KeyErrors.TxnLockNotFound(key, startTs, commitTs);
         }

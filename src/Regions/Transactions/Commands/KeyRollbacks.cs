@@ -36,7 +36,7 @@ internal static class KeyRollbacks
     {
         var record = reader.FindTransaction(key.Span, found.StartTs);
         writes.DeleteLock(key);
-        if (record.Fate != TxnFate.Unknown)
+        if (record.Status != TxnRecordStatus.Unknown)
             return record;
         if (found is { Kind: LockKind.Put, ShortValue: null })
             writes.DeleteValue(key, found.StartTs);
@@ -58,7 +58,7 @@ internal static class KeyRollbacks
     )
     {
         var record = reader.FindTransaction(key.Span, startTs);
-        if (record.Fate != TxnFate.Unknown)
+        if (record.Status != TxnRecordStatus.Unknown)
             return record;
         // An async commit may get this start timestamp as its commit timestamp. Its write record would then replace the
         // rollback record, so its lock has to remember the rollback.

@@ -43,7 +43,7 @@ internal sealed class LockSweep(ILockSweep sweep, ByteString? after = null) : Tx
             .Take(LocksPerStep)
             .ToList();
         if (keys.Count == 0)
-            return new TxnDecision.Answer(sweep.Respond(null));
+            return new TxnDecision.Respond(sweep.Respond(null));
         return new TxnDecision.Next(
             new Step(sweep, keys, keys.Count < LocksPerStep ? null : new LockSweep(sweep, keys[^1]))
         );
@@ -66,11 +66,11 @@ internal sealed class LockSweep(ILockSweep sweep, ByteString? after = null) : Tx
                     && sweep.Covers(found)
                     && sweep.End(reader, writes, key, found) is { } error
                 )
-                    return new TxnDecision.Answer(sweep.Respond(error));
+                    return new TxnDecision.Respond(sweep.Respond(error));
             }
 
             return next is null
-                ? new TxnDecision.Answer(sweep.Respond(null), writes)
+                ? new TxnDecision.Respond(sweep.Respond(null), writes)
                 : new TxnDecision.Next(next, writes);
         }
     }

@@ -55,7 +55,7 @@ internal sealed class PessimisticLock : TxnCommand
         {
             var (key, holder) = awaited;
             var commitTs = reader.FindTransaction(key.Span, holder).CommitTs;
-            return new TxnDecision.Answer(
+            return new TxnDecision.Respond(
                 Fail(KeyErrors.Released(key, _request.StartVersion, holder, commitTs, _request.PrimaryLock))
             );
         }
@@ -68,7 +68,7 @@ internal sealed class PessimisticLock : TxnCommand
             if (found is not null && found.StartTs != _request.StartVersion)
                 return Wait(reader, i, found);
             if (found is null && _request.StartVersion < region.GcSafePoint)
-                return new TxnDecision.Answer(
+                return new TxnDecision.Respond(
                     Fail(KeyErrors.BelowSafePoint(_request.StartVersion, region.GcSafePoint))
                 );
             var mustNotExist = _request.Mutations[i].Assertion == Assertion.NotExist;
@@ -76,11 +76,11 @@ internal sealed class PessimisticLock : TxnCommand
                 ? Lock(reader, writes, key, mustNotExist)
                 : LockAgain(reader, writes, key, found, mustNotExist);
             if (result.Error is not null)
-                return new TxnDecision.Answer(Fail(result.Error));
+                return new TxnDecision.Respond(Fail(result.Error));
             Add(response, result);
         }
 
-        return new TxnDecision.Answer(response, writes);
+        return new TxnDecision.Respond(response, writes);
     }
 
     /// <summary>
@@ -98,7 +98,7 @@ internal sealed class PessimisticLock : TxnCommand
         }
 
         if (_request.WaitTimeout < 0)
-            return new TxnDecision.Answer(refusal);
+            return new TxnDecision.Respond(refusal);
         TimeSpan? timeout =
             _request.WaitTimeout == 0 ? null : TimeSpan.FromMilliseconds(Math.Min(_request.WaitTimeout, int.MaxValue));
         var then = IsForced ? this : new PessimisticLock(_request) { _awaited = (key, found.StartTs) };
@@ -115,9 +115,9 @@ internal sealed class PessimisticLock : TxnCommand
         {
             // A request that arrives after the end of its transaction must not leave a lock.
             var own = reader.FindTransaction(key.Span, _request.StartVersion);
-            if (own.Fate == TxnFate.Committed)
+            if (own.Status == TxnRecordStatus.Committed)
                 return Conflict(key, newest.Value);
-            if (own.Fate == TxnFate.RolledBack)
+            if (own.Status == TxnRecordStatus.RolledBack)
                 return Result.Fail(KeyErrors.Abort(key, _request.StartVersion, ErrorTexts.PessimisticLockRolledBack));
         }
 

@@ -27,7 +27,7 @@ internal sealed class PessimisticRollback(PessimisticRollbackRequest request) : 
                 writes.DeleteLock(key);
         }
 
-        return new TxnDecision.Answer(new PessimisticRollbackResponse(), writes);
+        return new TxnDecision.Respond(new PessimisticRollbackResponse(), writes);
     }
 
     public bool Covers(LockRecord found) =>

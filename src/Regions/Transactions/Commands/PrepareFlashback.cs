@@ -20,9 +20,9 @@ internal sealed class PrepareFlashback(PrepareFlashbackToVersionRequest request)
         if (region.FlashbackStartTs == request.StartTs)
             return region.IsInFlashback
                 ? new LockSweep(this).Decide(reader, region)
-                : new TxnDecision.Answer(Respond(null));
+                : new TxnDecision.Respond(Respond(null));
         return request.Version < region.GcSafePoint
-            ? new TxnDecision.Answer(
+            ? new TxnDecision.Respond(
                 new PrepareFlashbackToVersionResponse
                 {
                     Error = Protocol.Errors.BelowSafePoint.Describe(request.Version, region.GcSafePoint),

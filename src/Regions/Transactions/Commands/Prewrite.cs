@@ -76,10 +76,10 @@ internal sealed class Prewrite : TxnCommand
 
         if (failedAssertion is not null)
             return Refuse(failedAssertion);
-        return locked is null ? plan.Decide() : new TxnDecision.Answer(new PrewriteResponse { Errors = { locked } });
+        return locked is null ? plan.Decide() : new TxnDecision.Respond(new PrewriteResponse { Errors = { locked } });
     }
 
-    private static TxnDecision.Answer Refuse(KeyError error) => new(new PrewriteResponse { Errors = { error } });
+    private static TxnDecision.Respond Refuse(KeyError error) => new(new PrewriteResponse { Errors = { error } });
 
     /// <param name="Lock">The lock as a two-phase commit writes it.</param>
     /// <param name="ReplacesLock">The key has a pessimistic lock of the same transaction.</param>
@@ -107,7 +107,7 @@ internal sealed class Prewrite : TxnCommand
         }
 
         /// <summary>Answers a request whose transaction is already committed by an earlier attempt.</summary>
-        public TxnDecision.Answer Committed(ulong commitTs) =>
+        public TxnDecision.Respond Committed(ulong commitTs) =>
             new(
                 new PrewriteResponse
                 {
@@ -125,7 +125,7 @@ internal sealed class Prewrite : TxnCommand
             return Locks.Count == 0 ? Respond(null, _minCommitTs) : new TxnDecision.CommitAboveReads(ChooseCommitTs);
         }
 
-        private TxnDecision.Answer ChooseCommitTs(ulong? highestReadTs)
+        private TxnDecision.Respond ChooseCommitTs(ulong? highestReadTs)
         {
             if (highestReadTs is not { } readTs)
                 return TwoPhases();
@@ -135,17 +135,17 @@ internal sealed class Prewrite : TxnCommand
             return Respond(_isOnePhase ? OnePhase(commitTs) : AsyncCommit(commitTs), commitTs);
         }
 
-        private TxnDecision.Answer Respond(TxnWrites? writes, ulong commitTs)
+        private TxnDecision.Respond Respond(TxnWrites? writes, ulong commitTs)
         {
             var response = new PrewriteResponse();
             if (_isOnePhase)
                 response.OnePcCommitTs = commitTs;
             else
                 response.MinCommitTs = commitTs;
-            return new TxnDecision.Answer(response, writes, AsyncCommitTs: writes is null ? 0 : commitTs);
+            return new TxnDecision.Respond(response, writes, AsyncCommitTs: writes is null ? 0 : commitTs);
         }
 
-        private TxnDecision.Answer TwoPhases()
+        private TxnDecision.Respond TwoPhases()
         {
             var writes = new TxnWrites();
             foreach (var planned in Locks)
@@ -154,7 +154,7 @@ internal sealed class Prewrite : TxnCommand
                 writes.PutLock(planned.Key, planned.Lock);
             }
 
-            return new TxnDecision.Answer(new PrewriteResponse(), writes);
+            return new TxnDecision.Respond(new PrewriteResponse(), writes);
         }
 
         private TxnWrites AsyncCommit(ulong minCommitTs)

@@ -35,7 +35,7 @@ internal enum PrewriteOutcome
 }
 
 /// <param name="Lock">The lock to write, or the one that an earlier attempt has prewritten.</param>
-internal readonly record struct PrewriteFinding(
+internal readonly record struct PrewriteCheckResult(
     PrewriteOutcome Outcome,
     KeyError? Error = null,
     LockRecord? Lock = null,
@@ -64,7 +64,7 @@ internal sealed class PrewriteChecks(PrewriteRequest request, MvccReader reader,
         _isRangeUnwritten ??=
             sortedKeys.Length > ManyKeys && !reader.AnyWrites(sortedKeys[0].Span, sortedKeys[^1].Span);
 
-    public PrewriteFinding Check(int index, ByteString key)
+    public PrewriteCheckResult Check(int index, ByteString key)
     {
         var mutation = request.Mutations[index];
         var found = reader.ReadLock(key.Span);
@@ -88,7 +88,7 @@ internal sealed class PrewriteChecks(PrewriteRequest request, MvccReader reader,
         if (asserts && CheckAssertion(mutation, key, newest) is { } failed)
             return CheckDecided(key) ?? failed;
         if (mutation.Op == Op.CheckNotExists)
-            return new PrewriteFinding(PrewriteOutcome.Passed);
+            return new PrewriteCheckResult(PrewriteOutcome.Passed);
 
         LastChange lastChange;
         if (mutation.Op != Op.Lock)
@@ -99,7 +99,7 @@ internal sealed class PrewriteChecks(PrewriteRequest request, MvccReader reader,
             lastChange = reader.LastChangeAfter(key.Span, write);
         else
             lastChange = LastChange.None;
-        return new PrewriteFinding(
+        return new PrewriteCheckResult(
             PrewriteOutcome.CanLock,
             Lock: NewLock(mutation, found, lastChange, newest?.CommitTs ?? 0),
             ReplacesLock: found is not null
@@ -111,10 +111,10 @@ internal sealed class PrewriteChecks(PrewriteRequest request, MvccReader reader,
     /// start, and older records matter only to mutations that depend on the key's value.
     /// </summary>
     private bool IsUnwritten(Mutation mutation, ByteString key) =>
-        mutation.Op is Op.Put or Op.Del && reader.KnownWrites?.HasNoneSince(key.Span, _startTs) == true;
+        mutation.Op is Op.Put or Op.Del && reader.RecentWriteFilter?.HasNoneSince(key.Span, _startTs) == true;
 
     /// <returns>Null if it is the transaction's own pessimistic lock, which is replaced.</returns>
-    private PrewriteFinding? CheckLock(int index, ByteString key, LockRecord found)
+    private PrewriteCheckResult? CheckLock(int index, ByteString key, LockRecord found)
     {
         if (found.StartTs != _startTs)
         {
@@ -127,7 +127,7 @@ internal sealed class PrewriteChecks(PrewriteRequest request, MvccReader reader,
         }
 
         if (found.Kind != LockKind.Pessimistic)
-            return new PrewriteFinding(PrewriteOutcome.Prewritten, Lock: found);
+            return new PrewriteCheckResult(PrewriteOutcome.Prewritten, Lock: found);
         if (!_isPessimistic)
             return Refused(
                 KeyErrors.Abort(key, _startTs, "an optimistic prewrite found the transaction's own pessimistic lock")
@@ -151,7 +151,7 @@ internal sealed class PrewriteChecks(PrewriteRequest request, MvccReader reader,
         return null;
     }
 
-    private PrewriteFinding? CheckNewest(int index, ByteString key, CommittedWrite? newest)
+    private PrewriteCheckResult? CheckNewest(int index, ByteString key, CommittedWrite? newest)
     {
         if (newest is not { } found)
             return null;
@@ -169,7 +169,7 @@ internal sealed class PrewriteChecks(PrewriteRequest request, MvccReader reader,
     /// Handles a record that is as new as the transaction's start: another transaction wrote the key, or this one was
     /// decided.
     /// </summary>
-    private PrewriteFinding? CheckNewer(int index, ByteString key, CommittedWrite found)
+    private PrewriteCheckResult? CheckNewer(int index, ByteString key, CommittedWrite found)
     {
         if (CheckDecided(key) is { } decided)
             return decided;
@@ -194,18 +194,18 @@ internal sealed class PrewriteChecks(PrewriteRequest request, MvccReader reader,
     /// <summary>
     /// Returns a result if the key's records show that the transaction is committed or rolled back, else null.
     /// </summary>
-    private PrewriteFinding? CheckDecided(ByteString key)
+    private PrewriteCheckResult? CheckDecided(ByteString key)
     {
         var own = reader.FindTransaction(key.Span, _startTs);
-        if (own.Fate == TxnFate.Committed)
-            return new PrewriteFinding(PrewriteOutcome.Committed, CommitTs: own.CommitTs);
-        if (own.Fate != TxnFate.RolledBack)
+        if (own.Status == TxnRecordStatus.Committed)
+            return new PrewriteCheckResult(PrewriteOutcome.Committed, CommitTs: own.CommitTs);
+        if (own.Status != TxnRecordStatus.RolledBack)
             return null;
         var rollback = new CommittedWrite(_startTs, WriteRecord.Rollback(_startTs, isProtected: false));
         return Conflict(key, rollback, Reason.SelfRolledBack);
     }
 
-    private PrewriteFinding? CheckUnlocked(ByteString key, CommittedWrite newest)
+    private PrewriteCheckResult? CheckUnlocked(ByteString key, CommittedWrite newest)
     {
         for (
             CommittedWrite? found = newest;
@@ -221,7 +221,7 @@ internal sealed class PrewriteChecks(PrewriteRequest request, MvccReader reader,
         return null;
     }
 
-    private PrewriteFinding? CheckAssertion(Mutation mutation, ByteString key, CommittedWrite? newest)
+    private PrewriteCheckResult? CheckAssertion(Mutation mutation, ByteString key, CommittedWrite? newest)
     {
         var last = newest is { Write.ChangesData: false } change
             ? reader.FindPut(key.Span, change.CommitTs, ulong.MaxValue)
@@ -231,7 +231,7 @@ internal sealed class PrewriteChecks(PrewriteRequest request, MvccReader reader,
         var exists = last?.Write.Kind == WriteKind.Put;
         if (exists == (mutation.Assertion == Assertion.Exist))
             return null;
-        return new PrewriteFinding(
+        return new PrewriteCheckResult(
             PrewriteOutcome.AssertionFailed,
             KeyErrors.AssertionFailed(key, _startTs, mutation.Assertion, last)
         );
@@ -278,29 +278,29 @@ internal sealed class PrewriteChecks(PrewriteRequest request, MvccReader reader,
     /// Replaces the result if the transaction is already committed: the conflicting lock or record may be newer than
     /// its commit.
     /// </summary>
-    private PrewriteFinding UnlessCommitted(ByteString key, PrewriteFinding finding)
+    private PrewriteCheckResult UnlessCommitted(ByteString key, PrewriteCheckResult finding)
     {
         var own = reader.FindTransaction(key.Span, _startTs);
-        return own.Fate == TxnFate.Committed
-            ? new PrewriteFinding(PrewriteOutcome.Committed, CommitTs: own.CommitTs)
+        return own.Status == TxnRecordStatus.Committed
+            ? new PrewriteCheckResult(PrewriteOutcome.Committed, CommitTs: own.CommitTs)
             : finding;
     }
 
-    private PrewriteFinding Locked(ByteString key, LockRecord found)
+    private PrewriteCheckResult Locked(ByteString key, LockRecord found)
     {
         var error = KeyErrors.Locked(key, found);
         // A pessimistic transaction already holds the locks that matter, so another one without them has no claim to
         // this key. A TTL of 0 makes the client resolve its lock immediately.
         if (_isPessimistic)
             error.Locked.LockTtl = 0;
-        return new PrewriteFinding(PrewriteOutcome.Locked, error);
+        return new PrewriteCheckResult(PrewriteOutcome.Locked, error);
     }
 
-    private PrewriteFinding LostLock(ByteString key, string why) =>
-        Refused(KeyErrors.Abort(key, _startTs, $"{ErrorTexts.PessimisticLockNotFound}: {why}"));
+    private PrewriteCheckResult LostLock(ByteString key, string cause) =>
+        Refused(KeyErrors.Abort(key, _startTs, $"{ErrorTexts.PessimisticLockNotFound}: {cause}"));
 
-    private PrewriteFinding Conflict(ByteString key, CommittedWrite found, Reason reason) =>
+    private PrewriteCheckResult Conflict(ByteString key, CommittedWrite found, Reason reason) =>
         Refused(KeyErrors.Conflict(key, _startTs, found, request.PrimaryLock, reason));
 
-    private static PrewriteFinding Refused(KeyError error) => new(PrewriteOutcome.Refused, error);
+    private static PrewriteCheckResult Refused(KeyError error) => new(PrewriteOutcome.Refused, error);
 }

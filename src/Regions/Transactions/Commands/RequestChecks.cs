@@ -45,9 +45,9 @@ internal readonly struct RequestChecks(Func<ByteString, long, string?> checkEntr
     {
         if (
             (CheckStart(request.StartVersion) ?? CheckTtl(request.LockTtl) ?? CheckPrimary(request.PrimaryLock)) is
-            { } why
+            { } reason
         )
-            return why;
+            return reason;
         if (request.Mutations.Count == 0)
             return "no mutations: a prewrite needs at least one";
         // Further actions are ignored: client-rust sends those of the whole transaction with each part of it.
@@ -78,8 +78,8 @@ internal readonly struct RequestChecks(Func<ByteString, long, string?> checkEntr
         var hasPrimary = false;
         foreach (var mutation in request.Mutations)
         {
-            if (checkEntry(mutation.Key, mutation.Value.Length) is { } why)
-                return why;
+            if (checkEntry(mutation.Key, mutation.Value.Length) is { } reason)
+                return reason;
             if (mutation.Op is not (Op.Put or Op.Del or Op.Lock or Op.Insert or Op.CheckNotExists))
                 return $"key {KeyText.Brief(mutation.Key.Span)}: {mutation.Op} cannot be prewritten";
             if (mutation.Op == Op.CheckNotExists && request.ForUpdateTs != 0)
@@ -101,9 +101,9 @@ internal readonly struct RequestChecks(Func<ByteString, long, string?> checkEntr
     {
         if (
             (CheckStart(request.StartVersion) ?? CheckTtl(request.LockTtl) ?? CheckPrimary(request.PrimaryLock)) is
-            { } why
+            { } reason
         )
-            return why;
+            return reason;
         if (request.ForUpdateTs is 0 or ulong.MaxValue)
             return $"for_update_ts {request.ForUpdateTs} is not a valid timestamp";
         if (request.Mutations.Count == 0)
@@ -132,8 +132,8 @@ internal readonly struct RequestChecks(Func<ByteString, long, string?> checkEntr
                 ?? (request.Keys.Count == 0 ? null : CheckKeys(request.Keys));
         foreach (var transaction in request.TxnInfos)
         {
-            if ((CheckStart(transaction.Txn) ?? CheckOutcome(transaction.Txn, transaction.Status)) is { } why)
-                return why;
+            if ((CheckStart(transaction.Txn) ?? CheckOutcome(transaction.Txn, transaction.Status)) is { } reason)
+                return reason;
         }
 
         return request.TxnInfos.Count > 0 ? null : "the request names no transaction whose locks it should resolve";
@@ -166,8 +166,8 @@ internal readonly struct RequestChecks(Func<ByteString, long, string?> checkEntr
             return "the request has no keys";
         foreach (var key in keys)
         {
-            if (checkEntry(key, 0) is { } why)
-                return why;
+            if (checkEntry(key, 0) is { } reason)
+                return reason;
         }
 
         return null;

@@ -38,10 +38,10 @@ internal sealed class ResolveLock : TxnCommand, ILockSweep
         foreach (var key in _keys)
         {
             if (End(reader, writes, key) is { } error)
-                return new TxnDecision.Answer(Respond(error));
+                return new TxnDecision.Respond(Respond(error));
         }
 
-        return new TxnDecision.Answer(Respond(null), writes);
+        return new TxnDecision.Respond(Respond(null), writes);
     }
 
     public bool Covers(LockRecord found) => _outcomes.ContainsKey(found.StartTs);
@@ -62,7 +62,7 @@ internal sealed class ResolveLock : TxnCommand, ILockSweep
             return KeyCommits.Commit(reader, writes, key, _startTs, commitTs, isDecided: true);
         return
             KeyRollbacks.RollBackAny(reader, writes, key, _startTs, isProtected: false)
-                is { Fate: TxnFate.Committed } record
+                is { Status: TxnRecordStatus.Committed } record
             ? KeyErrors.AlreadyCommitted(key, _startTs, record)
             : null;
     }

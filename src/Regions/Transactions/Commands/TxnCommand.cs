@@ -38,7 +38,7 @@ internal abstract record TxnDecision
     /// If not 0, the timestamp at which the transaction commits, or from which on it can. A read at or above it that
     /// comes after the proposal has to see the writes.
     /// </param>
-    internal sealed record Answer(IMessage Response, TxnWrites? Writes = null, ulong AsyncCommitTs = 0) : TxnDecision;
+    internal sealed record Respond(IMessage Response, TxnWrites? Writes = null, ulong AsyncCommitTs = 0) : TxnDecision;
 
     /// <summary>
     /// Continues with another step, which latches its own keys, once <paramref name="Writes"/> are committed in the
@@ -62,7 +62,7 @@ internal abstract record TxnDecision
     /// Takes the highest timestamp at which the region was read, or null if that isn't known: then the transaction
     /// falls back to two phases.
     /// </param>
-    internal sealed record CommitAboveReads(Func<ulong?, Answer> ChooseCommitTs) : TxnDecision;
+    internal sealed record CommitAboveReads(Func<ulong?, Respond> ChooseCommitTs) : TxnDecision;
 
     /// <summary>Waits until another transaction has released its lock on the key, then decides again.</summary>
     /// <param name="Key">Region key.</param>

@@ -17,13 +17,13 @@ internal sealed class TxnHeartBeat(TxnHeartBeatRequest request) : TxnCommand
     {
         var found = reader.ReadLock(Key.Span);
         if (found?.StartTs != request.StartVersion)
-            return new TxnDecision.Answer(
+            return new TxnDecision.Respond(
                 new TxnHeartBeatResponse { Error = KeyErrors.TxnNotFound(Key, request.StartVersion) }
             );
         if (found.TtlMs >= request.AdviseLockTtl)
-            return new TxnDecision.Answer(new TxnHeartBeatResponse { LockTtl = found.TtlMs });
+            return new TxnDecision.Respond(new TxnHeartBeatResponse { LockTtl = found.TtlMs });
         var writes = new TxnWrites();
         writes.PutLock(Key, found with { TtlMs = request.AdviseLockTtl });
-        return new TxnDecision.Answer(new TxnHeartBeatResponse { LockTtl = request.AdviseLockTtl }, writes);
+        return new TxnDecision.Respond(new TxnHeartBeatResponse { LockTtl = request.AdviseLockTtl }, writes);
     }
 }

@@ -24,7 +24,7 @@ internal sealed class TxnRequest(IRegionRequest message, TxnCommand command, Tim
     public override ulong ReadTs => _command.ReadTs;
 
     // GC isn't quick even for a few keys: each can have any number of versions.
-    public override bool IsQuick => base.IsQuick && message is not GCRequest;
+    public override bool CanRunInline => base.CanRunInline && message is not GCRequest;
 
     public override bool IsScan => base.IsScan || message is GCRequest;
 
@@ -46,10 +46,10 @@ internal sealed class TxnRequest(IRegionRequest message, TxnCommand command, Tim
 
     public override void Decide(IDataSnapshot snapshot, Region region, MonotonicClock clock)
     {
-        using var reader = new MvccReader(snapshot, MemoryLocks)
+        using var reader = new MvccReader(snapshot, InMemoryPessimisticLocks)
         {
             Bounds = Keys.Count > 0 ? (Keys[0], Keys[^1]) : null,
-            KnownWrites = KnownWrites,
+            RecentWriteFilter = RecentWriteFilter,
             KnownLocks = KnownLocks,
         };
         _decision = _command.Decide(reader, region);
@@ -91,9 +91,9 @@ internal sealed class TxnRequest(IRegionRequest message, TxnCommand command, Tim
     {
         switch (decision)
         {
-            case TxnDecision.Answer answer:
-                _response = answer.Response;
-                return Write(answer.Writes) with { AsyncCommitTs = answer.AsyncCommitTs };
+            case TxnDecision.Respond response:
+                _response = response.Response;
+                return Write(response.Writes) with { AsyncCommitTs = response.AsyncCommitTs };
             case TxnDecision.Next next:
                 _next = next.Command;
                 return Write(next.Writes);
@@ -128,7 +128,7 @@ internal sealed class TxnRequest(IRegionRequest message, TxnCommand command, Tim
 
     public override void Fail(Error error) => scope.Responder.Respond(RequestScope.Fail(message, error));
 
-    public override void FailRead(string why) => scope.Responder.Respond(scope.Fail(message, why));
+    public override void FailRead(string reason) => scope.Responder.Respond(scope.Fail(message, reason));
 
     private static LatchedStep.Write Write(TxnWrites? writes) =>
         writes is null

@@ -29,12 +29,12 @@ internal abstract class RawRead(IRegionRequest request, TimeSpan deadline, Reque
     /// Uses a region error if the response has no other field for it. TiKV's clients ignore an error in a raw pair, and
     /// would consider the response complete.
     /// </summary>
-    public override void FailRead(string why)
+    public override void FailRead(string reason)
     {
         if (request is RawScanRequest or RawBatchScanRequest or RawBatchGetRequest)
-            Fail(RegionErrors.Other(why));
+            Fail(RegionErrors.Other(reason));
         else
-            scope.Responder.Respond(scope.Fail(request, why));
+            scope.Responder.Respond(scope.Fail(request, reason));
     }
 
     /// <returns>The value and its remaining TTL; null if there is no value, or if it has expired.</returns>
@@ -67,7 +67,7 @@ internal sealed class RawGet(RawGetRequest request, TimeSpan deadline, RequestSc
 
     public override bool IsScan => false;
 
-    public override bool IsQuick => true;
+    public override bool CanRunInline => true;
 
     public override ByteString PickKey(Random random) => _key;
 
@@ -282,7 +282,7 @@ internal sealed class RawBatchScan(RawBatchScanRequest request, TimeSpan deadlin
     public override void Fail(Error error) => Scope.Responder.Respond(new RawBatchScanResponse { RegionError = error });
 }
 
-internal sealed class RawChecksum(RawChecksumRequest request, TimeSpan deadline, RequestScope scope)
+internal sealed class RawChecksumRead(RawChecksumRequest request, TimeSpan deadline, RequestScope scope)
     : RawRead(request, deadline, scope)
 {
     public override bool IsScan => true;

@@ -141,7 +141,7 @@ internal sealed class RawCompareAndSwap(RawCASRequest request, TimeSpan deadline
 
     public override void Fail(Error error) => scope.Responder.Respond(new RawCASResponse { RegionError = error });
 
-    public override void FailRead(string why) => scope.Responder.Respond(scope.Fail(request, why));
+    public override void FailRead(string reason) => scope.Responder.Respond(scope.Fail(request, reason));
 }
 
 internal sealed class RawSplit(

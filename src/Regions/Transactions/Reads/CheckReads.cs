@@ -89,10 +89,16 @@ internal sealed class CheckReads : TxnRead
         }
 
         var response = new CheckReadsResponse();
-        using var search = new ChangeSearch(snapshot, _request.StartVersion, _request.CommitVersion, Cleared, MaxKeys);
+        using var search = new ReadConflictScanner(
+            snapshot,
+            _request.StartVersion,
+            _request.CommitVersion,
+            Cleared,
+            MaxKeys
+        );
         foreach (var (start, end, isOneKey) in _ranges)
         {
-            response.Error = FindErasure(region, start, end)
+            response.Error = FindRangeDeletion(region, start, end)
                 ?? (isOneKey ? search.InKey(start) : search.InRange(start, end));
             if (response.Error is not null || search.StoppedAt is not null)
                 break;
@@ -103,9 +109,9 @@ internal sealed class CheckReads : TxnRead
     }
 
     /// <summary>A range deletion leaves no records, and ingested rows may have older timestamps.</summary>
-    private KeyError? FindErasure(Region region, ByteString start, ByteString end)
+    private KeyError? FindRangeDeletion(Region region, ByteString start, ByteString end)
     {
-        if (!Erasures.AnyAfter(region, _request.StartVersion, start, end))
+        if (!RangeDeletions.AnyAfter(region, _request.StartVersion, start, end))
             return null;
         return new KeyError
         {

@@ -13,8 +13,8 @@ using TiKvActors.Storage.Mvcc;
 namespace TiKvActors.Regions.Transactions.Reads;
 
 /// <summary>
-/// Scans ranges for TiDB, and passes their pairs to a <see cref="Job"/>. It works in slices of a few milliseconds,
-/// between which the reader serves other scans.
+/// Scans ranges for TiDB, and passes their pairs to a <see cref="CoprocessorHandler"/>. It works in slices of a few
+/// milliseconds, between which the reader serves other scans.
 /// </summary>
 internal sealed class CoprocessorRead : SnapshotRead
 {
@@ -52,7 +52,7 @@ internal sealed class CoprocessorRead : SnapshotRead
     private readonly List<(ByteString Start, ByteString End)> _ranges;
     private readonly ScanDetailV2 _scanned = new();
     private readonly Response _response = new();
-    private Job? _job;
+    private CoprocessorHandler? _handler;
     private int _current;
     private byte[] _keyBuffer = [];
     private long _reservedBytes;
@@ -97,7 +97,7 @@ internal sealed class CoprocessorRead : SnapshotRead
 
     public override bool IsScan => true;
 
-    public override bool IsBackground => _request.Tp != Job.DagType;
+    public override bool IsBackground => _request.Tp != CoprocessorHandler.DagType;
 
     /// <summary>
     /// Checks the keyspace of each range. Bounds come from constants in SQL, and so may be longer than any key.
@@ -128,7 +128,7 @@ internal sealed class CoprocessorRead : SnapshotRead
         try
         {
             var outcome =
-                _job is null && !TryStart(clock)
+                _handler is null && !TryStart(clock)
                     ? Outcome.Failed
                     : RunSlice(snapshot, region, () => clock.Now - began >= _sliceTime);
             _elapsed += clock.Now - began;
@@ -136,13 +136,13 @@ internal sealed class CoprocessorRead : SnapshotRead
             if (HasNextSlice)
                 return;
             if (outcome != Outcome.Failed)
-                _response.Data = _job!.Finish(_elapsed);
+                _response.Data = _handler!.Finish(_elapsed);
         }
         catch (SqlException e)
         {
-            _response.Data = Job.ResultOf(e);
+            _response.Data = CoprocessorHandler.ResultOf(e);
         }
-        catch (RefusalException e)
+        catch (UnsupportedRequestException e)
         {
             _response.OtherError = e.Message;
         }
@@ -161,8 +161,8 @@ internal sealed class CoprocessorRead : SnapshotRead
             return false;
         var seed = (_request.StartTs + Context.RegionId).GetHashCode();
         var now = DateTimeOffset.FromUnixTimeMilliseconds(clock.UnixMilliseconds);
-        _job = Job.Create(_request.Tp, _request.Data, seed, now, _nonce);
-        if (_job.IsDescending)
+        _handler = CoprocessorHandler.Create(_request.Tp, _request.Data, seed, now, _nonce);
+        if (_handler.IsDescending)
             _ranges.Reverse();
         return true;
     }
@@ -182,9 +182,9 @@ internal sealed class CoprocessorRead : SnapshotRead
                 return Outcome.SliceIsOver;
         }
 
-        while (_job!.Drain())
+        while (_handler!.Drain())
         {
-            if (!TryReserve(_job.MemoryBytes))
+            if (!TryReserve(_handler.MemoryBytes))
                 return Outcome.Failed;
             if (isTimeUp())
                 return Outcome.SliceIsOver;
@@ -198,10 +198,10 @@ internal sealed class CoprocessorRead : SnapshotRead
     /// </summary>
     private bool IsOneKey(ByteString start, ByteString end)
     {
-        if (_job!.KeyBytes <= 0 || start.IsEmpty || start.Length != end.Length)
+        if (_handler!.KeyBytes <= 0 || start.IsEmpty || start.Length != end.Length)
             return false;
         var key = Decode(start.Span);
-        return key.Length == _keyspaceBytes + _job.KeyBytes
+        return key.Length == _keyspaceBytes + _handler.KeyBytes
             && KeyRanges.EndOfPrefix(key.Span).SequenceEqual(Decode(end.Span).Span);
     }
 
@@ -217,7 +217,7 @@ internal sealed class CoprocessorRead : SnapshotRead
     {
         var (start, end) = _ranges[_current];
         var expected = Math.Min(
-            _job!.ExpectedPairs,
+            _handler!.ExpectedPairs,
             _request.PagingSize == 0 ? ulong.MaxValue : _request.PagingSize + 1
         );
         using var scanner = new SnapshotScanner(
@@ -225,8 +225,8 @@ internal sealed class CoprocessorRead : SnapshotRead
             View,
             start.Span,
             end.Span,
-            _job.IsDescending,
-            !_job.NeedsValues,
+            _handler.IsDescending,
+            !_handler.NeedsValues,
             !Context.NotFillCache,
             uint.CreateSaturating(expected),
             Cleared,
@@ -241,10 +241,10 @@ internal sealed class CoprocessorRead : SnapshotRead
             var outcome = step == ScanStep.Row ? Take(scanner.Key, scanner.Row) : Outcome.Continue;
             if (outcome != Outcome.Continue)
                 return outcome;
-            var readsClock = scanner.KeysPassed % KeysBetweenClockReadings == 0 || _job.WasLastPairCostly;
+            var readsClock = scanner.KeysPassed % KeysBetweenClockReadings == 0 || _handler.WasLastPairCostly;
             if (!readsClock || !isTimeUp())
                 continue;
-            _ranges[_current] = _job.IsDescending
+            _ranges[_current] = _handler.IsDescending
                 ? (start, ByteString.CopyFrom(scanner.Key))
                 : (ByteString.CopyFrom(MvccKeys.EndOf(scanner.Key)), end);
             return Outcome.SliceIsOver;
@@ -259,14 +259,14 @@ internal sealed class CoprocessorRead : SnapshotRead
         if (
             _request.PagingSize > 0
             && (
-                (ulong)_job!.ResultRows >= _request.PagingSize
+                (ulong)_handler!.ResultRows >= _request.PagingSize
                 || _reservedBytes >= PageBytes
                 || ((row.Error is not null || _isPageTimeUp) && _scanned.ProcessedVersions >= PairsWorthKeeping)
             )
         )
         {
             // This key begins the next page.
-            _response.Range = _job.IsDescending
+            _response.Range = _handler.IsDescending
                 ? new() { Start = ByteString.CopyFrom([.. key.Span, 0]), End = _request.Ranges[^1].End }
                 : new() { Start = _request.Ranges[0].Start, End = ByteString.CopyFrom(key.Span) };
             return Outcome.ScanIsOver;
@@ -281,8 +281,8 @@ internal sealed class CoprocessorRead : SnapshotRead
         }
 
         _scanned.ProcessedVersions++;
-        var wantsMore = _job!.Add(key[_keyspaceBytes..], row.Value!.Memory);
-        if (!TryReserve(_job.MemoryBytes))
+        var wantsMore = _handler!.Add(key[_keyspaceBytes..], row.Value!.Memory);
+        if (!TryReserve(_handler.MemoryBytes))
             return Outcome.Failed;
         if (wantsMore)
             return Outcome.Continue;

@@ -15,7 +15,7 @@ internal sealed class KvGet(GetRequest request, TimeSpan deadline, RequestScope 
 
     public override bool IsScan => false;
 
-    public override bool IsQuick => true;
+    public override bool CanRunInline => true;
 
     public override ByteString PickKey(Random random) => _key;
 

@@ -47,7 +47,7 @@ internal sealed class KvScanLock(ScanLockRequest request, TimeSpan deadline, Req
         var response = new ScanLockResponse();
         var left = Scope.MaxResponseBytes;
         var passed = 0;
-        using var reader = new MvccReader(snapshot, MemoryLocks);
+        using var reader = new MvccReader(snapshot, InMemoryPessimisticLocks);
         foreach (var (start, end) in _parts)
         {
             foreach (

@@ -25,7 +25,7 @@ internal sealed class MvccGetByKey(MvccGetByKeyRequest request, TimeSpan deadlin
 
     public override void Execute(IDataSnapshot snapshot, Region region, MonotonicClock clock)
     {
-        if (MvccInfos.Read(snapshot, _key, MemoryLocks, Scope) is { } info)
+        if (MvccInfos.Read(snapshot, _key, InMemoryPessimisticLocks, Scope) is { } info)
             Scope.Respond(new MvccGetByKeyResponse { Info = info });
         else
             FailRead(MvccInfos.TooLarge(Scope));
@@ -67,7 +67,7 @@ internal sealed class MvccGetByStartTs(MvccGetByStartTsRequest request, TimeSpan
 
             if (key is null)
                 continue;
-            if (MvccInfos.Read(snapshot, key, MemoryLocks, Scope) is { } info)
+            if (MvccInfos.Read(snapshot, key, InMemoryPessimisticLocks, Scope) is { } info)
                 Scope.Respond(new MvccGetByStartTsResponse { Key = RegionKeys.ToTxnKey(key), Info = info });
             else
                 FailRead(MvccInfos.TooLarge(Scope));
@@ -79,7 +79,7 @@ internal sealed class MvccGetByStartTs(MvccGetByStartTsRequest request, TimeSpan
 
     private ByteString? FindLock(IDataSnapshot snapshot, ByteString start, ByteString end)
     {
-        using var reader = new MvccReader(snapshot, MemoryLocks);
+        using var reader = new MvccReader(snapshot, InMemoryPessimisticLocks);
         return reader
             .ReadLocks(start, end)
             .Where(l => l.Lock.StartTs == request.StartTs)

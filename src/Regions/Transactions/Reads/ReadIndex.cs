@@ -24,5 +24,5 @@ internal sealed class ReadIndex(ReadIndexRequest request, TimeSpan deadline, Req
 
     public override void Fail(Error error) => scope.Responder.Respond(new ReadIndexResponse { RegionError = error });
 
-    public override void FailRead(string why) => scope.Responder.Respond(scope.Fail(request, why));
+    public override void FailRead(string reason) => scope.Responder.Respond(scope.Fail(request, reason));
 }

@@ -19,7 +19,7 @@ internal abstract class TxnRead(IRegionRequest request, TimeSpan deadline, Reque
 
     public override void Fail(Error error) => scope.Responder.Respond(RequestScope.Fail(request, error));
 
-    public override void FailRead(string why) => scope.Responder.Respond(scope.Fail(request, why));
+    public override void FailRead(string reason) => scope.Responder.Respond(scope.Fail(request, reason));
 
     protected void FailKey(KeyError error) => scope.Responder.Respond(RequestScope.Fail(request, error));
 

@@ -55,7 +55,7 @@ internal sealed class JournalQueries(PluginStore store, EventAdapters adapters, 
         {
             var last = Math.Min(to, await store.ReadHeadAsync(id, cancellationToken).ConfigureAwait(false));
             if (last < delivered?.Pointer.SequenceNr)
-                throw SetBack(delivered.Pointer);
+                throw Reverted(delivered.Pointer);
             while (from <= last)
             {
                 // Each page has its own snapshot, because the consumer may take longer than a snapshot lasts.
@@ -88,7 +88,7 @@ internal sealed class JournalQueries(PluginStore store, EventAdapters adapters, 
         while (true)
         {
             foreach (
-                var some in Runs.Of(
+                var some in EventBatching.Of(
                     await ReadAfterAsync(index, after, head, cancellationToken).ConfigureAwait(false),
                     p => p.Bytes
                 )
@@ -127,8 +127,8 @@ internal sealed class JournalQueries(PluginStore store, EventAdapters adapters, 
         if (isComplete && (after.Stamp is null || after.Stamp == pointers[0].Stamp))
             return pointers[1..];
         throw new InvalidDataException(
-            $"offset {after.Value} is from another tag or journal, or the journal was set back and has lost its event: "
-                + "rebuild what was made of the query's events"
+            $"offset {after.Value} is from another tag or journal, or the journal was reverted and has lost its event: "
+                + "rebuild the state derived from the query's events"
         );
 
         Task<List<Pointer>> ReadAsync(long position) =>
@@ -149,13 +149,13 @@ internal sealed class JournalQueries(PluginStore store, EventAdapters adapters, 
             .RetryAsync(() => store.Events.ReadAsync([delivered.Pointer], cancellationToken), cancellationToken)
             .ConfigureAwait(false);
         if (rows[0] is { } row && !row.Equals(delivered.Row))
-            throw SetBack(delivered.Pointer);
+            throw Reverted(delivered.Pointer);
     }
 
-    private static InvalidDataException SetBack(Pointer last) =>
+    private static InvalidDataException Reverted(Pointer last) =>
         new(
-            $"the journal was set back: it no longer has event {last.SequenceNr} of {last.PersistenceId} as the query "
-                + "has delivered it. Rebuild what was made of the query's events"
+            $"the journal was reverted: it no longer has event {last.SequenceNr} of {last.PersistenceId} as the query "
+                + "has delivered it. Rebuild the state derived from the query's events"
         );
 
     /// <summary>Returns the offset after which a query begins.</summary>

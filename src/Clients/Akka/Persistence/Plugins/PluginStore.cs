@@ -111,7 +111,7 @@ internal sealed class PluginStore
     /// <summary>
     /// Returns the events of a range from one snapshot, so that a concurrent deletion leaves no hole in them.
     /// </summary>
-    public async IAsyncEnumerable<List<StoredEvent>> ReadEventsAsync(
+    public async IAsyncEnumerable<List<LoadedEvent>> ReadEventsAsync(
         string id,
         long from,
         long to,
@@ -146,7 +146,7 @@ internal sealed class PluginStore
         }
         catch (Exception e) when (e is TikvException or OperationCanceledException)
         {
-            var reason = e is TikvException ? e.Message : "the store has not answered a read in time";
+            var reason = e is TikvException ? e.Message : "the store has not responded to a read in time";
             return new PersistenceHealthCheckResult(PersistenceHealthStatus.Unhealthy, reason);
         }
     }

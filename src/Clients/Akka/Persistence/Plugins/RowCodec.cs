@@ -31,7 +31,7 @@ internal sealed class RowCodec(ExtendedActorSystem system)
         system.Serialization.Deserialize(payload.Data.ToByteArray(), payload.SerializerId, payload.Manifest);
 
     /// <exception cref="ArgumentException">The event or one of its tags is too large.</exception>
-    public StoredEvent ToRow(IPersistentRepresentation persistent)
+    public LoadedEvent ToRow(IPersistentRepresentation persistent)
     {
         var row = new EventRow
         {
@@ -49,7 +49,7 @@ internal sealed class RowCodec(ExtendedActorSystem system)
             _ = KeyLayout.Encode(tag);
         row.Payload = Serialize(value);
         return row.CalculateSize() <= MaxEventBytes
-            ? new StoredEvent(persistent.SequenceNr, row)
+            ? new LoadedEvent(persistent.SequenceNr, row)
             : throw new ArgumentException(
                 $"the event has {row.CalculateSize()} bytes, but the limit is {MaxEventBytes}"
             );

@@ -28,7 +28,7 @@ internal sealed class TikvJournal(Config config) : AsyncWriteJournal
         CancellationToken cancellationToken
     )
     {
-        var sender = Incarnation.Of(Sender, persistenceId);
+        var sender = EntityIncarnation.Of(Sender, persistenceId);
         return _queues.RunAsync(persistenceId, async () =>
         {
             var highest = await Store.ReadHeadAsync(persistenceId, cancellationToken).ConfigureAwait(false);
@@ -40,7 +40,7 @@ internal sealed class TikvJournal(Config config) : AsyncWriteJournal
 
     /// <summary>Returns the entity's highest sequence number after the writes that have started. Thread-safe.</summary>
     /// <exception cref="WriterFencedException">The incarnation knows another number.</exception>
-    public Task<long> CheckFenceAsync(string id, Incarnation? incarnation, CancellationToken cancellationToken) =>
+    public Task<long> CheckFenceAsync(string id, EntityIncarnation? incarnation, CancellationToken cancellationToken) =>
         _queues.RunAsync(id, async () =>
         {
             var highest = await Store.Events.ReadHeadAsync(id, cancellationToken).ConfigureAwait(false);
@@ -95,7 +95,7 @@ internal sealed class TikvJournal(Config config) : AsyncWriteJournal
         CancellationToken cancellationToken
     )
     {
-        var sender = Incarnation.Of(Sender, persistenceId);
+        var sender = EntityIncarnation.Of(Sender, persistenceId);
         // Only this read is serialized with writes, so that a long deletion delays no write.
         var highest = await CheckFenceAsync(persistenceId, sender, cancellationToken).ConfigureAwait(false);
         // Otherwise one incarnation could delete the events and another the snapshot, each relying on what the other
@@ -115,8 +115,8 @@ internal sealed class TikvJournal(Config config) : AsyncWriteJournal
     /// </summary>
     private async Task WriteAsync(string id, IActorRef sender, IEnumerable<Converted> writes)
     {
-        var incarnation = Incarnation.Of(sender, id);
-        foreach (var run in Runs.Of(writes, write => write.Events.Sum(stored => stored.Bytes)))
+        var incarnation = EntityIncarnation.Of(sender, id);
+        foreach (var run in EventBatching.Of(writes, write => write.Events.Sum(stored => stored.Bytes)))
         {
             // An actor skips numbers if it has recovered from a snapshot that is ahead of its journal.
             var previous = incarnation?.HighestSequenceNr ?? run[0].Source.LowestSequenceNr - 1;
@@ -145,5 +145,5 @@ internal sealed class TikvJournal(Config config) : AsyncWriteJournal
         }
     }
 
-    private sealed record Converted(AtomicWrite Source, StoredEvent[] Events, Exception? Rejection);
+    private sealed record Converted(AtomicWrite Source, LoadedEvent[] Events, Exception? Rejection);
 }

@@ -61,7 +61,7 @@ internal sealed class TikvSnapshotStore(Config config) : SnapshotStore
     )
     {
         var id = metadata.PersistenceId;
-        var stored = new StoredSnapshot(
+        var stored = new LoadedSnapshot(
             metadata.SequenceNr,
             TicksOf(metadata.Timestamp),
             Store.Codec.Serialize(snapshot)
@@ -129,9 +129,9 @@ internal sealed class TikvSnapshotStore(Config config) : SnapshotStore
         });
     }
 
-    private Incarnation? SenderFor(string id)
+    private EntityIncarnation? SenderFor(string id)
     {
-        var sender = Incarnation.Of(Sender, id);
+        var sender = EntityIncarnation.Of(Sender, id);
         sender?.SnapshotStore = this;
         return sender;
     }

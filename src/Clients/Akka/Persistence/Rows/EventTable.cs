@@ -2,7 +2,7 @@ using TiKvActors.Client;
 
 namespace TiKvActors.Persistence.Rows;
 
-internal readonly record struct StoredEvent(long SequenceNr, EventRow Row)
+internal readonly record struct LoadedEvent(long SequenceNr, EventRow Row)
 {
     public long Bytes => Row.CalculateSize();
 }
@@ -26,7 +26,7 @@ internal sealed class EventTable(ITransactionClient transactions, KeyLayout keys
     }
 
     /// <summary>Returns the first events of a range; none only if the range has none.</summary>
-    public async Task<List<StoredEvent>> ReadAsync(
+    public async Task<List<LoadedEvent>> ReadAsync(
         ISnapshot snapshot,
         string id,
         long from,
@@ -34,14 +34,14 @@ internal sealed class EventTable(ITransactionClient transactions, KeyLayout keys
         CancellationToken cancellationToken
     )
     {
-        var events = new List<StoredEvent>();
+        var events = new List<LoadedEvent>();
         var bytes = 0;
         await foreach (
             var pair in Scan(snapshot, id, from, to, new() { Limit = EventsPerRead }, cancellationToken)
                 .ConfigureAwait(false)
         )
         {
-            events.Add(new StoredEvent(KeyLayout.NumberOf(pair.Key), EventRow.Parser.ParseFrom(pair.Value)));
+            events.Add(new LoadedEvent(KeyLayout.NumberOf(pair.Key), EventRow.Parser.ParseFrom(pair.Value)));
             bytes += pair.Value.Length;
             if (bytes >= BytesPerRead)
                 break;

@@ -40,7 +40,7 @@ internal sealed class EventWriter(
     /// The entity has another highest sequence number; nothing was written.
     /// </exception>
     /// <exception cref="TikvException">The transaction has failed, or its outcome is unknown.</exception>
-    public Task WriteAsync(string id, long previous, long last, IReadOnlyList<StoredEvent> events)
+    public Task WriteAsync(string id, long previous, long last, IReadOnlyList<LoadedEvent> events)
     {
         var write = new Write(id, keys.Head(id), previous, last, events);
         Enqueue(write);
@@ -145,7 +145,7 @@ internal sealed class EventWriter(
         return heads;
     }
 
-    private sealed record Write(string Id, byte[] HeadKey, long Previous, long Last, IReadOnlyList<StoredEvent> Events)
+    private sealed record Write(string Id, byte[] HeadKey, long Previous, long Last, IReadOnlyList<LoadedEvent> Events)
     {
         public TaskCompletionSource Done { get; } = new();
 

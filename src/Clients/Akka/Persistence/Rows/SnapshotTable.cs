@@ -4,7 +4,7 @@ using TiKvActors.Client;
 namespace TiKvActors.Persistence.Rows;
 
 /// <param name="Timestamp">Ticks in UTC.</param>
-internal sealed record StoredSnapshot(long SequenceNr, long Timestamp, Payload Payload);
+internal sealed record LoadedSnapshot(long SequenceNr, long Timestamp, Payload Payload);
 
 /// <summary>Selects snapshots by their sequence numbers and timestamps. Both ends are included.</summary>
 internal sealed record SnapshotRange(long From, long To, long Earliest = 0, long Latest = long.MaxValue);
@@ -23,7 +23,7 @@ internal sealed class SnapshotTable(ITransactionClient transactions, KeyLayout k
     /// <inheritdoc cref="ChangeAsync"/>
     public Task SaveAsync(
         string id,
-        StoredSnapshot snapshot,
+        LoadedSnapshot snapshot,
         SnapshotFence? fence,
         CancellationToken cancellationToken
     ) =>
@@ -53,7 +53,7 @@ internal sealed class SnapshotTable(ITransactionClient transactions, KeyLayout k
         );
 
     /// <returns>The snapshot with the highest sequence number in the range; null if none.</returns>
-    public async Task<StoredSnapshot?> LoadAsync(
+    public async Task<LoadedSnapshot?> LoadAsync(
         string id,
         SnapshotRange range,
         SnapshotFence? fence,
@@ -78,7 +78,7 @@ internal sealed class SnapshotTable(ITransactionClient transactions, KeyLayout k
         }
 
         row.Payload.Data = UnsafeByteOperations.UnsafeWrap(data.GetBuffer().AsMemory(0, (int)data.Length));
-        return new StoredSnapshot(sequenceNr, row.Timestamp, row.Payload);
+        return new LoadedSnapshot(sequenceNr, row.Timestamp, row.Payload);
     }
 
     /// <summary>Deletes the snapshots in a range.</summary>

@@ -1,0 +1,31 @@
+using System.Reflection;
+using Akka.Actor;
+using Akka.Remote;
+
+namespace TiKvActors.Actors.Workarounds;
+
+/// <summary>
+/// Akka.Remote gives each thread a cache of actor references, and never removes it. Through these caches, the threads
+/// of .NET's pool keep a terminated actor system in memory. Akka has no call that frees them, so this class reaches
+/// them by reflection. It can be removed when Akka.Remote disposes of them at termination.
+/// </summary>
+internal static class ActorRefCacheCleaner
+{
+    private const BindingFlags Private = BindingFlags.Instance | BindingFlags.NonPublic;
+
+    /// <summary>
+    /// Frees the caches of a system that has terminated. Does nothing if it has none, or if Akka's fields have changed.
+    /// </summary>
+    public static void Release(ActorSystem system)
+    {
+        var field = typeof(RemoteActorRefProvider).GetField("_actorRefResolveThreadLocalCache", Private);
+        if (
+            system is not ExtendedActorSystem { Provider: RemoteActorRefProvider provider }
+            || field?.GetValue(provider) is not { } caches
+        )
+            return;
+        // Without them, the provider still resolves references.
+        field.SetValue(provider, null);
+        (caches.GetType().GetField("_current", Private)?.GetValue(caches) as IDisposable)?.Dispose();
+    }
+}

@@ -1,0 +1,154 @@
+using TiKvActors.Backup.Format;
+using TiKvActors.Client;
+using TiKvActors.Protocol;
+
+namespace TiKvActors.Backup.Logs;
+
+/// <summary>
+/// Point-in-time recovery: finds the full backup and the log that cover a timestamp, and replays them.
+/// </summary>
+internal static class PointInTimeRestore
+{
+    /// <summary>
+    /// Calls <paramref name="use"/> with the backup that <see cref="RestoreOptions.ToTimestamp"/> represents.
+    /// </summary>
+    /// <exception cref="BackupNotFoundException">No log covers the timestamp.</exception>
+    public static async Task<T> UseAsync<T>(
+        BackupLocation location,
+        RestoreOptions options,
+        Func<IRowFiles, Manifest, Task<T>> use,
+        CancellationToken cancellation
+    )
+    {
+        if (options is { ToTimestamp: not null, ToTime: not null })
+            throw new InvalidRequestException("give either a timestamp or a time to restore to, not both");
+        if (!options.Kinds.HasFlag(KeyKinds.Transactional))
+            throw new InvalidRequestException("a log has no raw keys: restore those from a full backup");
+        var (chosen, timestamp) = Choose(location, await location.ReadLogsAsync(cancellation), options);
+        var name = chosen.Name;
+        var backup = chosen.FindBase(timestamp)!;
+        options.OnNotice?.Invoke(
+            $"replaying log {chosen.BranchName} on backup {backup.Name}, "
+                + $"up to {TimeOf(timestamp, chosen)} (timestamp {timestamp})"
+        );
+        var full = location.FilesOf(backup.Name, options.Key);
+        var log = location.LogOf(name, options.Key);
+        var (_, saved) = await full.ReadCompleteAsync(cancellation);
+        var ofBranch = chosen.Segments.Select(segment => segment.File).ToHashSet();
+        var all = (await log.ReadSegmentsAsync(cancellation)).Segments.FindAll(s => ofBranch.Contains(s.File));
+        var start = new RestoreWindowFinder(name, all, [], []).ReplayStartOf(backup);
+        var segments = all.FindAll(s => s.To >= start && s.From <= timestamp);
+        if (new RestoreWindowFinder(name, all, [], [backup]).FindBase(timestamp) is null)
+            throw new BackupNotFoundException($"a part of log {log} has just been deleted");
+
+        var folder = options.TemporaryFolder ?? Path.GetTempPath();
+        try
+        {
+            using var changes = new LatestChangeSorter(start, timestamp, folder);
+            await ReadAsync(log, log.DataFilesOf(segments, start), changes, options.Progress, cancellation);
+            using var replayed = new ReplayedBackup(full, timestamp, changes, folder);
+            var last = segments.First(segment => segment.To >= timestamp).Manifest;
+            var ranges = last.Content!.Sections.Select(s => s.Range)
+                .Where(range => options.Keyspace is null || range.Keyspace == options.Keyspace);
+            var sections = await replayed.ReplayAsync(
+                saved,
+                ranges,
+                new TransferMeter(options.Progress, "replay", 0),
+                cancellation
+            );
+            var summary = last.Summary with
+            {
+                Timestamp = timestamp,
+                LeadMillis = chosen.Timeline.LeadAt(timestamp),
+                // Applications may have kept timestamps from after the time that is restored.
+                EndTimestamp = all.Max(segment => segment.To),
+                Keys = sections.Sum(section => section.Sum().Keys),
+                Bytes = sections.Sum(section => section.Sum().Bytes),
+            };
+            return await use(
+                replayed,
+                last with
+                {
+                    Summary = summary,
+                    Content = last.Content with { Sections = sections },
+                }
+            );
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+        {
+            throw new BackupException(
+                $"cannot sort the log in {folder} ({e.Message}): choose another RestoreOptions.TemporaryFolder (tkv: "
+                    + "--temp-dir)",
+                e
+            );
+        }
+    }
+
+    private static (RestoreWindowFinder Log, ulong Timestamp) Choose(
+        BackupLocation location,
+        List<RestoreWindowFinder> logs,
+        RestoreOptions options
+    )
+    {
+        logs = BackupLogSelector.Narrow(location, logs, options);
+        var windows = logs.SelectMany(log => log.Windows()).ToList();
+        var problems = string.Concat(logs.SelectMany(log => log.Problems).Take(1).Select(problem => $". {problem}"));
+        if (windows.Count == 0)
+            throw new BackupNotFoundException(
+                $"{location} has no such log, or no full backup of its time and history{problems}"
+            );
+
+        var isLatest = options.ToTimestamp == ulong.MaxValue;
+        // A former history may have reached higher timestamps than the present one.
+        if (isLatest)
+            logs = logs.FindAll(log => !logs.Exists(other => LogFiles.IsFollowedBy(log.Name, other.Name)));
+        var end = logs.SelectMany(log => log.Segments).Max(segment => segment.To);
+        var found = logs.FindAll(log => log.FindBase(TimestampIn(log)) is not null);
+        var chosen = found.LastOrDefault() ?? logs[^1];
+        var timestamp = TimestampIn(chosen);
+        // Silently using an earlier time would lose data.
+        if (found.Count == 0 || (isLatest && problems.Length > 0))
+        {
+            throw new BackupNotFoundException(
+                $"{(isLatest ? "the end of the log" : TimeOf(timestamp, chosen))} can't be restored, "
+                    + $"only {string.Join(", and ", windows)}{problems}"
+                    + (
+                        !isLatest && timestamp > windows.Max(window => window.To)
+                            ? ". A running task extends its log every 10 s"
+                            : ""
+                    )
+            );
+        }
+
+        return (chosen, timestamp);
+
+        ulong TimestampIn(RestoreWindowFinder log) =>
+            isLatest ? end : options.ToTimestamp ?? ClusterClock.TimestampAt(log.Timeline, options.ToTime!.Value);
+    }
+
+    private static string TimeOf(ulong timestamp, RestoreWindowFinder log) =>
+        Timeline.TextOf(log.Timeline.TimeOf(timestamp));
+
+    private static Task ReadAsync(
+        LogFiles log,
+        List<DataFile> files,
+        LatestChangeSorter changes,
+        IProgress<TransferProgress>? progress,
+        CancellationToken cancellation
+    )
+    {
+        var meter = new TransferMeter(progress, "read log", files.Sum(file => file.Rows.Bytes));
+        return Concurrently.ForEachAsync(
+            files.ToAsyncEnumerable(),
+            2 * BackupFiles.Parallelism,
+            async (file, token) =>
+            {
+                var rows = await log.Rows.ReadRowsAsync(file, token);
+                lock (changes)
+                    changes.Add(rows.Span);
+                meter.Add(file.Rows.Keys, file.Rows.Bytes);
+            },
+            cancellation
+        );
+    }
+}

@@ -1,0 +1,67 @@
+using TiKvActors.Client.Transport;
+
+namespace TiKvActors.Client.Transactions;
+
+/// <summary>Serializes callers with the same key, in FIFO order. Thread-safe.</summary>
+internal sealed class KeyedMutex<TKey>(IContinuationQueue callers, TimeProvider time)
+    where TKey : class
+{
+    /// <summary>The waiting callers, for each key that some caller holds.</summary>
+    private readonly Dictionary<TKey, Queue<TaskCompletionSource>> _byKey = [];
+
+    /// <returns>The first of the keys that has a queue; null if none.</returns>
+    public TKey? Find(IEnumerable<TKey> keys)
+    {
+        lock (_byKey)
+            return _byKey.Count == 0 ? null : keys.FirstOrDefault(_byKey.ContainsKey);
+    }
+
+    /// <summary>Waits for the caller's turn, in arrival order.</summary>
+    /// <returns>
+    /// The caller's turn. Disposing of it lets the next caller run. Null if the turn did not come in time.
+    /// </returns>
+    public async Task<Turn?> EnterAsync(TKey key, TimeSpan timeout, CancellationToken cancellation)
+    {
+        var waiter = new TaskCompletionSource();
+        lock (_byKey)
+        {
+            if (_byKey.TryAdd(key, []))
+                return new Turn(this, key);
+            _byKey[key].Enqueue(waiter);
+        }
+
+        await waiter
+            .Task.WaitAsync(timeout > TimeSpan.Zero ? timeout : TimeSpan.Zero, time, cancellation)
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        if (!waiter.TrySetCanceled(CancellationToken.None))
+            return new Turn(this, key);
+        cancellation.ThrowIfCancellationRequested();
+        return null;
+    }
+
+    private void PassOn(TKey key)
+    {
+        TaskCompletionSource? next;
+        lock (_byKey)
+        {
+            if (!_byKey[key].TryDequeue(out next))
+            {
+                _byKey.Remove(key);
+                return;
+            }
+        }
+
+        callers.AddCaller(() =>
+        {
+            if (!next.TrySetResult())
+                PassOn(key);
+        });
+    }
+
+    public sealed class Turn(KeyedMutex<TKey> queues, TKey key) : IDisposable
+    {
+        public TKey Key => key;
+
+        public void Dispose() => queues.PassOn(key);
+    }
+}

@@ -1,0 +1,185 @@
+using Google.Protobuf;
+using TiKvActors.Protocol.Kvrpcpb;
+using TiKvActors.Protocol.Routing;
+using Reason = TiKvActors.Protocol.Kvrpcpb.WriteConflict.Types.Reason;
+
+namespace TiKvActors.Client.Transactions;
+
+/// <summary>A key that a pessimistic transaction is about to lock.</summary>
+/// <param name="MustBeUnchanged">
+/// True: a write after the transaction's snapshot is a conflict. False: the latest version is locked.
+/// </param>
+internal readonly record struct KeyToLock(ByteString Key, bool MustBeUnchanged);
+
+/// <summary>A pessimistic lock that a transaction has taken.</summary>
+/// <param name="Value">The key's value; null if the key is absent.</param>
+/// <param name="ForUpdateTs">
+/// The timestamp as of which the value was read. The commit needs a lock with exactly this timestamp. A delayed request
+/// may have taken a lock with another one, after newer writes.
+/// </param>
+internal sealed record AcquiredLock(ByteString? Value, ulong ForUpdateTs);
+
+/// <summary>Takes the pessimistic locks of one call. If it fails, it may have taken some of them.</summary>
+/// <param name="readTs">The timestamp of the transaction's snapshot.</param>
+/// <param name="wait">
+/// How long to wait for the locks of other transactions. 0: not at all. Null: as long as the call may last.
+/// </param>
+internal sealed class PessimisticLockCall(
+    TxnContext cluster,
+    Call call,
+    ulong startTs,
+    ulong readTs,
+    ByteString primary,
+    IReadOnlyList<KeyToLock> wanted,
+    TimeSpan? wait
+)
+{
+    /// <summary>
+    /// How long a store lets a request wait for a lock. The client then checks whether the lock's owner is still alive.
+    /// </summary>
+    private static readonly TimeSpan StoreWait = TimeSpan.FromSeconds(1);
+
+    /// <summary>
+    /// Like <see cref="StoreWait"/>, but before the first check. It is short, because the lock of a dead client is not
+    /// released by waiting.
+    /// </summary>
+    private static readonly TimeSpan FirstStoreWait = TimeSpan.FromMilliseconds(20);
+
+    private readonly long _begin = cluster.Time.GetTimestamp();
+    private readonly AcquiredLock[] _taken = new AcquiredLock[wanted.Count];
+
+    /// <summary>
+    /// True if a request that has waited for a key gets the lock even if the key was written meanwhile, together with
+    /// the new value. Otherwise, every commit would wake all waiting transactions sequentially, only to let them start
+    /// again. Stores support this for single keys only.
+    /// </summary>
+    private readonly bool _isForced = wanted is [{ MustBeUnchanged: false }];
+
+    /// <summary>The timestamp as of which the present attempt locks its keys.</summary>
+    private ulong _forUpdateTs;
+
+    /// <summary>The conflict that made the last attempt fail; null if none.</summary>
+    private Exception? _conflict;
+
+    /// <summary>True if a running transaction has locked one of the keys.</summary>
+    private bool _isBlocked;
+
+    /// <returns>The lock of each key, in the order of the keys.</returns>
+    public async Task<AcquiredLock[]> RunAsync()
+    {
+        var items = BatchItem.Of(wanted.Select(one => one.Key));
+        // Usually, no other transaction has written any of the keys since the snapshot.
+        if (await TryAsync(items, readTs).ConfigureAwait(false))
+            return _taken;
+        var unchanged = items.Where(item => wanted[item.Index].MustBeUnchanged).ToList();
+        var latest = items.Where(item => !wanted[item.Index].MustBeUnchanged).ToList();
+        if (latest.Count == 0 || !await TryAsync(unchanged, readTs).ConfigureAwait(false))
+            throw _conflict!;
+        while (true)
+        {
+            var now = await cluster.TimestampAsync(call).ConfigureAwait(false);
+            if (await TryAsync(latest, now).ConfigureAwait(false))
+                return _taken;
+        }
+    }
+
+    /// <returns>False if a key was written after <paramref name="forUpdateTs"/>.</returns>
+    private async Task<bool> TryAsync(IReadOnlyList<BatchItem> items, ulong forUpdateTs)
+    {
+        _forUpdateTs = forUpdateTs;
+        _conflict = null;
+        await cluster.Shares.RunAsync(call, items, LockAsync).ConfigureAwait(false);
+        return _conflict is null;
+    }
+
+    private async Task<IReadOnlyList<BatchItem>> LockAsync(
+        Call part,
+        CachedRegion region,
+        IReadOnlyList<BatchItem> share
+    )
+    {
+        var asked = cluster.Time.GetTimestamp();
+        var storeWait = _isBlocked ? StoreWait : FirstStoreWait;
+        if (RemainingWait < storeWait)
+            storeWait = RemainingWait;
+        var response = await cluster
+            .Router.TryAsync<PessimisticLockResponse>(part, region, () => Request(share, storeWait))
+            .ConfigureAwait(false);
+        if (response is null)
+            return share;
+        if (response.Errors.Count == 0)
+        {
+            RecordLocks(response, share);
+            return [];
+        }
+
+        if (response.Errors.FirstOrDefault(e => e.Conflict is { Reason: Reason.PessimisticRetry }) is { } conflict)
+        {
+            if (conflict.Conflict.ConflictCommitTs <= _forUpdateTs)
+            {
+                // The key was released, and this transaction has seen its latest version: retry.
+                cluster.Locks.NoteLock(
+                    part,
+                    new LockInfo { Key = conflict.Conflict.Key, LockVersion = conflict.Conflict.ConflictTs }
+                );
+                return share;
+            }
+
+            _conflict = KeyErrorConverter.ToException(conflict, part, cluster.Keys);
+            return [];
+        }
+
+        var met = KeyErrorConverter.LocksIn(response.Errors, part, cluster.Keys);
+        if (await cluster.Locks.ClearAsync(part, met).ConfigureAwait(false) is not { } inTheWay)
+            return share;
+        _isBlocked = true;
+        if (RemainingWait == TimeSpan.Zero)
+            throw new LockTimeoutException(
+                $"{KeyErrorConverter.Describe(inTheWay, cluster.Keys)}, "
+                    + $"which did not release it within {wait!.Value.TotalSeconds:0.###} s: try again, or wait longer"
+            );
+        // A request that has waited at the store is retried immediately, to keep its place in the queue. If the store
+        // answered quickly, back off first, to avoid flooding it.
+        if (cluster.Time.GetElapsedTime(asked) < storeWait / 2)
+            await part.PauseAsync(BackoffKind.Contention).ConfigureAwait(false);
+        return share;
+    }
+
+    private void RecordLocks(PessimisticLockResponse response, IReadOnlyList<BatchItem> share)
+    {
+        if (_isForced)
+        {
+            var result = response.Results[0];
+            _forUpdateTs = Math.Max(_forUpdateTs, result.LockedWithConflictTs);
+            _taken[0] = new AcquiredLock(result.Existence ? result.Value : null, _forUpdateTs);
+            return;
+        }
+
+        for (var i = 0; i < share.Count; i++)
+            _taken[share[i].Index] = new AcquiredLock(response.NotFounds[i] ? null : response.Values[i], _forUpdateTs);
+    }
+
+    private TimeSpan RemainingWait
+    {
+        get
+        {
+            var left = wait - cluster.Time.GetElapsedTime(_begin) ?? TimeSpan.MaxValue;
+            return left > TimeSpan.Zero ? left : TimeSpan.Zero;
+        }
+    }
+
+    private PessimisticLockRequest Request(IReadOnlyList<BatchItem> share, TimeSpan storeWait) =>
+        new()
+        {
+            Mutations = { share.Select(i => new Mutation { Op = Op.PessimisticLock, Key = i.RequestKey }) },
+            PrimaryLock = primary,
+            StartVersion = startTs,
+            LockTtl = cluster.LockTtl(startTs, cluster.Options.LockTtl),
+            ForUpdateTs = _forUpdateTs,
+            WaitTimeout = storeWait == TimeSpan.Zero ? -1 : (long)Math.Max(1, storeWait.TotalMilliseconds),
+            ReturnValues = true,
+            WakeUpMode = _isForced
+                ? PessimisticLockWakeUpMode.WakeUpModeForceLock
+                : PessimisticLockWakeUpMode.WakeUpModeNormal,
+        };
+}

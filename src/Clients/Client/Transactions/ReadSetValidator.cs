@@ -1,0 +1,128 @@
+using Google.Protobuf;
+using TiKvActors.Protocol.Keys;
+using TiKvActors.Protocol.Kvrpcpb;
+using TiKvActors.Protocol.Routing;
+
+namespace TiKvActors.Client.Transactions;
+
+/// <summary>
+/// Validates that the read set of a serializable transaction is unchanged at its commit timestamp. The transaction then
+/// has the same effect as if it had run alone at that moment. See docs/internals/serializable.md.
+/// </summary>
+/// <param name="ranges">Ascending, and without overlaps.</param>
+internal sealed class ReadSetValidator(TxnContext cluster, ulong startTs, List<ReadRange> ranges, long keysRead)
+{
+    /// <summary>An estimate of the keys that the stores have to look at.</summary>
+    public long Keys => keysRead;
+
+    /// <returns>Null if the transaction prewrites every key that it has read, which protects these keys.</returns>
+    public static ReadSetValidator? Of(TxnContext cluster, ulong startTs, ReadSet reads, WriteBuffer writes)
+    {
+        var ranges = reads.Complete().Where(range => !range.IsOneKey || writes.Find(range.Start) is null).ToList();
+        return ranges.Count == 0 ? null : new ReadSetValidator(cluster, startTs, ranges, reads.KeysRead);
+    }
+
+    /// <param name="commitTs">A timestamp that PD has issued after the last prewrite.</param>
+    /// <exception cref="TxnRetryableException">Something has changed, or is about to.</exception>
+    public Task RunAsync(Call call, ulong commitTs)
+    {
+        var items = ranges.Select((range, i) => new BatchItem(i, range.Start, range.Start.Length + range.End.Length));
+        return cluster.Shares.RunAsync(call, [.. items], (part, region, share) =>
+            CheckAsync(part, region, share, commitTs)
+        );
+    }
+
+    /// <param name="share">The key of each item is where the rest of its range begins.</param>
+    /// <returns>The ranges that are not checked to their ends.</returns>
+    private async Task<IReadOnlyList<BatchItem>> CheckAsync(
+        Call call,
+        CachedRegion region,
+        IReadOnlyList<BatchItem> share,
+        ulong commitTs
+    )
+    {
+        var response = await cluster
+            .Router.TryAsync<CheckReadsResponse>(call, region, () => Request(region, share, commitTs))
+            .ConfigureAwait(false);
+        switch (response)
+        {
+            case null:
+                return share;
+            case { Error.Locked: { } met }:
+                await WaitForAsync(call, met).ConfigureAwait(false);
+                return share;
+            case { Error.Conflict: { } conflict }:
+                throw Conflict(conflict.Key, "wrote", conflict.ConflictCommitTs);
+            case { Error: { } error }:
+                throw KeyErrorConverter.ToException(error, call, cluster.Keys);
+            default:
+                return Rest(share, response.ResumeKey.IsEmpty ? region.End : response.ResumeKey);
+        }
+    }
+
+    private CheckReadsRequest Request(CachedRegion region, IReadOnlyList<BatchItem> share, ulong commitTs)
+    {
+        var request = new CheckReadsRequest { StartVersion = startTs, CommitVersion = commitTs };
+        foreach (var item in share)
+        {
+            var end = KeyRanges.MinEnd(ranges[item.Index].End, region.End);
+            request.Ranges.Add(new Protocol.Kvrpcpb.KeyRange { StartKey = item.RequestKey, EndKey = end });
+        }
+
+        return request;
+    }
+
+    /// <param name="reached">The keys below this one are checked; all keys if it is empty.</param>
+    private List<BatchItem> Rest(IReadOnlyList<BatchItem> share, ByteString reached) =>
+        [
+            .. share
+                .Where(item => RegionKeys.CompareEnds(ranges[item.Index].End.Span, reached.Span) > 0)
+                .Select(item => item with { RequestKey = KeyRanges.MaxStart(item.RequestKey, reached) }),
+        ];
+
+    /// <summary>
+    /// Removes the lock of a transaction that has ended, or else waits for it a moment. Unlike a read, the check
+    /// doesn't push the other transaction, which might have to check again and push this one in turn. As in a prewrite,
+    /// only the younger of two transactions waits, so they cannot wait for each other.
+    /// </summary>
+    private async Task WaitForAsync(Call call, LockInfo met)
+    {
+        if (await cluster.Locks.ClearAsync(call, [met]).ConfigureAwait(false) is null)
+            return;
+        if (met.LockVersion > startTs)
+            throw Conflict(met.Key, "is writing", commitTs: 0);
+        await call.PauseAsync(BackoffKind.Contention).ConfigureAwait(false);
+    }
+
+    private WriteConflictException Conflict(ByteString key, string verb, ulong commitTs)
+    {
+        var range = ranges.Find(range => range.Contains(key));
+        var read = range.IsOneKey
+            ? "which this one has read"
+            : $"in the range {Describe(range)} that this one has read";
+        var userKey = cluster.Keys.ToUserKey(key).ToArray();
+        return new WriteConflictException(
+            $"another transaction {verb} key {KeyText.Brief(userKey)}, {read}: run this one again",
+            userKey,
+            commitTs
+        );
+    }
+
+    private string Describe(ReadRange range)
+    {
+        var start = ToUserBound(range.Start);
+        var end = ToUserBound(range.End);
+        if (
+            start is [.. var prefix, 0]
+            && TupleText.Recognize(prefix) is { } tuple
+            && end.SequenceEqual([.. prefix, (byte)0xFF])
+        )
+            return $"of {tuple}";
+        return $"from {(start.IsEmpty ? "the first key" : KeyText.Brief(start))} "
+            + $"to {(end.IsEmpty ? "the last key" : KeyText.Brief(end))}";
+    }
+
+    /// <returns>Empty if the bound is no limit.</returns>
+    private ReadOnlySpan<byte> ToUserBound(ByteString bound) =>
+        cluster.Keys.Contains(bound) ? cluster.Keys.ToUserKey(bound).Span : [];
+}

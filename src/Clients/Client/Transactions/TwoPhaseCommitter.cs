@@ -1,0 +1,431 @@
+using System.Runtime.ExceptionServices;
+using Google.Protobuf;
+using TiKvActors.Protocol;
+using TiKvActors.Protocol.Keys;
+using TiKvActors.Protocol.Kvrpcpb;
+using TiKvActors.Protocol.Routing;
+
+namespace TiKvActors.Client.Transactions;
+
+/// <summary>
+/// Commits one transaction with the cheapest protocol that applies:
+/// <code>
+/// one phase      all keys in one request: the store commits them when it is asked to prewrite them
+/// async commit   up to 256 keys: committed once all are prewritten, because every lock leads to all others
+/// two phases     committed once the primary's lock is committed; the only way with a check of reads in between
+/// </code>
+/// The other locks are committed in the background. Call <see cref="RunAsync"/> only once. See the Percolator paper
+/// (Peng and Dabek, 2010), section 2.2. Compare client-go's txnkv/transaction/2pc.go.
+/// </summary>
+internal sealed class TwoPhaseCommitter
+{
+    private const int MaxAsyncCommitKeys = 256;
+    private const int MaxAsyncCommitKeyBytes = 4096;
+
+    /// <summary>A check of more keys than this may outlast a short lock.</summary>
+    private const int ManyReads = 10_000;
+
+    /// <summary>The estimated size of a mutation in a request, in addition to its key and value.</summary>
+    private const int MutationOverheadBytes = 32;
+
+    /// <summary>
+    /// How far a commit timestamp chosen by a store may be ahead of PD's time. Stores choose commit timestamps above
+    /// every read that they have served, and a client with a wrong timestamp may have read far in the future. Above
+    /// this limit, the client gets the commit timestamp from PD. Otherwise, the next snapshots would not contain the
+    /// commit.
+    /// </summary>
+    private static readonly ulong _maxCommitTsLead = (ulong)TimestampLayout.Compose(2000, 0);
+
+    private readonly TxnContext _cluster;
+    private readonly ulong _startTs;
+    private readonly ulong _deadline;
+    private readonly List<BufferedKey> _keys;
+    private readonly List<BatchItem> _items;
+
+    /// <summary>The highest timestamp of the transaction's pessimistic locks; 0 in an optimistic transaction.</summary>
+    private readonly ulong _forUpdateTs;
+    private readonly long _bytes;
+    private readonly ByteString _primary;
+
+    /// <summary>Null unless the transaction is serializable, and has read keys that it doesn't prewrite.</summary>
+    private readonly ReadSetValidator? _check;
+    private readonly bool _hasFewKeys;
+    private readonly bool _fitsAsyncCommit;
+    private readonly Lock _gate = new();
+    private bool _triedOnePhase;
+    private bool _needsSecondPhase;
+    private bool _hasPrewritten;
+    private ulong _onePhaseCommitTs;
+    private ulong _minCommitTs;
+    private ulong _maxCommitTs;
+
+    /// <param name="minCommitTs">
+    /// A timestamp above all commits that happened before this commit began. 0: the committer gets one from PD.
+    /// </param>
+    /// <param name="keys">The keys to write, lock or check; at least one.</param>
+    /// <param name="deadline">The commit timestamp must be below this one.</param>
+    public TwoPhaseCommitter(
+        TxnContext cluster,
+        ulong startTs,
+        ulong minCommitTs,
+        List<BufferedKey> keys,
+        ByteString primary,
+        ulong deadline,
+        ReadSetValidator? check
+    )
+    {
+        _cluster = cluster;
+        _startTs = startTs;
+        _minCommitTs = minCommitTs;
+        _keys = keys;
+        _primary = primary;
+        _deadline = deadline;
+        _check = check;
+        _items = new List<BatchItem>(keys.Count);
+        var keyBytes = 0L;
+        foreach (var own in keys)
+        {
+            var item = new BatchItem(
+                _items.Count,
+                own.RequestKey,
+                own.RequestKey.Length + own.Value.Length + MutationOverheadBytes
+            );
+            _items.Add(item);
+            _bytes += item.Bytes;
+            keyBytes += own.RequestKey.Length;
+            _forUpdateTs = Math.Max(_forUpdateTs, own.Taken?.ForUpdateTs ?? 0);
+        }
+
+        _hasFewKeys = keys.Count <= MaxAsyncCommitKeys && keyBytes <= MaxAsyncCommitKeyBytes;
+        _fitsAsyncCommit = _hasFewKeys && check is null;
+    }
+
+    private bool IsPessimistic => _forUpdateTs != 0;
+
+    private IEnumerable<ByteString> AllKeys => _keys.Select(own => own.RequestKey);
+
+    private IEnumerable<ByteString> Secondaries => AllKeys.Where(key => key != _primary);
+
+    private bool IsPrimary(BatchItem item) => item.RequestKey == _primary;
+
+    private bool IsLarge =>
+        _bytes > _cluster.Options.MaxBatchBytes
+        || _items.Count > _cluster.Options.MaxBatchRequests
+        || _check?.Keys > ManyReads;
+
+    /// <summary>ForUpdateTs matters, too: the version that was locked may be one above PD's last timestamp.</summary>
+    private ulong LowestCommitTs => Math.Max(_minCommitTs, Math.Max(_startTs, _forUpdateTs) + 1);
+
+    /// <summary>
+    /// True if readers must wait for the locks, as for those of an async commit, instead of pushing the commit above
+    /// their timestamps. A push would cost another check.
+    /// </summary>
+    private bool RefusesPushes => _check is not null && !IsLarge;
+
+    /// <returns>The commit timestamp.</returns>
+    public async Task<ulong> RunAsync(CancellationToken cancellation)
+    {
+        using var heartBeat = !IsPessimistic && IsLarge ? new HeartBeat(_cluster, _primary, _startTs) : null;
+        var prewrite = _cluster.Start(
+            new CallDescription("commit of", Count: _keys.Count),
+            _fitsAsyncCommit ? CallKind.IdempotentWrite : CallKind.Read,
+            cancellation,
+            Timeout
+        );
+        try
+        {
+            // The stores choose the commit timestamp. It must be above every commit that this transaction may have
+            // seen.
+            if (_fitsAsyncCommit && _minCommitTs == 0)
+                _minCommitTs = await _cluster.TimestampAsync(prewrite).ConfigureAwait(false) + 1;
+            ThrowIfLate(_minCommitTs);
+            if (_fitsAsyncCommit)
+                _maxCommitTs = Math.Min(_minCommitTs + _maxCommitTsLead, _deadline - 1);
+            // Write the primary lock first. A client that finds another lock of this transaction looks for the primary
+            // lock. If there is none, the client finally rolls the transaction back.
+            var isPrimaryFirst = heartBeat is not null && _items.Count > 1;
+            if (isPrimaryFirst)
+                await _cluster
+                    .Shares.RunAsync(prewrite, _items.FindAll(IsPrimary), PrewriteAsync)
+                    .ConfigureAwait(false);
+            await _cluster
+                .Shares.RunAsync(
+                    prewrite,
+                    isPrimaryFirst ? _items.FindAll(item => !IsPrimary(item)) : _items,
+                    PrewriteAsync
+                )
+                .ConfigureAwait(false);
+        }
+        catch (Exception e)
+        {
+            return await RecoverFromFailureAsync(prewrite, e).ConfigureAwait(false);
+        }
+
+        if (_onePhaseCommitTs > 0)
+            return _onePhaseCommitTs;
+        if (_fitsAsyncCommit && !_needsSecondPhase)
+            return CommitLocksInBackground(_minCommitTs, AllKeys);
+        return await CommitPrimaryAsync(cancellation).ConfigureAwait(false);
+    }
+
+    /// <summary>
+    /// The timeout of a step: the call timeout, plus the same time again for every 10,000 keys and for every 8 MiB.
+    /// </summary>
+    private TimeSpan Timeout => _cluster.Options.CallTimeout * (1 + _items.Count / 10_000 + _bytes / (8 << 20));
+
+    private async Task<IReadOnlyList<BatchItem>> PrewriteAsync(
+        Call call,
+        CachedRegion region,
+        IReadOnlyList<BatchItem> share
+    )
+    {
+        var isWhole = _fitsAsyncCommit && share.Count == _items.Count;
+        if (_triedOnePhase && !isWhole && call.MayHaveHappened)
+            throw call.Refused("the region of its keys was split in the meantime");
+        _triedOnePhase |= isWhole;
+        var response = await _cluster
+            .Router.TryAsync<PrewriteResponse>(call, region, () => Prewrite(share, isWhole))
+            .ConfigureAwait(false);
+        if (response is null)
+            return share;
+        if (response.Errors.Count == 0)
+        {
+            RecordPrewrite(response, isWhole);
+            return [];
+        }
+
+        var met = KeyErrorConverter.LocksIn(response.Errors, call, _cluster.Keys);
+        if (await _cluster.Locks.ClearAsync(call, met).ConfigureAwait(false) is { } inTheWay)
+        {
+            // The other transaction began later and is committing, so this one has a conflict anyway. Waiting could
+            // even cause a deadlock, because the other transaction may wait for this one's locks.
+            if (!IsPessimistic && inTheWay.LockVersion > _startTs && inTheWay.LockType != Op.PessimisticLock)
+                throw KeyErrorConverter.ConflictWithLaterLock(inTheWay, _cluster.Keys);
+            await call.PauseAsync(BackoffKind.Contention).ConfigureAwait(false);
+        }
+
+        return share;
+    }
+
+    private PrewriteRequest Prewrite(IReadOnlyList<BatchItem> share, bool isWhole)
+    {
+        var request = new PrewriteRequest
+        {
+            AssertionLevel = AssertionLevel.Fast,
+            PrimaryLock = _primary,
+            StartVersion = _startTs,
+            LockTtl = _cluster.LockTtl(
+                _startTs,
+                !IsPessimistic && !IsLarge ? _cluster.Options.ShortLockTtl : _cluster.Options.LockTtl
+            ),
+            TxnSize = (ulong)_keys.Count,
+            MinCommitTs = RefusesPushes ? 0 : LowestCommitTs,
+            MaxCommitTs = _maxCommitTs,
+            TryOnePc = isWhole,
+            UseAsyncCommit = _fitsAsyncCommit && !isWhole,
+            ForUpdateTs = _forUpdateTs,
+        };
+        for (var i = 0; i < share.Count; i++)
+        {
+            var own = _keys[share[i].Index];
+            request.Mutations.Add(own.ToMutation());
+            if (request.UseAsyncCommit && own.RequestKey == _primary)
+                request.Secondaries.Add(Secondaries);
+            if (own.Taken is not { } taken)
+                continue;
+            request.PessimisticActions.Add(PrewriteRequest.Types.PessimisticAction.DoPessimisticCheck);
+            request.ForUpdateTsConstraints.Add(
+                new PrewriteRequest.Types.ForUpdateTSConstraint
+                {
+                    Index = (uint)i,
+                    ExpectedForUpdateTs = taken.ForUpdateTs,
+                }
+            );
+        }
+
+        return request;
+    }
+
+    private void RecordPrewrite(PrewriteResponse response, bool isWhole)
+    {
+        lock (_gate)
+        {
+            if (isWhole)
+                _onePhaseCommitTs = response.OnePcCommitTs;
+            _hasPrewritten = true;
+            _needsSecondPhase |= response.MinCommitTs == 0;
+            _minCommitTs = Math.Max(_minCommitTs, response.MinCommitTs);
+        }
+    }
+
+    private async Task<ulong> CommitPrimaryAsync(CancellationToken cancellation)
+    {
+        var call = _cluster.Start(
+            new CallDescription("commit of", Count: _keys.Count),
+            CallKind.IdempotentWrite,
+            cancellation,
+            _cluster.Options.CallTimeout * (1 + (_check?.Keys ?? 0) / 1_000_000)
+        );
+        try
+        {
+            while (true)
+            {
+                var commitTs = await ChooseCommitTsAsync(call).ConfigureAwait(false);
+                ThrowIfLate(commitTs);
+                if (_check is not null)
+                    await _check.RunAsync(call.ForAuxiliaryRequests(), commitTs).ConfigureAwait(false);
+                var (response, sent) = await SendCommitAsync(call, commitTs).ConfigureAwait(false);
+                if (response.Error is null)
+                    return CommitLocksInBackground(Math.Max(commitTs, response.CommitVersion), AllKeys.Except(sent));
+                // CommitTsExpired means that a later read has already bypassed the lock. Retry with a later commit
+                // timestamp.
+                if (response.Error.CommitTsExpired is null)
+                    throw KeyErrorConverter.ToException(response.Error, call, _cluster.Keys);
+            }
+        }
+        catch (Exception e)
+        {
+            return await RecoverFromFailureAsync(call, e).ConfigureAwait(false);
+        }
+    }
+
+    private async Task<ulong> ChooseCommitTsAsync(Call call)
+    {
+        while (true)
+        {
+            var issued = await _cluster.TimestampAsync(call).ConfigureAwait(false);
+            // A store may have chosen a later timestamp before another store fell back to two phases. Its locks cannot
+            // be committed at an earlier one.
+            if (_check is null)
+                return Math.Max(issued, _minCommitTs);
+            // A check needs a timestamp that PD has issued. Below a later one, others could still commit afterwards.
+            if (issued >= LowestCommitTs)
+                return issued;
+            await call.PauseAsync(BackoffKind.Contention).ConfigureAwait(false);
+            call.ThrowIfEnded();
+        }
+    }
+
+    /// <summary>
+    /// Commits the primary key. In a small transaction, the other keys of its region go with it, which saves a write.
+    /// </summary>
+    private async Task<(CommitResponse Response, List<ByteString> Keys)> SendCommitAsync(Call call, ulong commitTs)
+    {
+        while (true)
+        {
+            var region = await _cluster.Router.LocateAsync(call, _primary).ConfigureAwait(false);
+            List<ByteString> keys = _hasFewKeys && !IsLarge ? [.. AllKeys.Where(region.Contains)] : [_primary];
+            var response = await _cluster
+                .Router.TryAsync<CommitResponse>(call, region, () => new CommitRequest
+                    {
+                        Keys = { keys },
+                        PrimaryKey = _primary,
+                        CommitRole = CommitRole.Primary,
+                        StartVersion = _startTs,
+                        CommitVersion = commitTs,
+                        StopsPushes = _check is not null,
+                    })
+                .ConfigureAwait(false);
+            if (response is not null)
+                return (response, keys);
+        }
+    }
+
+    private void ThrowIfLate(ulong commitTs)
+    {
+        if (commitTs >= _deadline)
+            throw new CommitTooLateException(
+                $"the transaction had to commit before timestamp {_deadline}, but PD has reached {commitTs}"
+            );
+    }
+
+    /// <summary>Called once the transaction is committed. Commits the remaining locks in the background.</summary>
+    private ulong CommitLocksInBackground(ulong commitTs, IEnumerable<ByteString> locked)
+    {
+        _cluster.Locks.NoteOwnCommit(_startTs, _primary, commitTs);
+        var keys = BatchItem.Of(locked);
+        if (keys.Count > 0)
+            _cluster.Background.Run(() =>
+                _cluster.SendAllAsync(StartBackgroundCall("commit of secondary locks"), keys, share => new CommitRequest
+                {
+                    Keys = { share },
+                    PrimaryKey = _primary,
+                    CommitRole = CommitRole.Secondary,
+                    StartVersion = _startTs,
+                    CommitVersion = commitTs,
+                })
+            );
+        return commitTs;
+    }
+
+    /// <summary>
+    /// Handles the failure of a step. If a response was lost that may have committed the transaction, its records in
+    /// the cluster tell the outcome. If they leave it open, the transaction is rolled back, so that late requests have
+    /// no effect. Throws unless the transaction is committed.
+    /// </summary>
+    /// <returns>The commit timestamp, if the transaction is committed after all.</returns>
+    private async Task<ulong> RecoverFromFailureAsync(Call step, Exception failure)
+    {
+        if (!step.MayHaveHappened)
+        {
+            // A prewrite that was refused outright has left no locks. Rolling it back would only put load on a
+            // contended key.
+            var wasRefused = _fitsAsyncCommit || (_hasFewKeys && failure is WriteConflictException);
+            if (_hasPrewritten || IsPessimistic || !wasRefused)
+                RollBack();
+            ExceptionDispatchInfo.Throw(failure);
+        }
+
+        var status = await DecideAsync(failure).ConfigureAwait(false);
+        if (status.State == TxnState.Committed)
+            return CommitLocksInBackground(status.CommitTs, AllKeys);
+        RollBack();
+        step.Cancellation.ThrowIfCancellationRequested();
+        if (failure is not UndeterminedException)
+            ExceptionDispatchInfo.Throw(failure);
+        throw new TxnRetryableException(
+            "the transaction was rolled back, because a response to its commit was lost: run it again. "
+                + $"The first error was: {failure.Message}"
+        );
+    }
+
+    /// <summary>
+    /// Determines the outcome, even if the commit is cancelled: its caller treats a cancellation as a rollback.
+    /// </summary>
+    private async Task<TxnStatus> DecideAsync(Exception failure)
+    {
+        var call = _cluster.Start(
+            new CallDescription("looking up the outcome of a commit"),
+            CallKind.Read,
+            CancellationToken.None,
+            _cluster.Options.AttemptTimeout
+        );
+        try
+        {
+            return await _cluster.Locks.DecideAsync(call, _primary, _startTs).ConfigureAwait(false);
+        }
+        catch (Exception e) when (e is TikvException or ObjectDisposedException)
+        {
+            var primary = _cluster.Keys.ToUserKey(_primary).ToArray();
+            throw new CommitUndeterminedException(
+                $"transaction {_startTs} with the primary key {KeyText.Brief(primary)} may have committed: "
+                    + $"find out its outcome before you run it again. Its commit was not answered, and {e.Message}",
+                _startTs,
+                primary,
+                failure
+            );
+        }
+    }
+
+    private void RollBack() =>
+        _cluster.Background.Run(() =>
+            _cluster.SendAllAsync(
+                StartBackgroundCall("rollback"),
+                BatchItem.Of(AllKeys),
+                share => new BatchRollbackRequest { StartVersion = _startTs, Keys = { share } }
+            )
+        );
+
+    private Call StartBackgroundCall(string what) =>
+        _cluster.Start(new CallDescription(what), CallKind.Read, CancellationToken.None, Timeout);
+}

@@ -1,0 +1,182 @@
+using Google.Protobuf;
+using TiKvActors.Client.Cluster;
+using TiKvActors.Client.Diagnostics;
+using TiKvActors.Client.Regions;
+using TiKvActors.Protocol;
+using TiKvActors.Protocol.Keys;
+using TiKvActors.Protocol.Kvrpcpb;
+using TiKvActors.Protocol.Pdpb;
+using TiKvActors.Protocol.Routing;
+
+namespace TiKvActors.Client.Transactions;
+
+/// <summary>The state that all transactions and snapshots of one client share. Thread-safe.</summary>
+internal sealed class TxnContext
+{
+    private readonly ClusterConnection _connection;
+    private readonly CancellationTokenSource _closing = new();
+
+    public TxnContext(ClusterConnection connection)
+    {
+        _connection = connection;
+        Conflicts = new KeyedMutex<ByteString>(connection.Callers, connection.Environment.Time);
+        CallTurns = new KeyedMutex<Transaction>(connection.Callers, connection.Environment.Time);
+        Locks = new LockResolver(this);
+        SafePoints = new ServiceSafePointUpdater(connection.Pd, connection.Timestamps, connection.Environment, Closing);
+    }
+
+    public KeySpace Keys => _connection.TxnKeys;
+
+    public RegionRouter Router => _connection.TxnRouter;
+
+    public RegionBatcher Shares => field ??= new RegionBatcher(Router, _connection.Environment);
+
+    public LockResolver Locks { get; }
+
+    public ServiceSafePointUpdater SafePoints { get; }
+
+    /// <summary>
+    /// Queues the transactions that have lost a conflict over a key. They run sequentially, so each of them commits at
+    /// its second attempt. If they all ran concurrently, they would conflict repeatedly.
+    /// </summary>
+    public KeyedMutex<ByteString> Conflicts { get; }
+
+    /// <summary>Queues the concurrent calls of each pessimistic transaction.</summary>
+    public KeyedMutex<Transaction> CallTurns { get; }
+
+    public BackgroundWork Background { get; } = new();
+
+    public TikvClientOptions Options => _connection.Environment.Options;
+
+    public ClientTelemetry Telemetry => _connection.Environment.Telemetry;
+
+    public TimeProvider Time => _connection.Environment.Time;
+
+    public Func<double> NextRandom => _connection.Environment.NextRandom;
+
+    /// <summary>Cancelled when the client is disposed of.</summary>
+    public CancellationToken Closing => _closing.Token;
+
+    /// <summary>Returns whether a transaction with these options is serializable.</summary>
+    /// <exception cref="InvalidRequestException">The level is unknown, or the cluster doesn't have it.</exception>
+    public bool IsSerializable(TransactionOptions? options) =>
+        (options?.Isolation ?? Options.Isolation) switch
+        {
+            TransactionIsolation.Snapshot => false,
+            TransactionIsolation.Serializable when _connection.Pd.IsTikv => throw new InvalidRequestException(
+                "TiKV has no serializable transactions: use snapshot isolation, or a cluster of TiKvActors"
+            ),
+            TransactionIsolation.Serializable => true,
+            var other => throw new InvalidRequestException($"isolation level {other} is unknown"),
+        };
+
+    public PageSize NewPageSize() => _connection.NewPageSize();
+
+    public Call Start(
+        CallDescription operation,
+        CallKind kind,
+        CancellationToken cancellation,
+        TimeSpan? timeout = null
+    ) => new(operation, kind, timeout ?? Options.CallTimeout, _connection.Environment, cancellation);
+
+    /// <inheritdoc cref="ClusterConnection.StartAsync"/>
+    public ValueTask<Call> StartReadAsync(CallDescription operation, CancellationToken cancellation) =>
+        _connection.StartAsync(operation, CallKind.Read, cancellation);
+
+    public Task<ulong> TimestampAsync(Call call) => _connection.Timestamps.GetAsync(1, call);
+
+    /// <summary>
+    /// Checks a timestamp that the application has named. Asks PD unless the client has had a later one.
+    /// </summary>
+    /// <exception cref="InvalidRequestException">
+    /// PD has not reached the timestamp, so its snapshot could still change.
+    /// </exception>
+    public async ValueTask CheckIssuedAsync(ulong timestamp, Call call)
+    {
+        if (timestamp <= _connection.Timestamps.Highest)
+            return;
+        var now = await TimestampAsync(call).ConfigureAwait(false);
+        if (timestamp > now)
+            throw new InvalidRequestException(
+                $"timestamp {timestamp} is in the future, because PD is at {now}: use a timestamp from PD"
+            );
+    }
+
+    /// <summary>Returns the GC safe point. Versions that only older reads need may be gone.</summary>
+    public async Task<ulong> GcSafePointAsync(Call call) =>
+        (await _connection.Pd.AskAsync<GetGCStateResponse>(call, () => new GetGCStateRequest()).ConfigureAwait(false))
+            .GcState
+            .GcSafePoint;
+
+    /// <summary>
+    /// Returns PD's approximate time, which is only good for computing ages. Asks PD only if the client has no
+    /// timestamp yet.
+    /// </summary>
+    public ValueTask<ulong> ApproximateNowAsync(Call call) =>
+        _connection.Timestamps.Estimate is not 0 and var now ? new(now) : new(TimestampAsync(call));
+
+    /// <summary>
+    /// Returns the TTL for a lock that should last for <paramref name="ttl"/> from now on. If the transaction is very
+    /// old, the TTL is limited.
+    /// </summary>
+    /// <returns>The TTL in milliseconds, counted from <paramref name="startTimestamp"/>.</returns>
+    public ulong LockTtl(ulong startTimestamp, TimeSpan ttl)
+    {
+        var age =
+            TimestampLayout.Physical((long)_connection.Timestamps.Estimate)
+            - TimestampLayout.Physical((long)startTimestamp);
+        return (ulong)
+            Math.Min(
+                Math.Max(0, age) + Math.Ceiling(ttl.TotalMilliseconds),
+                RequestLimits.MaxLockTtl.TotalMilliseconds
+            );
+    }
+
+    /// <inheritdoc cref="TimestampClient.GetPastAsync"/>
+    public ValueTask<ulong> PastTimestampAsync(TimeSpan age, Call call) =>
+        _connection.Timestamps.GetPastAsync(age, call);
+
+    /// <exception cref="InvalidRequestException">The key is empty or too long.</exception>
+    public ByteString RequestKey(TikvBytes key) =>
+        RequestLimits.CheckKey(key.Span) is { } problem
+            ? throw new InvalidRequestException(problem)
+            : Keys.ToRequestKey(key.Span);
+
+    /// <summary>Sends requests about keys, grouped by region, and retries each request until it succeeds.</summary>
+    /// <param name="build">Creates a request for some of the keys.</param>
+    /// <param name="take">Processes a response and the number of keys that it is about.</param>
+    /// <exception cref="TikvException">A store refuses a request.</exception>
+    public Task SendAllAsync(
+        Call call,
+        IReadOnlyList<BatchItem> items,
+        Func<IEnumerable<ByteString>, IRegionRequest> build,
+        Action<IRegionResponse, int>? take = null
+    ) => Shares.RunAsync(call, items, async (part, region, share) =>
+        {
+            var response = await Router
+                .TryAsync<IRegionResponse>(part, region, () => build(share.Select(i => i.RequestKey)))
+                .ConfigureAwait(false);
+            switch (response)
+            {
+                case null:
+                    return share;
+                case IKeyErrorResponse { Error: { } error }:
+                    throw KeyErrorConverter.ToException(error, part, Keys);
+                case IKeyErrorsResponse { Errors: [var error, ..] }:
+                    throw KeyErrorConverter.ToException(error, part, Keys);
+                default:
+                    take?.Invoke(response, share.Count);
+                    return [];
+            }
+        });
+
+    /// <summary>
+    /// Waits for the background work to end and removes the client's GC barrier, while the connection is still open.
+    /// </summary>
+    public async Task CloseAsync()
+    {
+        _closing.Cancel();
+        await Background.IdleAsync().ConfigureAwait(false);
+        await SafePoints.EndAsync().ConfigureAwait(false);
+    }
+}

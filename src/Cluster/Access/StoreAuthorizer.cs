@@ -1,0 +1,116 @@
+using System.Collections.Concurrent;
+using System.Collections.ObjectModel;
+using TiKvActors.Protocol;
+using TiKvActors.Protocol.Common;
+using TiKvActors.Protocol.Errors;
+using TiKvActors.Protocol.Kvrpcpb;
+
+namespace TiKvActors.Cluster.Access;
+
+/// <summary>
+/// Checks the requests to one store against the caller's grants, and against the limits of their keyspace. Thread-safe.
+/// </summary>
+internal sealed class StoreAuthorizer(IGuardedStore store)
+{
+    private readonly ConcurrentDictionary<uint, TokenBucket> _buckets = new();
+    private readonly ReadOnlyLockResolver _readerLocks = new(store);
+
+    /// <summary>The bytes of the keyspaces that have a limit, by id, as PD has last reported them.</summary>
+    public IReadOnlyDictionary<uint, ulong> Sizes { get; set; } = ReadOnlyDictionary<uint, ulong>.Empty;
+
+    /// <summary>Checks a request. An allowed request may have been modified.</summary>
+    /// <param name="now">Monotonic.</param>
+    public AccessDecision Check(AccessRules rules, Caller caller, IRegionRequest request, TimeSpan now)
+    {
+        if (!rules.ApplyTo(caller) && !rules.HasLimits)
+            return default;
+        var (level, keys) = StoreRequest.Of(request, rules.HasKeyspaces);
+        if (rules.Authorize(caller, new Permission(keys is null ? level : AccessLevel.User)) is { } denial)
+            return AccessDecision.Deny(request, denial);
+        if (keys?.Keyspace is { } keyspace)
+            return CheckIn(rules, caller, request, new Permission(level, keyspace), now);
+        if (keys is null || rules.Allow(caller, AccessLevel.Admin))
+            return default;
+        return keys.HasNoKeys
+            ? CheckByRegion(rules, caller, request, level, now)
+            : AccessDecision.Deny(
+                request,
+                PermissionDenied.Text($"{caller.Title} may only make requests whose keys are all in one keyspace")
+            );
+    }
+
+    /// <summary>Checks a request without keys, which may act on its whole region.</summary>
+    private AccessDecision CheckByRegion(
+        AccessRules rules,
+        Caller caller,
+        IRegionRequest request,
+        AccessLevel level,
+        TimeSpan now
+    )
+    {
+        // A region's range changes only with its version, and the replica refuses a request for another version than
+        // its own.
+        var context = request.Context ?? new Context();
+        if (
+            store.FindRegion(context.RegionId) is not { } region
+            || region.RegionEpoch.Version != context.RegionEpoch?.Version
+        )
+            return AccessDecision.Retry(request, RegionErrors.RegionNotFound(context.RegionId));
+        if (KeyspaceFinder.OfRegionKeys(region.StartKey, region.EndKey, rules.HasKeyspaces) is { } keyspace)
+            return CheckIn(rules, caller, request, new Permission(level, keyspace), now);
+        return AccessDecision.Busy(
+            request,
+            $"region {region.Id} is not within one keyspace. PD splits off a new keyspace within seconds"
+        );
+    }
+
+    private AccessDecision CheckIn(
+        AccessRules rules,
+        Caller caller,
+        IRegionRequest request,
+        Permission permission,
+        TimeSpan now
+    )
+    {
+        if (rules.Authorize(caller, permission) is { } denial)
+            return AccessDecision.Deny(request, denial);
+        if (
+            rules.LimitOf(permission.Keyspace) is { } limit
+            && CheckLimit(limit, request, now) is { Response: not null } refusal
+        )
+            return refusal;
+        return rules.Allow(caller, permission with { AccessLevel = AccessLevel.Write })
+            ? default
+            : _readerLocks.Confine(request, permission.Keyspace, now);
+    }
+
+    private AccessDecision CheckLimit(KeyspaceLimit limit, IRegionRequest request, TimeSpan now)
+    {
+        if (
+            limit.MaxBytes > 0
+            && Sizes.GetValueOrDefault(limit.KeyspaceId) >= limit.MaxBytes
+            && StoreRequest.AddsData(request)
+        )
+        {
+            return new AccessDecision(
+                TikvResponses
+                    .ResponseTo(request)
+                    .WithError(
+                        $"keyspace {limit.Keyspace} has reached its size limit of {limit.MaxBytes >> 20} MiB: "
+                            + "delete keys, or raise the limit"
+                    )
+            );
+        }
+
+        return
+            limit.RequestsPerSecond == 0
+            || _buckets
+                .GetOrAdd(limit.KeyspaceId, _ => TokenBucket.PerSecond())
+                .TryTake(limit.RequestsPerSecond, now, mayBorrow: StoreRequest.FinishesTransaction(request))
+            ? default
+            : AccessDecision.Busy(
+                request,
+                $"keyspace {limit.Keyspace} is limited to {limit.RequestsPerSecond} requests per second on each store"
+            );
+    }
+}

@@ -1,0 +1,146 @@
+using TiKvActors.Coprocessor.Tipb;
+
+namespace TiKvActors.Coprocessor.Types;
+
+/// <summary>
+/// The evaluation context: the settings of the SQL statement that a plan belongs to, and the warnings that the plan has
+/// raised.
+/// </summary>
+internal sealed class EvalContext(DAGRequest request)
+{
+    private const int QuotedChars = 128;
+    private const int MaxWarnings = 64;
+    private const int MaxWorkPerRow = 64 << 20;
+
+    private readonly StatementFlags _flags = (StatementFlags)request.Flags;
+    private long _work;
+    private SqlTime? _now;
+
+    /// <summary>
+    /// What TiDB derives from the kind of statement and the SQL mode. It doesn't send the mode itself.
+    /// </summary>
+    [Flags]
+    private enum StatementFlags : ulong
+    {
+        IgnoreTruncation = 1,
+        WarnOfTruncation = 1 << 1,
+        Insert = 1 << 3,
+        AllowZeroInDate = 1 << 7,
+        WarnOfDivisionByZero = 1 << 8,
+    }
+
+    /// <summary>The first warnings.</summary>
+    public List<Error> Warnings { get; } = [];
+
+    public long WarningCount { get; private set; }
+
+    public bool IsInsert => _flags.HasFlag(StatementFlags.Insert);
+
+    /// <summary>True if a string or a number may be read as a date without a month or a day.</summary>
+    public bool AllowsZeroInDate => _flags.HasFlag(StatementFlags.AllowZeroInDate);
+
+    /// <summary>When the store began to execute the plan. TiDB doesn't send the time of its statement.</summary>
+    public DateTimeOffset StartedAt { get; init; }
+
+    /// <summary><see cref="StartedAt"/> in the session's zone.</summary>
+    public SqlTime Now => _now ??= SqlTime.Of(TimeZoneInfo.ConvertTime(StartedAt, Zone).DateTime);
+
+    /// <summary>A random number that differs for each request.</summary>
+    public long Nonce { get; init; }
+
+    public UuidGenerator Uuids => field ??= new UuidGenerator(StartedAt, Nonce);
+
+    /// <summary>The number of fractional digits that a division adds.</summary>
+    public int DivisionDigits =>
+        request.HasDivPrecisionIncrement ? (int)Math.Min(request.DivPrecisionIncrement, SqlDecimal.MaxScale) : 4;
+
+    public TimeZoneInfo Zone => field ??= FindZone();
+
+    /// <summary>Truncates a value for a message.</summary>
+    public static string Quote(string value) => value[..Math.Min(value.Length, QuotedChars)];
+
+    public void Warn(SqlError code, string message)
+    {
+        WarningCount++;
+        if (WarningCount <= MaxWarnings)
+            Warnings.Add(new Error { Code = (int)code, Msg = message });
+    }
+
+    /// <summary>
+    /// Reports a value that was truncated or clamped. The statement ignores that, gets a warning, or fails.
+    /// </summary>
+    public void ReportTruncation(SqlError code, string message)
+    {
+        if (!_flags.HasFlag(StatementFlags.IgnoreTruncation))
+            WarnOrFail(StatementFlags.WarnOfTruncation, code, message);
+    }
+
+    /// <inheritdoc cref="ReportTruncation(SqlError, string)"/>
+    public void ReportTruncation(string type, string value, SqlError code = SqlError.TruncatedWrongValue) =>
+        ReportTruncation(code, $"Truncated incorrect {type} value: '{Quote(value)}'");
+
+    /// <summary>Reports a number that a cast has clamped. As an error it has another code than as a warning.</summary>
+    public void ReportOverflow(string type, string value, string target)
+    {
+        if (_flags.HasFlag(StatementFlags.WarnOfTruncation))
+            ReportTruncation(type, value);
+        else if (!_flags.HasFlag(StatementFlags.IgnoreTruncation))
+            throw SqlException.OutOfRange(target, Quote(value));
+    }
+
+    /// <summary>Reports an invalid date or time as a truncation, and returns NULL.</summary>
+    public Datum RejectTime(string value)
+    {
+        ReportTruncation(SqlError.TruncatedWrongValue, $"Incorrect datetime value: '{Quote(value)}'");
+        return Datum.Null;
+    }
+
+    /// <summary>Returns NULL with a warning, or fails the statement.</summary>
+    public Datum DivideByZero()
+    {
+        WarnOrFail(StatementFlags.WarnOfDivisionByZero, SqlError.DivisionByZero, "Division by 0");
+        return Datum.Null;
+    }
+
+    /// <summary>The memory that functions keep from one row to the next, such as compiled patterns.</summary>
+    public long KeptBytes { get; set; }
+
+    /// <summary>True if the current row has taken about a millisecond of work, or more.</summary>
+    public bool IsRowCostly => _work > MaxWorkPerRow / 256;
+
+    public void BeginRow() => _work = 0;
+
+    /// <summary>
+    /// Counts bytes that are built or steps that are taken for the current row. A scan can pause only between rows, so
+    /// the work for one row must have a limit.
+    /// </summary>
+    public void Spend(long work)
+    {
+        _work += work;
+        if (_work > MaxWorkPerRow)
+            throw new UnsupportedRequestException(
+                $"the expressions need too much memory or time for one row: {UnsupportedRequestException.LeaveToTidb}"
+            );
+    }
+
+    private void WarnOrFail(StatementFlags warns, SqlError code, string message)
+    {
+        if (!_flags.HasFlag(warns))
+            throw new SqlException(code, message);
+        Warn(code, message);
+    }
+
+    private TimeZoneInfo FindZone() =>
+        (request.TimeZoneName, request.TimeZoneOffset) switch
+        {
+            ("" or "UTC" or ['+' or '-', ..], >= -14 * 3600 and <= 14 * 3600 and var seconds) when seconds % 60 == 0 =>
+                TimeZoneInfo.CreateCustomTimeZone("session", TimeSpan.FromSeconds(seconds), null, null),
+            // TiDB couldn't find the name of its machine's zone.
+            ("System", _) => TimeZoneInfo.Local,
+            var (name, _) => TimeZoneInfo.TryFindSystemTimeZoneById(name, out var zone)
+                ? zone
+                : throw new UnsupportedRequestException(
+                    $"the store's machine does not know the time zone '{name}': install or update tzdata there"
+                ),
+        };
+}

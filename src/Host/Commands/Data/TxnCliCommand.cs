@@ -1,0 +1,255 @@
+using System.CommandLine;
+using TiKvActors.Client;
+using TiKvActors.Host.Commands.Common;
+using TiKvActors.Host.Terminal;
+
+namespace TiKvActors.Host.Commands.Data;
+
+/// <summary>
+/// The commands <c>tkv txn …</c>, which run operations and transactions on transactional keys. These are separate from
+/// raw keys.
+/// </summary>
+internal static class TxnCliCommand
+{
+    private static readonly CommonOptions _common = new();
+    private static readonly KeyNotation _keys = new();
+
+    public static Command Create()
+    {
+        var command = new Command(
+            "txn",
+            "Read and write transactional keys, and run transactions\n\n"
+                + "Example: tkv txn put hello world && tkv txn get hello"
+        )
+        {
+            Get(),
+            Put(),
+            Delete(),
+            Scan(),
+            Run(),
+            Shell(),
+        };
+        foreach (var transfer in new TransferCommands(_common, _keys, isTransactional: true).Create())
+            command.Add(transfer);
+        _common.AddWithKeyspaceTo(command);
+        _keys.AddTo(command);
+        return command;
+    }
+
+    private static Command Get()
+    {
+        var key = new Argument<string>("KEY");
+        var command = new Command(
+            "get",
+            "Print the value of a key\n\n"
+                + "The exit status is 3 if the key is absent.\n\n"
+                + "Example: tkv txn get hello"
+        )
+        {
+            key,
+        };
+        command.SetAction((parsed, cancellation) => WithClient(parsed, cancellation, async (client, output) =>
+                {
+                    var text = parsed.GetRequiredValue(key);
+                    var value = await (await client.SnapshotAsync(cancellation)).GetAsync(
+                        _keys.Parse(parsed, "KEY", text),
+                        cancellation
+                    ) ?? throw _keys.NotFound(parsed, text);
+                    if (output.Json)
+                        RawCommand.PairAsJson(output, text, _keys.Format(parsed, value));
+                    else
+                        output.Line(_keys.Format(parsed, value));
+                }));
+        return command;
+    }
+
+    private static Command Put()
+    {
+        var key = new Argument<string>("KEY");
+        var command = new Command("put", "Store a value under a key\n\nExample: tkv txn put hello world") { key };
+        var value = ValueInput.AddArgument(command, _keys);
+        command.SetAction(
+            (parsed, cancellation) =>
+                WithSession(parsed, cancellation, async session =>
+                    await session.PutAsync(
+                        parsed.GetRequiredValue(key),
+                        await value.ReadAsync(parsed, cancellation),
+                        cancellation
+                    )
+                )
+        );
+        return command;
+    }
+
+    private static Command Delete()
+    {
+        var key = new Argument<string>("KEY");
+        var command = new Command("delete", "Delete a key; an absent key is ignored\n\nExample: tkv txn delete hello")
+        {
+            key,
+        };
+        command.SetAction(
+            (parsed, cancellation) =>
+                WithSession(parsed, cancellation, session =>
+                    session.ExecuteAsync(["delete", parsed.GetRequiredValue(key)], cancellation)
+                )
+        );
+        return command;
+    }
+
+    private static Command Scan()
+    {
+        var (start, end) = RawCommand.RangeArguments();
+        var command = new Command(
+            "scan",
+            "Print the keys from START (inclusive) to END (exclusive) in order\n\n"
+                + "Example: tkv txn scan user: user:\\xFF --limit 10"
+        )
+        {
+            start,
+            end,
+        };
+        var flags = new ScanFlags(command, defaultLimit: null);
+        command.SetAction(
+            (parsed, cancellation) =>
+                WithSession(parsed, cancellation, session =>
+                    session.ScanAsync(
+                        parsed.GetValue(start) ?? "",
+                        parsed.GetValue(end) ?? "",
+                        flags.Options(parsed),
+                        cancellation
+                    )
+                )
+        );
+        return command;
+    }
+
+    private static Command Run()
+    {
+        var file = new Argument<string>("FILE")
+        {
+            Description = "File with one operation per line, or - for standard input",
+        };
+        var pessimistic = new Option<bool>("--pessimistic")
+        {
+            Description = "Run a pessimistic transaction: lock each key when it is written, not at commit",
+        };
+        var serializable = new Option<bool>("--serializable")
+        {
+            Description = "Also fail if a key or range that the transaction has only read changes before it commits",
+        };
+        var command = new Command(
+            "run",
+            "Run all operations of a file in one transaction\n\n"
+                + $"Operations: {TxnSession.Steps}\n\n"
+                + "Example: printf 'put a 1\\nput b 2\\n' | tkv txn run -"
+        )
+        {
+            file,
+            pessimistic,
+            serializable,
+        };
+        command.SetAction((parsed, cancellation) => WithSession(parsed, cancellation, async session =>
+                {
+                    using var lines = Utf8Lines.Open(parsed.GetRequiredValue(file));
+                    await session.BeginAsync(parsed.GetValue(pessimistic), parsed.GetValue(serializable), cancellation);
+                    while (await lines.NextLineAsync(cancellation) is { } line)
+                    {
+                        var words = TxnSession.Split(line);
+                        if (words is ["begin" or "commit" or "rollback", ..])
+                            throw new CommandException(
+                                ExitCode.BadUsage,
+                                $"\"{words[0]}\" is not allowed: "
+                                    + "the file is a single transaction; nothing was committed"
+                            );
+                        await session.ExecuteAsync(words, cancellation);
+                    }
+                    await session.ExecuteAsync(["commit"], cancellation);
+                }));
+        return command;
+    }
+
+    private static Command Shell()
+    {
+        var command = new Command(
+            "shell",
+            "Run operations interactively\n\n"
+                + $"Operations: {TxnSession.Operations}. exit or quit ends the shell.\n\n"
+                + "Without begin, each operation is its own transaction. Put words that contain spaces in quotes. "
+                + "An operation that fails rolls back its transaction; "
+                + "it also ends the shell if the input is not a terminal. A transaction that is open at the end is "
+                + "rolled back, with exit status 1 if it has written anything.\n\n"
+                + "Example: tkv txn shell"
+        );
+        command.SetAction((parsed, cancellation) => WithClient(parsed, cancellation, async (client, output) =>
+                {
+                    await using var session = Session(parsed, client, output);
+                    using var lines = Utf8Lines.Open("-");
+                    while (
+                        await AskAsync(session, lines, cancellation) is { } line
+                        && line.Trim() is not ("exit" or "quit")
+                    )
+                    {
+                        try
+                        {
+                            await session.ExecuteAsync(TxnSession.Split(line), cancellation);
+                        }
+                        // In a script there is no user who could react, so an error ends it, as it ends txn run.
+                        catch (Exception e) when (!Console.IsInputRedirected && e is TikvException or CommandException)
+                        {
+                            output.Message($"tkv: {Failures.Describe(e).Message}");
+                        }
+                        output.Flush();
+                    }
+
+                    await session.EndAsync();
+                }));
+        return command;
+    }
+
+    private static Task<string?> AskAsync(TxnSession session, Utf8Lines lines, CancellationToken cancellation)
+    {
+        // The star shows that a transaction has started and not ended.
+        if (!Console.IsInputRedirected)
+            Console.Error.Write(session.HasBegun ? "tkv*> " : "tkv> ");
+        return lines.NextLineAsync(cancellation);
+    }
+
+    private static TxnSession Session(
+        ParseResult parsed,
+        ITransactionClient client,
+        Output output,
+        string operations = TxnSession.Operations
+    ) =>
+        new(
+            client,
+            output,
+            text => _keys.Parse(parsed, "word", text),
+            bytes => _keys.Format(parsed, bytes),
+            operations
+        );
+
+    private static Task<int> WithSession(
+        ParseResult parsed,
+        CancellationToken cancellation,
+        Func<TxnSession, Task> run
+    ) => WithClient(parsed, cancellation, async (client, output) =>
+        {
+            await using var session = Session(parsed, client, output, TxnSession.Steps);
+            await run(session);
+        });
+
+    private static async Task<int> WithClient(
+        ParseResult parsed,
+        CancellationToken cancellation,
+        Func<ITransactionClient, Output, Task> run
+    )
+    {
+        await using var tikv = await _common.ConnectAsync(parsed, cancellation);
+        var client = tikv.Transactions;
+        var output = _common.Output(parsed);
+        await run(client, output);
+        output.Flush();
+        return ExitCode.Done;
+    }
+}

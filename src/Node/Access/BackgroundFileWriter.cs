@@ -1,0 +1,68 @@
+using System.Collections.Concurrent;
+using System.Threading.Channels;
+
+namespace TiKvActors.Node.Access;
+
+/// <summary>Writes files sequentially in the background, so that no call waits for a disk. Thread-safe.</summary>
+internal sealed class BackgroundFileWriter
+{
+    private const int MaxWaiting = 10_000;
+
+    private static readonly TimeSpan _closeTimeout = TimeSpan.FromSeconds(2);
+
+    private readonly Channel<(string File, Action Write, TaskCompletionSource Ended)> _waiting = Channel.CreateBounded<(
+        string,
+        Action,
+        TaskCompletionSource
+    )>(MaxWaiting);
+    private readonly ConcurrentDictionary<string, string> _failures = new();
+    private readonly Action<string, Exception> _report;
+    private readonly Task _writing;
+
+    /// <param name="report">Gets the name of a file that was not written, and the reason.</param>
+    public BackgroundFileWriter(Action<string, Exception> report)
+    {
+        _report = report;
+        _writing = WriteAllAsync();
+    }
+
+    /// <summary>Describes the files whose last write has failed.</summary>
+    public IEnumerable<string> Failures =>
+        _failures.Select(failure => $"the node cannot write {failure.Key}: {failure.Value}");
+
+    /// <returns>A task that completes when the write has ended, even if it has failed.</returns>
+    public Task AddAsync(string file, Action write)
+    {
+        var ended = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        if (_waiting.Writer.TryWrite((file, write, ended)))
+            return ended.Task;
+        _report(file, new IOException("the disk is too slow, or the node has stopped"));
+        return Task.CompletedTask;
+    }
+
+    /// <summary>Finishes the writes that are waiting, unless the disk hangs.</summary>
+    public Task CloseAsync()
+    {
+        _waiting.Writer.TryComplete();
+        return Task.WhenAny(_writing, Task.Delay(_closeTimeout));
+    }
+
+    private async Task WriteAllAsync()
+    {
+        await foreach (var (file, write, ended) in _waiting.Reader.ReadAllAsync().ConfigureAwait(false))
+        {
+            try
+            {
+                write();
+                _failures.TryRemove(file, out _);
+            }
+            catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+            {
+                _failures[file] = e.Message;
+                _report(file, e);
+            }
+
+            ended.SetResult();
+        }
+    }
+}

@@ -1,0 +1,53 @@
+using TiKvActors.Protocol;
+
+namespace TiKvActors.Placement.Backups;
+
+/// <summary>A backup task that PD assigns to its node.</summary>
+internal abstract record BackupDirective;
+
+/// <summary>
+/// Asks for one attempt to make or resume a backup. The node reports <see cref="BackupEnded"/> in any case.
+/// </summary>
+internal sealed record StartBackup(string Name, BackupScheduleSpec Spec, BackupSeries Series) : BackupDirective;
+
+internal sealed record StopBackup(string Name) : BackupDirective;
+
+/// <summary>
+/// Asks to unfence the ranges of an import whose client has gone. PD retries it until the import has ended.
+/// </summary>
+internal sealed record FinishImport(Import Import) : BackupDirective;
+
+internal sealed record BackupProgressed(string Name, BackupRunProgress Progress);
+
+/// <param name="Outcome">
+/// Whether the backup is complete, its sizes, and the error. The other fields are not set.
+/// </param>
+internal sealed record BackupEnded(string Name, BackupRun Outcome);
+
+/// <summary>
+/// Asks to list the contents of a backup location. The node reports <see cref="LocationChecked"/> in any case.
+/// </summary>
+/// <param name="Expected">The backups that schedules have completed there.</param>
+/// <param name="KnownFolders">If the location has just these directories, the node reads no manifests.</param>
+internal sealed record CheckLocation(
+    string Location,
+    ulong ClusterId,
+    Timeline Timeline,
+    IReadOnlyList<string> Expected,
+    IReadOnlyList<string>? KnownFolders
+) : BackupDirective;
+
+/// <param name="Status">Null if the directories are the known ones.</param>
+internal sealed record LocationChecked(string Location, IReadOnlyList<string> Folders, BackupLocationStatus? Status);
+
+/// <summary>
+/// Asks to run a log backup task from its checkpoint. The node reports <see cref="LogBackupEnded"/> in any case.
+/// </summary>
+internal sealed record StartLogBackup(LogBackupRecord LogBackupTask) : BackupDirective;
+
+internal sealed record StopLogBackup(string Name) : BackupDirective;
+
+internal sealed record LogBackupProgressed(string Name, LogBackupProgress Progress);
+
+/// <param name="Error">Null if the log backup task was stopped.</param>
+internal sealed record LogBackupEnded(string Name, string? Error);

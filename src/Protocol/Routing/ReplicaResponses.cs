@@ -1,0 +1,83 @@
+using TiKvActors.Protocol.Metapb;
+
+namespace TiKvActors.Protocol.Routing;
+
+/// <summary>
+/// Collects the last responses of a region's replicas during a call, for error messages. The parts of a batch call
+/// share one object; it describes the region that was asked last. Thread-safe.
+/// </summary>
+internal sealed class ReplicaResponses
+{
+    private readonly Lock _gate = new();
+    private readonly Dictionary<ulong, (bool Answered, string What)> _responses = [];
+    private Region? _region;
+
+    /// <param name="answered">False if the store could not be reached or did not respond.</param>
+    /// <param name="what">The error that the store returned, or the reason why there is no response.</param>
+    public void Record(Region region, ulong storeId, bool answered, string what)
+    {
+        lock (_gate)
+        {
+            if (_region?.Id != region.Id)
+                _responses.Clear();
+            _region = region;
+            _responses[storeId] = (answered, what);
+        }
+    }
+
+    /// <summary>
+    /// Records an attempt that ended early because the call's time was over. An earlier response of the same store is
+    /// kept, because this attempt says nothing about it.
+    /// </summary>
+    public void RecordUnfinishedAttempt(Region region, ulong storeId, string what)
+    {
+        lock (_gate)
+        {
+            if (_region?.Id == region.Id && _responses.ContainsKey(storeId))
+                return;
+        }
+
+        Record(region, storeId, answered: false, what);
+    }
+
+    /// <summary>True if all voters were asked and no majority of them answered.</summary>
+    public bool LacksQuorum
+    {
+        get
+        {
+            lock (_gate)
+            {
+                var voters = Voters();
+                return voters.Count > 0
+                    && voters.TrueForAll(_responses.ContainsKey)
+                    && voters.Count(store => _responses[store].Answered) <= voters.Count / 2;
+            }
+        }
+    }
+
+    /// <summary>Describes the region's replicas and the response of each one.</summary>
+    public string Describe()
+    {
+        lock (_gate)
+        {
+            if (_region is null)
+                return "no replica was asked";
+            var replicas = Voters()
+                .Select(store =>
+                {
+                    if (!_responses.TryGetValue(store, out var heard))
+                        return $"store {store} was not asked";
+                    if (heard.Answered)
+                        return $"store {store} responded: {heard.What}";
+                    return $"store {store} did not respond: {heard.What}";
+                });
+            return $"of its {Voters().Count} voters, {string.Join("; ", replicas)}";
+        }
+    }
+
+    public override string ToString() =>
+        $"region {_region?.Id} has no {(LacksQuorum ? "quorum" : "leader that responds")} ({Describe()})";
+
+    private List<ulong> Voters() =>
+        [.. _region?.Peers.Where(p => p.Role != PeerRole.Learner).Select(p => p.StoreId) ?? []];
+}

@@ -1,0 +1,75 @@
+using TiKvActors.Protocol.Metapb;
+using TiKvActors.Protocol.RaftServerpb;
+using TiKvActors.Regions.Apply;
+using TiKvActors.Storage.Data;
+
+namespace TiKvActors.Regions.Space;
+
+/// <summary>
+/// Keeps the last size scan of each region in the data engine. The region's MVCC statistics show what has changed
+/// since, so that neither a restart nor a new leader has to read rows. The methods block on disk I/O.
+/// </summary>
+internal static class SavedSizeScans
+{
+    /// <summary>Returns an upper bound of a region's size; null if it has no recent size scan.</summary>
+    public static RangeSize? FindSize(DataEngine engine, Region region)
+    {
+        var section = new SpaceRange(
+            region.Id,
+            region.RegionEpoch.Version,
+            region.StartKey,
+            region.EndKey,
+            isNew: false
+        );
+        Restore(engine, section);
+        return section.HasChangedMuch ? null : section.MaxSize;
+    }
+
+    /// <summary>
+    /// Restores a range's saved size scan and the changes since, if the MVCC statistics cover all of them.
+    /// </summary>
+    internal static void Restore(DataEngine engine, SpaceRange section)
+    {
+        if (engine.ReadSizeScan(section.RegionId) is not { } saved || saved.Version != section.Version)
+            return;
+        var then = saved.MvccStats;
+        var now = MvccStatsUpdates.Of(engine.ReadApplyState(section.RegionId));
+        if (now.CountedSince != then.CountedSince)
+            return;
+
+        var sizeScan = new SizeScanResult
+        {
+            Live = new RangeSize(saved.LiveBytes, saved.LiveRows),
+            FileBytes = saved.FileBytes,
+            GarbageBytes = saved.GarbageBytes,
+            RowsOfPart = saved.RowsOfPart,
+            FirstExpiry = saved.FirstExpiry,
+            PartExpiry = saved.PartExpiry,
+        };
+        section.OnScanned(sizeScan, then);
+        var stored = new RangeSize(now.StoredBytes - then.StoredBytes, now.StoredRows - then.StoredRows);
+        section.Written(new RowChanges(stored, now.DeletedRows - then.DeletedRows));
+    }
+
+    /// <summary>Saves the size scan of a region, without a sync: one that is lost is only repeated.</summary>
+    internal static void Save(DataEngine engine, SpaceRange section)
+    {
+        if (section is not { SizeScan: { } sizeScan, MvccStats: { } stats })
+            return;
+        var saved = new SavedSizeScan
+        {
+            Version = section.Version,
+            MvccStats = stats,
+            LiveBytes = sizeScan.Live.Bytes,
+            LiveRows = sizeScan.Live.Rows,
+            FileBytes = sizeScan.FileBytes,
+            GarbageBytes = sizeScan.GarbageBytes,
+            RowsOfPart = sizeScan.RowsOfPart,
+            FirstExpiry = sizeScan.FirstExpiry,
+            PartExpiry = sizeScan.PartExpiry,
+        };
+        using var batch = engine.NewBatch();
+        batch.PutSizeScan(section.RegionId, saved);
+        engine.Write(batch);
+    }
+}

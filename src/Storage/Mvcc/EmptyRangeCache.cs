@@ -1,0 +1,258 @@
+namespace TiKvActors.Storage.Mvcc;
+
+/// <summary>
+/// Records ranges of a region whose keys have no value, although their records remain until GC: the front of a queue,
+/// for example. Scans skip these ranges. A scan that has passed many such keys adds their range; a write to a key
+/// removes the key from its range. Thread-safe.
+/// </summary>
+/// <remarks>
+/// Call <see cref="Written"/> for every write before readers can see it. A scan may use an older snapshot than the scan
+/// that found a range, so its snapshot may lack some deletions at or below its own timestamp. The snapshot then still
+/// has the locks of these deletions, and scans also look for locks in the ranges that they skip.
+/// </remarks>
+/// <param name="minKeys">
+/// The minimum number of keys in a range. Scanning fewer keys costs no more than looking up a range and seeking to its
+/// end.
+/// </param>
+internal sealed class EmptyRangeCache(int minKeys = 64)
+{
+    private const int MaxRanges = 64;
+    private const int MaxRecent = 1024;
+
+    private readonly Lock _gate = new();
+
+    /// <summary>The ranges in ascending order, without overlaps.</summary>
+    private readonly List<Range> _ranges = [];
+    private readonly List<Search> _searches = [];
+
+    /// <summary>
+    /// The latest written keys, with the index of the log entry that wrote them. Null until the first search.
+    /// </summary>
+    private Queue<(ulong Index, byte[] Key)>? _recent;
+
+    /// <summary><see cref="_recent"/> contains all writes of the log entries after this index.</summary>
+    private ulong _forgottenIndex;
+
+    /// <summary>
+    /// The region has had no locks since the log entry with this index. <see cref="ulong.MaxValue"/> if it has locks,
+    /// or if unknown.
+    /// </summary>
+    private ulong _locklessSince = ulong.MaxValue;
+
+    public int MinKeys => minKeys;
+
+    /// <param name="Newest">
+    /// The timestamp of the newest record. The keys have no value for readers at or above it.
+    /// </param>
+    /// <param name="Keys">The approximate number of keys.</param>
+    private readonly record struct Range(byte[] Start, byte[] End, ulong Newest, long Keys)
+    {
+        public bool Contains(ReadOnlySpan<byte> key) =>
+            key.SequenceCompareTo(Start) >= 0 && key.SequenceCompareTo(End) < 0;
+    }
+
+    /// <summary>A range that a scan is still extending.</summary>
+    internal sealed class Search
+    {
+        internal Search(byte[] start) => Start = start;
+
+        internal byte[] Start { get; }
+
+        /// <summary>The first key in the range that was written after the scan's snapshot was taken.</summary>
+        internal byte[]? Written { get; private set; }
+
+        internal void Note(byte[] key)
+        {
+            if (
+                key.AsSpan().SequenceCompareTo(Start) >= 0
+                && (Written is null || key.AsSpan().SequenceCompareTo(Written) < 0)
+            )
+                Written = key;
+        }
+    }
+
+    /// <summary>Takes the written key out of its range. Call it before the record is written.</summary>
+    /// <param name="versioned">A key of the write CF.</param>
+    /// <param name="index">The index of the log entry being applied. Must not decrease.</param>
+    public void Written(ReadOnlySpan<byte> versioned, ulong index)
+    {
+        // In API mode V1 this column family may also contain raw keys.
+        if (versioned.Length <= MvccKeys.TimestampBytes)
+            return;
+        lock (_gate)
+        {
+            if (_recent is null)
+            {
+                _forgottenIndex = index;
+                return;
+            }
+            if (_recent.Count == MaxRecent)
+                _forgottenIndex = _recent.Dequeue().Index;
+            var key = MvccKeys.RegionKeyOf(versioned).ToArray();
+            _recent.Enqueue((index, key));
+            foreach (var search in _searches)
+                search.Note(key);
+            RemoveKey(key);
+        }
+    }
+
+    /// <summary>
+    /// Discards all ranges, because the log entry at <paramref name="index"/> has added rows without calling
+    /// <see cref="Written"/>.
+    /// </summary>
+    public void Clear(ulong index)
+    {
+        lock (_gate)
+        {
+            _ranges.Clear();
+            _searches.Clear();
+            _recent?.Clear();
+            _forgottenIndex = index;
+        }
+    }
+
+    /// <summary>Records how many locks the region has. Call it before the log entry is written.</summary>
+    /// <param name="locks">The number of locks in the region at that time; null if unknown.</param>
+    public void NoteLocks(int? locks, ulong index)
+    {
+        if (locks != 0)
+            Volatile.Write(ref _locklessSince, ulong.MaxValue);
+        else if (_locklessSince == ulong.MaxValue)
+            Volatile.Write(ref _locklessSince, index);
+    }
+
+    /// <summary>
+    /// Returns true if the snapshot certainly has no locks in the region. A scan then need not look for locks, and
+    /// saves the time to pass the deleted ones.
+    /// </summary>
+    /// <param name="appliedIndex">
+    /// The region's applied index in the snapshot. The snapshot must have been taken before this call.
+    /// </param>
+    public bool HasNoLocks(ulong appliedIndex) => Volatile.Read(ref _locklessSince) <= appliedIndex;
+
+    /// <summary>Finds the end of the cleared range that contains the key.</summary>
+    /// <returns>
+    /// The exclusive end of the range in which no key has a value for readers at the timestamp; null if
+    /// <paramref name="key"/> is in no such range.
+    /// </returns>
+    public byte[]? FindEnd(ReadOnlySpan<byte> key, ulong timestamp)
+    {
+        lock (_gate)
+        {
+            byte[]? end = null;
+            for (var at = Find(key); at >= 0 && at < _ranges.Count && _ranges[at].Newest <= timestamp; at++)
+            {
+                if (end is not null && !_ranges[at].Start.AsSpan().SequenceEqual(end))
+                    break;
+                end = _ranges[at].End;
+            }
+            return end;
+        }
+    }
+
+    /// <summary>
+    /// Starts to record a range, when a scan has passed keys without a value. The scan must call <see cref="End"/>
+    /// later.
+    /// </summary>
+    /// <param name="appliedIndex">The region's applied index in the scan's snapshot.</param>
+    /// <returns>Null if there were too many writes since the snapshot.</returns>
+    internal Search? Begin(ReadOnlySpan<byte> start, ulong appliedIndex)
+    {
+        lock (_gate)
+        {
+            _recent ??= [];
+            if (appliedIndex < _forgottenIndex)
+                return null;
+            var search = new Search(start.ToArray());
+            foreach (var (index, key) in _recent)
+                if (index > appliedIndex)
+                    search.Note(key);
+            _searches.Add(search);
+            return search;
+        }
+    }
+
+    /// <summary>Ends a search and adds the range that it has found.</summary>
+    /// <param name="end">The exclusive end of the keys that the scan has passed.</param>
+    /// <param name="newest">The timestamp of the newest record of these keys.</param>
+    internal void End(Search search, ReadOnlySpan<byte> end, ulong newest, long keys)
+    {
+        lock (_gate)
+        {
+            // Clear was called meanwhile.
+            if (!_searches.Remove(search))
+                return;
+            if (search.Written is { } written && end.SequenceCompareTo(written) > 0)
+                end = written;
+            var at = _ranges.FindIndex(r => r.Start.AsSpan().SequenceCompareTo(search.Start) > 0);
+            if (at < 0)
+                at = _ranges.Count;
+            var overlaps =
+                (at > 0 && _ranges[at - 1].End.AsSpan().SequenceCompareTo(search.Start) > 0)
+                || (at < _ranges.Count && end.SequenceCompareTo(_ranges[at].Start) > 0);
+            if (overlaps || end.SequenceCompareTo(search.Start) <= 0)
+                return;
+            _ranges.Insert(at, new Range(search.Start, end.ToArray(), newest, keys));
+            Merge(at);
+            if (_ranges.Count > MaxRanges)
+                _ranges.Remove(_ranges.MinBy(r => r.Keys));
+        }
+    }
+
+    /// <summary>
+    /// Merges a range with the adjacent ranges before it that are not larger. This keeps the number of ranges small,
+    /// and the large ranges old: a scan whose timestamp is slightly below the newest record can still skip the old
+    /// ranges.
+    /// </summary>
+    private void Merge(int at)
+    {
+        for (; at > 0; at--)
+        {
+            var left = _ranges[at - 1];
+            var right = _ranges[at];
+            if (left.Keys > right.Keys || !left.End.AsSpan().SequenceEqual(right.Start))
+                return;
+            _ranges[at - 1] = new Range(
+                left.Start,
+                right.End,
+                Math.Max(left.Newest, right.Newest),
+                left.Keys + right.Keys
+            );
+            _ranges.RemoveAt(at);
+        }
+    }
+
+    private void RemoveKey(byte[] key)
+    {
+        if (Find(key) is not (>= 0 and var at))
+            return;
+        var whole = _ranges[at];
+        var half = whole with { Keys = whole.Keys / 2 };
+        _ranges.RemoveAt(at);
+        if (half.Keys < minKeys)
+            return;
+        var afterKey = MvccKeys.EndOf(key);
+        if (afterKey.AsSpan().SequenceCompareTo(whole.End) < 0)
+            _ranges.Insert(at, half with { Start = afterKey });
+        if (key.AsSpan().SequenceCompareTo(whole.Start) > 0)
+            _ranges.Insert(at, half with { End = key });
+    }
+
+    /// <returns>The position of the range that contains the key, or -1.</returns>
+    private int Find(ReadOnlySpan<byte> key)
+    {
+        var low = 0;
+        var high = _ranges.Count - 1;
+        while (low <= high)
+        {
+            var middle = (low + high) / 2;
+            if (_ranges[middle].Contains(key))
+                return middle;
+            if (key.SequenceCompareTo(_ranges[middle].Start) < 0)
+                high = middle - 1;
+            else
+                low = middle + 1;
+        }
+        return -1;
+    }
+}

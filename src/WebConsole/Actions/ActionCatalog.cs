@@ -1,0 +1,75 @@
+using Microsoft.AspNetCore.Http;
+using TiKvActors.WebConsole.Cluster;
+using TiKvActors.WebConsole.Web;
+
+namespace TiKvActors.WebConsole.Actions;
+
+/// <summary>
+/// The console's actions by name. <c>GET /actions/NAME</c> describes a change, and <c>POST</c> to the same URL makes
+/// it. Both check it in the same way.
+/// </summary>
+internal static class ActionCatalog
+{
+    public const string Prefix = "actions/";
+
+    private static readonly Dictionary<string, Func<ConsoleRequest, Task<ConsoleAction>>> _ofCluster = new()
+    {
+        ["transfer-leader"] = RegionActions.TransferLeaderAsync,
+        ["split"] = RegionActions.SplitAsync,
+        ["pause-scheduler"] = RegionActions.PauseSchedulerAsync,
+        ["resume-scheduler"] = RegionActions.ResumeSchedulerAsync,
+        ["drain-store"] = StoreActions.DrainAsync,
+        ["undrain-store"] = StoreActions.UndrainAsync,
+        ["remove-store"] = StoreActions.RemoveAsync,
+        ["cancel-removal"] = StoreActions.CancelRemovalAsync,
+        ["leave"] = MemberActions.LeaveAsync,
+        ["down"] = MemberActions.DownAsync,
+        ["grant"] = AccessActions.GrantAsync,
+        ["revoke"] = AccessActions.RevokeAsync,
+        ["enable-access"] = AccessActions.EnableAsync,
+        ["disable-access"] = AccessActions.DisableAsync,
+        ["limit"] = AccessActions.LimitAsync,
+    };
+
+    private static readonly Dictionary<string, Func<ConsoleRequest, Task<ConsoleAction>>> _ofData = new()
+    {
+        ["put-key"] = KeyActions.PutAsync,
+        ["delete-key"] = KeyActions.DeleteAsync,
+    };
+
+    public static string Url(string name, params (string Name, object? Value)[] parameters) =>
+        Query.Url(Prefix + name, parameters);
+
+    /// <exception cref="HttpErrorException">
+    /// The action is unknown, not allowed, or not possible with these parameters.
+    /// </exception>
+    public static async Task<ConsoleAction> PrepareAsync(string name, ConsoleRequest consoleRequest)
+    {
+        if (_ofCluster.TryGetValue(name, out var prepare))
+            Require(
+                consoleRequest.Options.AllowsChanges,
+                consoleRequest.Options.DeniedMessage(
+                    $"Actions are off. To allow them, set {consoleRequest.Options.ChangesOption}."
+                )
+            );
+        else if (_ofData.TryGetValue(name, out prepare))
+            Require(
+                consoleRequest.Options.WritesData,
+                consoleRequest.Options.DeniedMessage(
+                    $"Data is read-only. To allow writes, set {consoleRequest.Options.DataOption} = write."
+                )
+            );
+        else
+            throw HttpErrorException.NotFound($"There is no action {name}.");
+        await consoleRequest.ReadReportAsync();
+        var change = await prepare(consoleRequest);
+        consoleRequest.Query.RefuseUnknown();
+        return change;
+    }
+
+    private static void Require(bool isAllowed, string otherwise)
+    {
+        if (!isAllowed)
+            throw new HttpErrorException(otherwise, StatusCodes.Status403Forbidden);
+    }
+}

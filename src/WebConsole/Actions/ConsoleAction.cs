@@ -1,0 +1,16 @@
+namespace TiKvActors.WebConsole.Actions;
+
+/// <summary>A change of the cluster that a user has asked for, and that has been checked but not made.</summary>
+/// <param name="Title">
+/// Indicates what the change is, as a command: "Drain store 2". It is logged, so it has no keys or values.
+/// </param>
+/// <param name="Effects">What will happen, in sentences.</param>
+/// <param name="ApplyAsync">Makes the change, and returns a sentence about the outcome.</param>
+public sealed record ConsoleAction(string Title, IReadOnlyList<string> Effects, Func<Task<string>> ApplyAsync)
+{
+    /// <summary>Why the change may make the cluster unavailable now, or lose data.</summary>
+    public IReadOnlyList<string> Warnings { get; init; } = [];
+
+    /// <summary>Whether the change can't be undone.</summary>
+    public bool IsDestructive { get; init; }
+}

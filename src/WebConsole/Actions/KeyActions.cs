@@ -1,0 +1,90 @@
+using TiKvActors.Protocol;
+using TiKvActors.WebConsole.Cluster;
+using TiKvActors.WebConsole.Web;
+
+namespace TiKvActors.WebConsole.Actions;
+
+/// <summary>The actions on keys. Each takes the parameters <c>keyspace</c>, <c>kind</c> and <c>key</c>.</summary>
+internal static class KeyActions
+{
+    public static Task<ConsoleAction> PutAsync(ConsoleRequest consoleRequest)
+    {
+        var key = Find(consoleRequest);
+        var value = consoleRequest.Query.Bytes("value") ?? [];
+        if (!consoleRequest.Query.Has("value"))
+            throw Query.Missing("value");
+        var client = consoleRequest.Client(key.Keyspace);
+        return Task.FromResult(
+            new ConsoleAction(
+                $"Write a {Describe(key)}",
+                [
+                    $"The key {Format.Preview(key.Key)} gets a value of {Format.Count(value.Length, "byte")}: "
+                        + $"{Format.Preview(value)}",
+                    key.Kind == KeyKind.Raw
+                        ? "Its present value and its TTL are lost."
+                        : "The write is a transaction of its own.",
+                ],
+                async () =>
+                {
+                    await (
+                        key.Kind == KeyKind.Raw
+                            ? client.Raw.PutAsync(key.Key, value)
+                            : client.Transactions.RunAsync(own => own.PutAsync(key.Key, value))
+                    );
+                    return "The value is stored.";
+                }
+            )
+            {
+                IsDestructive = true,
+                Warnings = WarningsFor(consoleRequest, key),
+            }
+        );
+    }
+
+    public static Task<ConsoleAction> DeleteAsync(ConsoleRequest consoleRequest)
+    {
+        var key = Find(consoleRequest);
+        var client = consoleRequest.Client(key.Keyspace);
+        return Task.FromResult(
+            new ConsoleAction(
+                $"Delete a {Describe(key)}",
+                [$"The key {Format.Preview(key.Key)} is deleted."],
+                async () =>
+                {
+                    await (
+                        key.Kind == KeyKind.Raw
+                            ? client.Raw.DeleteAsync(key.Key)
+                            : client.Transactions.RunAsync(own => own.DeleteAsync(key.Key))
+                    );
+                    return "The key is deleted.";
+                }
+            )
+            {
+                IsDestructive = true,
+                Warnings = WarningsFor(consoleRequest, key),
+            }
+        );
+    }
+
+    /// <exception cref="HttpErrorException">PD is unavailable, or the parameters name no possible key.</exception>
+    public static UserKey Find(ConsoleRequest consoleRequest)
+    {
+        var query = consoleRequest.Query;
+        var keyspace = query.Text("keyspace");
+        var kind = query.Choice<KeyKind>("kind");
+        var key = query.Bytes("key");
+        if (RequestLimits.CheckKey(key ?? throw Query.Missing("key")) is { } error)
+            throw new HttpErrorException(Format.Sentence(error));
+        consoleRequest.RequirePd("This action");
+        return consoleRequest.Keys.Choose(keyspace, kind, key);
+    }
+
+    /// <summary>Returns what else follows if a key is written, deleted or split at.</summary>
+    public static IReadOnlyList<string> WarningsFor(ConsoleRequest consoleRequest, UserKey key) =>
+        consoleRequest.Keys is { HasKeyspaces: false, Kinds.Count: > 1 }
+            ? [$"This is the cluster's first write, so it will have only {Format.Words(key.Kind)} keys permanently."]
+            : [];
+
+    private static string Describe(UserKey key) =>
+        $"{Format.Words(key.Kind)} key{(key.Keyspace is null ? "" : $" in keyspace {key.Keyspace}")}";
+}

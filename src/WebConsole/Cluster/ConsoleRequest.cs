@@ -1,0 +1,153 @@
+using Microsoft.AspNetCore.Http;
+using TiKvActors.Client;
+using TiKvActors.Client.Admin;
+using TiKvActors.Protocol;
+using TiKvActors.WebConsole.Web;
+
+namespace TiKvActors.WebConsole.Cluster;
+
+/// <summary>
+/// The context of one HTTP request. It has clients of its own, so an idle console holds no connection, and always uses
+/// the node's current certificate. Not thread-safe.
+/// </summary>
+public sealed class ConsoleRequest : IAsyncDisposable
+{
+    private const int ScanPagePairs = 16;
+
+    private readonly Dictionary<string, TikvClient> _clients = [];
+    private readonly ClusterCache _cache;
+    private readonly TimeSpan _timeout;
+
+    /// <param name="timeout">The timeout of each call.</param>
+    internal ConsoleRequest(HttpContext http, Query query, ConsoleOptions options, ClusterCache cache, TimeSpan timeout)
+    {
+        Http = http;
+        Query = query;
+        Options = options;
+        _cache = cache;
+        _timeout = timeout;
+    }
+
+    internal HttpContext Http { get; }
+
+    internal Query Query { get; }
+
+    internal ConsoleOptions Options { get; }
+
+    internal CancellationToken Cancellation => Http.RequestAborted;
+
+    /// <summary>Whether console.js is reading a page again that the user already has open.</summary>
+    internal bool IsRefresh => Http.Request.Headers.ContainsKey("X-Refresh");
+
+    internal AdminApi Admin => Client().Admin;
+
+    /// <summary>The report that <see cref="ReadReportAsync"/> has read; empty before that.</summary>
+    internal ClusterReport Report { get; private set; } = new();
+
+    /// <summary>The report of an earlier request; null if none.</summary>
+    internal ClusterReport? EarlierReport => _cache.Report;
+
+    internal KeyNames Keys => _cache.Keys;
+
+    private TikvClientOptions ClientOptions =>
+        Options.Client()
+        ?? throw new HttpErrorException(
+            "The console needs this node's client ports, which are not open (tikv.grpc.enabled).",
+            StatusCodes.Status503ServiceUnavailable
+        );
+
+    public async ValueTask DisposeAsync()
+    {
+        foreach (var client in _clients.Values)
+            await client.DisposeAsync();
+    }
+
+    /// <summary>Returns this page's URL with some parameters changed.</summary>
+    internal string UrlWith(params (string Name, object? Value)[] changes) => Query.With(PathOf(Http.Request), changes);
+
+    /// <summary>Returns the path of a request as links have it: relative to the console's own.</summary>
+    internal static string PathOf(HttpRequest request) => request.Path.Value is ['/', .. var rest] ? rest : "";
+
+    /// <exception cref="HttpErrorException">The node has no client ports.</exception>
+    internal TikvClient Client(string? keyspace = null)
+    {
+        if (_clients.TryGetValue(keyspace ?? "", out var client))
+            return client;
+        return _clients[keyspace ?? ""] = new TikvClient(
+            ClientOptions with
+            {
+                Keyspace = keyspace,
+                CallTimeout = _timeout,
+                ConnectTimeout = _timeout,
+                ScanPagePairs = ScanPagePairs,
+            }
+        );
+    }
+
+    /// <inheritdoc cref="ConsoleWatches.Read"/>
+    internal ConsoleWatchState Watch(UserKey prefix) => _cache.Views.Read(prefix, ClientOptions);
+
+    /// <summary>Reads <see cref="Report"/>, and brings <see cref="Keys"/> up to date if PD responds.</summary>
+    /// <exception cref="TikvException">This node does not respond.</exception>
+    internal async Task ReadReportAsync(NodeReportRequest? parts = null)
+    {
+        _cache.Report = Report = await Admin.Monitoring.GetReportAsync(parts, Cancellation);
+        if (Report.Identity is not { } identity)
+            return;
+        var keyspaces =
+            identity.ApiVersion == Protocol.Kvrpcpb.APIVersion.V2
+                ? (await AskPdAsync(admin => admin.Keyspaces.ListAsync(Cancellation))).Value
+                : [];
+        if (keyspaces is not null)
+            _cache.Keys = new KeyNames(identity.ApiVersion, identity.KeyKind, keyspaces);
+    }
+
+    /// <summary>Makes a call that needs PD, unless the report has already found PD unavailable.</summary>
+    internal async Task<FetchResult<T>> AskPdAsync<T>(Func<AdminApi, Task<T>> call)
+        where T : class
+    {
+        if (Report.PdError.Length > 0)
+            return new(null, "PD does not respond.");
+        try
+        {
+            return new(await call(Admin), null);
+        }
+        catch (TikvException e)
+        {
+            return new(null, Format.Sentence(e.Message));
+        }
+    }
+
+    /// <summary>Refuses the request if PD is unavailable.</summary>
+    /// <param name="what">What the request is for, such as "Reading keys".</param>
+    internal void RequirePd(string what)
+    {
+        if (Report.PdError.Length > 0)
+            throw new HttpErrorException(
+                $"{what} needs PD, which does not respond.",
+                StatusCodes.Status503ServiceUnavailable
+            );
+    }
+
+    /// <summary>Reads the report for a page that shows values.</summary>
+    /// <exception cref="HttpErrorException">The console may not read data, or PD is unavailable.</exception>
+    internal async Task BeginReadingDataAsync()
+    {
+        if (!Options.ReadsData)
+            throw new HttpErrorException(
+                Options.DeniedMessage($"This node shows no data ({Options.DataOption} = off)."),
+                StatusCodes.Status403Forbidden
+            );
+        await ReadReportAsync();
+        RequirePd("Reading keys");
+    }
+
+    /// <returns>The regions. With an error, the value is the last list that PD gave, if there is one.</returns>
+    internal async Task<FetchResult<RegionList>> ListRegionsAsync()
+    {
+        if (_cache.Regions is { IsFresh: true } fresh)
+            return new(fresh, null);
+        var response = await AskPdAsync(admin => RegionList.ReadAsync(admin, Cancellation));
+        return response with { Value = _cache.Regions = response.Value ?? _cache.Regions };
+    }
+}

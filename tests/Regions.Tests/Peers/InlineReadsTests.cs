@@ -1,0 +1,95 @@
+using TiKvActors.Protocol.Errorpb;
+using TiKvActors.Protocol.Kvrpcpb;
+using TiKvActors.Protocol.Metapb;
+using TiKvActors.Regions.Peers;
+using TiKvActors.Regions.Scheduler;
+using TiKvActors.Storage;
+using TiKvActors.Storage.Data;
+using TiKvActors.Storage.Stores;
+
+namespace TiKvActors.Regions.Tests.Peers;
+
+public sealed class InlineReadsTests : IDisposable
+{
+    private const byte OnDisk = 1,
+        Small = 2,
+        Large = 3;
+
+    private readonly TemporaryDirectory _folder = new();
+    private readonly StoreEngines _engines;
+    private readonly InlineReads _reads;
+
+    public InlineReadsTests()
+    {
+        using (var earlier = StoreEngines.Open(_folder.Path))
+            Put(earlier, OnDisk, 10);
+        _engines = StoreEngines.Open(_folder.Path);
+        Put(_engines, Small, 10);
+        Put(_engines, Large, InlineReads.MaxBytes);
+        _reads = new InlineReads(
+            () => _engines.Data.NewSnapshot(onlyMemory: true),
+            new MonotonicClock(TimeProvider.System)
+        );
+    }
+
+    public void Dispose()
+    {
+        _engines.Dispose();
+        _folder.Dispose();
+    }
+
+    [Fact]
+    public void Readers_get_what_exceeds_the_limits()
+    {
+        Assert.Equal(InlineReads.MaxReads, Answered([.. Enumerable.Repeat(Small, 1000)]));
+        Assert.Equal(2, Answered(Small, Large, Small));
+    }
+
+    [Fact]
+    public void Readers_get_everything_for_a_while_after_a_key_was_not_in_memory()
+    {
+        Assert.Equal(1, Answered(Small, OnDisk, Small));
+        for (var i = 0; i < InlineReads.CallsAfterMiss; i++)
+            Assert.Equal(0, Answered(Small));
+        Assert.Equal(1, Answered(Small));
+    }
+
+    /// <summary>
+    /// Passes a get for each key to <see cref="InlineReads"/>, and returns how many it responds. Asserts that it hands
+    /// back every unanswered get, and no answered one.
+    /// </summary>
+    private int Answered(params byte[] keys)
+    {
+        var tasks = keys.Select(key => new ReadTask(new Get(key), new Region())).ToList();
+        var left = _reads.Respond(tasks);
+        Assert.Equal(tasks.Where(task => task.Request.Sent.Rows == 0), left);
+        return tasks.Count - left.Count;
+    }
+
+    private static void Put(StoreEngines engines, byte key, int bytes)
+    {
+        using var batch = engines.Data.NewBatch();
+        batch.Put(ColumnFamily.Default, [key], new byte[bytes]);
+        engines.Data.Write(batch);
+    }
+
+    private sealed class Get(byte key) : ReadRequest(new Context(), TimeSpan.MaxValue)
+    {
+        private (int, int) _sent;
+
+        public override bool IsScan => false;
+
+        public override bool CanRunInline => true;
+
+        public override (int Bytes, int Rows) Sent => _sent;
+
+        public override Error? CheckKeys(Region region) => null;
+
+        public override void Execute(IDataSnapshot snapshot, Region region, MonotonicClock clock) =>
+            _sent = (snapshot.Get(ColumnFamily.Default, [key])?.Length ?? 0, 1);
+
+        public override void Fail(Error error) => throw new NotSupportedException();
+
+        public override void FailRead(string reason) => throw new NotSupportedException();
+    }
+}
