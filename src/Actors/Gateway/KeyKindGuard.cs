@@ -42,7 +42,7 @@ internal sealed class KeyKindGuard(IActorRef gateway, GatewaySettings settings)
         if (_waiting.Count == 1)
         {
             store
-                .Actor.Ask<KeyKindRecorder.Known>(new KeyKindRecorder.Choose(kind), settings.AttemptTimeout)
+                .Actor.Ask<KeyKindRecorder.Known>(new KeyKindRecorder.Choose(kind, gateway), settings.AttemptTimeout)
                 .PipeTo(gateway, failure: _ => new KeyKindTimedOut());
         }
 

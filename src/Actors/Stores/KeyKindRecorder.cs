@@ -16,23 +16,20 @@ internal sealed class KeyKindRecorder(HostActor host, StoreContext store, StoreK
     /// <summary>
     /// Sent by the gateway before the first write. Answered once PD and this store have recorded the kind.
     /// </summary>
-    public sealed record Choose(KeyKind Kind);
+    public sealed record Choose(KeyKind Kind, IActorRef Gateway);
 
     /// <param name="Kind">The kind that was chosen first, on any store.</param>
     public sealed record Known(KeyKind Kind);
 
-    /// <summary>
-    /// The last sender of <see cref="Choose"/>. One is enough: there is only one gateway, and it asks again
-    /// after a timeout.
-    /// </summary>
-    private IActorRef? _requester;
+    /// <summary>The sender of the latest <see cref="Choose"/> of each gateway.</summary>
+    private readonly Dictionary<IActorRef, IActorRef> _waiting = [];
 
     public bool Receive(object message)
     {
         switch (message)
         {
             case Choose choice:
-                _requester = host.Sender;
+                _waiting[choice.Gateway] = host.Sender;
                 if (keys.KnowsKeyKind)
                     Reply();
                 else
@@ -71,7 +68,8 @@ internal sealed class KeyKindRecorder(HostActor host, StoreContext store, StoreK
 
     private void Reply()
     {
-        _requester?.Tell(new Known(keys.KeyKind));
-        _requester = null;
+        foreach (var sender in _waiting.Values)
+            sender.Tell(new Known(keys.KeyKind));
+        _waiting.Clear();
     }
 }

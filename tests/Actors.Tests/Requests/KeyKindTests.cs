@@ -1,4 +1,6 @@
+using Akka.Actor;
 using Google.Protobuf;
+using TiKvActors.Actors.Stores;
 using TiKvActors.Actors.Tests.Harness;
 using TiKvActors.Client;
 using TiKvActors.Protocol;
@@ -13,6 +15,25 @@ namespace TiKvActors.Actors.Tests.Requests;
 public sealed class KeyKindTests
 {
     private static readonly ByteString _key = ByteString.CopyFromUtf8("key");
+
+    [Fact]
+    public async Task Store_responds_to_every_gateway_that_waits_for_the_kind_of_keys()
+    {
+        await using var cluster = await TestCluster.StartAsync(1, "tikv.pd.api-version = v1");
+        var node = (await cluster.LeaderOfAsync("a")).Node;
+        IActorRef[] gateways = [node.Tikv.Gateway!, node.System.DeadLetters];
+
+        var responses = await Task.WhenAll(
+            gateways.Select(gateway =>
+                node.Tikv.Store!.Actor.Ask<KeyKindRecorder.Known>(
+                    new KeyKindRecorder.Choose(KeyKind.Raw, gateway),
+                    TimeSpan.FromSeconds(30)
+                )
+            )
+        );
+
+        Assert.All(responses, response => Assert.Equal(KeyKind.Raw, response.Kind));
+    }
 
     /// <summary>
     /// Two followers get the first writes, one with a raw key and one with a transactional key. Only one of them can
