@@ -19,6 +19,9 @@ internal sealed class TimelineTable(PdIncarnations incarnations)
     /// <summary>Smaller clock steps are treated as normal skew between two clocks.</summary>
     private const long MinStepMillis = 2_000;
 
+    /// <summary>How far ahead of a correct clock the TSO window may end after a reset of PD.</summary>
+    private const long ResetWindowMillis = 10_000;
+
     /// <summary>The spans that the next window of timestamps makes durable.</summary>
     private readonly List<ClockSpan> _unsaved = [];
 
@@ -128,7 +131,8 @@ internal sealed class TimelineTable(PdIncarnations incarnations)
     }
 
     /// <summary>After a reset that has lost the timeline, only the end of the window is known.</summary>
-    private long TimeOfLastWindow() => Saved.LastTime != 0 ? Saved.LastTime : incarnations.TimestampWindowEnd;
+    private long TimeOfLastWindow() =>
+        Saved.LastTime != 0 ? Saved.LastTime : incarnations.TimestampWindowEnd - ResetWindowMillis;
 
     private void BeginEra(Era era)
     {
