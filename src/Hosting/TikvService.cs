@@ -24,8 +24,6 @@ namespace TiKvActors.Hosting;
 /// </summary>
 public sealed class TikvService
 {
-    private const string StoppedEarly = "the node was stopped before it was ready";
-
     private readonly TikvNodeOptions _options;
     private readonly Config _config;
     private readonly CancellationTokenSource _ended = new();
@@ -35,7 +33,6 @@ public sealed class TikvService
     private readonly Func<Task<TikvNode>>? _startShared;
     private readonly StopWait? _stopWait;
     private readonly CancellationTokenSource _stopping = new();
-    private readonly TaskCompletionSource _opened = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly Lock _gate = new();
     private volatile TikvNode? _node;
     private Task? _started;
@@ -116,21 +113,20 @@ public sealed class TikvService
     /// <exception cref="OperationCanceledException">The token was cancelled.</exception>
     public async Task ReadyAsync(CancellationToken cancellationToken = default)
     {
-        using var wait = CancellationTokenSource.CreateLinkedTokenSource(cancellationToken, _stopping.Token);
-        try
+        var started = StartAsync();
+        while (await MissingAsync().ConfigureAwait(false) is { Length: > 0 })
         {
-            // Don't wait for the application's actors to start: they may be waiting for this method.
-            await Task.WhenAny(StartAsync(), _opened.Task).Unwrap().WaitAsync(wait.Token).ConfigureAwait(false);
-            if (await Node.WaitUntilReadyAsync(report: null, wait.Token).ConfigureAwait(false))
-                return;
-            await Node.Ended.ConfigureAwait(false);
+            if (started.IsFaulted)
+                await started.ConfigureAwait(false);
+            if (_node is { Ended.IsFaulted: true } failed)
+                await failed.Ended.ConfigureAwait(false);
+            if (
+                _node is { Ended.Status: TaskStatus.RanToCompletion or TaskStatus.Canceled }
+                || _stopping.IsCancellationRequested
+            )
+                throw new InvalidOperationException("the node was stopped before it was ready");
+            await Task.Delay(TikvNode.ReadinessInterval, cancellationToken).ConfigureAwait(false);
         }
-        catch (OperationCanceledException e) when (!cancellationToken.IsCancellationRequested)
-        {
-            throw new InvalidOperationException(StoppedEarly, e);
-        }
-
-        throw new InvalidOperationException(StoppedEarly);
     }
 
     /// <summary>Describes why the node is not ready; empty if it is.</summary>
@@ -193,7 +189,6 @@ public sealed class TikvService
         new ThreadPoolMonitor(_config.GetBoolean("tikv.resources.add-threads"), _log).Start(_ended.Token);
         await HostNameResolver.WaitAsync(_config, _log.NameAwaited, _stopping.Token).ConfigureAwait(false);
         _node = await OpenNodeAsync().ConfigureAwait(false);
-        _opened.SetResult();
         _watching = StopApplicationWithAsync(_node);
         await StartActorsAsync().ConfigureAwait(false);
     }

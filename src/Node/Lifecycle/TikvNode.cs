@@ -28,7 +28,8 @@ internal sealed class TikvNode : IAsyncDisposable
     /// <summary>The upper limit of the time that users may allow for <see cref="WaitUntilSafeToStopAsync"/>.</summary>
     public static readonly TimeSpan MaxStopWait = TimeSpan.FromDays(1);
 
-    private static readonly TimeSpan _readinessInterval = TimeSpan.FromMilliseconds(100);
+    public static readonly TimeSpan ReadinessInterval = TimeSpan.FromMilliseconds(100);
+
     private static readonly TimeSpan _stopCheckInterval = TimeSpan.FromSeconds(1);
 
     /// <summary>How long a restart with another role waits until it is safe.</summary>
@@ -199,15 +200,15 @@ internal sealed class TikvNode : IAsyncDisposable
     /// </summary>
     /// <param name="report">Receives the result of each check.</param>
     /// <returns>False if the node has stopped first.</returns>
-    public async Task<bool> WaitUntilReadyAsync(Action<NodeReadiness>? report, CancellationToken cancellation)
+    public async Task<bool> WaitUntilReadyAsync(Action<NodeReadiness> report, CancellationToken cancellation)
     {
         while (!Ended.IsCompleted)
         {
             var readiness = await CheckReadinessAsync().ConfigureAwait(false);
-            report?.Invoke(readiness);
+            report(readiness);
             if (readiness.IsReady)
                 return true;
-            await Task.Delay(_readinessInterval, cancellation).ConfigureAwait(false);
+            await Task.Delay(ReadinessInterval, cancellation).ConfigureAwait(false);
         }
 
         return false;
