@@ -79,6 +79,7 @@ internal sealed class RequestGateway : UntypedActor
 
     protected override void PostStop()
     {
+        _node.Requests.Close();
         SendToPeers();
         _responses.Dispose();
         Context.System.EventStream.Unsubscribe(Self);

@@ -32,6 +32,8 @@ internal sealed record NodeParts(
     RunningMember? Member
 )
 {
+    public WorkersByRegion<IActorRef>? OpenGateways => State.Requests.IsClosed ? null : Gateways;
+
     /// <summary>The store, if it serves, and the member.</summary>
     public List<IActorRef> Supervisors => [.. new[] { State.Store?.Actor, Member?.Actor }.OfType<IActorRef>()];
 

@@ -175,10 +175,10 @@ internal sealed class TikvExtension : IExtension
     /// <summary>
     /// The actor that answers clients' requests, <c>/user/tikv/kv</c>. Null while the engines are closed.
     /// </summary>
-    public IActorRef? Gateway => Parts?.Gateways.First;
+    public IActorRef? Gateway => Parts?.OpenGateways?.First;
 
     /// <summary>Returns one of the gateways, always the same for a key; null while <see cref="Gateway"/> is.</summary>
-    public IActorRef? GatewayFor(ulong key) => Parts?.Gateways.Of(key);
+    public IActorRef? GatewayFor(ulong key) => Parts?.OpenGateways?.Of(key);
 
     /// <summary>The receiver of <see cref="FeedMessage"/>s; null while the store doesn't serve.</summary>
     public IActorRef? Feeds => Store?.Feeds;

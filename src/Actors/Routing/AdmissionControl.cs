@@ -9,6 +9,10 @@ internal sealed class AdmissionControl(int limit, long byteLimit = long.MaxValue
     private int _inFlight;
     private long _bytes;
     private int _peak;
+    private volatile bool _isClosed;
+
+    /// <summary>Whether the gateways are stopping, so that a new request would get no response.</summary>
+    public bool IsClosed => _isClosed;
 
     public int InFlight => Volatile.Read(ref _inFlight);
 
@@ -35,6 +39,8 @@ internal sealed class AdmissionControl(int limit, long byteLimit = long.MaxValue
         while (inFlight > peak && Interlocked.CompareExchange(ref _peak, inFlight, peak) != peak);
         return true;
     }
+
+    public void Close() => _isClosed = true;
 
     public void Leave(int bytes = 0)
     {

@@ -33,4 +33,18 @@ public sealed class EngineCloseTests
         await Eventually.TrueAsync(() => node.Tikv.Engines is not null, "the store opens");
         await cluster.AllReplicasAreEqualAsync();
     }
+
+    [Fact]
+    public async Task Terminated_actor_system_offers_no_gateway_to_the_ports()
+    {
+        await using var cluster = await TestCluster.StartAsync(1);
+        var node = (await cluster.LeaderOfAsync("a")).Node;
+        var tikv = node.Tikv;
+        Assert.NotNull(tikv.Gateway);
+
+        await node.StopAsync();
+
+        Assert.Null(tikv.Gateway);
+        Assert.Null(tikv.GatewayFor(1));
+    }
 }
