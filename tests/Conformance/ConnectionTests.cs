@@ -217,7 +217,7 @@ public sealed class ConnectionTests : IAsyncLifetime
     public async Task Client_that_does_not_read_blocks_only_its_own_stream()
     {
         using var client = new Http2Client(_server.Port);
-        var endless = new EchoRequest { Payload = ByteString.CopyFrom(new byte[100_000]), Responds = -1 };
+        var endless = new EchoRequest { Payload = ByteString.CopyFrom(new byte[100_000]), Answers = -1 };
         using (
             var response = await client.SendAsync(
                 Http2Client.Request("ServerStream", new ByteArrayContent(Http2Client.Frame(endless)))

@@ -47,7 +47,7 @@ internal sealed class EchoService : Echo.EchoBase
         ServerCallContext context
     ) => RunAsync(context, async () =>
         {
-            for (var i = 0; request.Responds < 0 || i < request.Responds; i++)
+            for (var i = 0; request.Answers < 0 || i < request.Answers; i++)
             {
                 context.CancellationToken.ThrowIfCancellationRequested();
                 Interlocked.Exchange(ref _waitsSince, Stopwatch.GetTimestamp());

@@ -62,7 +62,7 @@ internal sealed class Store(
     private StoreRegistration _registration = null!;
     private SafeTsRounds _rounds = null!;
     private KeyKindRecorder _keyKind = null!;
-    private UnsafeRecovery _recovery = null!;
+    private UnsafeRecoveryHandler _recovery = null!;
     private IActorRef _lockCleaner = null!;
 
     public ITimerScheduler Timers { get; set; } = null!;
@@ -221,7 +221,7 @@ internal sealed class Store(
 
         var retryInterval = settings.Store.PdRetryInterval;
         _keyKind = new KeyKindRecorder(_host, store, keys, node.Engines);
-        _recovery = new UnsafeRecovery(_host, store, _peers, router, storesFile);
+        _recovery = new UnsafeRecoveryHandler(_host, store, _peers, router, storesFile);
         _resolver = new StoreResolver(_host, store, transport, storesFile, status, retryInterval);
         _heartbeats = new StoreHeartbeats(_host, store, _peers, node, settings, address, collector);
         _registration = new StoreRegistration(

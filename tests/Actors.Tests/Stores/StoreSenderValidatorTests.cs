@@ -1,6 +1,5 @@
 using Akka.Actor;
 using TiKvActors.Actors.Regions;
-using TiKvActors.Actors.Stores;
 
 namespace TiKvActors.Actors.Tests.Stores;
 

@@ -9,7 +9,7 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 namespace TiKvActors.Actors.Stores;
 
 /// <summary>Helps PD to recover regions after other stores were lost permanently.</summary>
-internal sealed class UnsafeRecovery(
+internal sealed class UnsafeRecoveryHandler(
     HostActor host,
     StoreContext store,
     PeerSupervisor peers,
