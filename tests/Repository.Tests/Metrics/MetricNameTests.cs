@@ -1,6 +1,5 @@
 using System.Text.RegularExpressions;
 using TiKvActors.Client;
-using TiKvActors.Client.Transport;
 using TiKvActors.Repository.Tests.Reference;
 
 namespace TiKvActors.Repository.Tests.Metrics;
