@@ -127,20 +127,6 @@ internal sealed class StoreApi(ClusterConnection cluster)
     }
 
     /// <summary>
-    /// Sets how many replicas every region has, each on a different store. PD has only begun to add replicas when this
-    /// call returns: <see cref="GetReplicationAsync"/> shows the progress. Repeating the call is harmless.
-    /// </summary>
-    public Task SetReplicasAsync(int replicas, CancellationToken cancellationToken = default)
-    {
-        ArgumentOutOfRangeException.ThrowIfLessThan(replicas, 1);
-        return cluster.ChangePdAsync<SetReplicasResponse>(
-            "change of the number of replicas",
-            () => new SetReplicasRequest { Replicas = (uint)replicas },
-            cancellationToken
-        );
-    }
-
-    /// <summary>
     /// Returns how many replicas each region should have, how many regions have fewer, and what endangers the cluster.
     /// </summary>
     public async Task<Replication> GetReplicationAsync(CancellationToken cancellationToken = default)
