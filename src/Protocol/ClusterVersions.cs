@@ -9,9 +9,7 @@ internal static class ClusterVersions
     /// <summary>The features of the first release. Every cluster has at least this version.</summary>
     public const uint First = 1;
 
-    /// <summary>The oldest cluster version that this binary supports.</summary>
     public const uint Oldest = First;
 
-    /// <summary>The newest cluster version that this binary supports.</summary>
     public const uint Newest = First;
 }

@@ -1,6 +1,5 @@
 namespace TiKvActors.Protocol;
 
-/// <summary>Names regions in messages.</summary>
 internal static class RegionNames
 {
     public const ulong MetaGroupId = ulong.MaxValue;

@@ -1,6 +1,5 @@
 namespace TiKvActors.Protocol;
 
-/// <summary>What all messages between stores have in common.</summary>
 internal static class StoreProtocol
 {
     /// <summary>

@@ -1,6 +1,5 @@
 namespace TiKvActors.Protocol.Common;
 
-/// <summary>Formats English phrases for messages.</summary>
 internal static class EnglishText
 {
     /// <summary>Returns a regular noun in the form for a count: "store" or "stores".</summary>

@@ -2,7 +2,6 @@ using System.Security.Cryptography.X509Certificates;
 
 namespace TiKvActors.Protocol.Common;
 
-/// <summary>Loads certificates for TLS.</summary>
 internal static class PemCertificate
 {
     /// <summary>Returns the first certificate of a PEM text, with its private key.</summary>

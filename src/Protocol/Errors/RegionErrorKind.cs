@@ -2,7 +2,6 @@ using TiKvActors.Protocol.Errorpb;
 
 namespace TiKvActors.Protocol.Errors;
 
-/// <summary>Reports which field of an <see cref="Error"/> is set.</summary>
 internal enum RegionErrorKind
 {
     /// <summary>No field that this binary knows is set. Only the message describes the error.</summary>

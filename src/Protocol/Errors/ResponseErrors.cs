@@ -2,7 +2,6 @@ using TiKvActors.Protocol.Kvrpcpb;
 
 namespace TiKvActors.Protocol.Errors;
 
-/// <summary>Puts errors into the responses of regions.</summary>
 internal static class ResponseErrors
 {
     /// <summary>

@@ -62,7 +62,6 @@ internal abstract class KeySpace
     /// </summary>
     public ByteString ToRequestEnd(ReadOnlySpan<byte> userEnd) => userEnd.IsEmpty ? _end : ToRequestKey(userEnd);
 
-    /// <summary>Returns whether a request key belongs to this keyspace.</summary>
     public bool Contains(ByteString requestKey) => requestKey.Span.StartsWith(_prefix);
 
     /// <exception cref="FormatException">

@@ -19,7 +19,6 @@ internal static class KeyspaceKeys
     /// <summary>The transactional keys of all keyspaces, as request keys.</summary>
     public static (ByteString Start, ByteString End) Transactional { get; } = RangeOf(TxnKeySpace.TxnPrefix, 0);
 
-    /// <summary>Returns whether a request key is among the keyspace keys.</summary>
     public static bool Contains(ReadOnlySpan<byte> requestKey) =>
         requestKey is [RawKeySpace.RawPrefix or TxnKeySpace.TxnPrefix, 0, ..];
 

@@ -3,8 +3,8 @@ using TiKvActors.Protocol.Kvrpcpb;
 
 namespace TiKvActors.Protocol.Keys;
 
-/// <summary>The raw keys of a keyspace.</summary>
-internal sealed class RawKeySpace(APIVersion apiVersion, KeyspaceId keyspace) : KeySpace(RawPrefix, apiVersion, keyspace)
+internal sealed class RawKeySpace(APIVersion apiVersion, KeyspaceId keyspace)
+    : KeySpace(RawPrefix, apiVersion, keyspace)
 {
     public const byte RawPrefix = (byte)'r';
 

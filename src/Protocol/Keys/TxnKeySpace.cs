@@ -3,8 +3,8 @@ using TiKvActors.Protocol.Kvrpcpb;
 
 namespace TiKvActors.Protocol.Keys;
 
-/// <summary>The transactional keys of a keyspace.</summary>
-internal sealed class TxnKeySpace(APIVersion apiVersion, KeyspaceId keyspace) : KeySpace(TxnPrefix, apiVersion, keyspace)
+internal sealed class TxnKeySpace(APIVersion apiVersion, KeyspaceId keyspace)
+    : KeySpace(TxnPrefix, apiVersion, keyspace)
 {
     public const byte TxnPrefix = (byte)'x';
 

@@ -1,4 +1,5 @@
 using Google.Protobuf;
+using Google.Protobuf.Collections;
 using TiKvActors.Protocol.Errorpb;
 
 namespace TiKvActors.Protocol.Kvrpcpb;
@@ -37,7 +38,7 @@ internal interface IKeyErrorResponse : IRegionResponse
 /// <summary>A response with a <see cref="KeyError"/> for each key that failed.</summary>
 internal interface IKeyErrorsResponse : IRegionResponse
 {
-    Google.Protobuf.Collections.RepeatedField<KeyError> Errors { get; }
+    RepeatedField<KeyError> Errors { get; }
 }
 
 /// <summary>
@@ -45,7 +46,7 @@ internal interface IKeyErrorsResponse : IRegionResponse
 /// </summary>
 internal interface IPairsResponse : IRegionResponse
 {
-    Google.Protobuf.Collections.RepeatedField<KvPair> Rows { get; }
+    RepeatedField<KvPair> Rows { get; }
 }
 
 /// <summary>
@@ -79,7 +80,7 @@ public sealed partial class RawBatchGetRequest : IRegionRequest;
 
 public sealed partial class RawBatchGetResponse : IPairsResponse
 {
-    Google.Protobuf.Collections.RepeatedField<KvPair> IPairsResponse.Rows => Pairs;
+    RepeatedField<KvPair> IPairsResponse.Rows => Pairs;
 }
 
 public sealed partial class RawPutRequest : IRegionRequest;
@@ -102,7 +103,7 @@ public sealed partial class RawScanRequest : IScanRequest;
 
 public sealed partial class RawScanResponse : IScanResponse
 {
-    Google.Protobuf.Collections.RepeatedField<KvPair> IPairsResponse.Rows => Kvs;
+    RepeatedField<KvPair> IPairsResponse.Rows => Kvs;
 }
 
 public sealed partial class RawDeleteRangeRequest : IRegionRequest;
@@ -113,7 +114,7 @@ public sealed partial class RawBatchScanRequest : IRegionRequest;
 
 public sealed partial class RawBatchScanResponse : IPairsResponse
 {
-    Google.Protobuf.Collections.RepeatedField<KvPair> IPairsResponse.Rows => Kvs;
+    RepeatedField<KvPair> IPairsResponse.Rows => Kvs;
 }
 
 public sealed partial class RawCASRequest : IRegionRequest;
@@ -146,14 +147,14 @@ public sealed partial class ScanRequest : IScanRequest;
 
 public sealed partial class ScanResponse : IKeyErrorResponse, IScanResponse
 {
-    Google.Protobuf.Collections.RepeatedField<KvPair> IPairsResponse.Rows => Pairs;
+    RepeatedField<KvPair> IPairsResponse.Rows => Pairs;
 }
 
 public sealed partial class BatchGetRequest : IRegionRequest;
 
 public sealed partial class BatchGetResponse : IKeyErrorResponse, IPairsResponse
 {
-    Google.Protobuf.Collections.RepeatedField<KvPair> IPairsResponse.Rows => Pairs;
+    RepeatedField<KvPair> IPairsResponse.Rows => Pairs;
 }
 
 public sealed partial class TxnHeartBeatRequest : IRegionRequest;

@@ -1,14 +1,16 @@
+using Google.Protobuf;
+
 namespace TiKvActors.Protocol.Pdpb;
 
 /// <summary>The common part of all requests to <c>/user/tikv/pd</c>.</summary>
-internal interface IPdRequest : Google.Protobuf.IMessage
+internal interface IPdRequest : IMessage
 {
     /// <summary>Must contain the id of the cluster, except in requests that are sent to learn it.</summary>
     RequestHeader Header { get; set; }
 }
 
 /// <summary>The common part of all responses of <c>/user/tikv/pd</c>.</summary>
-internal interface IPdResponse : Google.Protobuf.IMessage
+internal interface IPdResponse : IMessage
 {
     /// <summary>Its error is null on success.</summary>
     ResponseHeader Header { get; set; }

@@ -12,7 +12,6 @@ internal enum BackoffKind
     /// <summary>The peer cannot serve for the moment: merging, catching up, waiting for a read index.</summary>
     NotReady,
 
-    /// <summary>A store refused more work.</summary>
     ServerIsBusy,
 
     /// <summary>A store did not respond or could not be reached.</summary>

@@ -24,7 +24,6 @@ internal sealed class RestoreJob
     private readonly Content _content;
     private readonly List<Section> _sections;
 
-    /// <summary>The ids of the cluster's keyspaces, by name.</summary>
     private readonly Dictionary<string, uint> _keyspaces = [];
 
     private RestoreJob(BulkClient cluster, IRowFiles files, RestoreOptions options, Manifest manifest, Content content)

@@ -54,7 +54,7 @@ public sealed class AdminApi
     /// <param name="keys">Keys of the client's keyspace, in any order.</param>
     /// <param name="raw">Whether the keys are raw. Otherwise they are transactional.</param>
     /// <exception cref="InvalidRequestException">A key is empty or too long.</exception>
-    /// <exception cref="UndeterminedException">Answers were lost: some of the regions may have been split.</exception>
+    /// <exception cref="UndeterminedException">Responses were lost: some regions may have been split.</exception>
     public Task PreSplitAsync(IReadOnlyList<TikvBytes> keys, bool raw, CancellationToken cancellationToken = default) =>
         Regions.SplitAsync(keys, raw ? KeyKind.Raw : KeyKind.Transactional, cancellationToken);
 

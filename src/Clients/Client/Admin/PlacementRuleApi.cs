@@ -3,7 +3,6 @@ using TiKvActors.Protocol;
 
 namespace TiKvActors.Client.Admin;
 
-/// <summary>Manages the placement rules.</summary>
 internal sealed class PlacementRuleApi(ClusterConnection cluster, RegionBoundaries boundaries)
 {
     /// <summary>

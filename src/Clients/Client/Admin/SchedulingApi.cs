@@ -27,7 +27,6 @@ internal sealed class SchedulingApi(ClusterConnection cluster)
         return response.Operators;
     }
 
-    /// <summary>Moves the leadership of a region to the peer on another store.</summary>
     public Task<Operator> TransferLeaderAsync(
         ulong regionId,
         ulong storeId,
@@ -39,7 +38,6 @@ internal sealed class SchedulingApi(ClusterConnection cluster)
             cancellationToken
         );
 
-    /// <summary>Moves a peer of a region from one store to another.</summary>
     public Task<Operator> MovePeerAsync(
         ulong regionId,
         ulong fromStoreId,

@@ -55,7 +55,6 @@ internal sealed class ClusterConnection : IAsyncDisposable
     /// <summary>Routes requests for raw keys.</summary>
     public RegionRouter Router => Cluster.Router;
 
-    /// <summary>Routes requests for transactional keys.</summary>
     public RegionRouter TxnRouter => Cluster.TxnRouter;
 
     public TimestampClient Timestamps { get; }

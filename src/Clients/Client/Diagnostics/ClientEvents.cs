@@ -9,7 +9,6 @@ namespace TiKvActors.Client.Diagnostics;
 /// </summary>
 internal static class ClientEvents
 {
-    /// <summary>The name of the client's <see cref="DiagnosticListener"/>.</summary>
     public const string ListenerName = "TiKvActors.Client";
 
     /// <summary>

@@ -1,3 +1,4 @@
+using Google.Protobuf;
 using TiKvActors.Protocol.Errors;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
@@ -65,7 +66,7 @@ internal static class KeyErrorConverter
             conflictTimestamp: 0
         );
 
-    public static KeyExistsException Exists(Google.Protobuf.ByteString key, KeySpace keys) =>
+    public static KeyExistsException Exists(ByteString key, KeySpace keys) =>
         new(
             $"key {Text(key, keys)} already exists: use put to overwrite it, or insert another key",
             UserKey(key, keys)
@@ -88,9 +89,8 @@ internal static class KeyErrorConverter
         abort.Contains(ErrorTexts.PessimisticLockNotFound, StringComparison.Ordinal)
         || abort.Contains(ErrorTexts.PessimisticLockRolledBack, StringComparison.Ordinal);
 
-    private static string Text(Google.Protobuf.ByteString requestKey, KeySpace keys) =>
-        KeyText.Brief(UserKey(requestKey, keys));
+    private static string Text(ByteString requestKey, KeySpace keys) => KeyText.Brief(UserKey(requestKey, keys));
 
-    private static byte[] UserKey(Google.Protobuf.ByteString requestKey, KeySpace keys) =>
+    private static byte[] UserKey(ByteString requestKey, KeySpace keys) =>
         keys.Contains(requestKey) ? keys.ToUserKey(requestKey).ToArray() : requestKey.ToByteArray();
 }

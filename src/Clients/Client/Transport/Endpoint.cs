@@ -2,7 +2,6 @@ using TiKvActors.Protocol;
 
 namespace TiKvActors.Client.Transport;
 
-/// <summary>The host and port of a server.</summary>
 internal readonly record struct Endpoint(string Host, int Port)
 {
     /// <summary>The usual port of PD.</summary>

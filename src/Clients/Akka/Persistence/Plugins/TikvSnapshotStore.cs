@@ -5,7 +5,6 @@ using TiKvActors.Persistence.Rows;
 
 namespace TiKvActors.Persistence.Plugins;
 
-/// <summary>The snapshot store plugin.</summary>
 internal sealed class TikvSnapshotStore(Config config) : SnapshotStore
 {
     private readonly Lazy<PluginStore> _store = PluginStore.Defer(Context.System, config);
