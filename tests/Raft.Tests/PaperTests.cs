@@ -532,6 +532,27 @@ public class PaperTests
     }
 
     [Fact]
+    public void Read_is_not_confirmed_by_responses_to_an_earlier_round()
+    {
+        var group = new TestGroup(3);
+        group.Elect(1);
+        group[1].Node.ReadIndex(7, ReadMode.Quorum, group.Now);
+        group[1].Process();
+        group.DeliverAll();
+        group[2].Process();
+        var response = Assert.Single(group.InTransit);
+        group.Stabilize();
+
+        group.CutOff(1);
+        group[1].Node.ReadIndex(8, ReadMode.Quorum, group.Now);
+        group.Stabilize();
+        group[1].Node.Step(response, group.Now);
+        group.Stabilize();
+
+        Assert.Equal([new ReadState(7, 6)], group[1].Reads);
+    }
+
+    [Fact]
     public void A_deposed_leader_drops_its_reads()
     {
         var group = new TestGroup(3);

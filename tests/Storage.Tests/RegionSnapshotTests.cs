@@ -185,6 +185,22 @@ public sealed class RegionSnapshotTests : IDisposable
     }
 
     [Fact]
+    public void Installation_deletes_rows_that_no_earlier_state_covers()
+    {
+        PutOldRows();
+        StageAll();
+        Record();
+        using (var batch = _receiver.Engines.Data.NewBatch())
+        {
+            batch.Put(ColumnFamily.Default, "m stray"u8, "old"u8);
+            _receiver.Engines.Data.Write(batch);
+        }
+
+        SnapshotInstallation.Finish(_receiver.Engines.Data, Region);
+        AssertInstalled();
+    }
+
+    [Fact]
     public void Region_without_rows_can_be_installed()
     {
         using (var batch = _sender.Engines.Data.NewBatch())

@@ -86,6 +86,43 @@ public sealed class StaleLockResolverTests
         );
     }
 
+    /// <summary>A region with one lock of a transaction that began at 29, and was rolled back.</summary>
+    private sealed class LockedRegion : IRegionCaller
+    {
+        public bool IsLocked { get; private set; } = true;
+
+        public Task<T> AskAsync<T>(ByteString key, Context context, Func<Region, IRegionRequest> build)
+            where T : class, IRegionResponse => Task.FromResult((T)Respond(build(new Region())));
+
+        private IRegionResponse Respond(IRegionRequest request)
+        {
+            switch (request)
+            {
+                case ScanLockRequest { MaxVersion: >= 29 } when IsLocked:
+                    var found = new LockInfo(LockOn(_gaveUp, _primary)) { LockType = Op.Put, LockVersion = 29 };
+                    return new ScanLockResponse { Locks = { found } };
+                case ScanLockRequest:
+                    return new ScanLockResponse();
+                case ResolveLockRequest:
+                    IsLocked = false;
+                    return new ResolveLockResponse();
+                default:
+                    return new CheckTxnStatusResponse();
+            }
+        }
+    }
+
+    [Theory]
+    [InlineData(29, true)]
+    [InlineData(30, false)]
+    public async Task Locks_are_resolved_only_below_the_safe_point(ulong safePoint, bool staysLocked)
+    {
+        var region = new LockedRegion();
+        var resolver = new StaleLockResolver(region, APIVersion.V1);
+        await resolver.ResolveAllAsync(safePoint, new Dictionary<ByteString, ByteString>());
+        Assert.Equal(staysLocked, region.IsLocked);
+    }
+
     private static LockInfo LockOn(ByteString key, ByteString primary) =>
         new()
         {

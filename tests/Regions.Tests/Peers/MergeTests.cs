@@ -98,6 +98,20 @@ public sealed class MergeTests
     }
 
     [Fact]
+    public void Merge_is_not_rolled_back_while_the_target_may_have_committed_it()
+    {
+        var targets = _cluster.Replicas.Where(replica => replica.Peer.Region.Id == 1).ToList();
+        targets.ForEach(replica => replica.HoldApply = true);
+        Merge();
+        _cluster.Tick(40);
+        Assert.All(_cluster.Stores.Values, s => Assert.Equal(PeerState.Merging, s.States[_left].State));
+
+        targets.ForEach(replica => replica.HoldApply = false);
+        _cluster.Tick(5);
+        Assert.True(Target.Peer.Region.StartKey.IsEmpty);
+    }
+
+    [Fact]
     public void Merge_is_rolled_back_if_the_target_has_split_meanwhile()
     {
         var slow = _cluster[Source.StoreId % 3 + 1, _left];

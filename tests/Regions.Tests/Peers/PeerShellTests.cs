@@ -58,6 +58,36 @@ public sealed class PeerShellTests : IDisposable
     }
 
     [Fact]
+    public void Peer_gets_ticks_while_its_split_waits_for_PD()
+    {
+        _host.Submit(new TestSplit(Host.Context, "m"));
+        _host.TickFor(TimeSpan.FromMinutes(1));
+        Assert.False(_host.IsIdle);
+    }
+
+    [Fact]
+    public void Journal_is_deleted_only_after_its_pending_write()
+    {
+        _host.HoldsJournal = true;
+        _host.Submit(new TestWrite(Host.Context, TimeSpan.MaxValue, Requests.Put("a", "1")));
+        _host.Pump();
+        var toSuccessor = new RaftMessage
+        {
+            RegionId = 1,
+            FromPeer = new Protocol.Metapb.Peer { Id = 12, StoreId = 2 },
+            ToPeer = new Protocol.Metapb.Peer { Id = 13, StoreId = 1 },
+            RegionEpoch = new RegionEpoch { ConfVer = 3, Version = 1 },
+        };
+        _host.Shell.Receive(toSuccessor);
+        _host.Pump();
+        Assert.False(_host.IsPurging);
+
+        _host.Shell.Persisted(_host.LastSequenceNr);
+        _host.Pump();
+        Assert.True(_host.IsPurging);
+    }
+
+    [Fact]
     public void Read_that_is_about_to_run_is_answered_when_the_peer_stops()
     {
         _host.HoldsApplication = true;
@@ -449,6 +479,8 @@ public sealed class PeerShellTests : IDisposable
 
         public bool HoldsApplication { get; set; }
 
+        public bool HoldsJournal { get; set; }
+
         public bool IsPurging { get; private set; }
 
         public bool IsIdle => !_peerTicks!.AreNeeded;
@@ -534,7 +566,8 @@ public sealed class PeerShellTests : IDisposable
         public void Persist(RaftAdvanced advanced)
         {
             var sequenceNr = ++LastSequenceNr;
-            _later.Add(() => Shell.Persisted(sequenceNr));
+            if (!HoldsJournal)
+                _later.Add(() => Shell.Persisted(sequenceNr));
         }
 
         public void Apply(IReadOnlyList<Entry> entries, bool isAwaited)

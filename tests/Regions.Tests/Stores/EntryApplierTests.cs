@@ -92,6 +92,15 @@ public sealed class EntryApplierTests : IDisposable
         Assert.Equal([(6ul, before), (7ul, before + 1)], syncsWhenTold);
     }
 
+    [Fact]
+    public void Region_records_the_safe_point_of_a_garbage_collection()
+    {
+        var store = new MemoryStore();
+        var collection = new RaftCmdRequest { GcSafePoint = 30, Requests = { Requests.Put("a", "1") } };
+        NewRegionApplier(5).Apply([EntryOf(6, collection)], store, []);
+        Assert.Equal(30ul, store.ReadRegionState(1)?.Region.GcSafePoint);
+    }
+
     /// <summary>A peer fails if it is told of the same applied index twice.</summary>
     [Fact]
     public void Entries_after_the_removal_of_the_peer_are_not_reported()
@@ -371,12 +380,23 @@ public sealed class EntryApplierTests : IDisposable
         };
         store.PutRegionState(RegionState.Tombstone(gone, new Protocol.Metapb.Peer { Id = 12, StoreId = 1 }));
 
+        // The applier holds a new lock back until it writes the applied index. The split must delete that, too.
+        var record = new LockRecord
+        {
+            Kind = LockKind.Put,
+            Primary = Requests.Bytes("y"),
+            StartTs = 1,
+        };
+        var putLock = Requests.Put("y", "");
+        putLock.Put.Cf = "lock";
+        putLock.Put.Value = ByteString.CopyFrom(record.Encode());
         var effects = new List<ApplyEffect>();
-        new RegionApplier(region, 11, 1, 5, new RaftTruncatedState { Index = 5, Term = 5 }).Apply(
-            [SplitAt(6, "m")],
-            store,
-            effects
-        );
+        var applier = new RegionApplier(region, 11, 1, 5, new RaftTruncatedState { Index = 5, Term = 5 })
+        {
+            Locks = new LockTable(),
+        };
+        applier.Apply([EntryOf(6, putLock), SplitAt(7, "m")], store, effects);
+        applier.WriteApplied(store);
 
         Assert.Empty(Assert.IsType<ApplyEffect.Split>(Assert.Single(effects)).Created);
         Assert.Equal([Requests.Bytes("a")], store.Data.Keys);
