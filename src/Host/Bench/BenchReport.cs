@@ -91,10 +91,9 @@ internal static class BenchReport
     }
 
     private static void PrintJson(Output output, LoadResult result, ServerResourceUsage? cost) =>
-        output.JsonLine(json =>
+        output.JsonObject(json =>
         {
             var options = result.Options;
-            json.WriteStartObject();
             json.WriteString("workload", options.Workload);
             json.WriteNumber("clients", options.Clients);
             json.WriteNumber("keys", options.Keys);
@@ -141,7 +140,6 @@ internal static class BenchReport
             json.WriteEndObject();
             if (cost != null)
                 WriteCost(json, cost);
-            json.WriteEndObject();
         });
 
     private static void WriteCost(System.Text.Json.Utf8JsonWriter json, ServerResourceUsage cost)

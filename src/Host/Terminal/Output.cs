@@ -41,6 +41,14 @@ internal sealed class Output(TextWriter results, TextWriter messages, bool json)
         results.Write(System.Text.Encoding.UTF8.GetString(buffer.GetBuffer(), 0, (int)buffer.Length) + "\n");
     }
 
+    public void JsonObject(Action<Utf8JsonWriter> writeProperties) =>
+        JsonLine(json =>
+        {
+            json.WriteStartObject();
+            writeProperties(json);
+            json.WriteEndObject();
+        });
+
     public void Table(string[] columns, IEnumerable<string[]> rows)
     {
         var table = new Table()

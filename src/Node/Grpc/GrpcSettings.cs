@@ -17,7 +17,7 @@ internal sealed record GrpcSettings(string Host, int Port)
     /// <summary>Whether responses are compressed for clients that accept it.</summary>
     public bool CompressesResponses { get; init; }
 
-    /// <summary>How long an HTTP/2 connection may be unresponsive before the server sends a ping.</summary>
+    /// <summary>How long an HTTP/2 connection may be idle before the server sends a ping.</summary>
     public TimeSpan KeepAliveTime { get; init; } = TimeSpan.FromSeconds(10);
 
     /// <summary>The certificates of the port; null for plaintext.</summary>

@@ -10,7 +10,6 @@ namespace TiKvActors.Node.Sessions;
 /// Executes the requests of a session, one at a time, with a transaction of the client library. <see cref="End"/> may
 /// be called on any thread.
 /// </summary>
-/// <param name="name">The name of the session.</param>
 /// <param name="maxResponseBytes">The largest response that can reach the caller.</param>
 internal sealed class SessionTransaction(ITransaction transaction, string name, long maxResponseBytes)
 {

@@ -9,7 +9,6 @@ using TiKvActors.Protocol.Common;
 namespace TiKvActors.Host.Commands.Backups;
 
 /// <summary>Prints backups and their sections.</summary>
-/// <param name="keyText">Formats a key.</param>
 internal sealed class BackupPrinter(Output output, Func<TikvBytes, string> keyText)
 {
     public static string Amount(long keys, long bytes, TimeSpan took) =>
@@ -133,15 +132,13 @@ internal sealed class BackupPrinter(Output output, Func<TikvBytes, string> keyTe
 
         foreach (var comparison in comparisons)
         {
-            output.JsonLine(json =>
+            output.JsonObject(json =>
             {
-                json.WriteStartObject();
                 json.WriteBoolean("equal", comparison.IsEqual);
                 json.WritePropertyName("backup");
                 Write(json, comparison.Backup);
                 json.WritePropertyName("cluster");
                 Write(json, comparison.Cluster);
-                json.WriteEndObject();
             });
         }
     }
@@ -170,10 +167,7 @@ internal sealed class BackupPrinter(Output output, Func<TikvBytes, string> keyTe
             json.WriteBoolean("encrypted", backup.IsEncrypted);
             if (sections is not null)
             {
-                json.WriteStartArray("sections");
-                foreach (var section in sections.Where(IsWorthShowing))
-                    Write(json, section);
-                json.WriteEndArray();
+                json.WriteArray("sections", sections.Where(IsWorthShowing), section => Write(json, section));
             }
 
             json.WriteEndObject();
@@ -200,16 +194,11 @@ internal sealed class BackupPrinter(Output output, Func<TikvBytes, string> keyTe
         json.WriteNumber("clusterId", log.ClusterId);
         json.WriteString("scope", log.Scope);
         json.WriteNumber("storedBytes", log.StoredBytes);
-        json.WriteStartArray("windows");
-        foreach (var window in log.Windows)
+        json.WriteObjects("windows", log.Windows, window =>
         {
-            json.WriteStartObject();
             json.WriteNumber("from", window.From);
             json.WriteNumber("to", window.To);
-            json.WriteEndObject();
-        }
-
-        json.WriteEndArray();
+        });
         json.WriteEndObject();
     }
 

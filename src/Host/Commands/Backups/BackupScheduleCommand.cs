@@ -13,13 +13,6 @@ internal static class BackupScheduleCommand
 {
     private static readonly TimeSpan _pollInterval = TimeSpan.FromMilliseconds(250);
 
-    private delegate Task Run(
-        BackupScheduleApi schedules,
-        ParseResult parsed,
-        Output output,
-        CancellationToken cancellation
-    );
-
     public static Command Create(CommonOptions common) =>
         new(
             "schedule",
@@ -204,13 +197,8 @@ internal static class BackupScheduleCommand
         await schedules.GetAsync(name, cancellation)
         ?? throw new CommandException(ExitCode.NotFound, $"no such backup schedule: {name}");
 
-    private static Command WithAction(CommonOptions common, Command command, Run run)
-    {
-        command.SetAction((parsed, cancellation) => common.WithTikv(parsed, cancellation, async (client, output) =>
-                {
-                    await run(client.Admin.BackupSchedules, parsed, output, cancellation);
-                    return ExitCode.Done;
-                }));
-        return command;
-    }
+    private static Command WithAction(CommonOptions common, Command command, ClientAction<BackupScheduleApi> run) =>
+        common.WithAdmin(command, (admin, parsed, output, cancellation) =>
+            run(admin.BackupSchedules, parsed, output, cancellation)
+        );
 }

@@ -98,10 +98,7 @@ internal static class BackupSchedulePrinter
         Write(json, info.Current);
         json.WritePropertyName("lastGood");
         Write(json, info.LastGood);
-        json.WriteStartArray("history");
-        foreach (var backup in info.History)
-            Write(json, backup);
-        json.WriteEndArray();
+        json.WriteArray("history", info.History, backup => Write(json, backup));
         json.WriteEndObject();
     }
 

@@ -27,38 +27,35 @@ internal static class ImportCommand
             "list",
             "List the running and the interrupted imports\n\nExample: tkv ctl import list"
         );
-        command.SetAction((parsed, cancellation) => common.WithTikv(parsed, cancellation, async (client, output) =>
-                {
-                    var imports = await client.Imports.ListAsync(cancellation);
-                    if (output.Json)
-                    {
-                        foreach (var import in imports)
-                            PrintJson(output, import);
-                    }
-                    else if (imports.Count == 0)
-                    {
-                        output.Message("no restore or bulk load is in progress");
-                    }
-                    else
-                    {
-                        output.Table(
-                            ["id", "what", "state", "done", "last progress"],
-                            imports.Select(i =>
-                                new[]
-                                {
-                                    $"{i.Id}",
-                                    i.Description,
-                                    i.State,
-                                    $"{Sizes.Text(i.Bytes)} of {Sizes.Text(i.TotalBytes)}",
-                                    $"{i.ChangedAt:u}",
-                                }
-                            )
-                        );
-                    }
-
-                    return ExitCode.Done;
-                }));
-        return command;
+        return common.WithClient(command, async (client, _, output, cancellation) =>
+        {
+            var imports = await client.Imports.ListAsync(cancellation);
+            if (output.Json)
+            {
+                foreach (var import in imports)
+                    PrintJson(output, import);
+            }
+            else if (imports.Count == 0)
+            {
+                output.Message("no restore or bulk load is in progress");
+            }
+            else
+            {
+                output.Table(
+                    ["id", "what", "state", "done", "last progress"],
+                    imports.Select(i =>
+                        new[]
+                        {
+                            $"{i.Id}",
+                            i.Description,
+                            i.State,
+                            $"{Sizes.Text(i.Bytes)} of {Sizes.Text(i.TotalBytes)}",
+                            $"{i.ChangedAt:u}",
+                        }
+                    )
+                );
+            }
+        });
     }
 
     private static Command Abort(CommonOptions common)
@@ -72,29 +69,25 @@ internal static class ImportCommand
         {
             id,
         };
-        command.SetAction((parsed, cancellation) => common.WithTikv(parsed, cancellation, async (client, output) =>
-                {
-                    if (!await client.Imports.AbortAsync(parsed.GetValue(id), cancellation))
-                        throw new CommandException(
-                            ExitCode.NotFound,
-                            $"there is no import {parsed.GetValue(id)}: see tkv ctl import list"
-                        );
-                    output.Message($"aborted import {parsed.GetValue(id)}");
-                    return ExitCode.Done;
-                }));
-        return command;
+        return common.WithClient(command, async (client, parsed, output, cancellation) =>
+        {
+            if (!await client.Imports.AbortAsync(parsed.GetValue(id), cancellation))
+                throw new CommandException(
+                    ExitCode.NotFound,
+                    $"there is no import {parsed.GetValue(id)}: see tkv ctl import list"
+                );
+            output.Message($"aborted import {parsed.GetValue(id)}");
+        });
     }
 
     private static void PrintJson(Output output, ImportInfo import) =>
-        output.JsonLine(json =>
+        output.JsonObject(json =>
         {
-            json.WriteStartObject();
             json.WriteNumber("id", import.Id);
             json.WriteString("description", import.Description);
             json.WriteString("state", import.State);
             json.WriteNumber("bytes", import.Bytes);
             json.WriteNumber("totalBytes", import.TotalBytes);
             json.WriteString("changedAt", import.ChangedAt);
-            json.WriteEndObject();
         });
 }

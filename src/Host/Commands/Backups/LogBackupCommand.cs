@@ -122,20 +122,16 @@ internal sealed class LogBackupCommand(CommonOptions common)
     }
 
     /// <summary>Makes a command run an action, and then list the log backup tasks.</summary>
-    private Command WithAction(Command command, Func<TikvClient, ParseResult, Output, CancellationToken, Task> run)
-    {
-        command.SetAction((parsed, cancellation) => common.WithTikv(parsed, cancellation, async (client, output) =>
-                {
-                    await run(client, parsed, output, cancellation);
-                    Print(
-                        output,
-                        await client.Admin.LogBackups.ListAsync(cancellation),
-                        await client.GetClockAsync(cancellation)
-                    );
-                    return ExitCode.Done;
-                }));
-        return command;
-    }
+    private Command WithAction(Command command, ClientAction<TikvClient> run) =>
+        common.WithClient(command, async (client, parsed, output, cancellation) =>
+        {
+            await run(client, parsed, output, cancellation);
+            Print(
+                output,
+                await client.Admin.LogBackups.ListAsync(cancellation),
+                await client.GetClockAsync(cancellation)
+            );
+        });
 
     /// <summary>Lets a healthy log backup task write what was committed until now, and removes it.</summary>
     private static async Task RemoveAsync(TikvClient client, string name, Output output, CancellationToken cancellation)

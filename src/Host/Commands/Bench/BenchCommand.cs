@@ -234,7 +234,7 @@ internal static partial class BenchCommand
         Func<IRawClient, LoadOptions, Action<int>, CancellationToken, Task>? prefill,
         Func<IRawClient, AdminApi, LoadOptions, LoadGenerator.Kind[]> mix,
         Func<LoadResult, Task>? after = null
-    ) => _common.WithTikv(parsed, cancellation, async (tikv, output) =>
+    ) => _common.RunAsync(parsed, cancellation, async (tikv, output) =>
         {
             var client = tikv.Raw;
             var admin = tikv.Admin;

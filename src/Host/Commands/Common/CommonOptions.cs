@@ -5,6 +5,17 @@ using TiKvActors.Host.Terminal;
 
 namespace TiKvActors.Host.Commands.Common;
 
+/// <summary>The action of a command that succeeds unless it throws.</summary>
+internal delegate Task ClientAction<in T>(T client, ParseResult parsed, Output output, CancellationToken cancellation);
+
+/// <summary>The action of a command that returns its exit code.</summary>
+internal delegate Task<int> ExitCodeAction<in T>(
+    T client,
+    ParseResult parsed,
+    Output output,
+    CancellationToken cancellation
+);
+
 /// <summary>The options of all commands that connect to a cluster.</summary>
 internal sealed class CommonOptions
 {
@@ -75,6 +86,9 @@ internal sealed class CommonOptions
     public Output Output(ParseResult parsed) =>
         new(parsed.InvocationConfiguration.Output, parsed.InvocationConfiguration.Error, parsed.GetValue(_json));
 
+    public static Output TextOutput(ParseResult parsed) =>
+        new(parsed.InvocationConfiguration.Output, parsed.InvocationConfiguration.Error, json: false);
+
     public string Endpoints(ParseResult parsed)
     {
         if (parsed.GetValue(_endpoint) is { } given)
@@ -82,15 +96,8 @@ internal sealed class CommonOptions
         return Utf8InputValidator.Variable(EndpointVariable) ?? DefaultEndpoints;
     }
 
-    /// <summary>Runs a command that needs only raw keys.</summary>
-    public Task<int> WithClient(
-        ParseResult parsed,
-        CancellationToken cancellation,
-        Func<IRawClient, Output, Task<int>> run
-    ) => WithTikv(parsed, cancellation, (tikv, output) => run(tikv.Raw, output));
-
     /// <summary>Runs a command with a client that is closed when the command ends.</summary>
-    public async Task<int> WithTikv(
+    public async Task<int> RunAsync(
         ParseResult parsed,
         CancellationToken cancellation,
         Func<TikvClient, Output, Task<int>> run
@@ -103,13 +110,44 @@ internal sealed class CommonOptions
         return exitCode;
     }
 
-    /// <summary>Runs a command that administers the cluster and succeeds unless it throws.</summary>
-    public Task<int> WithAdmin(ParseResult parsed, CancellationToken cancellation, Func<AdminApi, Output, Task> run) =>
-        WithTikv(parsed, cancellation, async (tikv, output) =>
+    /// <summary>Gives a command an action that runs with a connected client, and returns the command.</summary>
+    public Command WithExitCode(Command command, ExitCodeAction<TikvClient> run)
+    {
+        command.SetAction(
+            (parsed, cancellation) =>
+                RunAsync(parsed, cancellation, (tikv, output) => run(tikv, parsed, output, cancellation))
+        );
+        return command;
+    }
+
+    public Command WithClient(Command command, ClientAction<TikvClient> run) =>
+        WithExitCode(command, async (tikv, parsed, output, cancellation) =>
         {
-            await run(tikv.Admin, output);
+            await run(tikv, parsed, output, cancellation);
             return ExitCode.Done;
         });
+
+    public Command WithAdmin(Command command, ClientAction<AdminApi> run) =>
+        WithClient(command, (tikv, parsed, output, cancellation) => run(tikv.Admin, parsed, output, cancellation));
+
+    public Command WithRaw(Command command, ExitCodeAction<IRawClient> run) =>
+        WithExitCode(command, (tikv, parsed, output, cancellation) => run(tikv.Raw, parsed, output, cancellation));
+
+    /// <summary>Gives a command an action that works without PD, and returns the command.</summary>
+    public Command WithNodes(Command command, ExitCodeAction<AdminApi> run)
+    {
+        command.SetAction(
+            async (parsed, cancellation) =>
+            {
+                await using var tikv = ForNodes(parsed);
+                var output = Output(parsed);
+                var exitCode = await run(tikv.Admin, parsed, output, cancellation);
+                output.Flush();
+                return exitCode;
+            }
+        );
+        return command;
+    }
 
     public Task<TikvClient> ConnectAsync(ParseResult parsed, CancellationToken cancellation) =>
         TikvClient.ConnectAsync(Endpoints(parsed), Options(parsed), cancellation);

@@ -44,7 +44,9 @@ internal sealed class KeyNotation
         }
     }
 
-    /// <param name="text">The key as the user has typed it.</param>
+    public byte[] ParseOrEmpty(ParseResult parsed, Argument<string?> argument) =>
+        Parse(parsed, argument.Name, parsed.GetValue(argument) ?? "");
+
     public Terminal.CommandException NotFound(ParseResult parsed, string text)
     {
         var isTuple = !parsed.GetValue(_tuples) && text.StartsWith(TupleText.Beginning, StringComparison.Ordinal);

@@ -18,7 +18,6 @@ internal static class PastTimeParser
 
     private static readonly TimeSpan _maxClockDifference = TimeSpan.FromSeconds(2);
 
-    /// <returns>The timestamp.</returns>
     /// <exception cref="CommandException">
     /// The text has none of the <see cref="Forms"/>, or is in the future.
     /// </exception>

@@ -38,7 +38,7 @@ internal static class RawCommand
 
     private static Command Get()
     {
-        var key = KeyArgument("KEY");
+        var key = new Argument<string>("KEY");
         var command = new Command(
             "get",
             "Print the value of a key\n\n"
@@ -48,22 +48,21 @@ internal static class RawCommand
         {
             key,
         };
-        command.SetAction((parsed, cancellation) => WithClient(parsed, cancellation, async (client, output) =>
-                {
-                    var keyBytes = Key(parsed, key);
-                    var value = await client.GetAsync(keyBytes, cancellation) ?? throw NotFound(parsed, keyBytes);
-                    if (output.Json)
-                        PairAsJson(output, _keys.Format(parsed, keyBytes), _keys.Format(parsed, value));
-                    else
-                        output.Line(_keys.Format(parsed, value));
-                    return ExitCode.Done;
-                }));
-        return command;
+        return _common.WithRaw(command, async (client, parsed, output, cancellation) =>
+        {
+            var keyBytes = Key(parsed, key);
+            var value = await client.GetAsync(keyBytes, cancellation) ?? throw NotFound(parsed, keyBytes);
+            if (output.Json)
+                PairAsJson(output, _keys.Format(parsed, keyBytes), _keys.Format(parsed, value));
+            else
+                output.Line(_keys.Format(parsed, value));
+            return ExitCode.Done;
+        });
     }
 
     private static Command Put()
     {
-        var key = KeyArgument("KEY");
+        var key = new Argument<string>("KEY");
         var ttl = TtlOption();
         var command = new Command("put", "Store a value under a key\n\nExample: tkv raw put session:7 open --ttl 3600")
         {
@@ -71,17 +70,16 @@ internal static class RawCommand
         };
         var value = ValueInput.AddArgument(command, _keys);
         command.Add(ttl);
-        command.SetAction((parsed, cancellation) => WithClient(parsed, cancellation, async (client, output) =>
-                {
-                    await client.PutAsync(
-                        Key(parsed, key),
-                        await value.ReadAsync(parsed, cancellation),
-                        Ttl(parsed, ttl),
-                        cancellation
-                    );
-                    return Done(output);
-                }));
-        return command;
+        return _common.WithRaw(command, async (client, parsed, output, cancellation) =>
+        {
+            await client.PutAsync(
+                Key(parsed, key),
+                await value.ReadAsync(parsed, cancellation),
+                Ttl(parsed, ttl),
+                cancellation
+            );
+            return Done(output);
+        });
     }
 
     private static Command Delete()
@@ -91,15 +89,14 @@ internal static class RawCommand
         {
             keys,
         };
-        command.SetAction((parsed, cancellation) => WithClient(parsed, cancellation, async (client, output) =>
-                {
-                    await client.BatchDeleteAsync(
-                        [.. parsed.GetRequiredValue(keys).Select(k => (TikvBytes)_keys.Parse(parsed, "KEY", k))],
-                        cancellation
-                    );
-                    return Done(output);
-                }));
-        return command;
+        return _common.WithRaw(command, async (client, parsed, output, cancellation) =>
+        {
+            await client.BatchDeleteAsync(
+                [.. parsed.GetRequiredValue(keys).Select(k => (TikvBytes)_keys.Parse(parsed, "KEY", k))],
+                cancellation
+            );
+            return Done(output);
+        });
     }
 
     private static Command Scan()
@@ -116,35 +113,35 @@ internal static class RawCommand
             end,
         };
         var flags = new ScanFlags(command, defaultLimit: 100);
-        command.SetAction((parsed, cancellation) => WithClient(parsed, cancellation, async (client, output) =>
-                {
-                    var (from, to) = Range(parsed, start, end);
-                    var options = flags.Options(parsed);
-                    await foreach (var pair in client.ScanAsync(from, to, options, cancellation))
-                    {
-                        if (output.Json)
-                            PairAsJson(
-                                output,
-                                _keys.Format(parsed, pair.Key),
-                                options.KeysOnly ? null : _keys.Format(parsed, pair.Value)
-                            );
-                        else
-                            output.Line(
-                                options.KeysOnly
-                                    ? _keys.Format(parsed, pair.Key)
-                                    : $"{_keys.Format(parsed, pair.Key)}\t{_keys.Format(parsed, pair.Value)}"
-                            );
-                    }
+        return _common.WithRaw(command, async (client, parsed, output, cancellation) =>
+        {
+            var from = _keys.ParseOrEmpty(parsed, start);
+            var to = _keys.ParseOrEmpty(parsed, end);
+            var options = flags.Options(parsed);
+            await foreach (var pair in client.ScanAsync(from, to, options, cancellation))
+            {
+                if (output.Json)
+                    PairAsJson(
+                        output,
+                        _keys.Format(parsed, pair.Key),
+                        options.KeysOnly ? null : _keys.Format(parsed, pair.Value)
+                    );
+                else
+                    output.Line(
+                        options.KeysOnly
+                            ? _keys.Format(parsed, pair.Key)
+                            : $"{_keys.Format(parsed, pair.Key)}\t{_keys.Format(parsed, pair.Value)}"
+                    );
+            }
 
-                    return ExitCode.Done;
-                }));
-        return command;
+            return ExitCode.Done;
+        });
     }
 
     private static Command DeleteRange()
     {
-        var start = KeyArgument("START");
-        var end = KeyArgument("END");
+        var start = new Argument<string>("START");
+        var end = new Argument<string>("END");
         // The client takes an empty key as an open end of the range. An unset variable in a script would then delete
         // everything up to there.
         foreach (var bound in new[] { start, end })
@@ -164,17 +161,16 @@ internal static class RawCommand
             start,
             end,
         };
-        command.SetAction((parsed, cancellation) => WithClient(parsed, cancellation, async (client, output) =>
-                {
-                    await client.DeleteRangeAsync(Key(parsed, start), Key(parsed, end), cancellation);
-                    return Done(output);
-                }));
-        return command;
+        return _common.WithRaw(command, async (client, parsed, output, cancellation) =>
+        {
+            await client.DeleteRangeAsync(Key(parsed, start), Key(parsed, end), cancellation);
+            return Done(output);
+        });
     }
 
     private static Command CompareAndSwap()
     {
-        var key = KeyArgument("KEY");
+        var key = new Argument<string>("KEY");
         var expect = new Option<string?>("--expect") { Description = "Value that the key must have", HelpName = "V" };
         var absent = new Option<bool>("--absent") { Description = "Require that the key does not exist" };
         var ttl = TtlOption();
@@ -196,40 +192,37 @@ internal static class RawCommand
             if (result.GetResult(expect) is null == !result.GetValue(absent))
                 result.AddError("cas needs one of --expect V and --absent");
         });
-        command.SetAction((parsed, cancellation) => WithClient(parsed, cancellation, async (client, output) =>
+        return _common.WithRaw(command, async (client, parsed, output, cancellation) =>
+        {
+            var expected = parsed.GetValue(expect) is { } text ? _keys.Parse(parsed, "--expect", text) : null;
+            var wanted = await value.ReadAsync(parsed, cancellation);
+            var result = await client.CompareAndSwapAsync(
+                Key(parsed, key),
+                expected,
+                wanted,
+                Ttl(parsed, ttl),
+                cancellation
+            );
+            var present = result.Previous is { } bytes ? _keys.Format(parsed, bytes) : null;
+            if (output.Json)
+                output.JsonObject(json =>
                 {
-                    var expected = parsed.GetValue(expect) is { } text ? _keys.Parse(parsed, "--expect", text) : null;
-                    var wanted = await value.ReadAsync(parsed, cancellation);
-                    var result = await client.CompareAndSwapAsync(
-                        Key(parsed, key),
-                        expected,
-                        wanted,
-                        Ttl(parsed, ttl),
-                        cancellation
-                    );
-                    var present = result.Previous is { } bytes ? _keys.Format(parsed, bytes) : null;
-                    if (output.Json)
-                        output.JsonLine(json =>
-                        {
-                            json.WriteStartObject();
-                            json.WriteBoolean("swapped", result.Swapped);
-                            json.WriteString("previous", present);
-                            json.WriteEndObject();
-                        });
-                    else if (!result.Swapped)
-                        output.Message(
-                            present is null
-                                ? "tkv: not swapped: the key is absent"
-                                : $"tkv: not swapped: the value is {present}"
-                        );
-                    return result.Swapped ? ExitCode.Done : ExitCode.NotFound;
-                }));
-        return command;
+                    json.WriteBoolean("swapped", result.Swapped);
+                    json.WriteString("previous", present);
+                });
+            else if (!result.Swapped)
+                output.Message(
+                    present is null
+                        ? "tkv: not swapped: the key is absent"
+                        : $"tkv: not swapped: the value is {present}"
+                );
+            return result.Swapped ? ExitCode.Done : ExitCode.NotFound;
+        });
     }
 
     private static Command TimeToLive()
     {
-        var key = KeyArgument("KEY");
+        var key = new Argument<string>("KEY");
         var command = new Command(
             "ttl",
             "Print the seconds until a key expires, or 'none' if it never does\n\n"
@@ -239,29 +232,24 @@ internal static class RawCommand
         {
             key,
         };
-        command.SetAction((parsed, cancellation) => WithClient(parsed, cancellation, async (client, output) =>
+        return _common.WithRaw(command, async (client, parsed, output, cancellation) =>
+        {
+            var keyBytes = Key(parsed, key);
+            var result = await client.GetTtlAsync(keyBytes, cancellation) ?? throw NotFound(parsed, keyBytes);
+            var seconds = result.Remaining is { } remaining ? (long?)Math.Ceiling(remaining.TotalSeconds) : null;
+            if (output.Json)
+                output.JsonObject(json =>
                 {
-                    var keyBytes = Key(parsed, key);
-                    var result = await client.GetTtlAsync(keyBytes, cancellation) ?? throw NotFound(parsed, keyBytes);
-                    var seconds = result.Remaining is { } remaining
-                        ? (long?)Math.Ceiling(remaining.TotalSeconds)
-                        : null;
-                    if (output.Json)
-                        output.JsonLine(json =>
-                        {
-                            json.WriteStartObject();
-                            json.WriteString("key", _keys.Format(parsed, keyBytes));
-                            if (seconds is { } s)
-                                json.WriteNumber("ttl", s);
-                            else
-                                json.WriteNull("ttl");
-                            json.WriteEndObject();
-                        });
+                    json.WriteString("key", _keys.Format(parsed, keyBytes));
+                    if (seconds is { } s)
+                        json.WriteNumber("ttl", s);
                     else
-                        output.Line(seconds?.ToString(CultureInfo.InvariantCulture) ?? "none");
-                    return ExitCode.Done;
-                }));
-        return command;
+                        json.WriteNull("ttl");
+                });
+            else
+                output.Line(seconds?.ToString(CultureInfo.InvariantCulture) ?? "none");
+            return ExitCode.Done;
+        });
     }
 
     private static Command Checksum()
@@ -275,38 +263,28 @@ internal static class RawCommand
             start,
             end,
         };
-        command.SetAction((parsed, cancellation) => WithClient(parsed, cancellation, async (client, output) =>
+        return _common.WithRaw(command, async (client, parsed, output, cancellation) =>
+        {
+            var from = _keys.ParseOrEmpty(parsed, start);
+            var to = _keys.ParseOrEmpty(parsed, end);
+            var sum = await client.ChecksumAsync(from, to, cancellation);
+            if (output.Json)
+                output.JsonObject(json =>
                 {
-                    var (from, to) = Range(parsed, start, end);
-                    var sum = await client.ChecksumAsync(from, to, cancellation);
-                    if (output.Json)
-                        output.JsonLine(json =>
-                        {
-                            json.WriteStartObject();
-                            json.WriteString("crc64xor", sum.Crc64Xor.ToString("x16", CultureInfo.InvariantCulture));
-                            json.WriteNumber("keys", sum.TotalKeys);
-                            json.WriteNumber("bytes", sum.TotalBytes);
-                            json.WriteEndObject();
-                        });
-                    else
-                        output.Line(
-                            string.Create(
-                                CultureInfo.InvariantCulture,
-                                $"crc64-xor {sum.Crc64Xor:x16}  keys {sum.TotalKeys}  bytes {sum.TotalBytes}"
-                            )
-                        );
-                    return ExitCode.Done;
-                }));
-        return command;
+                    json.WriteString("crc64xor", sum.Crc64Xor.ToString("x16", CultureInfo.InvariantCulture));
+                    json.WriteNumber("keys", sum.TotalKeys);
+                    json.WriteNumber("bytes", sum.TotalBytes);
+                });
+            else
+                output.Line(
+                    string.Create(
+                        CultureInfo.InvariantCulture,
+                        $"crc64-xor {sum.Crc64Xor:x16}  keys {sum.TotalKeys}  bytes {sum.TotalBytes}"
+                    )
+                );
+            return ExitCode.Done;
+        });
     }
-
-    private static Task<int> WithClient(
-        ParseResult parsed,
-        CancellationToken cancellation,
-        Func<IRawClient, Output, Task<int>> run
-    ) => _common.WithClient(parsed, cancellation, run);
-
-    private static Argument<string> KeyArgument(string name) => new(name);
 
     private static Option<long?> TtlOption()
     {
@@ -343,41 +321,25 @@ internal static class RawCommand
     private static byte[] Key(ParseResult parsed, Argument<string> argument) =>
         _keys.Parse(parsed, argument.Name, parsed.GetRequiredValue(argument));
 
-    private static (byte[] Start, byte[] End) Range(
-        ParseResult parsed,
-        Argument<string?> start,
-        Argument<string?> end
-    ) =>
-        (
-            _keys.Parse(parsed, "START", parsed.GetValue(start) ?? ""),
-            _keys.Parse(parsed, "END", parsed.GetValue(end) ?? "")
-        );
-
     private static CommandException NotFound(ParseResult parsed, byte[] key) =>
         _keys.NotFound(parsed, _keys.Format(parsed, key));
 
     /// <param name="value">Null leaves the field out.</param>
     /// <param name="ttl">Null leaves the field out.</param>
     internal static void PairAsJson(Output output, string key, string? value, TimeSpan? ttl = null) =>
-        output.JsonLine(json =>
+        output.JsonObject(json =>
         {
-            json.WriteStartObject();
             json.WriteString("key", key);
             if (value != null)
                 json.WriteString("value", value);
             if (ttl is { } time)
                 json.WriteNumber("ttl", (long)time.TotalSeconds);
-            json.WriteEndObject();
         });
 
     private static int Done(Output output)
     {
         if (output.Json)
-            output.JsonLine(json =>
-            {
-                json.WriteStartObject();
-                json.WriteEndObject();
-            });
+            output.JsonObject(_ => { });
         return ExitCode.Done;
     }
 }

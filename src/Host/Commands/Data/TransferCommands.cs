@@ -71,46 +71,32 @@ internal sealed class TransferCommands(CommonOptions common, KeyNotation keys, b
             fromLine,
             temporary,
         };
-        command.SetAction((parsed, cancellation) => common.WithTikv(parsed, cancellation, async (client, output) =>
-                {
-                    var path = parsed.GetRequiredValue(file);
-                    var first = parsed.GetValue(fromLine);
-                    var isAuto = parsed.GetValue(mode) == "auto";
-                    long? count = null;
-                    try
-                    {
-                        // Standard input and pipes have no length, and could not be read again.
-                        if (
-                            parsed.GetValue(mode) == "bulk"
-                            || (isAuto && first == 1 && path != "-" && LengthOf(path) >= MinBulkBytes)
-                        )
-                            count = await LoadAsync(
-                                parsed,
-                                client,
-                                path,
-                                first,
-                                parsed.GetValue(temporary),
-                                cancellation
-                            );
-                    }
-                    catch (TargetNotEmptyException e) when (isAuto)
-                    {
-                        output.Message($"importing by normal writes, because {e.Message}");
-                    }
+        return common.WithClient(command, async (client, parsed, output, cancellation) =>
+        {
+            var path = parsed.GetRequiredValue(file);
+            var first = parsed.GetValue(fromLine);
+            var isAuto = parsed.GetValue(mode) == "auto";
+            long? count = null;
+            try
+            {
+                // Standard input and pipes have no length, and could not be read again.
+                if (
+                    parsed.GetValue(mode) == "bulk"
+                    || (isAuto && first == 1 && path != "-" && LengthOf(path) >= MinBulkBytes)
+                )
+                    count = await LoadAsync(parsed, client, path, first, parsed.GetValue(temporary), cancellation);
+            }
+            catch (TargetNotEmptyException e) when (isAuto)
+            {
+                output.Message($"importing by normal writes, because {e.Message}");
+            }
 
-                    count ??= await WriteAsync(parsed, client, path, first, cancellation);
-                    if (output.Json)
-                        output.JsonLine(json =>
-                        {
-                            json.WriteStartObject();
-                            json.WriteNumber("keys", count.Value);
-                            json.WriteEndObject();
-                        });
-                    else
-                        output.Message(string.Create(CultureInfo.InvariantCulture, $"imported {count} keys"));
-                    return ExitCode.Done;
-                }));
-        return command;
+            count ??= await WriteAsync(parsed, client, path, first, cancellation);
+            if (output.Json)
+                output.JsonObject(json => json.WriteNumber("keys", count.Value));
+            else
+                output.Message(string.Create(CultureInfo.InvariantCulture, $"imported {count} keys"));
+        });
     }
 
     private static long LengthOf(string path) =>
@@ -242,67 +228,65 @@ internal sealed class TransferCommands(CommonOptions common, KeyNotation keys, b
         };
         if (isTransactional)
             command.Add(at);
-        command.SetAction((parsed, cancellation) => common.WithTikv(parsed, cancellation, async (client, _) =>
-                {
-                    var from = keys.Parse(parsed, "START", parsed.GetValue(start) ?? "");
-                    var to = keys.Parse(parsed, "END", parsed.GetValue(end) ?? "");
-                    var progress = new ProgressLine(
-                        parsed.InvocationConfiguration.Error,
-                        "export",
-                        null,
-                        !Console.IsErrorRedirected
+        return common.WithClient(command, async (client, parsed, _, cancellation) =>
+        {
+            var from = keys.ParseOrEmpty(parsed, start);
+            var to = keys.ParseOrEmpty(parsed, end);
+            var progress = new ProgressLine(
+                parsed.InvocationConfiguration.Error,
+                "export",
+                null,
+                !Console.IsErrorRedirected
+            );
+            // The console doesn't buffer, and a system call for each line would cost more than producing the
+            // line.
+            using var page = new StringWriter();
+            var output = new Output(page, TextWriter.Null, common.Output(parsed).Json);
+            long count = 0,
+                bytes = 0;
+            using var snapshot = parsed.GetValue(at) switch
+            {
+                _ when !isTransactional => null,
+                null => await client.Transactions.SnapshotAsync(cancellation),
+                { } time => client.Transactions.SnapshotAt(
+                    await PastTimeParser.ParseAsync(at.Name, time, client, cancellation)
+                ),
+            };
+            var pairs = snapshot?.ScanAsync(from, to, null, cancellation)
+                ?? client.Raw.ScanAsync(from, to, null, cancellation);
+            var lines =
+                isTransactional || client.Admin.ApiVersion == APIVersion.V1
+                    ? pairs.Select(pair => new TransferLine(pair.Key, pair.Value))
+                    : Exporter.WithTimesToLiveAsync(
+                        pairs,
+                        key => client.Raw.GetTtlAsync(key, cancellation),
+                        cancellation
                     );
-                    // The console doesn't buffer, and a system call for each line would cost more than producing the
-                    // line.
-                    using var page = new StringWriter();
-                    var output = new Output(page, TextWriter.Null, common.Output(parsed).Json);
-                    long count = 0,
-                        bytes = 0;
-                    using var snapshot = parsed.GetValue(at) switch
-                    {
-                        _ when !isTransactional => null,
-                        null => await client.Transactions.SnapshotAsync(cancellation),
-                        { } time => client.Transactions.SnapshotAt(
-                            await PastTimeParser.ParseAsync(at.Name, time, client, cancellation)
-                        ),
-                    };
-                    var pairs = snapshot?.ScanAsync(from, to, null, cancellation)
-                        ?? client.Raw.ScanAsync(from, to, null, cancellation);
-                    var lines =
-                        isTransactional || client.Admin.ApiVersion == APIVersion.V1
-                            ? pairs.Select(pair => new TransferLine(pair.Key, pair.Value))
-                            : Exporter.WithTimesToLiveAsync(
-                                pairs,
-                                key => client.Raw.GetTtlAsync(key, cancellation),
-                                cancellation
-                            );
-                    await foreach (var line in lines)
-                    {
-                        if (output.Json)
-                            RawCommand.PairAsJson(
-                                output,
-                                keys.Format(parsed, line.Key),
-                                keys.Format(parsed, line.Value),
-                                line.Ttl
-                            );
-                        else
-                            output.Line(line.Format(keys.IsHex(parsed)));
-                        bytes += line.Key.Length + line.Value.Length + 2;
-                        progress.Report(++count, bytes);
-                        if (page.GetStringBuilder().Length >= PageChars)
-                            Print();
-                    }
-
+            await foreach (var line in lines)
+            {
+                if (output.Json)
+                    RawCommand.PairAsJson(
+                        output,
+                        keys.Format(parsed, line.Key),
+                        keys.Format(parsed, line.Value),
+                        line.Ttl
+                    );
+                else
+                    output.Line(line.Format(keys.IsHex(parsed)));
+                bytes += line.Key.Length + line.Value.Length + 2;
+                progress.Report(++count, bytes);
+                if (page.GetStringBuilder().Length >= PageChars)
                     Print();
-                    progress.Done();
-                    return ExitCode.Done;
+            }
 
-                    void Print()
-                    {
-                        parsed.InvocationConfiguration.Output.Write(page.ToString());
-                        page.GetStringBuilder().Clear();
-                    }
-                }));
-        return command;
+            Print();
+            progress.Done();
+
+            void Print()
+            {
+                parsed.InvocationConfiguration.Output.Write(page.ToString());
+                page.GetStringBuilder().Clear();
+            }
+        });
     }
 }

@@ -48,19 +48,18 @@ internal static class TxnCliCommand
         {
             key,
         };
-        command.SetAction((parsed, cancellation) => WithClient(parsed, cancellation, async (client, output) =>
-                {
-                    var text = parsed.GetRequiredValue(key);
-                    var value = await (await client.SnapshotAsync(cancellation)).GetAsync(
-                        _keys.Parse(parsed, "KEY", text),
-                        cancellation
-                    ) ?? throw _keys.NotFound(parsed, text);
-                    if (output.Json)
-                        RawCommand.PairAsJson(output, text, _keys.Format(parsed, value));
-                    else
-                        output.Line(_keys.Format(parsed, value));
-                }));
-        return command;
+        return _common.WithClient(command, async (client, parsed, output, cancellation) =>
+        {
+            var text = parsed.GetRequiredValue(key);
+            var value = await (await client.Transactions.SnapshotAsync(cancellation)).GetAsync(
+                _keys.Parse(parsed, "KEY", text),
+                cancellation
+            ) ?? throw _keys.NotFound(parsed, text);
+            if (output.Json)
+                RawCommand.PairAsJson(output, text, _keys.Format(parsed, value));
+            else
+                output.Line(_keys.Format(parsed, value));
+        });
     }
 
     private static Command Put()
@@ -68,17 +67,13 @@ internal static class TxnCliCommand
         var key = new Argument<string>("KEY");
         var command = new Command("put", "Store a value under a key\n\nExample: tkv txn put hello world") { key };
         var value = ValueInput.AddArgument(command, _keys);
-        command.SetAction(
-            (parsed, cancellation) =>
-                WithSession(parsed, cancellation, async session =>
-                    await session.PutAsync(
-                        parsed.GetRequiredValue(key),
-                        await value.ReadAsync(parsed, cancellation),
-                        cancellation
-                    )
-                )
+        return WithSession(command, async (session, parsed, cancellation) =>
+            await session.PutAsync(
+                parsed.GetRequiredValue(key),
+                await value.ReadAsync(parsed, cancellation),
+                cancellation
+            )
         );
-        return command;
     }
 
     private static Command Delete()
@@ -88,13 +83,9 @@ internal static class TxnCliCommand
         {
             key,
         };
-        command.SetAction(
-            (parsed, cancellation) =>
-                WithSession(parsed, cancellation, session =>
-                    session.ExecuteAsync(["delete", parsed.GetRequiredValue(key)], cancellation)
-                )
+        return WithSession(command, (session, parsed, cancellation) =>
+            session.ExecuteAsync(["delete", parsed.GetRequiredValue(key)], cancellation)
         );
-        return command;
     }
 
     private static Command Scan()
@@ -110,18 +101,14 @@ internal static class TxnCliCommand
             end,
         };
         var flags = new ScanFlags(command, defaultLimit: null);
-        command.SetAction(
-            (parsed, cancellation) =>
-                WithSession(parsed, cancellation, session =>
-                    session.ScanAsync(
-                        parsed.GetValue(start) ?? "",
-                        parsed.GetValue(end) ?? "",
-                        flags.Options(parsed),
-                        cancellation
-                    )
-                )
+        return WithSession(command, (session, parsed, cancellation) =>
+            session.ScanAsync(
+                parsed.GetValue(start) ?? "",
+                parsed.GetValue(end) ?? "",
+                flags.Options(parsed),
+                cancellation
+            )
         );
-        return command;
     }
 
     private static Command Run()
@@ -149,24 +136,22 @@ internal static class TxnCliCommand
             pessimistic,
             serializable,
         };
-        command.SetAction((parsed, cancellation) => WithSession(parsed, cancellation, async session =>
-                {
-                    using var lines = Utf8Lines.Open(parsed.GetRequiredValue(file));
-                    await session.BeginAsync(parsed.GetValue(pessimistic), parsed.GetValue(serializable), cancellation);
-                    while (await lines.NextLineAsync(cancellation) is { } line)
-                    {
-                        var words = TxnSession.Split(line);
-                        if (words is ["begin" or "commit" or "rollback", ..])
-                            throw new CommandException(
-                                ExitCode.BadUsage,
-                                $"\"{words[0]}\" is not allowed: "
-                                    + "the file is a single transaction; nothing was committed"
-                            );
-                        await session.ExecuteAsync(words, cancellation);
-                    }
-                    await session.ExecuteAsync(["commit"], cancellation);
-                }));
-        return command;
+        return WithSession(command, async (session, parsed, cancellation) =>
+        {
+            using var lines = Utf8Lines.Open(parsed.GetRequiredValue(file));
+            await session.BeginAsync(parsed.GetValue(pessimistic), parsed.GetValue(serializable), cancellation);
+            while (await lines.NextLineAsync(cancellation) is { } line)
+            {
+                var words = TxnSession.Split(line);
+                if (words is ["begin" or "commit" or "rollback", ..])
+                    throw new CommandException(
+                        ExitCode.BadUsage,
+                        $"\"{words[0]}\" is not allowed: the file is a single transaction; nothing was committed"
+                    );
+                await session.ExecuteAsync(words, cancellation);
+            }
+            await session.ExecuteAsync(["commit"], cancellation);
+        });
     }
 
     private static Command Shell()
@@ -181,30 +166,26 @@ internal static class TxnCliCommand
                 + "rolled back, with exit status 1 if it has written anything.\n\n"
                 + "Example: tkv txn shell"
         );
-        command.SetAction((parsed, cancellation) => WithClient(parsed, cancellation, async (client, output) =>
+        return _common.WithClient(command, async (client, parsed, output, cancellation) =>
+        {
+            await using var session = Session(parsed, client.Transactions, output);
+            using var lines = Utf8Lines.Open("-");
+            while (await AskAsync(session, lines, cancellation) is { } line && line.Trim() is not ("exit" or "quit"))
+            {
+                try
                 {
-                    await using var session = Session(parsed, client, output);
-                    using var lines = Utf8Lines.Open("-");
-                    while (
-                        await AskAsync(session, lines, cancellation) is { } line
-                        && line.Trim() is not ("exit" or "quit")
-                    )
-                    {
-                        try
-                        {
-                            await session.ExecuteAsync(TxnSession.Split(line), cancellation);
-                        }
-                        // In a script there is no user who could react, so an error ends it, as it ends txn run.
-                        catch (Exception e) when (!Console.IsInputRedirected && e is TikvException or CommandException)
-                        {
-                            output.Message($"tkv: {Failures.Describe(e).Message}");
-                        }
-                        output.Flush();
-                    }
+                    await session.ExecuteAsync(TxnSession.Split(line), cancellation);
+                }
+                // In a script there is no user who could react, so an error ends it, as it ends txn run.
+                catch (Exception e) when (!Console.IsInputRedirected && e is TikvException or CommandException)
+                {
+                    output.Message($"tkv: {Failures.Describe(e).Message}");
+                }
+                output.Flush();
+            }
 
-                    await session.EndAsync();
-                }));
-        return command;
+            await session.EndAsync();
+        });
     }
 
     private static Task<string?> AskAsync(TxnSession session, Utf8Lines lines, CancellationToken cancellation)
@@ -229,27 +210,10 @@ internal static class TxnCliCommand
             operations
         );
 
-    private static Task<int> WithSession(
-        ParseResult parsed,
-        CancellationToken cancellation,
-        Func<TxnSession, Task> run
-    ) => WithClient(parsed, cancellation, async (client, output) =>
+    private static Command WithSession(Command command, Func<TxnSession, ParseResult, CancellationToken, Task> run) =>
+        _common.WithClient(command, async (client, parsed, output, cancellation) =>
         {
-            await using var session = Session(parsed, client, output, TxnSession.Steps);
-            await run(session);
+            await using var session = Session(parsed, client.Transactions, output, TxnSession.Steps);
+            await run(session, parsed, cancellation);
         });
-
-    private static async Task<int> WithClient(
-        ParseResult parsed,
-        CancellationToken cancellation,
-        Func<ITransactionClient, Output, Task> run
-    )
-    {
-        await using var tikv = await _common.ConnectAsync(parsed, cancellation);
-        var client = tikv.Transactions;
-        var output = _common.Output(parsed);
-        await run(client, output);
-        output.Flush();
-        return ExitCode.Done;
-    }
 }

@@ -151,7 +151,7 @@ internal sealed class WatchCommand
 
     private KeyRange ReadRange(ParseResult parsed)
     {
-        var key = _keys.Parse(parsed, _key.Name, parsed.GetValue(_key) ?? "");
+        var key = _keys.ParseOrEmpty(parsed, _key);
         return (parsed.GetValue(_key), parsed.GetValue(_end), parsed.GetValue(_prefix)) switch
         {
             (null, _, _) or (_, null, true) => KeyRange.Prefix(key),

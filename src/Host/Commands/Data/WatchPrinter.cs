@@ -7,7 +7,6 @@ using TiKvActors.Host.Terminal;
 namespace TiKvActors.Host.Commands.Data;
 
 /// <summary>Prints the updates of a watch: a line for each change, or a line of JSON for each update.</summary>
-/// <param name="format">Formats a key or a value.</param>
 internal sealed class WatchPrinter(
     Output output,
     ClusterClock clock,
@@ -63,10 +62,8 @@ internal sealed class WatchPrinter(
         json.WriteString("cursor", update.Cursor?.ToString());
         if (update.IsPartial)
             json.WriteBoolean("partial", true);
-        json.WriteStartArray("changes");
-        foreach (var change in update.Changes)
+        json.WriteObjects("changes", update.Changes, change =>
         {
-            json.WriteStartObject();
             json.WriteString("kind", EnumNames.Of(change.Kind));
             json.WriteString("key", format(change.Key));
             if (IsOfRange(change))
@@ -83,10 +80,7 @@ internal sealed class WatchPrinter(
 
             if (change.ExpiresAt is { } expiry)
                 json.WriteString("expiresAt", expiry.UtcDateTime);
-            json.WriteEndObject();
-        }
-
-        json.WriteEndArray();
+        });
         json.WriteEndObject();
     }
 

@@ -47,11 +47,7 @@ internal static class ConsoleCommand
         command.SetAction(
             async (parsed, cancellation) =>
             {
-                var output = new Output(
-                    parsed.InvocationConfiguration.Output,
-                    parsed.InvocationConfiguration.Error,
-                    false
-                );
+                var output = CommonOptions.TextOutput(parsed);
                 var files = tls.Read(parsed);
                 var target = UrlOf(parsed.GetRequiredValue(node), files);
                 using var client = new HttpMessageInvoker(NewHandler(files));

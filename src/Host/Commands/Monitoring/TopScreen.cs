@@ -17,7 +17,7 @@ internal static class TopScreen
 {
     private const int MaxFindings = 3;
 
-    /// <summary>The width from which there is space for the free space, too.</summary>
+    /// <summary>The width from which the column of free disk space fits, too.</summary>
     private const int Wide = 90;
 
     private const int Usual = 80;

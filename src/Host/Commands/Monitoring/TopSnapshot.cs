@@ -2,6 +2,7 @@ using System.Text.Json;
 using TiKvActors.Client;
 using TiKvActors.Client.Admin;
 using TiKvActors.Host.Commands.Regions;
+using TiKvActors.Host.Terminal;
 using TiKvActors.Protocol;
 
 namespace TiKvActors.Host.Commands.Monitoring;
@@ -102,14 +103,8 @@ internal sealed record TopSnapshot(
         if (Report?.Regions is { } regions)
             json.WriteNumber("regions", regions.Regions);
         FindingPrinter.Write(json, Report?.Findings ?? []);
-        json.WriteStartArray("nodes");
-        foreach (var node in Report?.Nodes ?? [])
-            Write(json, node);
-        json.WriteEndArray();
-        json.WriteStartArray("hotRegions");
-        foreach (var region in HotRegions)
-            RegionPrinter.Write(json, region, format);
-        json.WriteEndArray();
+        json.WriteArray("nodes", Report?.Nodes ?? [], node => Write(json, node));
+        json.WriteArray("hotRegions", HotRegions, region => RegionPrinter.Write(json, region, format));
         json.WriteEndObject();
     }
 

@@ -33,12 +33,11 @@ internal static class ClusterCommand
             "List the members and their versions, as seen by the first endpoint that responds"
                 + "\n\nExample: tkv ctl cluster show --endpoint 127.0.0.1:2380"
         );
-        command.SetAction((parsed, cancellation) => RunAsync(common, parsed, async (client, output) =>
-                {
-                    Print(await client.Nodes.ListAsync(cancellation), output);
-                    return ExitCode.Done;
-                }));
-        return command;
+        return common.WithNodes(command, async (client, _, output, cancellation) =>
+        {
+            Print(await client.Nodes.ListAsync(cancellation), output);
+            return ExitCode.Done;
+        });
     }
 
     private static Command Join(CommonOptions common)
@@ -49,28 +48,27 @@ internal static class ClusterCommand
                 + "Nodes join without this command, too.\n\n"
                 + "Example: tkv ctl cluster join --endpoint 127.0.0.1:2381 --timeout 60"
         );
-        command.SetAction((parsed, cancellation) => RunAsync(common, parsed, async (client, output) =>
+        return common.WithNodes(command, async (client, parsed, output, cancellation) =>
+        {
+            var watch = Stopwatch.StartNew();
+            while (true)
+            {
+                var (state, reason) = await TryGetNodesAsync(client, cancellation);
+                if (state?.Self.Status == "Up")
                 {
-                    var watch = Stopwatch.StartNew();
-                    while (true)
-                    {
-                        var (state, reason) = await TryGetNodesAsync(client, cancellation);
-                        if (state?.Self.Status == "Up")
-                        {
-                            Print(state, output);
-                            return ExitCode.Done;
-                        }
+                    Print(state, output);
+                    return ExitCode.Done;
+                }
 
-                        if (watch.Elapsed > common.Timeout(parsed))
-                            throw new CommandException(
-                                ExitCode.Failed,
-                                $"{reason}: check that it runs, and its PD nodes, "
-                                    + "too (all of them for the cluster's first start, else a majority)"
-                            );
-                        await Task.Delay(_pollInterval, cancellation);
-                    }
-                }));
-        return command;
+                if (watch.Elapsed > common.Timeout(parsed))
+                    throw new CommandException(
+                        ExitCode.Failed,
+                        $"{reason}: check that it runs, and its PD nodes, "
+                            + "too (all of them for the cluster's first start, else a majority)"
+                    );
+                await Task.Delay(_pollInterval, cancellation);
+            }
+        });
     }
 
     /// <returns>
@@ -104,20 +102,19 @@ internal static class ClusterCommand
         {
             node,
         };
-        command.SetAction((parsed, cancellation) => RunAsync(common, parsed, async (client, output) =>
-                {
-                    var address = await FindAsync(client, parsed.GetRequiredValue(node), cancellation);
-                    var reasons = await client.Nodes.CheckSafeToStopAsync(address, cancellation);
-                    if (output.Json)
-                        output.JsonLine(json => ClusterJson.WriteSafeToStop(json, reasons));
-                    else
-                        output.Line(
-                            $"{address} is "
-                                + $"{(reasons.Count == 0 ? "safe to stop" : $"not safe to stop: {string.Join("; ", reasons)}")}"
-                        );
-                    return reasons.Count == 0 ? ExitCode.Done : ExitCode.Failed;
-                }));
-        return command;
+        return common.WithNodes(command, async (client, parsed, output, cancellation) =>
+        {
+            var address = await FindAsync(client, parsed.GetRequiredValue(node), cancellation);
+            var reasons = await client.Nodes.CheckSafeToStopAsync(address, cancellation);
+            if (output.Json)
+                output.JsonLine(json => ClusterJson.WriteSafeToStop(json, reasons));
+            else
+                output.Line(
+                    $"{address} is "
+                        + $"{(reasons.Count == 0 ? "safe to stop" : $"not safe to stop: {string.Join("; ", reasons)}")}"
+                );
+            return reasons.Count == 0 ? ExitCode.Done : ExitCode.Failed;
+        });
     }
 
     private static Command Leave(CommonOptions common) =>
@@ -148,14 +145,13 @@ internal static class ClusterCommand
     {
         var node = Node();
         var command = new Command(name, $"{what}\n\nExample: tkv ctl cluster {name} 127.0.0.1:2553") { node };
-        command.SetAction((parsed, cancellation) => RunAsync(common, parsed, async (client, output) =>
-                {
-                    var address = await FindAsync(client, parsed.GetRequiredValue(node), cancellation);
-                    await change(client, address, cancellation);
-                    output.Message($"{address} {done}");
-                    return ExitCode.Done;
-                }));
-        return command;
+        return common.WithNodes(command, async (client, parsed, output, cancellation) =>
+        {
+            var address = await FindAsync(client, parsed.GetRequiredValue(node), cancellation);
+            await change(client, address, cancellation);
+            output.Message($"{address} {done}");
+            return ExitCode.Done;
+        });
     }
 
     private static Command HoldVersion(CommonOptions common) =>
@@ -163,7 +159,7 @@ internal static class ClusterCommand
             common,
             "hold-version",
             "Keep new features off after an upgrade\n\nNodes can then go back to their former release.",
-            (client, cancellation) => client.Nodes.HoldVersionAsync(isHeld: true, cancellation)
+            isHeld: true
         );
 
     private static Command ReleaseVersion(CommonOptions common) =>
@@ -171,27 +167,20 @@ internal static class ClusterCommand
             common,
             "release-version",
             "Let PD turn new features on once all nodes have them\n\nAfter that, no node can go back.",
-            (client, cancellation) => client.Nodes.HoldVersionAsync(isHeld: false, cancellation)
+            isHeld: false
         );
 
-    private static Command ChangeHold(
-        CommonOptions common,
-        string name,
-        string what,
-        Func<AdminApi, CancellationToken, Task<ClusterVersionStatus>> change
-    )
+    private static Command ChangeHold(CommonOptions common, string name, string what, bool isHeld)
     {
         var command = new Command(name, $"{what}\n\nExample: tkv ctl cluster {name}");
-        command.SetAction((parsed, cancellation) => common.WithTikv(parsed, cancellation, async (tikv, output) =>
-                {
-                    var status = await change(tikv.Admin, cancellation);
-                    if (output.Json)
-                        output.JsonLine(json => ClusterJson.Write(json, status));
-                    else
-                        output.Line(Describe(status));
-                    return ExitCode.Done;
-                }));
-        return command;
+        return common.WithClient(command, async (tikv, _, output, cancellation) =>
+        {
+            var status = await tikv.Admin.Nodes.HoldVersionAsync(isHeld, cancellation);
+            if (output.Json)
+                output.JsonLine(json => ClusterJson.Write(json, status));
+            else
+                output.Line(Describe(status));
+        });
     }
 
     private static string Describe(ClusterVersionStatus status)
@@ -256,17 +245,4 @@ internal static class ClusterCommand
 
     private static string DescribeStatus(ClusterStateResponse state) =>
         state.Members.Any(m => m.Address == state.Self.Address) ? state.Self.Status : "not a member";
-
-    private static async Task<int> RunAsync(
-        CommonOptions common,
-        ParseResult parsed,
-        Func<AdminApi, Output, Task<int>> run
-    )
-    {
-        await using var tikv = common.ForNodes(parsed);
-        var output = common.Output(parsed);
-        var exitCode = await run(tikv.Admin, output);
-        output.Flush();
-        return exitCode;
-    }
 }

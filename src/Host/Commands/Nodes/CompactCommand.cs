@@ -30,36 +30,30 @@ internal static class CompactCommand
                 + "of it now.\n"
                 + "A store keeps serving, but more slowly. If the command is interrupted, "
                 + "the current store continues.\n\n"
-                + ""
                 + "Example: tkv ctl compact 4"
         )
         {
             ids,
         };
-        command.SetAction((parsed, cancellation) => common.WithTikv(parsed, cancellation, async (tikv, output) =>
+        return common.WithExitCode(command, async (tikv, parsed, output, cancellation) =>
+        {
+            var exitCode = ExitCode.Done;
+            foreach (var id in await ChooseAsync(tikv.Admin, parsed.GetValue(ids) ?? [], cancellation))
+            {
+                try
                 {
-                    var exitCode = ExitCode.Done;
-                    foreach (var id in await ChooseAsync(tikv.Admin, parsed.GetValue(ids) ?? [], cancellation))
-                    {
-                        try
-                        {
-                            Print(
-                                output,
-                                id,
-                                await tikv.Admin.Stores.CompactAsync(id, new Progress(output, id), cancellation)
-                            );
-                        }
-                        catch (TikvException e)
-                        {
-                            // Continue, because the other stores still need to free space.
-                            output.Alert($"tkv: {e.Message}");
-                            exitCode = ExitCode.Failed;
-                        }
-                    }
+                    Print(output, id, await tikv.Admin.Stores.CompactAsync(id, new Progress(output, id), cancellation));
+                }
+                catch (TikvException e)
+                {
+                    // Continue, because the other stores still need to free space.
+                    output.Alert($"tkv: {e.Message}");
+                    exitCode = ExitCode.Failed;
+                }
+            }
 
-                    return exitCode;
-                }));
-        return command;
+            return exitCode;
+        });
     }
 
     private static async Task<IEnumerable<ulong>> ChooseAsync(
@@ -84,13 +78,11 @@ internal static class CompactCommand
     {
         if (output.Json)
         {
-            output.JsonLine(json =>
+            output.JsonObject(json =>
             {
-                json.WriteStartObject();
                 json.WriteNumber("store", storeId);
                 json.WriteNumber("bytesBefore", compaction.BytesBefore);
                 json.WriteNumber("bytesAfter", compaction.BytesAfter);
-                json.WriteEndObject();
             });
         }
         else

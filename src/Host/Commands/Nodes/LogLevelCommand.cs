@@ -97,15 +97,13 @@ internal static class LogLevelCommand
 
         foreach (var row in levels)
         {
-            output.JsonLine(json =>
+            output.JsonObject(json =>
             {
-                json.WriteStartObject();
                 json.WriteString("node", row.Node);
                 if (row.Error.Length == 0)
                     json.WriteString("level", row.Level);
                 else
                     json.WriteString("error", row.Error);
-                json.WriteEndObject();
             });
         }
     }

@@ -1,5 +1,4 @@
 using System.CommandLine;
-using System.Globalization;
 using TiKvActors.Client;
 using TiKvActors.Client.Admin;
 using TiKvActors.Host.Commands.Common;
@@ -217,19 +216,15 @@ internal static class MemberCommand
     private static string Progress(IReadOnlyList<Member> members, ulong subject) =>
         members.FirstOrDefault(m => m.Id == subject) switch
         {
-            { Known: false } m => Text(
-                $"member {m.Id} waits until the node at {m.Address} takes it, which needs the role pd"
-            ),
-            { Role: Role.Waiting } m => Text($"member {m.Id} is about to become a learner"),
-            { Role: Role.Learner, Removed: false, Responds: false } m => Text(
-                $"member {m.Id} is a learner and does not respond"
-            ),
-            { Role: Role.Learner, Removed: false } m => Text($"member {m.Id} is a learner and is catching up"),
-            { Removed: true } m => Text($"member {m.Id} is about to be removed"),
-            { Role: Role.Voter } m => Text(
-                $"member {m.Id} is a voter; the member that it replaces is about to be removed"
-            ),
-            { } m => Text($"member {m.Id} is about to become a voter"),
+            { Known: false } m =>
+                $"member {m.Id} waits until the node at {m.Address} takes it, which needs the role pd",
+            { Role: Role.Waiting } m => $"member {m.Id} is about to become a learner",
+            { Role: Role.Learner, Removed: false, Responds: false } m =>
+                $"member {m.Id} is a learner and does not respond",
+            { Role: Role.Learner, Removed: false } m => $"member {m.Id} is a learner and is catching up",
+            { Removed: true } m => $"member {m.Id} is about to be removed",
+            { Role: Role.Voter } m => $"member {m.Id} is a voter; the member that it replaces is about to be removed",
+            { } m => $"member {m.Id} is about to become a voter",
             null => "the group does not list the member yet",
         };
 
@@ -248,12 +243,12 @@ internal static class MemberCommand
                 shown.Select(m =>
                     new[]
                     {
-                        Text($"{m.Id}"),
+                        $"{m.Id}",
                         m.Address,
                         RoleOf(m),
                         m.Responds ? "yes" : "no",
-                        Text($"{m.Behind}"),
-                        m.Replaces == 0 ? "" : Text($"{m.Replaces}"),
+                        $"{m.Behind}",
+                        m.Replaces == 0 ? "" : $"{m.Replaces}",
                     }
                 )
             );
@@ -263,9 +258,8 @@ internal static class MemberCommand
     }
 
     private static void Json(Output output, Member member) =>
-        output.JsonLine(json =>
+        output.JsonObject(json =>
         {
-            json.WriteStartObject();
             json.WriteNumber("id", member.Id);
             json.WriteString("address", member.Address);
             json.WriteString("role", member.Role.ToString().ToLowerInvariant());
@@ -276,7 +270,6 @@ internal static class MemberCommand
             json.WriteBoolean("known", member.Known);
             if (member.Replaces != 0)
                 json.WriteNumber("replaces", member.Replaces);
-            json.WriteEndObject();
         });
 
     private static string RoleOf(Member member) =>
@@ -291,6 +284,4 @@ internal static class MemberCommand
         )
         + (member.Leads ? ", leader" : "")
         + (member is { Removed: true, Role: not Role.Removed } ? ", leaving" : "");
-
-    private static string Text(FormattableString text) => text.ToString(CultureInfo.InvariantCulture);
 }

@@ -38,11 +38,7 @@ internal sealed class SiteCommand(CommonOptions common)
             "show",
             "Show the sites, the plans, and which failures the cluster survives\n\nExample: tkv ctl site show"
         );
-        command.SetAction(
-            (parsed, cancellation) =>
-                common.WithTikv(parsed, cancellation, (tikv, output) => ShowAsync(tikv, output, cancellation))
-        );
-        return command;
+        return common.WithExitCode(command, (tikv, _, output, cancellation) => ShowAsync(tikv, output, cancellation));
     }
 
     private Command Set()
@@ -88,29 +84,18 @@ internal sealed class SiteCommand(CommonOptions common)
             _keyspace,
             _noWait,
         };
-        command.SetAction((parsed, cancellation) => common.WithTikv(parsed, cancellation, (tikv, output) =>
-                {
-                    string[] names = [.. parsed.GetRequiredValue(sites).SelectMany(list => list.Split(','))];
-                    var (goal, count) =
-                        parsed.GetValue(survive) == "site" ? (SurvivalGoal.Site, 5) : (SurvivalGoal.Node, 3);
-                    var plan = new SitePlan(
-                        names,
-                        parsed.GetValue(primary) ?? names[0],
-                        goal,
-                        parsed.GetValue(voters) ?? count
-                    );
-                    return ApplyAsync(
-                        plan with
-                        {
-                            Keyspace = parsed.GetValue(_keyspace),
-                        },
-                        tikv,
-                        parsed,
-                        output,
-                        cancellation
-                    );
-                }));
-        return command;
+        return common.WithExitCode(command, (tikv, parsed, output, cancellation) =>
+        {
+            string[] names = [.. parsed.GetRequiredValue(sites).SelectMany(list => list.Split(','))];
+            var (goal, count) = parsed.GetValue(survive) == "site" ? (SurvivalGoal.Site, 5) : (SurvivalGoal.Node, 3);
+            var plan = new SitePlan(
+                names,
+                parsed.GetValue(primary) ?? names[0],
+                goal,
+                parsed.GetValue(voters) ?? count
+            );
+            return ApplyAsync(plan with { Keyspace = parsed.GetValue(_keyspace) }, tikv, parsed, output, cancellation);
+        });
     }
 
     private Command Move()
@@ -125,28 +110,25 @@ internal sealed class SiteCommand(CommonOptions common)
             _keyspace,
             _noWait,
         };
-        command.SetAction((parsed, cancellation) => common.WithTikv(parsed, cancellation, async (tikv, output) =>
+        return common.WithExitCode(command, async (tikv, parsed, output, cancellation) =>
+        {
+            var keyspace = parsed.GetValue(_keyspace);
+            var plan = (await tikv.Admin.Sites.ListAsync(cancellation)).FirstOrDefault(p => p.Keyspace == keyspace)
+                ?? throw new CommandException(
+                    ExitCode.Failed,
+                    $"{Owner(keyspace)} has no plan for sites: make one with tkv ctl site set"
+                );
+            return await ApplyAsync(
+                plan with
                 {
-                    var keyspace = parsed.GetValue(_keyspace);
-                    var plan = (await tikv.Admin.Sites.ListAsync(cancellation)).FirstOrDefault(p =>
-                        p.Keyspace == keyspace
-                    )
-                        ?? throw new CommandException(
-                            ExitCode.Failed,
-                            $"{Owner(keyspace)} has no plan for sites: make one with tkv ctl site set"
-                        );
-                    return await ApplyAsync(
-                        plan with
-                        {
-                            Primary = parsed.GetRequiredValue(site),
-                        },
-                        tikv,
-                        parsed,
-                        output,
-                        cancellation
-                    );
-                }));
-        return command;
+                    Primary = parsed.GetRequiredValue(site),
+                },
+                tikv,
+                parsed,
+                output,
+                cancellation
+            );
+        });
     }
 
     private Command Remove()
@@ -164,17 +146,15 @@ internal sealed class SiteCommand(CommonOptions common)
         {
             _keyspace,
         };
-        command.SetAction((parsed, cancellation) => common.WithAdmin(parsed, cancellation, async (admin, output) =>
-                {
-                    await admin.Sites.RemoveAsync(parsed.GetValue(_keyspace), cancellation);
-                    output.Message($"removed the plan of {Owner(parsed.GetValue(_keyspace))}");
-                    if (parsed.GetValue(_keyspace) is null)
-                        output.Message(
-                            "replicas, leaders and PD may now move to any site, "
-                                + "so the loss of one could stop the cluster"
-                        );
-                }));
-        return command;
+        return common.WithAdmin(command, async (admin, parsed, output, cancellation) =>
+        {
+            await admin.Sites.RemoveAsync(parsed.GetValue(_keyspace), cancellation);
+            output.Message($"removed the plan of {Owner(parsed.GetValue(_keyspace))}");
+            if (parsed.GetValue(_keyspace) is null)
+                output.Message(
+                    "replicas, leaders and PD may now move to any site, " + "so the loss of one could stop the cluster"
+                );
+        });
     }
 
     private async Task<int> ApplyAsync(
@@ -321,10 +301,8 @@ internal sealed class SiteCommand(CommonOptions common)
 
         json.WriteEndObject();
         json.WriteString("pd", progress.PdSite);
-        json.WriteStartArray("plans");
-        foreach (var plan in plans)
+        json.WriteObjects("plans", plans, plan =>
         {
-            json.WriteStartObject();
             json.WriteString("keyspace", plan.Keyspace);
             json.WriteString("primary", plan.Primary);
             json.WriteString("survive", EnumNames.Of(plan.Survives));
@@ -332,10 +310,7 @@ internal sealed class SiteCommand(CommonOptions common)
             foreach (var site in plan.Sites)
                 json.WriteNumber(site, plan.VotersIn(site));
             json.WriteEndObject();
-            json.WriteEndObject();
-        }
-
-        json.WriteEndArray();
+        });
         json.WriteBoolean("inPlace", progress.IsDone);
         FindingPrinter.WriteSurvival(json, report);
         json.WriteEndObject();

@@ -36,23 +36,22 @@ internal static class StoreCommand
             "List all stores, including removed ones, and warn if data has too few replicas\n\n"
                 + "Example: tkv ctl store list"
         );
-        command.SetAction((parsed, cancellation) => common.WithAdmin(parsed, cancellation, async (admin, output) =>
-                {
-                    var stores = await admin.Stores.ListStatusAsync(cancellation);
-                    if (output.Json)
-                        foreach (var store in stores)
-                            Json(output, store);
-                    else
-                        Table(output, stores);
-                    foreach (var warning in (await admin.Stores.GetReplicationAsync(cancellation)).Warnings)
-                        output.Alert($"warning: {warning}");
-                }));
-        return command;
+        return common.WithAdmin(command, async (admin, _, output, cancellation) =>
+        {
+            var stores = await admin.Stores.ListStatusAsync(cancellation);
+            if (output.Json)
+                foreach (var store in stores)
+                    Json(output, store);
+            else
+                Table(output, stores);
+            foreach (var warning in (await admin.Stores.GetReplicationAsync(cancellation)).Warnings)
+                output.Alert($"warning: {warning}");
+        });
     }
 
     private static Command Show(CommonOptions common)
     {
-        var id = new Argument<ulong>("ID") { Description = "Id of the store, as 'list' shows it" };
+        var id = Id();
         var command = new Command(
             "show",
             "Show one store, its weights and limit, and what its removal waits for\n\n"
@@ -62,21 +61,20 @@ internal static class StoreCommand
         {
             id,
         };
-        command.SetAction((parsed, cancellation) => common.WithAdmin(parsed, cancellation, async (admin, output) =>
-                {
-                    var store = await FindAsync(admin, parsed.GetRequiredValue(id), cancellation);
-                    var policy = await PolicyAsync(admin, store.Store.Id, cancellation);
-                    if (output.Json)
-                        Json(output, store, policy);
-                    else
-                        Details(output, store, policy);
-                }));
-        return command;
+        return common.WithAdmin(command, async (admin, parsed, output, cancellation) =>
+        {
+            var store = await FindAsync(admin, parsed.GetRequiredValue(id), cancellation);
+            var policy = await PolicyAsync(admin, store.Store.Id, cancellation);
+            if (output.Json)
+                Json(output, store, policy);
+            else
+                Details(output, store, policy);
+        });
     }
 
     private static Command Remove(CommonOptions common)
     {
-        var id = new Argument<ulong>("ID") { Description = "Id of the store, as 'list' shows it" };
+        var id = Id();
         var force = new Option<bool>("--force")
         {
             Description =
@@ -94,21 +92,20 @@ internal static class StoreCommand
             id,
             force,
         };
-        command.SetAction((parsed, cancellation) => common.WithAdmin(parsed, cancellation, async (admin, output) =>
-                {
-                    var store = await FindAsync(admin, parsed.GetRequiredValue(id), cancellation);
-                    await admin.Stores.RemoveAsync(store.Store.Id, parsed.GetValue(force), cancellation);
-                    output.Message(
-                        $"store {Text(store.Store.Id)} is being removed; "
-                            + $"'tkv ctl store show {Text(store.Store.Id)}' shows the progress"
-                    );
-                }));
-        return command;
+        return common.WithAdmin(command, async (admin, parsed, output, cancellation) =>
+        {
+            var store = await FindAsync(admin, parsed.GetRequiredValue(id), cancellation);
+            await admin.Stores.RemoveAsync(store.Store.Id, parsed.GetValue(force), cancellation);
+            output.Message(
+                $"store {store.Store.Id} is being removed; "
+                    + $"'tkv ctl store show {store.Store.Id}' shows the progress"
+            );
+        });
     }
 
     private static Command CancelRemove(CommonOptions common)
     {
-        var id = new Argument<ulong>("ID") { Description = "Id of the store, as 'list' shows it" };
+        var id = Id();
         var command = new Command(
             "cancel-remove",
             "Cancel the removal of a store\n\n"
@@ -119,12 +116,11 @@ internal static class StoreCommand
         {
             id,
         };
-        command.SetAction((parsed, cancellation) => common.WithAdmin(parsed, cancellation, async (admin, output) =>
-                {
-                    var store = await FindAsync(admin, parsed.GetRequiredValue(id), cancellation);
-                    await admin.Stores.CancelRemovalAsync(store.Store.Id, cancellation);
-                }));
-        return command;
+        return common.WithAdmin(command, async (admin, parsed, output, cancellation) =>
+        {
+            var store = await FindAsync(admin, parsed.GetRequiredValue(id), cancellation);
+            await admin.Stores.CancelRemovalAsync(store.Store.Id, cancellation);
+        });
     }
 
     private static Command Weight(CommonOptions common)
@@ -203,22 +199,23 @@ internal static class StoreCommand
         Func<ParseResult, IEnumerable<(string Name, string Value)>> settings
     )
     {
-        var id = new Argument<ulong>("ID") { Description = "Id of the store, as 'list' shows it" };
+        var id = Id();
         var command = new Command(verb, $"{description}\n\nExample: tkv ctl store {verb} {example}") { id };
         foreach (var argument in arguments)
             command.Add(argument);
-        command.SetAction((parsed, cancellation) => common.WithAdmin(parsed, cancellation, async (admin, _) =>
-                {
-                    var store = await FindAsync(admin, parsed.GetRequiredValue(id), cancellation);
-                    foreach (var (name, value) in settings(parsed))
-                        await admin.Scheduling.ChangeSettingAsync(name, value, store.Store.Id, cancellation);
-                }));
-        return command;
+        return common.WithAdmin(command, async (admin, parsed, _, cancellation) =>
+        {
+            var store = await FindAsync(admin, parsed.GetRequiredValue(id), cancellation);
+            foreach (var (name, value) in settings(parsed))
+                await admin.Scheduling.ChangeSettingAsync(name, value, store.Store.Id, cancellation);
+        });
     }
+
+    private static Argument<ulong> Id() => new("ID") { Description = "Id of the store, as 'list' shows it" };
 
     private static async Task<StoreStatus> FindAsync(AdminApi admin, ulong storeId, CancellationToken cancellation) =>
         await admin.Stores.GetStatusAsync(storeId, cancellation)
-        ?? throw new CommandException(ExitCode.NotFound, $"no such store: {Text(storeId)}");
+        ?? throw new CommandException(ExitCode.NotFound, $"no such store: {storeId}");
 
     /// <summary>The values that <c>weight</c> and <c>limit</c> set.</summary>
     private sealed record Policy(double LeaderWeight, double RegionWeight, double Limit);
@@ -241,12 +238,12 @@ internal static class StoreCommand
             stores.Select(s =>
                 new[]
                 {
-                    Text(s.Store.Id),
+                    $"{s.Store.Id}",
                     s.Store.Address,
                     State(s),
                     SinceLastHeartbeat(s),
-                    Text(s.Regions),
-                    Text(s.Leaders),
+                    $"{s.Regions}",
+                    $"{s.Leaders}",
                     Sizes.Text(s.RegionsSize),
                     Labels(s),
                 }
@@ -255,12 +252,12 @@ internal static class StoreCommand
 
     private static void Details(Output output, StoreStatus store, Policy policy)
     {
-        output.Line($"store     {Text(store.Store.Id)}");
+        output.Line($"store     {store.Store.Id}");
         output.Line($"address   {store.Store.Address}");
         output.Line($"clients   {(store.Store.ClientAddress.Length > 0 ? store.Store.ClientAddress : "-")}");
         output.Line($"state     {State(store)}");
         output.Line($"heartbeat {SinceLastHeartbeat(store)}");
-        output.Line($"regions   {Text(store.Regions)}, leader of {Text(store.Leaders)}");
+        output.Line($"regions   {store.Regions}, leader of {store.Leaders}");
         output.Line($"labels    {Labels(store)}");
         output.Line($"size      {Sizes.Text(store.RegionsSize)}");
         output.Line(
@@ -285,9 +282,8 @@ internal static class StoreCommand
     }
 
     private static void Json(Output output, StoreStatus store, Policy? policy = null) =>
-        output.JsonLine(json =>
+        output.JsonObject(json =>
         {
-            json.WriteStartObject();
             json.WriteNumber("id", store.Store.Id);
             json.WriteString("address", store.Store.Address);
             json.WriteString("clientAddress", store.Store.ClientAddress);
@@ -316,7 +312,6 @@ internal static class StoreCommand
                 json.WriteString("damage", store.Damage);
             if (store.WaitsFor.Length > 0)
                 json.WriteString("waitsFor", store.WaitsFor);
-            json.WriteEndObject();
         });
 
     private static string State(StoreStatus store) =>
@@ -339,6 +334,4 @@ internal static class StoreCommand
 
     private static string Duration(TimeSpan time) =>
         string.Create(CultureInfo.InvariantCulture, $"{(long)time.TotalHours:00}:{time:mm\\:ss}");
-
-    private static string Text(ulong number) => number.ToString(CultureInfo.InvariantCulture);
 }

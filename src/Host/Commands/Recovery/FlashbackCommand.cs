@@ -46,43 +46,31 @@ internal static class FlashbackCommand
             to,
             common.Keyspace,
         };
-        command.SetAction((parsed, cancellation) => common.WithTikv(parsed, cancellation, async (client, output) =>
+        return common.WithClient(command, async (client, parsed, output, cancellation) =>
+        {
+            var first = keys.ParseOrEmpty(parsed, start);
+            var limit = keys.ParseOrEmpty(parsed, end);
+            // An unset variable in a script must not widen the range.
+            if (parsed.GetValue(all) ? first.Length + limit.Length > 0 : first.Length == 0 || limit.Length == 0)
+                throw new CommandException(
+                    ExitCode.BadUsage,
+                    "give either START and END, neither of them empty, or --all"
+                );
+            var timestamp = await PastTimeParser.ParseAsync(to.Name, parsed.GetRequiredValue(to), client, cancellation);
+            var time = (await client.GetClockAsync(cancellation)).TimeOf(timestamp);
+            output.Message(
+                $"going back to {TimestampCommand.Time(time)}; if interrupted, repeat it with --to {timestamp}"
+            );
+            var undo = await client.Backups.FlashbackAsync(first, limit, timestamp, cancellation);
+            output.Message($"done; --to {undo} undoes it, until garbage collection passes that time (tkv ctl gc)");
+            if (output.Json)
+            {
+                output.JsonObject(json =>
                 {
-                    var first = keys.Parse(parsed, "START", parsed.GetValue(start) ?? "");
-                    var limit = keys.Parse(parsed, "END", parsed.GetValue(end) ?? "");
-                    // An unset variable in a script must not widen the range.
-                    if (parsed.GetValue(all) ? first.Length + limit.Length > 0 : first.Length == 0 || limit.Length == 0)
-                        throw new CommandException(
-                            ExitCode.BadUsage,
-                            "give either START and END, neither of them empty, or --all"
-                        );
-                    var timestamp = await PastTimeParser.ParseAsync(
-                        to.Name,
-                        parsed.GetRequiredValue(to),
-                        client,
-                        cancellation
-                    );
-                    var time = (await client.GetClockAsync(cancellation)).TimeOf(timestamp);
-                    output.Message(
-                        $"going back to {TimestampCommand.Time(time)}; if interrupted, repeat it with --to {timestamp}"
-                    );
-                    var undo = await client.Backups.FlashbackAsync(first, limit, timestamp, cancellation);
-                    output.Message(
-                        $"done; --to {undo} undoes it, until garbage collection passes that time (tkv ctl gc)"
-                    );
-                    if (output.Json)
-                    {
-                        output.JsonLine(json =>
-                        {
-                            json.WriteStartObject();
-                            json.WriteNumber("timestamp", timestamp);
-                            json.WriteNumber("undoTimestamp", undo);
-                            json.WriteEndObject();
-                        });
-                    }
-
-                    return ExitCode.Done;
-                }));
-        return command;
+                    json.WriteNumber("timestamp", timestamp);
+                    json.WriteNumber("undoTimestamp", undo);
+                });
+            }
+        });
     }
 }

@@ -150,12 +150,10 @@ internal static class ResetPdCommand
         var member = Text([reset.Member]);
         if (output.Json)
         {
-            output.JsonLine(json =>
+            output.JsonObject(json =>
             {
-                json.WriteStartObject();
                 json.WriteString("member", member);
                 json.WriteBoolean("has_state", reset.HasState);
-                json.WriteEndObject();
             });
         }
         else

@@ -46,21 +46,20 @@ internal static class UnsafeCommand
             ids,
             _yes,
         };
-        command.SetAction((parsed, cancellation) => common.WithAdmin(parsed, cancellation, async (admin, output) =>
-                {
-                    var recovery = new Recovery(
-                        admin,
-                        output,
-                        parsed.GetRequiredValue(ids),
-                        common.Timeout(parsed),
-                        cancellation
-                    );
-                    await recovery.RunAsync(
-                        request => ConfirmAsync(parsed, output, request, cancellation),
-                        bytes => keys.Format(parsed, bytes)
-                    );
-                }));
-        return command;
+        return common.WithAdmin(command, async (admin, parsed, output, cancellation) =>
+        {
+            var recovery = new Recovery(
+                admin,
+                output,
+                parsed.GetRequiredValue(ids),
+                common.Timeout(parsed),
+                cancellation
+            );
+            await recovery.RunAsync(
+                request => ConfirmAsync(parsed, output, request, cancellation),
+                bytes => keys.Format(parsed, bytes)
+            );
+        });
     }
 
     private static async Task ConfirmAsync(
@@ -238,26 +237,18 @@ internal static class UnsafeCommand
         }
 
         private void Json(IReadOnlyList<RegionInfo> lost, RegionPrinter.KeyFormat format) =>
-            output.JsonLine(json =>
+            output.JsonObject(json =>
             {
-                json.WriteStartObject();
                 foreach (var (name, regions) in new[] { ("recovered", [.. _recovered.Values]), ("emptied", lost) })
                 {
-                    json.WriteStartArray(name);
-                    foreach (var region in regions)
+                    json.WriteObjects(name, regions, region =>
                     {
-                        json.WriteStartObject();
                         if (region.Region.Id != 0)
                             json.WriteNumber("region", region.Region.Id);
                         json.WriteString("start", format(region.StartKey));
                         json.WriteString("end", format(region.EndKey));
-                        json.WriteEndObject();
-                    }
-
-                    json.WriteEndArray();
+                    });
                 }
-
-                json.WriteEndObject();
             });
     }
 }

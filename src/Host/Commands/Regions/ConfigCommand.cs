@@ -32,25 +32,22 @@ internal static class ConfigCommand
             value,
             wait,
         };
-        set.SetAction((parsed, cancellation) => common.WithAdmin(parsed, cancellation, async (admin, output) =>
-                {
-                    await admin.Scheduling.ChangeSettingAsync(
-                        parsed.GetRequiredValue(name),
-                        parsed.GetValue(value) ?? "",
-                        cancellationToken: cancellation
-                    );
-                    if (parsed.GetValue(wait))
-                        await WaitForReplicasAsync(admin, output, common.Timeout(parsed), cancellation);
-                }));
+        common.WithAdmin(set, async (admin, parsed, output, cancellation) =>
+        {
+            await admin.Scheduling.ChangeSettingAsync(
+                parsed.GetRequiredValue(name),
+                parsed.GetValue(value) ?? "",
+                cancellationToken: cancellation
+            );
+            if (parsed.GetValue(wait))
+                await WaitForReplicasAsync(admin, output, common.Timeout(parsed), cancellation);
+        });
         var show = new Command(
             "show",
             "Show the settings that can be changed, and their values\n\nExample: tkv ctl config show"
         );
-        show.SetAction(
-            (parsed, cancellation) =>
-                common.WithAdmin(parsed, cancellation, async (admin, output) =>
-                    Print(output, await admin.Scheduling.GetSettingsAsync(0, cancellation))
-                )
+        common.WithAdmin(show, async (admin, _, output, cancellation) =>
+            Print(output, await admin.Scheduling.GetSettingsAsync(0, cancellation))
         );
         return new("config", "Show and change PD's settings\n\nExample: tkv ctl config show") { show, set };
     }
@@ -59,12 +56,10 @@ internal static class ConfigCommand
     {
         if (output.Json)
         {
-            output.JsonLine(json =>
+            output.JsonObject(json =>
             {
-                json.WriteStartObject();
                 foreach (var setting in settings)
                     json.WriteString(setting.Name, setting.Value);
-                json.WriteEndObject();
             });
             return;
         }

@@ -26,7 +26,7 @@ internal static class OperatorCommand
             Json(output, begun);
         else
             output.Message(
-                $"begun: {Goal(begun)}; 'tkv ctl operator list --region {Text(begun.RegionId)}' shows the progress"
+                $"begun: {Goal(begun)}; 'tkv ctl operator list --region {begun.RegionId}' shows the progress"
             );
     }
 
@@ -43,37 +43,32 @@ internal static class OperatorCommand
             region,
             ended,
         };
-        command.SetAction((parsed, cancellation) => common.WithAdmin(parsed, cancellation, async (admin, output) =>
-                {
-                    var id = parsed.GetValue(region);
-                    var found = await admin.Scheduling.ListOperatorsAsync(
-                        id,
-                        parsed.GetValue(ended) || id != 0,
-                        cancellation
-                    );
-                    if (output.Json)
-                    {
-                        foreach (var one in found)
-                            Json(output, one);
-                        return;
-                    }
+        return common.WithAdmin(command, async (admin, parsed, output, cancellation) =>
+        {
+            var id = parsed.GetValue(region);
+            var found = await admin.Scheduling.ListOperatorsAsync(id, parsed.GetValue(ended) || id != 0, cancellation);
+            if (output.Json)
+            {
+                foreach (var one in found)
+                    Json(output, one);
+                return;
+            }
 
-                    output.Table(
-                        ["region", "kind", "goal", "status", "running for", "detail"],
-                        found.Select(o =>
-                            new[]
-                            {
-                                Text(o.RegionId),
-                                o.Kind,
-                                Goal(o),
-                                EnumNames.Of(o.Status),
-                                Seconds(o.RunningMillis),
-                                o.Detail.Length > 0 ? o.Detail : o.Reason,
-                            }
-                        )
-                    );
-                }));
-        return command;
+            output.Table(
+                ["region", "kind", "goal", "status", "running for", "detail"],
+                found.Select(o =>
+                    new[]
+                    {
+                        $"{o.RegionId}",
+                        o.Kind,
+                        Goal(o),
+                        EnumNames.Of(o.Status),
+                        Seconds(o.RunningMillis),
+                        o.Detail.Length > 0 ? o.Detail : o.Reason,
+                    }
+                )
+            );
+        });
     }
 
     private static Command Cancel(CommonOptions common)
@@ -83,16 +78,12 @@ internal static class OperatorCommand
         {
             id,
         };
-        command.SetAction((parsed, cancellation) => common.WithAdmin(parsed, cancellation, async (admin, output) =>
-                {
-                    var cancelled = await admin.Scheduling.CancelOperatorAsync(
-                        parsed.GetRequiredValue(id),
-                        cancellation
-                    );
-                    if (output.Json)
-                        Json(output, cancelled);
-                }));
-        return command;
+        return common.WithAdmin(command, async (admin, parsed, output, cancellation) =>
+        {
+            var cancelled = await admin.Scheduling.CancelOperatorAsync(parsed.GetRequiredValue(id), cancellation);
+            if (output.Json)
+                Json(output, cancelled);
+        });
     }
 
     private static string Goal(Operator one)
@@ -101,23 +92,19 @@ internal static class OperatorCommand
         if (one.StoreIds.Count > 0)
             parts.Add($"on stores {string.Join(", ", one.StoreIds)}");
         if (one.LeaderStoreId != 0)
-            parts.Add($"led by store {Text(one.LeaderStoreId)}");
+            parts.Add($"led by store {one.LeaderStoreId}");
         if (one.MergeIntoRegionId != 0)
-            parts.Add($"merged into region {Text(one.MergeIntoRegionId)}");
-        return $"region {Text(one.RegionId)} {string.Join(", ", parts)}".TrimEnd();
+            parts.Add($"merged into region {one.MergeIntoRegionId}");
+        return $"region {one.RegionId} {string.Join(", ", parts)}".TrimEnd();
     }
 
     private static void Json(Output output, Operator one) =>
-        output.JsonLine(json =>
+        output.JsonObject(json =>
         {
-            json.WriteStartObject();
             json.WriteNumber("region", one.RegionId);
             json.WriteString("kind", one.Kind);
             json.WriteString("reason", one.Reason);
-            json.WriteStartArray("stores");
-            foreach (var id in one.StoreIds)
-                json.WriteNumberValue(id);
-            json.WriteEndArray();
+            json.WriteArray("stores", one.StoreIds, json.WriteNumberValue);
             if (one.LeaderStoreId != 0)
                 json.WriteNumber("leaderStore", one.LeaderStoreId);
             if (one.MergeIntoRegionId != 0)
@@ -128,11 +115,8 @@ internal static class OperatorCommand
                 json.WriteNumber("endedMs", one.EndedMillis);
             if (one.Detail.Length > 0)
                 json.WriteString("detail", one.Detail);
-            json.WriteEndObject();
         });
 
     private static string Seconds(ulong millis) =>
         string.Create(CultureInfo.InvariantCulture, $"{millis / 1000.0:0.0} s");
-
-    private static string Text(ulong number) => number.ToString(CultureInfo.InvariantCulture);
 }

@@ -30,34 +30,33 @@ internal sealed class PlacementCommand(CommonOptions common, KeyNotation keys)
             "Show the placement rules, and the stores that they allow\n\nThey are in the order in which they apply.\n\n"
                 + "Example: tkv ctl placement show"
         );
-        command.SetAction((parsed, cancellation) => common.WithAdmin(parsed, cancellation, async (admin, output) =>
-                {
-                    var rules = await admin.Rules.ListAsync(cancellation);
-                    if (output.Json)
-                    {
-                        foreach (var rule in rules)
-                            Json(output, rule, bytes => keys.Format(parsed, bytes));
-                        return;
-                    }
+        return common.WithAdmin(command, async (admin, parsed, output, cancellation) =>
+        {
+            var rules = await admin.Rules.ListAsync(cancellation);
+            if (output.Json)
+            {
+                foreach (var rule in rules)
+                    Json(output, rule, bytes => keys.Format(parsed, bytes));
+                return;
+            }
 
-                    output.Table(
-                        ["rule", "index", "keyspace", "start", "end", "replicas", "on stores with", "which are"],
-                        rules.Select(r =>
-                            new[]
-                            {
-                                r.Status.Rule.Name,
-                                Place(r.Status),
-                                RegionPrinter.Keyspace(r.Range),
-                                RegionPrinter.Boundary(r.Range.StartKey, "first", bytes => keys.Format(parsed, bytes)),
-                                RegionPrinter.Boundary(r.Range.EndKey, "last", bytes => keys.Format(parsed, bytes)),
-                                Replicas(r.Status),
-                                r.Status.Stores.Length == 0 ? "-" : r.Status.Stores,
-                                string.Join(", ", r.Status.StoreIds),
-                            }
-                        )
-                    );
-                }));
-        return command;
+            output.Table(
+                ["rule", "index", "keyspace", "start", "end", "replicas", "on stores with", "which are"],
+                rules.Select(r =>
+                    new[]
+                    {
+                        r.Status.Rule.Name,
+                        Place(r.Status),
+                        RegionPrinter.Keyspace(r.Range),
+                        RegionPrinter.Boundary(r.Range.StartKey, "first", bytes => keys.Format(parsed, bytes)),
+                        RegionPrinter.Boundary(r.Range.EndKey, "last", bytes => keys.Format(parsed, bytes)),
+                        Replicas(r.Status),
+                        r.Status.Stores.Length == 0 ? "-" : r.Status.Stores,
+                        string.Join(", ", r.Status.StoreIds),
+                    }
+                )
+            );
+        });
     }
 
     private Command Set()
@@ -145,41 +144,35 @@ internal sealed class PlacementCommand(CommonOptions common, KeyNotation keys)
         };
         foreach (var (option, _) in constraints)
             command.Add(option);
-        command.SetAction((parsed, cancellation) => common.WithAdmin(parsed, cancellation, async (admin, _) =>
-                {
-                    var rule = new PlacementRule(PlacementRule.Named(parsed.GetRequiredValue(id)))
-                    {
-                        RoleName = parsed.GetRequiredValue(role),
-                        Index = parsed.GetValue(index),
-                        Override = parsed.GetValue(overrides),
-                        LocationLabels =
-                        {
-                            (parsed.GetValue(locations) ?? parsed.GetValue(isolation))?.Split(',') ?? [],
-                        },
-                        IsolationLevel = parsed.GetValue(isolation) ?? "",
-                    };
-                    if (parsed.GetValue(start) is not null || parsed.GetValue(end) is not null || parsed.GetValue(txn))
-                    {
-                        (rule.StartKey, rule.EndKey) = admin.Boundaries.RegionRangeOf(
-                            KeyOf(start),
-                            KeyOf(end),
-                            parsed.GetValue(txn) ? KeyKind.Transactional : KeyKind.Raw
-                        );
-                    }
+        return common.WithAdmin(command, async (admin, parsed, _, cancellation) =>
+        {
+            var rule = new PlacementRule(PlacementRule.Named(parsed.GetRequiredValue(id)))
+            {
+                RoleName = parsed.GetRequiredValue(role),
+                Index = parsed.GetValue(index),
+                Override = parsed.GetValue(overrides),
+                LocationLabels = { (parsed.GetValue(locations) ?? parsed.GetValue(isolation))?.Split(',') ?? [] },
+                IsolationLevel = parsed.GetValue(isolation) ?? "",
+            };
+            if (parsed.GetValue(start) is not null || parsed.GetValue(end) is not null || parsed.GetValue(txn))
+            {
+                (rule.StartKey, rule.EndKey) = admin.Boundaries.RegionRangeOf(
+                    KeyOf(start),
+                    KeyOf(end),
+                    parsed.GetValue(txn) ? KeyKind.Transactional : KeyKind.Raw
+                );
+            }
 
-                    if (parsed.GetValue(count) is { } wanted)
-                        rule.Count = (uint)wanted;
-                    rule.Constraints.AddRange(
-                        constraints.SelectMany(c =>
-                            (parsed.GetValue(c.Option) ?? []).Select(text => Parse(text, c.Operator))
-                        )
-                    );
-                    await admin.Rules.ChangeAsync([new() { Rule = rule }], cancellation);
+            if (parsed.GetValue(count) is { } wanted)
+                rule.Count = (uint)wanted;
+            rule.Constraints.AddRange(
+                constraints.SelectMany(c => (parsed.GetValue(c.Option) ?? []).Select(text => Parse(text, c.Operator)))
+            );
+            await admin.Rules.ChangeAsync([new() { Rule = rule }], cancellation);
 
-                    ReadOnlyMemory<byte> KeyOf(Option<string?> option) =>
-                        parsed.GetValue(option) is { } text ? keys.Parse(parsed, option.Name, text) : default;
-                }));
-        return command;
+            ReadOnlyMemory<byte> KeyOf(Option<string?> option) =>
+                parsed.GetValue(option) is { } text ? keys.Parse(parsed, option.Name, text) : default;
+        });
     }
 
     private static Option<string[]> Constraint(string name, string description, string helpName)
@@ -214,13 +207,9 @@ internal sealed class PlacementCommand(CommonOptions common, KeyNotation keys)
         {
             id,
         };
-        command.SetAction(
-            (parsed, cancellation) =>
-                common.WithAdmin(parsed, cancellation, (admin, _) =>
-                    admin.Rules.RemoveAsync(parsed.GetRequiredValue(id), cancellation)
-                )
+        return common.WithAdmin(command, (admin, parsed, _, cancellation) =>
+            admin.Rules.RemoveAsync(parsed.GetRequiredValue(id), cancellation)
         );
-        return command;
     }
 
     private static string Place(PlacementRuleStatus status) =>
@@ -236,11 +225,10 @@ internal sealed class PlacementCommand(CommonOptions common, KeyNotation keys)
         + (status.Rule.IsolationLevel is { Length: > 0 } level ? $", one per {level}" : "");
 
     private static void Json(Output output, PlacementRuleInfo info, RegionPrinter.KeyFormat format) =>
-        output.JsonLine(json =>
+        output.JsonObject(json =>
         {
             var status = info.Status;
             var rule = info.Status.Rule;
-            json.WriteStartObject();
             json.WriteString("id", rule.Id);
             if (info.Range.Keyspace is { } keyspace)
             {
@@ -257,24 +245,12 @@ internal sealed class PlacementCommand(CommonOptions common, KeyNotation keys)
             json.WriteString("isolationLevel", rule.IsolationLevel);
             json.WriteString("role", rule.RoleName);
             json.WriteNumber("count", status.Replicas);
-            json.WriteStartArray("constraints");
-            foreach (var constraint in rule.Constraints)
+            json.WriteObjects("constraints", rule.Constraints, constraint =>
             {
-                json.WriteStartObject();
                 json.WriteString("key", constraint.Key);
                 json.WriteString("op", EnumNames.Of(constraint.Operator));
-                json.WriteStartArray("values");
-                foreach (var value in constraint.Values)
-                    json.WriteStringValue(value);
-                json.WriteEndArray();
-                json.WriteEndObject();
-            }
-
-            json.WriteEndArray();
-            json.WriteStartArray("stores");
-            foreach (var store in status.StoreIds)
-                json.WriteNumberValue(store);
-            json.WriteEndArray();
-            json.WriteEndObject();
+                json.WriteArray("values", constraint.Values, json.WriteStringValue);
+            });
+            json.WriteArray("stores", status.StoreIds, json.WriteNumberValue);
         });
 }

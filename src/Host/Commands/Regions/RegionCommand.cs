@@ -61,23 +61,22 @@ internal sealed class RegionCommand(CommonOptions common, KeyNotation keys)
             sort,
             limit,
         };
-        command.SetAction((parsed, cancellation) => WithAdmin(parsed, cancellation, async (admin, output) =>
+        return common.WithAdmin(command, async (admin, parsed, output, cancellation) =>
+        {
+            var (regions, hasMore) = await admin.Regions.ListAsync(
+                new RegionFilter
                 {
-                    var (regions, hasMore) = await admin.Regions.ListAsync(
-                        new RegionFilter
-                        {
-                            StoreId = parsed.GetValue(store),
-                            Problem = EnumNames.Parse<RegionProblem>(parsed.GetValue(problem)),
-                            Order = EnumNames.Parse<RegionOrder>($"by-{parsed.GetValue(sort)}"),
-                            Limit = parsed.GetValue(limit),
-                        },
-                        cancellation
-                    );
-                    Print(regions, parsed, output);
-                    if (hasMore)
-                        output.Message($"more regions match: --limit shows up to 10000 of them");
-                }));
-        return command;
+                    StoreId = parsed.GetValue(store),
+                    Problem = EnumNames.Parse<RegionProblem>(parsed.GetValue(problem)),
+                    Order = EnumNames.Parse<RegionOrder>($"by-{parsed.GetValue(sort)}"),
+                    Limit = parsed.GetValue(limit),
+                },
+                cancellation
+            );
+            Print(regions, parsed, output);
+            if (hasMore)
+                output.Message($"more regions match: --limit shows up to 10000 of them");
+        });
     }
 
     private Command Show()
@@ -90,15 +89,14 @@ internal sealed class RegionCommand(CommonOptions common, KeyNotation keys)
         {
             id,
         };
-        command.SetAction((parsed, cancellation) => WithAdmin(parsed, cancellation, async (admin, output) =>
-                {
-                    var region = await FindAsync(admin, parsed.GetRequiredValue(id), cancellation);
-                    if (output.Json)
-                        RegionPrinter.Json(output, region, bytes => keys.Format(parsed, bytes));
-                    else
-                        RegionPrinter.Details(output, region, bytes => keys.Format(parsed, bytes));
-                }));
-        return command;
+        return common.WithAdmin(command, async (admin, parsed, output, cancellation) =>
+        {
+            var region = await FindAsync(admin, parsed.GetRequiredValue(id), cancellation);
+            if (output.Json)
+                RegionPrinter.Json(output, region, bytes => keys.Format(parsed, bytes));
+            else
+                RegionPrinter.Details(output, region, bytes => keys.Format(parsed, bytes));
+        });
     }
 
     private Command Check()
@@ -111,20 +109,19 @@ internal sealed class RegionCommand(CommonOptions common, KeyNotation keys)
                 + "Replicas that differ (inconsistent-peer) wait for your choice: see 'tkv ctl region verify'.\n\n"
                 + "Example: tkv ctl region check"
         );
-        command.SetAction((parsed, cancellation) => common.WithTikv(parsed, cancellation, async (tikv, output) =>
-                {
-                    var checkedRegions = await tikv.Admin.Regions.CheckAsync(cancellation);
-                    // An empty region is not a fault: it costs a little, and a merge removes it.
-                    var faults = checkedRegions
-                        .Problems.Where(p => p.Problem != RegionProblem.EmptyRegion)
-                        .Sum(p => (long)p.Regions);
-                    if (output.Json)
-                        Json(output, checkedRegions);
-                    else
-                        Print(output, checkedRegions);
-                    return faults == 0 && checkedRegions.CoversAllKeys ? ExitCode.Done : ExitCode.Failed;
-                }));
-        return command;
+        return common.WithExitCode(command, async (tikv, _, output, cancellation) =>
+        {
+            var checkedRegions = await tikv.Admin.Regions.CheckAsync(cancellation);
+            // An empty region is not a fault: it costs a little, and a merge removes it.
+            var faults = checkedRegions
+                .Problems.Where(p => p.Problem != RegionProblem.EmptyRegion)
+                .Sum(p => (long)p.Regions);
+            if (output.Json)
+                Json(output, checkedRegions);
+            else
+                Print(output, checkedRegions);
+            return faults == 0 && checkedRegions.CoversAllKeys ? ExitCode.Done : ExitCode.Failed;
+        });
     }
 
     private static void Print(Output output, CheckRegionsResponse found)
@@ -134,7 +131,7 @@ internal sealed class RegionCommand(CommonOptions common, KeyNotation keys)
             output.Table(
                 ["problem", "regions", "examples"],
                 found.Problems.Select(p =>
-                    new[] { EnumNames.Of(p.Problem), Text(p.Regions), string.Join(", ", p.SampleRegionIds) }
+                    new[] { EnumNames.Of(p.Problem), $"{p.Regions}", string.Join(", ", p.SampleRegionIds) }
                 )
             );
         }
@@ -142,33 +139,21 @@ internal sealed class RegionCommand(CommonOptions common, KeyNotation keys)
         if (!found.CoversAllKeys)
             output.Line("some keys belong to no region that PD knows: it may have started a moment ago");
         output.Line(
-            found.Problems.Count == 0
-                ? $"{Text(found.Regions)} regions, no problems"
-                : $"{Text(found.Regions)} regions in total"
+            found.Problems.Count == 0 ? $"{found.Regions} regions, no problems" : $"{found.Regions} regions in total"
         );
     }
 
     private static void Json(Output output, CheckRegionsResponse found) =>
-        output.JsonLine(json =>
+        output.JsonObject(json =>
         {
-            json.WriteStartObject();
             json.WriteNumber("regions", found.Regions);
             json.WriteBoolean("coversAllKeys", found.CoversAllKeys);
-            json.WriteStartArray("problems");
-            foreach (var problem in found.Problems)
+            json.WriteObjects("problems", found.Problems, problem =>
             {
-                json.WriteStartObject();
                 json.WriteString("problem", EnumNames.Of(problem.Problem));
                 json.WriteNumber("regions", problem.Regions);
-                json.WriteStartArray("examples");
-                foreach (var id in problem.SampleRegionIds)
-                    json.WriteNumberValue(id);
-                json.WriteEndArray();
-                json.WriteEndObject();
-            }
-
-            json.WriteEndArray();
-            json.WriteEndObject();
+                json.WriteArray("examples", problem.SampleRegionIds, json.WriteNumberValue);
+            });
         });
 
     private Command Explain()
@@ -183,70 +168,54 @@ internal sealed class RegionCommand(CommonOptions common, KeyNotation keys)
         {
             id,
         };
-        command.SetAction((parsed, cancellation) => WithAdmin(parsed, cancellation, async (admin, output) =>
-                {
-                    await FindAsync(admin, parsed.GetRequiredValue(id), cancellation);
-                    var (region, findings) = await admin.Regions.ExplainAsync(
-                        parsed.GetRequiredValue(id),
-                        cancellation
-                    );
-                    if (output.Json)
-                    {
-                        Json(output, region, findings);
-                        return;
-                    }
+        return common.WithAdmin(command, async (admin, parsed, output, cancellation) =>
+        {
+            await FindAsync(admin, parsed.GetRequiredValue(id), cancellation);
+            var (region, findings) = await admin.Regions.ExplainAsync(parsed.GetRequiredValue(id), cancellation);
+            if (output.Json)
+            {
+                Json(output, region, findings);
+                return;
+            }
 
-                    RegionPrinter.Details(output, region, bytes => keys.Format(parsed, bytes));
-                    foreach (var finding in findings)
-                    {
-                        output.Line("");
-                        output.Line($"{finding.Kind}: {finding.Conclusion}");
-                        if (finding.Candidates.Count == 0)
-                            continue;
-                        output.Table(
-                            ["  store", "score", "blocker"],
-                            finding.Candidates.Select(c =>
-                                new[]
-                                {
-                                    $"  {Text(c.StoreId)}",
-                                    c.Score.ToString("0.##", CultureInfo.InvariantCulture),
-                                    c.Blocker.Length == 0 ? "-" : c.Blocker,
-                                }
-                            )
-                        );
-                    }
-                }));
-        return command;
+            RegionPrinter.Details(output, region, bytes => keys.Format(parsed, bytes));
+            foreach (var finding in findings)
+            {
+                output.Line("");
+                output.Line($"{finding.Kind}: {finding.Conclusion}");
+                if (finding.Candidates.Count == 0)
+                    continue;
+                output.Table(
+                    ["  store", "score", "blocker"],
+                    finding.Candidates.Select(c =>
+                        new[]
+                        {
+                            $"  {c.StoreId}",
+                            c.Score.ToString("0.##", CultureInfo.InvariantCulture),
+                            c.Blocker.Length == 0 ? "-" : c.Blocker,
+                        }
+                    )
+                );
+            }
+        });
     }
 
     private static void Json(Output output, Client.Admin.RegionInfo region, IEnumerable<RegionFinding> findings) =>
-        output.JsonLine(json =>
+        output.JsonObject(json =>
         {
-            json.WriteStartObject();
             json.WriteNumber("id", region.Region.Id);
-            json.WriteStartArray("findings");
-            foreach (var finding in findings)
+            json.WriteObjects("findings", findings, finding =>
             {
-                json.WriteStartObject();
                 json.WriteString("kind", finding.Kind);
                 json.WriteString("conclusion", finding.Conclusion);
-                json.WriteStartArray("candidates");
-                foreach (var candidate in finding.Candidates)
+                json.WriteObjects("candidates", finding.Candidates, candidate =>
                 {
-                    json.WriteStartObject();
                     json.WriteNumber("store", candidate.StoreId);
                     json.WriteNumber("score", candidate.Score);
                     if (candidate.Blocker.Length > 0)
                         json.WriteString("blocker", candidate.Blocker);
-                    json.WriteEndObject();
-                }
-
-                json.WriteEndArray();
-                json.WriteEndObject();
-            }
-
-            json.WriteEndArray();
-            json.WriteEndObject();
+                });
+            });
         });
 
     private Command Split()
@@ -267,23 +236,22 @@ internal sealed class RegionCommand(CommonOptions common, KeyNotation keys)
             starts,
             txn,
         };
-        command.SetAction((parsed, cancellation) => WithAdmin(parsed, cancellation, async (admin, output) =>
-                {
-                    var wanted = parsed
-                        .GetRequiredValue(starts)
-                        .Select(text => (TikvBytes)keys.Parse(parsed, "KEY", text))
-                        .ToList();
-                    Print(
-                        await admin.Regions.SplitAsync(
-                            wanted,
-                            parsed.GetValue(txn) ? KeyKind.Transactional : KeyKind.Raw,
-                            cancellation
-                        ),
-                        parsed,
-                        output
-                    );
-                }));
-        return command;
+        return common.WithAdmin(command, async (admin, parsed, output, cancellation) =>
+        {
+            var wanted = parsed
+                .GetRequiredValue(starts)
+                .Select(text => (TikvBytes)keys.Parse(parsed, "KEY", text))
+                .ToList();
+            Print(
+                await admin.Regions.SplitAsync(
+                    wanted,
+                    parsed.GetValue(txn) ? KeyKind.Transactional : KeyKind.Raw,
+                    cancellation
+                ),
+                parsed,
+                output
+            );
+        });
     }
 
     private Command Merge() =>
@@ -334,23 +302,22 @@ internal sealed class RegionCommand(CommonOptions common, KeyNotation keys)
     {
         var command = new Command(name, description);
         ids.ForEach(command.Add);
-        command.SetAction((parsed, cancellation) => WithAdmin(parsed, cancellation, async (admin, output) =>
-                {
-                    var started = await start(admin.Scheduling, [.. ids.Select(parsed.GetRequiredValue)], cancellation);
-                    OperatorCommand.PrintStarted(output, started);
-                }));
-        return command;
+        return common.WithAdmin(command, async (admin, parsed, output, cancellation) =>
+        {
+            var started = await start(admin.Scheduling, [.. ids.Select(parsed.GetRequiredValue)], cancellation);
+            OperatorCommand.PrintStarted(output, started);
+        });
     }
 
-    private static Argument<ulong> Id() => new("ID") { Description = "Id of the region, as 'list' shows it" };
+    public static Argument<ulong> Id() => new("ID") { Description = "Id of the region, as 'list' shows it" };
 
-    private static async Task<Client.Admin.RegionInfo> FindAsync(
+    public static async Task<Client.Admin.RegionInfo> FindAsync(
         AdminApi admin,
         ulong id,
         CancellationToken cancellation
     ) =>
         await admin.Regions.GetAsync(id, cancellation)
-        ?? throw new CommandException(ExitCode.NotFound, $"no such region: {Text(id)}");
+        ?? throw new CommandException(ExitCode.NotFound, $"no such region: {id}");
 
     private void Print(IEnumerable<Client.Admin.RegionInfo> regions, ParseResult parsed, Output output)
     {
@@ -360,9 +327,4 @@ internal sealed class RegionCommand(CommonOptions common, KeyNotation keys)
         else
             RegionPrinter.Table(output, regions, bytes => keys.Format(parsed, bytes));
     }
-
-    private Task<int> WithAdmin(ParseResult parsed, CancellationToken cancellation, Func<AdminApi, Output, Task> run) =>
-        common.WithAdmin(parsed, cancellation, run);
-
-    private static string Text(ulong number) => number.ToString(CultureInfo.InvariantCulture);
 }

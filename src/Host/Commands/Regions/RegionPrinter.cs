@@ -34,7 +34,7 @@ internal static class RegionPrinter
             regions.Select(r =>
                 new[]
                 {
-                    Text(r.Region.Id),
+                    $"{r.Region.Id}",
                     Keyspace(r),
                     Boundary(r.StartKey, "first", format),
                     Boundary(r.EndKey, "last", format),
@@ -55,7 +55,7 @@ internal static class RegionPrinter
             regions.Select(r =>
                 new[]
                 {
-                    r.Region.Id == 0 ? "-" : Text(r.Region.Id),
+                    r.Region.Id == 0 ? "-" : $"{r.Region.Id}",
                     Keyspace(r),
                     Boundary(r.StartKey, "first", format),
                     Boundary(r.EndKey, "last", format),
@@ -66,7 +66,7 @@ internal static class RegionPrinter
 
     public static void Details(Output output, RegionInfo region, KeyFormat format)
     {
-        output.Line($"region  {Text(region.Region.Id)}");
+        output.Line($"region  {region.Region.Id}");
         output.Line($"keys    {Keyspace(region)}");
         output.Line($"start   {Boundary(region.StartKey, "first", format)}");
         output.Line($"end     {Boundary(region.EndKey, "last", format)}");
@@ -77,7 +77,7 @@ internal static class RegionPrinter
             return;
         output.Line(
             $"size    {Sizes.Text(status.Statistics?.ApproximateSize ?? 0)}, "
-                + $"about {Text(status.Statistics?.ApproximateKeys ?? 0)} keys"
+                + $"about {status.Statistics?.ApproximateKeys ?? 0} keys"
         );
         output.Line($"load    {Rate(region, s => s.WriteRequests)} writes, {Rate(region, s => s.ReadRequests)} reads");
         output.Line($"state   {Problems(region)}");
@@ -102,27 +102,19 @@ internal static class RegionPrinter
         json.WriteNumber("version", region.Region.RegionEpoch.Version);
         if (region.Leader is { } leader)
             json.WriteNumber("leaderStore", leader.StoreId);
-        json.WriteStartArray("peers");
-        foreach (var peer in region.Region.Peers)
+        json.WriteObjects("peers", region.Region.Peers, peer =>
         {
-            json.WriteStartObject();
             json.WriteNumber("id", peer.Id);
             json.WriteNumber("store", peer.StoreId);
             json.WriteString("role", peer.Role.ToString());
-            json.WriteEndObject();
-        }
-
-        json.WriteEndArray();
+        });
         if (region.Status is { } status)
         {
             json.WriteNumber("size", status.Statistics?.ApproximateSize ?? 0);
             json.WriteNumber("keyCount", status.Statistics?.ApproximateKeys ?? 0);
             json.WriteNumber("writesPerSecond", PerSecond(region, s => s.WriteRequests));
             json.WriteNumber("readsPerSecond", PerSecond(region, s => s.ReadRequests));
-            json.WriteStartArray("problems");
-            foreach (var problem in status.Problems)
-                json.WriteStringValue(EnumNames.Of(problem));
-            json.WriteEndArray();
+            json.WriteArray("problems", status.Problems, problem => json.WriteStringValue(EnumNames.Of(problem)));
         }
 
         json.WriteEndObject();
@@ -143,17 +135,14 @@ internal static class RegionPrinter
     public static string Boundary(byte[] key, string unbounded, KeyFormat format) =>
         key.Length == 0 ? $"({unbounded})" : format(key);
 
-    private static string Epoch(Region region) =>
-        $"{Text(region.RegionEpoch.ConfVer)}, {Text(region.RegionEpoch.Version)}";
+    private static string Epoch(Region region) => $"{region.RegionEpoch.ConfVer}, {region.RegionEpoch.Version}";
 
     private static string Leader(RegionInfo region) =>
-        region.Leader is { } leader ? $"store {Text(leader.StoreId)}" : "unknown";
+        region.Leader is { } leader ? $"store {leader.StoreId}" : "unknown";
 
     private static string Peers(Region region) =>
         string.Join(
             "  ",
-            region.Peers.Select(p => $"{Text(p.StoreId)}/{Text(p.Id)}" + (p.Role == PeerRole.Voter ? "" : $" {p.Role}"))
+            region.Peers.Select(p => $"{p.StoreId}/{p.Id}" + (p.Role == PeerRole.Voter ? "" : $" {p.Role}"))
         );
-
-    private static string Text(ulong number) => number.ToString(CultureInfo.InvariantCulture);
 }

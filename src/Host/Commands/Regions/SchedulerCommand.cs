@@ -41,34 +41,33 @@ internal static class SchedulerCommand
             "list",
             "List the schedulers and what they last found\n\nExample: tkv ctl scheduler list"
         );
-        command.SetAction((parsed, cancellation) => common.WithAdmin(parsed, cancellation, async (admin, output) =>
-                {
-                    var found = await admin.Scheduling.ListSchedulersAsync(cancellation);
-                    if (output.Json)
+        return common.WithAdmin(command, async (admin, parsed, output, cancellation) =>
+        {
+            var found = await admin.Scheduling.ListSchedulersAsync(cancellation);
+            if (output.Json)
+            {
+                foreach (var status in found.Schedulers)
+                    Json(output, status, Format);
+                return;
+            }
+
+            output.Table(
+                ["scheduler", "state", "operators", "last finding"],
+                found.Schedulers.Select(s =>
+                    new[]
                     {
-                        foreach (var status in found.Schedulers)
-                            Json(output, status, Format);
-                        return;
+                        Describe(s.Scheduler, Format),
+                        s.PausedMillis == 0 ? "running" : $"paused for {Seconds(s.PausedMillis)}",
+                        s.RunningOperators.ToString(CultureInfo.InvariantCulture),
+                        s.Finding.Length == 0 ? "-" : s.Finding,
                     }
+                )
+            );
+            var added = found.Schedulers.Where(s => s.Scheduler.StoreId == 0).Select(s => s.Scheduler.Name);
+            output.Message($"can be added: {string.Join(", ", found.Names.Except(added))}");
 
-                    output.Table(
-                        ["scheduler", "state", "operators", "last finding"],
-                        found.Schedulers.Select(s =>
-                            new[]
-                            {
-                                Describe(s.Scheduler, Format),
-                                s.PausedMillis == 0 ? "running" : $"paused for {Seconds(s.PausedMillis)}",
-                                s.RunningOperators.ToString(CultureInfo.InvariantCulture),
-                                s.Finding.Length == 0 ? "-" : s.Finding,
-                            }
-                        )
-                    );
-                    var added = found.Schedulers.Where(s => s.Scheduler.StoreId == 0).Select(s => s.Scheduler.Name);
-                    output.Message($"can be added: {string.Join(", ", found.Names.Except(added))}");
-
-                    string Format(ByteString regionKey) => keys.Format(parsed, admin.Boundaries.KeyOf(regionKey));
-                }));
-        return command;
+            string Format(ByteString regionKey) => keys.Format(parsed, admin.Boundaries.KeyOf(regionKey));
+        });
     }
 
     private static Command Change(
@@ -110,28 +109,27 @@ internal static class SchedulerCommand
         command.Add(store);
         command.Add(start);
         command.Add(end);
-        command.SetAction((parsed, cancellation) => common.WithAdmin(parsed, cancellation, async (admin, _) =>
-                {
-                    var scheduler = new Scheduler
-                    {
-                        Name = parsed.GetRequiredValue(name),
-                        StoreId = parsed.GetValue(store),
-                        StartKey = KeyOf(start),
-                        EndKey = KeyOf(end),
-                    };
-                    await admin.Scheduling.ChangeSchedulerAsync(
-                        scheduler,
-                        change,
-                        pause is null ? default : TimeSpan.FromSeconds(parsed.GetValue(pause)),
-                        cancellation
-                    );
+        return common.WithAdmin(command, async (admin, parsed, _, cancellation) =>
+        {
+            var scheduler = new Scheduler
+            {
+                Name = parsed.GetRequiredValue(name),
+                StoreId = parsed.GetValue(store),
+                StartKey = KeyOf(start),
+                EndKey = KeyOf(end),
+            };
+            await admin.Scheduling.ChangeSchedulerAsync(
+                scheduler,
+                change,
+                pause is null ? default : TimeSpan.FromSeconds(parsed.GetValue(pause)),
+                cancellation
+            );
 
-                    ByteString KeyOf(Option<string?> option) =>
-                        parsed.GetValue(option) is { } text
-                            ? admin.Boundaries.RegionKeyOf(keys.Parse(parsed, option.Name, text))
-                            : ByteString.Empty;
-                }));
-        return command;
+            ByteString KeyOf(Option<string?> option) =>
+                parsed.GetValue(option) is { } text
+                    ? admin.Boundaries.RegionKeyOf(keys.Parse(parsed, option.Name, text))
+                    : ByteString.Empty;
+        });
     }
 
     private static string Describe(Scheduler scheduler, Func<ByteString, string> format) =>
@@ -141,9 +139,8 @@ internal static class SchedulerCommand
         + (scheduler.EndKey.IsEmpty ? "" : $" to {format(scheduler.EndKey)}");
 
     private static void Json(Output output, SchedulerStatus status, Func<ByteString, string> format) =>
-        output.JsonLine(json =>
+        output.JsonObject(json =>
         {
-            json.WriteStartObject();
             json.WriteString("name", status.Scheduler.Name);
             if (status.Scheduler.StoreId != 0)
                 json.WriteNumber("store", status.Scheduler.StoreId);
@@ -156,7 +153,6 @@ internal static class SchedulerCommand
             json.WriteNumber("pausedMs", status.PausedMillis);
             json.WriteNumber("operators", status.RunningOperators);
             json.WriteString("finding", status.Finding);
-            json.WriteEndObject();
         });
 
     private static string Seconds(ulong millis) =>

@@ -35,48 +35,41 @@ internal static class VerifyCommands
         {
             ids,
         };
-        command.SetAction((parsed, cancellation) => common.WithTikv(parsed, cancellation, async (tikv, output) =>
-                {
-                    var named = parsed.GetValue(ids) ?? [];
-                    foreach (var id in named)
-                        await FindAsync(tikv.Admin, id, cancellation);
-                    var all =
-                        named.Length > 0
-                            ? null
-                            : (await tikv.Admin.Regions.ListAsync(cancellation)).Select(r => r.Region).ToList();
-                    var regions = all is null ? named : [.. all.Select(r => r.Id)];
-                    var verdicts = await VerifyAsync(
-                        tikv.Admin,
-                        regions,
-                        showsEqual: named.Length > 0,
-                        output,
-                        cancellation
-                    );
-                    if (!output.Json)
-                        output.Line(Summary(verdicts));
-                    if (verdicts.Contains(Verdict.Different))
-                    {
-                        output.Alert(
-                            "The replica that differs may be the only right one. "
-                                + "Choose which ones go: tkv ctl region replace-replica ID STORE "
-                                + "(docs/operating/recovery.md)"
-                        );
-                    }
+        return common.WithExitCode(command, async (tikv, parsed, output, cancellation) =>
+        {
+            var named = parsed.GetValue(ids) ?? [];
+            foreach (var id in named)
+                await RegionCommand.FindAsync(tikv.Admin, id, cancellation);
+            var all =
+                named.Length > 0
+                    ? null
+                    : (await tikv.Admin.Regions.ListAsync(cancellation)).Select(r => r.Region).ToList();
+            var regions = all is null ? named : [.. all.Select(r => r.Id)];
+            var verdicts = await VerifyAsync(tikv.Admin, regions, showsEqual: named.Length > 0, output, cancellation);
+            if (!output.Json)
+                output.Line(Summary(verdicts));
+            if (verdicts.Contains(Verdict.Different))
+            {
+                output.Alert(
+                    "The replica that differs may be the only right one. "
+                        + "Choose which ones go: tkv ctl region replace-replica ID STORE "
+                        + "(docs/operating/recovery.md)"
+                );
+            }
 
-                    if (all is not null && !CoverAllKeys(all))
-                    {
-                        output.Alert("Some keys were not verified, because no leader has reported their regions to PD");
-                        return ExitCode.Failed;
-                    }
+            if (all is not null && !CoverAllKeys(all))
+            {
+                output.Alert("Some keys were not verified, because no leader has reported their regions to PD");
+                return ExitCode.Failed;
+            }
 
-                    return verdicts.TrueForAll(v => v == Verdict.Equal) ? ExitCode.Done : ExitCode.Failed;
-                }));
-        return command;
+            return verdicts.TrueForAll(v => v == Verdict.Equal) ? ExitCode.Done : ExitCode.Failed;
+        });
     }
 
     public static Command ReplaceReplica(CommonOptions common)
     {
-        var id = new Argument<ulong>("ID") { Description = "Id of the region, as 'list' shows it" };
+        var id = RegionCommand.Id();
         var stores = new Argument<ulong[]>("STORE")
         {
             Description = "Ids of the stores whose replicas are deleted",
@@ -94,16 +87,13 @@ internal static class VerifyCommands
             id,
             stores,
         };
-        command.SetAction((parsed, cancellation) => common.WithAdmin(parsed, cancellation, async (admin, output) =>
-                {
-                    var regionId = parsed.GetRequiredValue(id);
-                    await FindAsync(admin, regionId, cancellation);
-                    await admin.Regions.ReplaceReplicasAsync(regionId, parsed.GetRequiredValue(stores), cancellation);
-                    output.Message(
-                        $"PD replaces the replicas; 'tkv ctl region why {Text(regionId)}' shows the progress"
-                    );
-                }));
-        return command;
+        return common.WithAdmin(command, async (admin, parsed, output, cancellation) =>
+        {
+            var regionId = parsed.GetRequiredValue(id);
+            await RegionCommand.FindAsync(admin, regionId, cancellation);
+            await admin.Regions.ReplaceReplicasAsync(regionId, parsed.GetRequiredValue(stores), cancellation);
+            output.Message($"PD replaces the replicas; 'tkv ctl region why {regionId}' shows the progress");
+        });
     }
 
     /// <param name="regions">In key order.</param>
@@ -113,10 +103,6 @@ internal static class VerifyCommands
             .Select(r => r.StartKey)
             .Append(ByteString.Empty)
             .SequenceEqual(regions.Select(r => r.EndKey).Prepend(ByteString.Empty));
-
-    private static async Task FindAsync(AdminApi admin, ulong id, CancellationToken cancellation) =>
-        _ = await admin.Regions.GetAsync(id, cancellation)
-            ?? throw new CommandException(ExitCode.NotFound, $"no such region: {Text(id)}");
 
     private static async Task<List<Verdict>> VerifyAsync(
         AdminApi admin,
@@ -133,7 +119,7 @@ internal static class VerifyCommands
             var result = await VerifyIfExistsAsync(admin, id, cancellation);
             verdicts.Add(result?.Verdict ?? Verdict.Incomplete);
             if (result is null)
-                output.Message($"region {Text(id)} has merged into another one meanwhile");
+                output.Message($"region {id} has merged into another one meanwhile");
             else if (output.Json)
                 Json(output, result);
             else if (showsEqual || result.Verdict != Verdict.Equal)
@@ -168,16 +154,16 @@ internal static class VerifyCommands
 
     private static void Print(Output output, RegionVerification result)
     {
-        output.Line($"region {Text(result.Region.Id)}: {EnumNames.Of(result.Verdict)}");
+        output.Line($"region {result.Region.Id}: {EnumNames.Of(result.Verdict)}");
         output.Table(
             ["  store", "peer", "hash", "rows", "bytes", "problem"],
             result.Replicas.Select(r =>
                 (string[])
                     [
-                        $"  {Text(r.Peer.StoreId)}",
-                        Text(r.Peer.Id),
+                        $"  {r.Peer.StoreId}",
+                        $"{r.Peer.Id}",
                         .. r.Problem.Length == 0
-                            ? new[] { Hex(r.Hash), Text(r.Rows), Text(r.Size), "-" }
+                            ? new[] { Hex(r.Hash), $"{r.Rows}", $"{r.Size}", "-" }
                             : ["-", "-", "-", r.Problem],
                     ]
             )
@@ -185,16 +171,13 @@ internal static class VerifyCommands
     }
 
     private static void Json(Output output, RegionVerification result) =>
-        output.JsonLine(json =>
+        output.JsonObject(json =>
         {
-            json.WriteStartObject();
             json.WriteNumber("id", result.Region.Id);
             json.WriteString("verdict", EnumNames.Of(result.Verdict));
             json.WriteNumber("index", result.Index);
-            json.WriteStartArray("replicas");
-            foreach (var replica in result.Replicas)
+            json.WriteObjects("replicas", result.Replicas, replica =>
             {
-                json.WriteStartObject();
                 json.WriteNumber("store", replica.Peer.StoreId);
                 json.WriteNumber("peer", replica.Peer.Id);
                 if (replica.Problem.Length > 0)
@@ -207,15 +190,8 @@ internal static class VerifyCommands
                     json.WriteNumber("rows", replica.Rows);
                     json.WriteNumber("size", replica.Size);
                 }
-
-                json.WriteEndObject();
-            }
-
-            json.WriteEndArray();
-            json.WriteEndObject();
+            });
         });
 
     private static string Hex(ulong hash) => hash.ToString("x16", CultureInfo.InvariantCulture);
-
-    private static string Text(ulong number) => number.ToString(CultureInfo.InvariantCulture);
 }

@@ -168,11 +168,7 @@ internal static class PlaygroundCommand
                         ExitCode.BadUsage,
                         "--sites cannot be used with TLS, which hides the sender's site"
                     );
-                var output = new Output(
-                    parsed.InvocationConfiguration.Output,
-                    parsed.InvocationConfiguration.Error,
-                    json: false
-                );
+                var output = CommonOptions.TextOutput(parsed);
                 await using var cluster = new PlaygroundCluster(options, output);
                 await cluster.RunAsync(Console.In, cancellation);
                 return ExitCode.Done;
@@ -272,11 +268,7 @@ internal static class PlaygroundCommand
                     ConfigFile = parsed.GetValue(config)?.FullName,
                     Settings = parsed.GetValue(set) ?? [],
                 };
-                var output = new Output(
-                    parsed.InvocationConfiguration.Output,
-                    parsed.InvocationConfiguration.Error,
-                    json: false
-                );
+                var output = CommonOptions.TextOutput(parsed);
                 await new NodeRunner(parsed.GetRequiredValue(number), root, options, output).RunAsync(
                     Console.In,
                     cancellation
@@ -310,11 +302,11 @@ internal static class PlaygroundCommand
             Description = "Do not open the client ports (PD from 2379, stores from 20160, status of stores from 20180)",
         };
 
-    private static Option<int> PortOffset()
+    public static Option<int> PortOffset(string ports = "every port")
     {
         var option = new Option<int>("--port-offset")
         {
-            Description = "Number to add to every port (default: 0)",
+            Description = $"Number to add to {ports} (default: 0)",
             HelpName = "N",
         };
         option.Validators.Add(result =>

@@ -89,16 +89,7 @@ internal static class ServerCommand
             if (result.Given<int>() is < 1 or > 65_535)
                 result.AddError("--port must be from 1 to 65535");
         });
-        var portOffset = new Option<int>("--port-offset")
-        {
-            Description = "Number to add to every port of this node (default: 0)",
-            HelpName = "N",
-        };
-        portOffset.Validators.Add(result =>
-        {
-            if (result.Given<int>() is < 0 or > 60_000)
-                result.AddError("--port-offset must be from 0 to 60000");
-        });
+        var portOffset = PlaygroundCommand.PortOffset("every port of this node");
         var join = new Option<string[]>("--join", "--seed")
         {
             Description =
@@ -178,11 +169,7 @@ internal static class ServerCommand
                         ? [.. nodes.SelectMany(Split)]
                         : Split(Utf8InputValidator.Variable("TKV_JOIN") ?? Utf8InputValidator.Variable("TKV_SEED")),
                 };
-                var output = new Output(
-                    parsed.InvocationConfiguration.Output,
-                    parsed.InvocationConfiguration.Error,
-                    json: false
-                );
+                var output = CommonOptions.TextOutput(parsed);
                 await new ServerRun(options, output).RunAsync(cancellation);
                 return ExitCode.Done;
             }

@@ -20,7 +20,7 @@ internal sealed class AccessCommand(CommonOptions common)
         {
             WithAction(
                 new Command("list", "List the grants of all users\n\nExample: tkv ctl user list"),
-                async (_, tikv, output, cancellation) =>
+                async (tikv, _, output, cancellation) =>
                     PrintGrants(output, await tikv.Admin.Access.GetAsync(cancellation))
             ),
             GrantCommand("grant", "Give a user a grant", (access, grant, cancellation) =>
@@ -31,7 +31,7 @@ internal sealed class AccessCommand(CommonOptions common)
             ),
             WithAction(
                 new Command("remove", "Revoke all grants of a user\n\nExample: tkv ctl user remove shop-app") { _user },
-                async (parsed, tikv, output, cancellation) =>
+                async (tikv, parsed, output, cancellation) =>
                 {
                     Warn(output, await tikv.Admin.Access.RemoveUserAsync(parsed.GetRequiredValue(_user), cancellation));
                     output.Message($"user {parsed.GetValue(_user)} has no grants any more");
@@ -44,7 +44,7 @@ internal sealed class AccessCommand(CommonOptions common)
         {
             WithAction(
                 new Command("show", "Show whether access control is on\n\nExample: tkv ctl access show"),
-                async (_, tikv, output, cancellation) =>
+                async (tikv, _, output, cancellation) =>
                     PrintState(output, (await tikv.Admin.Access.GetAsync(cancellation)).IsEnabled)
             ),
             SwitchCommand(
@@ -86,7 +86,7 @@ internal sealed class AccessCommand(CommonOptions common)
             requests,
             size,
         };
-        return WithAction(command, async (parsed, tikv, output, cancellation) =>
+        return WithAction(command, async (tikv, parsed, output, cancellation) =>
         {
             var keyspace = parsed.GetValue(name);
             var rate = ReadRate(parsed.GetValue(requests));
@@ -133,7 +133,7 @@ internal sealed class AccessCommand(CommonOptions common)
             privilege,
             keyspace,
         };
-        return WithAction(command, async (parsed, tikv, output, cancellation) =>
+        return WithAction(command, async (tikv, parsed, output, cancellation) =>
         {
             var grant = new UserGrant(
                 parsed.GetRequiredValue(_user),
@@ -156,14 +156,14 @@ internal sealed class AccessCommand(CommonOptions common)
     private Command SwitchCommand(string verb, string description, bool isEnabled) =>
         WithAction(
             new Command(verb, $"{description}\n\nExample: tkv ctl access {verb}"),
-            async (_, tikv, output, cancellation) =>
+            async (tikv, _, output, cancellation) =>
             {
                 Warn(output, await tikv.Admin.Access.SetEnabledAsync(isEnabled, cancellation));
                 PrintState(output, isEnabled);
             }
         );
 
-    private Command WithAction(Command command, Func<ParseResult, TikvClient, Output, CancellationToken, Task> run)
+    private Command WithAction(Command command, ClientAction<TikvClient> run)
     {
         // The parser mistakes an unknown option for the next argument, which would then name a user or a keyspace.
         command.Validators.Add(result =>
@@ -174,12 +174,7 @@ internal sealed class AccessCommand(CommonOptions common)
             )
                 result.AddError($"unknown option {unknown.Value}");
         });
-        command.SetAction((parsed, cancellation) => common.WithTikv(parsed, cancellation, async (tikv, output) =>
-                {
-                    await run(parsed, tikv, output, cancellation);
-                    return ExitCode.Done;
-                }));
-        return command;
+        return common.WithClient(command, run);
     }
 
     private static int? ReadRate(string? text) =>
@@ -225,12 +220,7 @@ internal sealed class AccessCommand(CommonOptions common)
             return;
         }
 
-        output.JsonLine(json =>
-        {
-            json.WriteStartObject();
-            json.WriteBoolean("enabled", isEnabled);
-            json.WriteEndObject();
-        });
+        output.JsonObject(json => json.WriteBoolean("enabled", isEnabled));
     }
 
     private static void PrintGrants(Output output, AccessInfo access, string subject = "there are")
@@ -244,13 +234,11 @@ internal sealed class AccessCommand(CommonOptions common)
             );
         foreach (var grant in output.Json ? access.Grants : [])
         {
-            output.JsonLine(json =>
+            output.JsonObject(json =>
             {
-                json.WriteStartObject();
                 json.WriteString("user", grant.User);
                 json.WriteString("grant", NameOf(grant.Privilege));
                 json.WriteString("keyspace", grant.Keyspace);
-                json.WriteEndObject();
             });
         }
 
@@ -278,16 +266,14 @@ internal sealed class AccessCommand(CommonOptions common)
         }
 
         limits.ForEach(limit =>
-            output.JsonLine(json =>
+            output.JsonObject(json =>
             {
-                json.WriteStartObject();
                 json.WriteString("keyspace", limit.Keyspace);
                 if (limit.RequestsPerSecond is { } rate)
                     json.WriteNumber("requestsPerSecond", rate);
                 if (limit.MaxBytes is { } max)
                     json.WriteNumber("maxBytes", max);
                 json.WriteNumber("bytes", limit.Bytes);
-                json.WriteEndObject();
             })
         );
     }

@@ -54,29 +54,17 @@ internal static class KeyspaceCommand
         {
             name,
         };
-        command.SetAction(
-            (parsed, cancellation) =>
-                common.WithAdmin(parsed, cancellation, async (admin, output) =>
-                    Print(
-                        output,
-                        admin,
-                        [await admin.Keyspaces.CreateAsync(parsed.GetRequiredValue(name), cancellation)]
-                    )
-                )
+        return common.WithAdmin(command, async (admin, parsed, output, cancellation) =>
+            Print(output, admin, [await admin.Keyspaces.CreateAsync(parsed.GetRequiredValue(name), cancellation)])
         );
-        return command;
     }
 
     private static Command List(CommonOptions common)
     {
         var command = new Command("list", "List the keyspaces by id\n\nExample: tkv ctl keyspace list");
-        command.SetAction(
-            (parsed, cancellation) =>
-                common.WithAdmin(parsed, cancellation, async (admin, output) =>
-                    Print(output, admin, await admin.Keyspaces.ListAsync(cancellation))
-                )
+        return common.WithAdmin(command, async (admin, _, output, cancellation) =>
+            Print(output, admin, await admin.Keyspaces.ListAsync(cancellation))
         );
-        return command;
     }
 
     private static Command KeyspaceSubcommand(
@@ -88,14 +76,13 @@ internal static class KeyspaceCommand
     {
         var name = new Argument<string>("NAME") { Description = "Name of the keyspace" };
         var command = new Command(verb, $"{description}\n\nExample: tkv ctl keyspace {verb} shop") { name };
-        command.SetAction((parsed, cancellation) => common.WithAdmin(parsed, cancellation, async (admin, output) =>
-                {
-                    var wanted = parsed.GetRequiredValue(name);
-                    var found = await admin.Keyspaces.GetAsync(wanted, cancellation)
-                        ?? throw new CommandException(ExitCode.NotFound, $"no such keyspace: {wanted}");
-                    Print(output, admin, [await run(admin, found, cancellation)]);
-                }));
-        return command;
+        return common.WithAdmin(command, async (admin, parsed, output, cancellation) =>
+        {
+            var wanted = parsed.GetRequiredValue(name);
+            var found = await admin.Keyspaces.GetAsync(wanted, cancellation)
+                ?? throw new CommandException(ExitCode.NotFound, $"no such keyspace: {wanted}");
+            Print(output, admin, [await run(admin, found, cancellation)]);
+        });
     }
 
     private static void Print(Output output, AdminApi admin, IReadOnlyCollection<KeyspaceInfo> keyspaces)
@@ -121,19 +108,14 @@ internal static class KeyspaceCommand
 
         foreach (var keyspace in keyspaces)
         {
-            output.JsonLine(json =>
+            output.JsonObject(json =>
             {
-                json.WriteStartObject();
                 json.WriteNumber("id", keyspace.Id);
                 json.WriteString("name", keyspace.Name);
-                json.WriteStartArray("keys");
-                foreach (var kind in keys)
-                    json.WriteStringValue(kind);
-                json.WriteEndArray();
+                json.WriteArray("keys", keys, json.WriteStringValue);
                 json.WriteString("state", State(keyspace));
                 if (Created(keyspace) is { } created)
                     json.WriteString("created", created);
-                json.WriteEndObject();
             });
         }
     }

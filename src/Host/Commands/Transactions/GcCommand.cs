@@ -22,23 +22,15 @@ internal static class GcCommand
                 + "deleted.\n\n"
                 + "Example: tkv ctl gc"
         );
-        command.SetAction(
-            async (parsed, cancellation) =>
-            {
-                await using var tikv = await common.ConnectAsync(parsed, cancellation);
-                var admin = tikv.Admin;
-                var output = common.Output(parsed);
-                var state = await admin.Gc.GetStateAsync(cancellation);
-                var clock = await tikv.GetClockAsync(cancellation);
-                if (output.Json)
-                    Json(output, state, clock);
-                else
-                    Print(output, state, clock);
-                output.Flush();
-                return ExitCode.Done;
-            }
-        );
-        return command;
+        return common.WithClient(command, async (tikv, _, output, cancellation) =>
+        {
+            var state = await tikv.Admin.Gc.GetStateAsync(cancellation);
+            var clock = await tikv.GetClockAsync(cancellation);
+            if (output.Json)
+                Json(output, state, clock);
+            else
+                Print(output, state, clock);
+        });
     }
 
     private static void Print(Output output, GcStatus state, ClusterClock clock)
@@ -67,9 +59,8 @@ internal static class GcCommand
     }
 
     private static void Json(Output output, GcStatus state, ClusterClock clock) =>
-        output.JsonLine(json =>
+        output.JsonObject(json =>
         {
-            json.WriteStartObject();
             Point(json, "gcSafePoint", "gcTime", state.GcSafePoint, clock);
             Point(json, "txnSafePoint", "txnTime", state.TxnSafePoint, clock);
             if (state.LifeTime is { } lifeTime)
@@ -80,19 +71,13 @@ internal static class GcCommand
 
             if (state.Problem.Length > 0)
                 json.WriteString("problem", state.Problem);
-            json.WriteStartArray("barriers");
-            foreach (var barrier in state.Barriers)
+            json.WriteObjects("barriers", state.Barriers, barrier =>
             {
-                json.WriteStartObject();
                 json.WriteString("id", barrier.BarrierId);
                 Point(json, "timestamp", "time", barrier.BarrierTs, clock);
                 if (barrier.TtlSeconds != long.MaxValue)
                     json.WriteNumber("ttlSeconds", barrier.TtlSeconds);
-                json.WriteEndObject();
-            }
-
-            json.WriteEndArray();
-            json.WriteEndObject();
+            });
         });
 
     private static void Point(Utf8JsonWriter json, string name, string timeName, ulong timestamp, ClusterClock clock)

@@ -35,26 +35,18 @@ internal static class LockCommand
         {
             limit,
         };
-        command.SetAction(
-            async (parsed, cancellation) =>
-            {
-                await using var tikv = await common.ConnectAsync(parsed, cancellation);
-                var admin = tikv.Admin;
-                var output = common.Output(parsed);
-                var locks = await admin.Mvcc.ListOldestLocksAsync(parsed.GetValue(limit), cancellation);
-                var now = TimestampLayout.Physical((long)await admin.GetTimestampAsync(cancellation));
-                if (output.Json)
-                    foreach (var held in locks)
-                        Json(output, held, AgeOf(held, now), bytes => keys.Format(parsed, bytes));
-                else if (locks.Count == 0)
-                    output.Line("no locks");
-                else
-                    Print(output, locks, now, bytes => keys.Format(parsed, bytes));
-                output.Flush();
-                return ExitCode.Done;
-            }
-        );
-        return command;
+        return common.WithAdmin(command, async (admin, parsed, output, cancellation) =>
+        {
+            var locks = await admin.Mvcc.ListOldestLocksAsync(parsed.GetValue(limit), cancellation);
+            var now = TimestampLayout.Physical((long)await admin.GetTimestampAsync(cancellation));
+            if (output.Json)
+                foreach (var held in locks)
+                    Json(output, held, AgeOf(held, now), bytes => keys.Format(parsed, bytes));
+            else if (locks.Count == 0)
+                output.Line("no locks");
+            else
+                Print(output, locks, now, bytes => keys.Format(parsed, bytes));
+        });
     }
 
     private static TimeSpan AgeOf(HeldLock held, long now) =>
@@ -79,16 +71,14 @@ internal static class LockCommand
         );
 
     private static void Json(Output output, HeldLock held, TimeSpan age, Func<byte[], string> format) =>
-        output.JsonLine(json =>
+        output.JsonObject(json =>
         {
-            json.WriteStartObject();
             json.WriteString("key", format(held.Key));
             json.WriteString("kind", NameOf(held.Kind));
             json.WriteNumber("transaction", held.Transaction);
             json.WriteNumber("ageMs", (long)age.TotalMilliseconds);
             json.WriteNumber("ttlMs", (long)held.Ttl.TotalMilliseconds);
             json.WriteString("primary", format(held.Primary));
-            json.WriteEndObject();
         });
 
     private static string NameOf(Op kind) =>

@@ -24,17 +24,17 @@ internal static class MvccCommand
         {
             key,
         };
-        get.SetAction((parsed, cancellation) => common.WithAdmin(parsed, cancellation, async (admin, output) =>
-                {
-                    var wanted = keys.Parse(parsed, "KEY", parsed.GetRequiredValue(key));
-                    var info = await admin.Mvcc.GetAsync(wanted, cancellation);
-                    if (info is { Lock: null, Writes.Count: 0, Values.Count: 0 })
-                        throw new CommandException(
-                            ExitCode.NotFound,
-                            $"no lock and no versions of key {keys.Format(parsed, wanted)}"
-                        );
-                    Print(output, wanted, info, bytes => keys.Format(parsed, bytes));
-                }));
+        common.WithAdmin(get, async (admin, parsed, output, cancellation) =>
+        {
+            var wanted = keys.Parse(parsed, "KEY", parsed.GetRequiredValue(key));
+            var info = await admin.Mvcc.GetAsync(wanted, cancellation);
+            if (info is { Lock: null, Writes.Count: 0, Values.Count: 0 })
+                throw new CommandException(
+                    ExitCode.NotFound,
+                    $"no lock and no versions of key {keys.Format(parsed, wanted)}"
+                );
+            Print(output, wanted, info, bytes => keys.Format(parsed, bytes));
+        });
         var start = new Argument<ulong>("START") { Description = "Start timestamp of the transaction" };
         var find = new Command(
             "find",
@@ -45,26 +45,24 @@ internal static class MvccCommand
         {
             start,
         };
-        find.SetAction((parsed, cancellation) => common.WithAdmin(parsed, cancellation, async (admin, output) =>
-                {
-                    var any = false;
-                    await foreach (
-                        var (found, info) in admin.Mvcc.FindAsync(parsed.GetRequiredValue(start), cancellation)
-                    )
-                    {
-                        any = true;
-                        Print(output, found, info, bytes => keys.Format(parsed, bytes));
-                    }
+        common.WithAdmin(find, async (admin, parsed, output, cancellation) =>
+        {
+            var any = false;
+            await foreach (var (found, info) in admin.Mvcc.FindAsync(parsed.GetRequiredValue(start), cancellation))
+            {
+                any = true;
+                Print(output, found, info, bytes => keys.Format(parsed, bytes));
+            }
 
-                    if (!any)
-                        throw new CommandException(
-                            ExitCode.NotFound,
-                            string.Create(
-                                CultureInfo.InvariantCulture,
-                                $"no locks or versions of transaction {parsed.GetRequiredValue(start)}"
-                            )
-                        );
-                }));
+            if (!any)
+                throw new CommandException(
+                    ExitCode.NotFound,
+                    string.Create(
+                        CultureInfo.InvariantCulture,
+                        $"no locks or versions of transaction {parsed.GetRequiredValue(start)}"
+                    )
+                );
+        });
         return new Command(
             "mvcc",
             "Show the locks and versions of transactional keys\n\nExample: tkv ctl mvcc get user:1"
@@ -89,7 +87,7 @@ internal static class MvccCommand
             rows.Add([
                 format(key),
                 $"lock ({held.Type})",
-                Text(held.StartTs),
+                $"{held.StartTs}",
                 "-",
                 ValueOf(info, held.Type, held.ShortValue, held.StartTs, format),
             ]);
@@ -97,8 +95,8 @@ internal static class MvccCommand
             rows.Add([
                 format(key),
                 $"{write.Type}",
-                Text(write.StartTs),
-                Text(write.CommitTs),
+                $"{write.StartTs}",
+                $"{write.CommitTs}",
                 ValueOf(info, write.Type, write.ShortValue, write.StartTs, format),
             ]);
         output.Table(["key", "record", "start", "commit", "value"], rows);
@@ -119,18 +117,13 @@ internal static class MvccCommand
             json.WriteEndObject();
         }
 
-        json.WriteStartArray("writes");
-        foreach (var write in info.Writes)
+        json.WriteObjects("writes", info.Writes, write =>
         {
-            json.WriteStartObject();
             json.WriteString("type", $"{write.Type}");
             json.WriteNumber("start", write.StartTs);
             json.WriteNumber("commit", write.CommitTs);
             json.WriteString("value", ValueOf(info, write.Type, write.ShortValue, write.StartTs, format));
-            json.WriteEndObject();
-        }
-
-        json.WriteEndArray();
+        });
         json.WriteEndObject();
     }
 
@@ -143,6 +136,4 @@ internal static class MvccCommand
         RegionPrinter.KeyFormat format
     ) =>
         type != Op.Put ? "" : format((info.Values.FirstOrDefault(v => v.StartTs == startTs)?.Value ?? shortValue).Span);
-
-    private static string Text(ulong number) => number.ToString(CultureInfo.InvariantCulture);
 }

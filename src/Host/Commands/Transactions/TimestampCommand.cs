@@ -67,14 +67,12 @@ internal static class TimestampCommand
         var time = Time(clock?.TimeOf((ulong)timestamp) ?? DateTimeOffset.FromUnixTimeMilliseconds(physical));
         if (output.Json)
         {
-            output.JsonLine(json =>
+            output.JsonObject(json =>
             {
-                json.WriteStartObject();
                 json.WriteNumber("timestamp", timestamp);
                 json.WriteNumber("physicalMs", physical);
                 json.WriteNumber("logical", logical);
                 json.WriteString("time", time);
-                json.WriteEndObject();
             });
             return;
         }
