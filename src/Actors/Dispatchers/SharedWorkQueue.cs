@@ -32,7 +32,6 @@ internal sealed class SharedWorkQueue(int maxThreads)
     private long _lastProgress;
 
     /// <param name="gathers">Whether other work may run before this.</param>
-    /// <param name="running">The number of threads that run.</param>
     /// <returns>True if another thread should run.</returns>
     public bool Add(IRunnable run, bool gathers, int running, long now)
     {

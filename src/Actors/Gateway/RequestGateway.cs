@@ -447,5 +447,4 @@ internal sealed class RequestGateway : UntypedActor
             : _node.Clock.Now + TimeSpan.FromMilliseconds(Math.Min(context.MaxExecutionDurationMs, uint.MaxValue));
 }
 
-/// <summary>The response to a routed request.</summary>
 internal sealed record RoutedResponse(RequestScope Scope, IMessage Response);

@@ -10,7 +10,6 @@ namespace TiKvActors.Actors.Routing;
 /// Resolves locks that crashed clients have left, as any client does that encounters them: the primary key of each
 /// transaction decides. Every step is idempotent, and several instances may work concurrently.
 /// </summary>
-/// <param name="mode">The cluster's API mode.</param>
 internal sealed class StaleLockResolver(IRegionCaller regions, APIVersion mode) : ILockRequests
 {
     private const uint LocksPerPage = 256;

@@ -22,7 +22,6 @@ internal sealed class LeaderRules
 /// The state of the cluster, as a checker or scheduler needs it for one decision. The scores include the changes that
 /// running operators will make.
 /// </summary>
-/// <param name="wellPlaced">See <see cref="WellPlaced"/>.</param>
 /// <param name="expected">The changes by the running operators; null to compute them on demand.</param>
 internal sealed class ClusterView(
     StoreTable stores,

@@ -33,7 +33,6 @@ internal sealed record RecoveryPlan(
     /// <param name="peers">
     /// The regions that have a peer on each of the remaining stores, as that peer knows them.
     /// </param>
-    /// <param name="isLost">Returns whether a store is destroyed.</param>
     /// <param name="learnerIndex">Returns the applied index of a store's learner of a region.</param>
     public static RecoveryPlan Make(
         IReadOnlyDictionary<ulong, IReadOnlyList<Region>> peers,

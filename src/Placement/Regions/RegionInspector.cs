@@ -117,7 +117,6 @@ internal sealed class RegionInspector(
     /// Visits the regions of a key range. If there are many, the call continues later: PD issues timestamps in between.
     /// </summary>
     /// <param name="visit">Returns whether the response needs further regions.</param>
-    /// <param name="complete">Completes the response.</param>
     /// <param name="last">
     /// The last region of the previous slice. If another one has merged into it since, it comes again.
     /// </param>

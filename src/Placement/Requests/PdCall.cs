@@ -4,7 +4,6 @@ using TiKvActors.Protocol.Pdpb;
 namespace TiKvActors.Placement.Requests;
 
 /// <summary>One call of PD's API: when it arrived, and what its handler has decided.</summary>
-/// <param name="header">The header of the response.</param>
 internal abstract class PdCall(ResponseHeader header, TimeSpan now, long wall)
 {
     private int _reports;
