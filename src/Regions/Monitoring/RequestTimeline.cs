@@ -7,7 +7,8 @@ namespace TiKvActors.Regions.Monitoring;
 /// up to its duration. Nothing may be decided from a timeline, because it reads the clock; the simulation's requests
 /// have none. Only the thread that has the request may use it.
 /// </summary>
-internal sealed class RequestTimeline
+/// <param name="startedAt">The timestamp of <paramref name="time"/> at which the request entered the queue.</param>
+internal sealed class RequestTimeline(TimeProvider time, long startedAt, RequestTrace? trace = null)
 {
     [InlineArray(RequestStages.Count)]
     private struct StageSums
@@ -15,9 +16,8 @@ internal sealed class RequestTimeline
         private float _first;
     }
 
-    private readonly TimeProvider _time;
-    private readonly long _startedAt;
-    private long _enteredAt;
+    private readonly long _startedAt = startedAt;
+    private long _enteredAt = startedAt;
     private int _passed = 1 << (int)RequestStage.Queue;
     private volatile bool _hasEnded;
 
@@ -26,19 +26,10 @@ internal sealed class RequestTimeline
     /// </summary>
     private StageSums _sums;
 
-    /// <param name="startedAt">The timestamp of <paramref name="time"/> at which the request entered the queue.</param>
-    public RequestTimeline(TimeProvider time, long startedAt, RequestTrace? trace = null)
-    {
-        _time = time;
-        _startedAt = startedAt;
-        _enteredAt = startedAt;
-        Trace = trace;
-    }
-
     public RequestStage Stage { get; private set; }
 
     /// <summary>Null unless the request is traced.</summary>
-    public RequestTrace? Trace { get; }
+    public RequestTrace? Trace { get; } = trace;
 
     /// <summary>The index of the request's latest Raft entry; 0 if it has none.</summary>
     public ulong EntryIndex { get; private set; }
@@ -47,7 +38,7 @@ internal sealed class RequestTimeline
     public bool HasEnded => _hasEnded;
 
     /// <summary>The time from the start to the last change of the stage, or to the end.</summary>
-    public double Seconds => (double)(_enteredAt - _startedAt) / _time.TimestampFrequency;
+    public double Seconds => (double)(_enteredAt - _startedAt) / time.TimestampFrequency;
 
     /// <summary>
     /// Ends the current stage, and begins another one. The times of a stage that is entered repeatedly are added up.
@@ -78,13 +69,13 @@ internal sealed class RequestTimeline
 
     public bool HasPassed(RequestStage stage) => (_passed & (1 << (int)stage)) != 0;
 
-    public double SecondsIn(RequestStage stage) => (double)_sums[(int)stage] / _time.TimestampFrequency;
+    public double SecondsIn(RequestStage stage) => (double)_sums[(int)stage] / time.TimestampFrequency;
 
     private void Leave()
     {
-        var now = _time.GetTimestamp();
+        var now = time.GetTimestamp();
         _sums[(int)Stage] += now - _enteredAt;
-        Trace?.AddStage(Stage, _time.GetElapsedTime(_startedAt, now));
+        Trace?.AddStage(Stage, time.GetElapsedTime(_startedAt, now));
         _enteredAt = now;
     }
 }

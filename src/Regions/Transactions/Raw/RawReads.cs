@@ -58,6 +58,17 @@ internal abstract class RawRead(IRegionRequest request, TimeSpan deadline, Reque
 
     protected static Error? CheckKey(Region region, ByteString regionKey) =>
         KeyRanges.Contains(region, regionKey) ? null : RegionErrors.KeyNotInRegion(regionKey, region);
+
+    protected Error? CheckStarts(Region region, IEnumerable<KeyRange> ranges, bool isReverse)
+    {
+        foreach (var range in ranges)
+        {
+            if (RowScan.CheckStart(region, RegionKey(range.StartKey), isReverse) is { } error)
+                return error;
+        }
+
+        return null;
+    }
 }
 
 internal sealed class RawGet(RawGetRequest request, TimeSpan deadline, RequestScope scope)
@@ -225,16 +236,7 @@ internal sealed class RawBatchScan(RawBatchScanRequest request, TimeSpan deadlin
 {
     public override bool IsScan => true;
 
-    public override Error? CheckKeys(Region region)
-    {
-        foreach (var range in request.Ranges)
-        {
-            if (RowScan.CheckStart(region, RegionKey(range.StartKey), request.Reverse) is { } error)
-                return error;
-        }
-
-        return null;
-    }
+    public override Error? CheckKeys(Region region) => CheckStarts(region, request.Ranges, request.Reverse);
 
     public override void Execute(IDataSnapshot snapshot, Region region, MonotonicClock clock)
     {
@@ -287,16 +289,7 @@ internal sealed class RawChecksumRead(RawChecksumRequest request, TimeSpan deadl
 {
     public override bool IsScan => true;
 
-    public override Error? CheckKeys(Region region)
-    {
-        foreach (var range in request.Ranges)
-        {
-            if (RowScan.CheckStart(region, RegionKey(range.StartKey), isReverse: false) is { } error)
-                return error;
-        }
-
-        return null;
-    }
+    public override Error? CheckKeys(Region region) => CheckStarts(region, request.Ranges, isReverse: false);
 
     public override void Execute(IDataSnapshot snapshot, Region region, MonotonicClock clock)
     {
