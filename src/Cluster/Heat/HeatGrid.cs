@@ -35,19 +35,19 @@ internal static class HeatGrid
             return new HeatMap();
         var records = stores
             .SelectMany(s => s.Records)
-            .Select(r => (Record: r, Profile: KeyRangeHistogram.Decode(r.Ranges)))
+            .Select(r => (Record: r, Histogram: KeyRangeHistogram.Decode(r.Ranges)))
             .ToList();
         // A store may have recorded several regions as one range. Their boundaries let the grid give each region an
         // equal share.
         var boundaries = KeyBoundaries.Of(
             stores
                 .SelectMany(s => KeyBoundaries.Decode(HeatRanges.Parser.ParseFrom(s.Boundaries)).Starts)
-                .Concat(records.SelectMany(r => r.Profile.Boundaries.Starts))
+                .Concat(records.SelectMany(r => r.Histogram.Boundaries.Starts))
         );
         var located = records.ConvertAll(r => new Located(
             r.Record.FromMillis,
             r.Record.ToMillis,
-            r.Profile.Locate(boundaries)
+            r.Histogram.Locate(boundaries)
         ));
         var first = boundaries.IndexOf(request.StartKey);
         var end = boundaries.IndexAfter(request.EndKey);

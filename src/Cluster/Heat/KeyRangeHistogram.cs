@@ -20,7 +20,7 @@ internal sealed class KeyRangeHistogram(KeyBoundaries boundaries, double[] value
     }
 
     /// <summary>Returns the ranges that have a value, as indexes of finer boundaries.</summary>
-    /// <param name="finer">Includes all boundaries of this profile.</param>
+    /// <param name="finer">Includes all boundaries of this histogram.</param>
     public RangeValue[] Locate(KeyBoundaries finer) =>
         [
             .. Enumerable
@@ -34,7 +34,7 @@ internal sealed class KeyRangeHistogram(KeyBoundaries boundaries, double[] value
         ];
 
     /// <summary>
-    /// Encodes the profile, and merges ranges as far as needed to fit it into a size. The total stays the same. The
+    /// Encodes the histogram, and merges ranges as far as needed to fit it into a size. The total stays the same. The
     /// result is empty if all values are 0.
     /// </summary>
     public ByteString EncodeWithin(int maxBytes)
