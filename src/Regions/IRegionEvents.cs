@@ -8,7 +8,6 @@ namespace TiKvActors.Regions;
 /// </summary>
 internal interface IRegionEvents
 {
-    /// <summary>Ignores all events.</summary>
     static readonly IRegionEvents None = new Ignored();
 
     void PeerStarted(ulong regionId, ulong peerId, ulong term, ulong appliedIndex, ulong lastIndex) { }

@@ -5,7 +5,6 @@ namespace TiKvActors.Regions;
 
 /// <summary>Writes to single rows of a region, apart from locks.</summary>
 /// <param name="Stored">The rows that were put. Each may have replaced another one.</param>
-/// <param name="DeletedRows">The number of deletions.</param>
 internal readonly record struct RowChanges(RangeSize Stored, long DeletedRows)
 {
     public static RowChanges operator +(RowChanges left, RowChanges right) =>

@@ -9,7 +9,6 @@ namespace TiKvActors.Regions;
 /// <summary>
 /// The properties of a request that do not depend on its content: where the response goes, and how large it may be.
 /// </summary>
-/// <param name="Mode">The API mode of the cluster.</param>
 /// <param name="MaxResponseBytes">The maximum size of the response that the caller accepts.</param>
 internal sealed record RequestScope(IResponder Responder, APIVersion Mode, int MaxResponseBytes, IRegionEvents Events)
 {

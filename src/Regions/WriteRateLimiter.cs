@@ -5,7 +5,6 @@ namespace TiKvActors.Regions;
 /// 0 to 1 MiB at 1. So the pressure settles where the rate is what the store can sustain. Thread-safe. Compare TiKV's
 /// src/storage/txn/flow_controller.
 /// </summary>
-/// <param name="pressure">Returns the present pressure.</param>
 internal sealed class WriteRateLimiter(Func<double> pressure)
 {
     private const double MaxBytesPerSecond = 1 << 30;

@@ -25,7 +25,6 @@ internal sealed class ReadOnlyLockResolver(IGuardedStore store)
 
     private readonly ConcurrentDictionary<uint, TokenBucket> _resolutions = new();
 
-    /// <param name="keyspace">The keyspace of the request.</param>
     /// <param name="now">Monotonic.</param>
     public AccessDecision Confine(IRegionRequest request, uint keyspace, TimeSpan now)
     {

@@ -5,7 +5,6 @@ using Severity = TiKvActors.Protocol.Finding.Types.Severity;
 
 namespace TiKvActors.Cluster.Diagnosis;
 
-/// <summary>Formats the messages of findings.</summary>
 internal static class FindingText
 {
     private const int MaxListed = 5;

@@ -1,6 +1,5 @@
 namespace TiKvActors.Cluster.Membership;
 
-/// <summary>The intervals and timeouts of cluster formation.</summary>
 internal sealed record FormationSettings
 {
     /// <summary>The time between two rounds of a node that isn't Up.</summary>

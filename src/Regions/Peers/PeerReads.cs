@@ -443,10 +443,7 @@ internal sealed class PeerReads(
         Progress.Publish(replica.Region, raft.Term, raft.LeaderId, replica.AppliedIndex, isIdle);
     }
 
-    /// <summary>
-    /// Makes this leader choose only commit timestamps above <paramref name="timestamp"/> from now on. Commit
-    /// timestamps from PD are above it anyway, for transactions whose locks are not applied yet.
-    /// </summary>
+    /// <inheritdoc cref="CommitTimestamps.Resolve"/>
     /// <param name="timestamp">A timestamp that PD has already issued.</param>
     /// <returns>
     /// The timestamp at or below which nothing is committed any more while this peer leads, except by transactions

@@ -26,7 +26,6 @@ internal sealed class ReplicaAvailability
     private readonly HashSet<ulong> _outOfService;
     private readonly bool _isComplete;
 
-    /// <param name="storeId">The store to judge.</param>
     /// <param name="responses">The responses received, including that store's own.</param>
     public ReplicaAvailability(ulong storeId, IReadOnlyCollection<ReplicaReportsResponse> responses)
     {

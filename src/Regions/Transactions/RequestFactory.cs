@@ -42,7 +42,6 @@ internal sealed class RequestFactory(
         Func<PinnedSnapshots?>? Pins
     );
 
-    /// <param name="Keys">The kind of keys in the request.</param>
     /// <param name="Check">
     /// Returns why the request is invalid, independently of its region; null if it is valid.
     /// </param>

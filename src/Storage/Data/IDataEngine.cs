@@ -74,7 +74,6 @@ internal interface IDataBatch : IDisposable
     void Clear();
 }
 
-/// <summary>Adds the deletion of a whole region to a batch.</summary>
 internal static class DataBatchExtensions
 {
     /// <summary>

@@ -9,7 +9,6 @@ namespace TiKvActors.Storage.Engines;
 /// </summary>
 internal sealed record ExpectedIdentity(ulong? ClusterId = null, ulong? StoreId = null, APIVersion? ApiVersion = null);
 
-/// <summary>Options for opening a store's engines.</summary>
 internal sealed record StoreEnginesOptions
 {
     public StorageSettings Settings { get; init; } = StorageSettings.Default;

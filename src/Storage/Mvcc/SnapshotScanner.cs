@@ -115,7 +115,6 @@ internal sealed class SnapshotScanner : IDisposable
     /// <summary>The number of keys looked at, whether they have a visible value or not.</summary>
     public long KeysPassed { get; private set; }
 
-    /// <param name="maxKeys">The maximum number of keys to look at.</param>
     public ScanStep MoveNext(int maxKeys = int.MaxValue)
     {
         for (; maxKeys > 0; maxKeys--)

@@ -6,7 +6,6 @@ using TiKvActors.Protocol.Kvrpcpb;
 namespace TiKvActors.Storage.Raw;
 
 /// <summary>Indicates which stored rows are raw values that may be dropped. The default drops none.</summary>
-/// <param name="Mode">The API mode of the cluster.</param>
 /// <param name="Before">Values that had expired at this time may be dropped. In Unix milliseconds.</param>
 internal readonly record struct ExpiryRule(APIVersion Mode, long Before)
 {

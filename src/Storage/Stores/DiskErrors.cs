@@ -3,7 +3,6 @@ using TiKvActors.Storage.Resources;
 
 namespace TiKvActors.Storage.Stores;
 
-/// <summary>Classifies the errors of an engine's disk.</summary>
 internal static class DiskErrors
 {
     /// <summary>The advice for errors that are not damage.</summary>

@@ -4,7 +4,6 @@ using TiKvActors.Protocol.Kvrpcpb;
 
 namespace TiKvActors.Regions.Transactions.Commands;
 
-/// <summary>Creates commands from requests.</summary>
 internal static class TxnCommands
 {
     private static readonly FrozenDictionary<Type, Func<IRegionRequest, TxnCommand>> _all = new[]

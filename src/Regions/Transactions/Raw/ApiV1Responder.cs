@@ -6,7 +6,6 @@ using TiKvActors.Protocol.Kvrpcpb;
 namespace TiKvActors.Regions.Transactions.Raw;
 
 /// <summary>Translates the response to one of the <see cref="ApiV1Requests"/> back for its client.</summary>
-/// <param name="isWrite">Whether the request changes keys.</param>
 internal sealed class ApiV1Responder(IResponder inner, bool isWrite) : IResponder
 {
     private static readonly RawKeySpace _keys = new(APIVersion.V2, KeyspaceId.Default);

@@ -9,7 +9,6 @@ using TiKvActors.Storage.Mvcc;
 
 namespace TiKvActors.Regions.Transactions.Reads;
 
-/// <summary>The base class of transactional reads.</summary>
 internal abstract class TxnRead(IRegionRequest request, TimeSpan deadline, RequestScope scope)
     : ReadRequest(request.Context, deadline)
 {
