@@ -112,10 +112,11 @@ internal sealed class ReplayedBackup(BackupFiles full, ulong timestamp, LatestCh
 
     /// <summary>
     /// Divides a range at the boundaries of the full backup's parts. A later keyspace lies within a part of another
-    /// prefix.
+    /// prefix. Keys that no part covers get only the changes from the log.
     /// </summary>
-    private static IEnumerable<(RowRange Whole, FileSpec FileSpec)> Divide(Content saved, RowRange range) =>
-        (
+    private static IEnumerable<(RowRange Whole, FileSpec FileSpec)> Divide(Content saved, RowRange range)
+    {
+        var covered = (
             from section in saved.Sections
             where section.Range.Kind == KeyKind.Transactional
             from part in section.Parts
@@ -126,9 +127,12 @@ internal sealed class ReplayedBackup(BackupFiles full, ulong timestamp, LatestCh
                 End = KeyRanges.MinEnd(range.End, part.End),
             }
             select (Whole: section.RangeOf(part), FileSpec: new FileSpec(shared, part.File, section.Range.Prefix))
-        )
-            .OrderBy(part => part.Whole.Start, Comparer<ByteString>.Create(KeyRanges.Compare))
-            .DefaultIfEmpty((range, new FileSpec(range, null, range.Prefix)));
+        ).ToList();
+        var gaps = range
+            .Outside(covered.Select(part => part.Whole))
+            .Select(gap => (Whole: gap, FileSpec: new FileSpec(gap, null, range.Prefix)));
+        return covered.Concat(gaps).OrderBy(part => part.Whole.Start, Comparer<ByteString>.Create(KeyRanges.Compare));
+    }
 
     /// <returns>Null if no row is left.</returns>
     private async Task<DataFile?> AddAsync(FileSpec spec, ReadOnlyMemory<byte> changed, CancellationToken cancellation)
