@@ -134,6 +134,8 @@ public sealed class WatchTests(SharedPlayground cluster) : RowTestBase
     [Fact]
     public async Task Raw_watch_gets_a_reset_with_the_current_values_after_a_gap()
     {
+        // A leader transfer would cause a reset, too.
+        await cluster.RunAsync(0, "ctl", "scheduler", "pause", "balance-leader", "120");
         var (_, client) = await cluster.CreateKeyspaceAsync();
         await client.Admin.Regions.SplitAsync(["a", "z"], KeyKind.Raw);
         await using var watch = await TestWatch.BeginAsync(client, new() { Raw = true }, new KeyRange("b", "f"));
@@ -150,6 +152,7 @@ public sealed class WatchTests(SharedPlayground cluster) : RowTestBase
             watch.Changes.Select(TestWatch.TextOf)
         );
         Assert.InRange((watch.Changes.First().ExpiresAt!.Value - DateTimeOffset.UtcNow).TotalMinutes, 58, 61);
+        await cluster.RunAsync(0, "ctl", "scheduler", "resume", "balance-leader");
     }
 
     [Fact]
