@@ -133,6 +133,8 @@ public sealed class FailedJobTests(SharedPlayground cluster) : BackupTestBase
             await client.Backups.CreateAsync(Location, options with { Name = $"a.0{i}" });
         var bulk = new BulkClient(client);
         var (summary, content) = await BackupPlan.CreateAsync(bulk, options, default);
+        var timeline = await bulk.MarkAsync(default);
+        summary = summary with { Mark = timeline.LastMark, Timeline = timeline };
         await writer.CheckpointAsync(summary.Timestamp, summary, content, default);
         File.Delete(Directory.GetFiles($"{Location}/a.03", "*.rows")[0]);
         File.WriteAllText($"{Location}/a.04/manifest.json", "");

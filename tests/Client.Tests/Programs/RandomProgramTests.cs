@@ -14,7 +14,7 @@ public class RandomProgramTests
         "commit: InvalidOperation",
         "Undetermined",
         "WriteConflict",
-        "TxnAborted",
+        "TxnRetryable",
         "KeyExists",
         "CommitTooLate",
         "LockTimeout",

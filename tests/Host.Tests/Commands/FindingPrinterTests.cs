@@ -30,8 +30,8 @@ public class FindingPrinterTests
         Assert.Equal(
             """
             nodes       warning
-                Node 10.0.0.2:2551 (store 2) does not respond, so one more failure could stop
-                PD and 20 regions.
+                Node 10.0.0.2:2551 (store 2) does not respond, so one more failure could
+                stop PD and 20 regions.
                 Start the node again.
             pd          ok
             redundancy  warning (see nodes)
