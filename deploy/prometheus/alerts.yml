@@ -194,7 +194,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "The log backup task {{ $labels.task }} is {{ $value | humanizeDuration }} behind."
+          summary: "Log backup task {{ $labels.task }} is {{ $value | humanizeDuration }} behind."
           action: "`tkv backup log status` says whether it is paused, fails, or what it waits for. Meanwhile old versions pile up."
 
       - alert: TikvLogBackupFails

@@ -43,7 +43,7 @@ public sealed class ServerFaultTests(ITestOutputHelper print)
         var reached = TimestampLayout.Physical((long)order.Greatest);
         await Eventually.TrueAsync(
             () => TimestampLayout.Physical((long)order.Greatest) > reached + 5_000,
-            "time continues"
+            "timestamps advance"
         );
         Assert.Contains("TKA414", cluster[pd].Output, StringComparison.Ordinal);
         await cluster.AreMembersAsync(0, 1, 2);

@@ -3,7 +3,7 @@ using TiKvActors.Weights;
 
 if (args is not [var connectionString, var folder])
 {
-    Console.Error.WriteLine("usage: dotnet run --project tools/Weights -- CONNECTION-STRING Directory");
+    Console.Error.WriteLine("usage: dotnet run --project tools/Weights -- CONNECTION-STRING DIRECTORY");
     return 2;
 }
 

@@ -45,6 +45,6 @@ done
 for workload in oltp_point_select oltp_read_only oltp_read_write; do
   for _ in 1 2 3; do
     oltp $workload --threads=16 --time=10 --rand-type=uniform run | tr -d '(' \
-      | awk '/transactions:/ { rate = $3 } /95th/ { print rate " transactions a second, p95 " $3 " ms" }'
+      | awk '/transactions:/ { rate = $3 } /95th/ { print rate " transactions per second, p95 " $3 " ms" }'
   done | median | sed "s/^/$workload: /"
 done

@@ -203,7 +203,7 @@ internal sealed class StoreTransport(
                 "they come from another meta group",
             _ when header.ToStoreId != store.StoreId =>
                 $"they are for {role.NameOf(header.ToStoreId)}, but this is {role.NameOf(store.StoreId)}, "
-                    + "which may have received the other's address",
+                    + "which may have taken over the other's address",
             _ => null,
         };
         if (wrong is null)

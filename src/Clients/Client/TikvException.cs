@@ -71,7 +71,7 @@ public sealed class HistoryLostException(string message) : TikvException(message
 
     internal static HistoryLostException After(ulong timestamp, string reason) =>
         new(
-            $"the changes after timestamp {timestamp} are no longer all available: {reason}. "
+            $"some of the changes after timestamp {timestamp} are no longer available: {reason}. "
                 + "Start again with the current values (tkv watch: with --current, and without --from)"
         )
         {

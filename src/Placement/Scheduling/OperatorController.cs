@@ -285,7 +285,7 @@ internal sealed class OperatorController(
         // administrators from other moves.
         var movesPeers = goal.Stores.Count > 0 || goal.MergeInto != 0;
         if (movesPeers && repair is { IsUrgent: true, WaitReason: "" })
-            return (OperatorStatus.Replace, $"{repair.Kind} comes first");
+            return (OperatorStatus.Replace, $"{repair.Kind} has priority");
         // The disk may have filled up since the operator began.
         if (view.CheckDiskSpace(region, goal.Stores.Concat(goal.Learners)) is { Length: > 0 } full)
             return (OperatorStatus.Cancel, full);

@@ -59,7 +59,7 @@ internal static class PdNodes
                     return null;
                 }
             },
-            $"PD responds {request.Descriptor.Name}"
+            $"PD responds to {request.Descriptor.Name}"
         );
 
     /// <summary>Returns the cluster id as soon as PD serves.</summary>

@@ -124,7 +124,7 @@ public sealed class AdministrationTests
         _cluster.LosesSteps = true;
         _cluster.Run(TimeSpan.FromHours(1));
         Assert.Contains(
-            "replace-down-replica comes first",
+            "replace-down-replica has priority",
             Refusal<AddOperatorResponse>(
                 new AddOperatorRequest
                 {

@@ -36,7 +36,7 @@ internal static partial class BenchCommand
 
     private static readonly Option<int> _block = NumberOptions.Option(
         "--block",
-        "Maximum count of numbers that a sequence reserves ahead; with 1, its numbers are ordered over all clients",
+        "How many numbers a sequence may reserve ahead; with 1, its numbers are ordered over all clients",
         1024,
         1,
         1_000_000
