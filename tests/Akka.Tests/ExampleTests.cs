@@ -115,7 +115,8 @@ public sealed class ExampleTests(SharedCluster shared)
                     AllEvents = false,
                 }
             );
-            // end A second journal represents that of Akka.Persistence.Sql.
+            // end
+            // A second journal stands in for that of Akka.Persistence.Sql.
             akka.WithTikvPersistence(shared.NewJournal() with { Identifier = "sql", IsDefaultPlugin = false });
         });
         await app.Entity("ada", "sql").PersistAsync("pear", "fig");
