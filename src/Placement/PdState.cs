@@ -117,9 +117,6 @@ internal sealed class PdState
         _settings = new RuntimeSettings(config.Scheduling, _stores, _replicas);
         var rules = new PlacementRuleService(_placement, _stores, _replicas, _settings);
         On<GetClusterConfigRequest, GetClusterConfigResponse>(Needs.Bootstrap, _replicas.GetClusterConfig);
-        On<SetReplicasRequest, SetReplicasResponse>(Needs.Bootstrap, (request, call) =>
-            _replicas.Set(request.Replicas, call)
-        );
         On<GetSettingsRequest, GetSettingsResponse>(Needs.Bootstrap, _settings.Get);
         On<ChangeSettingRequest, ChangeSettingResponse>(Needs.Bootstrap, _settings.Change);
         On<ListPlacementRulesRequest, ListPlacementRulesResponse>(Needs.Bootstrap, rules.List);

@@ -28,10 +28,6 @@ internal sealed partial class StorePeersRequest : IPdRequest;
 
 internal sealed partial class StorePeersResponse : IPdResponse;
 
-internal sealed partial class SetReplicasRequest : IPdRequest;
-
-internal sealed partial class SetReplicasResponse : IPdResponse;
-
 internal sealed partial class ReportVersionRequest : IPdRequest;
 
 internal sealed partial class HoldClusterVersionRequest : IPdRequest;

@@ -134,8 +134,13 @@ internal sealed class StoreRemovalSimulation
                 Split(Any(_regions));
                 break;
             case 7 when _replicas < 4:
-                var more = Ask<SetReplicasResponse>(
-                    new SetReplicasRequest { Header = Header, Replicas = (uint)_replicas + 1 }
+                var more = Ask<ChangeSettingResponse>(
+                    new ChangeSettingRequest
+                    {
+                        Header = Header,
+                        Name = "max-replicas",
+                        Value = $"{_replicas + 1}",
+                    }
                 );
                 _replicas += more.Header.Error is null ? 1 : 0;
                 break;

@@ -130,7 +130,6 @@ internal static class CallRules
                     "RemoveStore",
                     "CancelStoreRemoval",
                     "RecoverRegions",
-                    "SetReplicas",
                     "CreateKeyspace",
                     "ReplaceReplicas",
                     "AddOperator",

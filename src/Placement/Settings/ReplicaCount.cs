@@ -87,11 +87,7 @@ internal sealed class ReplicaCount(ClusterInfo cluster, StoreTable stores, uint 
     internal void Set(uint replicas, PdCall call)
     {
         var up = stores.All.Count(s => stores.IsUp(s.Id, call.Now));
-        if (replicas == 0)
-        {
-            call.Fail(ErrorType.InvalidValue, "a region needs at least 1 replica");
-        }
-        else if (replicas > up && replicas > Current)
+        if (replicas > up && replicas > Current)
         {
             call.Fail(
                 ErrorType.InvalidValue,

@@ -149,8 +149,6 @@ internal static class Manifests
         ("pRGr", RecoverRegionsResponse.Descriptor),
         ("pSP", StorePeersRequest.Descriptor),
         ("pSPr", StorePeersResponse.Descriptor),
-        ("pRN", SetReplicasRequest.Descriptor),
-        ("pRNr", SetReplicasResponse.Descriptor),
         ("pRV", ReportVersionRequest.Descriptor),
         ("pRVr", ClusterVersionResponse.Descriptor),
         ("pHV", HoldClusterVersionRequest.Descriptor),

@@ -76,7 +76,11 @@ public sealed class SchedulingTests
         cluster.Node(2).Tikv.FailPoints.Set(FailPoints.SnapshotStaged, () => times.Enqueue(watch.Elapsed));
         await Eventually.TrueAsync(
             async () =>
-                (await cluster.Client.AskPdAsync<SetReplicasResponse>(new SetReplicasRequest { Replicas = 2 }))
+                (
+                    await cluster.Client.AskPdAsync<ChangeSettingResponse>(
+                        new ChangeSettingRequest { Name = "max-replicas", Value = "2" }
+                    )
+                )
                     .Header
                     .Error
                     is null,

@@ -110,8 +110,13 @@ public sealed class ScenarioTests
                     }
                 ),
             ["replicas", var count] => () =>
-                Ask<SetReplicasResponse>(
-                    new SetReplicasRequest { Header = _cluster.Header, Replicas = uint.Parse(count) }
+                Ask<ChangeSettingResponse>(
+                    new ChangeSettingRequest
+                    {
+                        Header = _cluster.Header,
+                        Name = "max-replicas",
+                        Value = count,
+                    }
                 ),
             ["rule", var label] when label.Split('=') is [var key, var value] => () =>
                 Ask<ChangePlacementRuleResponse>(

@@ -36,9 +36,6 @@ internal sealed class AdministrationService(NodeActors actors) : Administration.
         ServerCallContext context
     ) => actors.AskPdAsync<RecoverRegionsResponse>(request, context);
 
-    public override Task<SetReplicasResponse> SetReplicas(SetReplicasRequest request, ServerCallContext context) =>
-        actors.AskPdAsync<SetReplicasResponse>(request, context);
-
     public override Task<ClusterVersionResponse> HoldClusterVersion(
         HoldClusterVersionRequest request,
         ServerCallContext context
