@@ -84,7 +84,6 @@ internal sealed class PdState
     private readonly LogBackupTable _logBackups;
 
     /// <param name="self">The id of this incarnation. Must be new.</param>
-    /// <param name="metaMembers">Returns the current meta group members.</param>
     /// <param name="clusterMembers">Returns the current members of the Akka cluster.</param>
     public PdState(
         PdConfig config,
@@ -105,22 +104,22 @@ internal sealed class PdState
         Timeline = new TimelineTable(_incarnations);
         _ids = new IdAllocator(config.IdWindow);
         _members = new PdMemberUrls(metaMembers ?? (() => []), config.Address, config.ClientUrl);
-        On<GetMembersRequest, GetMembersResponse>(Needs.Serving, _members.List);
-        On<GetClusterIdentityRequest, GetClusterIdentityResponse>(Needs.Serving, _cluster.GetIdentity);
-        On<IsBootstrappedRequest, IsBootstrappedResponse>(Needs.ClusterId, _cluster.GetBootstrapped);
-        On<ChooseKeyKindRequest, ChooseKeyKindResponse>(Needs.Bootstrap, _cluster.ChooseKeyKind);
-        On<AllocIDRequest, AllocIDResponse>(Needs.ClusterId, _ids.Allocate);
-        On<GetTimelineRequest, GetTimelineResponse>(Needs.ClusterId, Timeline.Get);
+        On<GetMembersRequest, GetMembersResponse>(_members.List, Needs.Serving);
+        On<GetClusterIdentityRequest, GetClusterIdentityResponse>(_cluster.GetIdentity, Needs.Serving);
+        On<IsBootstrappedRequest, IsBootstrappedResponse>(_cluster.GetBootstrapped, Needs.ClusterId);
+        On<ChooseKeyKindRequest, ChooseKeyKindResponse>(_cluster.ChooseKeyKind);
+        On<AllocIDRequest, AllocIDResponse>(_ids.Allocate, Needs.ClusterId);
+        On<GetTimelineRequest, GetTimelineResponse>(Timeline.Get, Needs.ClusterId);
 
         _stores = new StoreTable(config.StoreDisconnectTime) { MaxStoreDownTime = config.Scheduling.MaxStoreDownTime };
         _replicas = new ReplicaCount(_cluster, _stores, config.MaxReplicas);
         _settings = new RuntimeSettings(config.Scheduling, _stores, _replicas);
         var rules = new PlacementRuleService(_placement, _stores, _replicas, _settings);
-        On<GetClusterConfigRequest, GetClusterConfigResponse>(Needs.Bootstrap, _replicas.GetClusterConfig);
-        On<GetSettingsRequest, GetSettingsResponse>(Needs.Bootstrap, _settings.Get);
-        On<ChangeSettingRequest, ChangeSettingResponse>(Needs.Bootstrap, _settings.Change);
-        On<ListPlacementRulesRequest, ListPlacementRulesResponse>(Needs.Bootstrap, rules.List);
-        On<ChangePlacementRuleRequest, ChangePlacementRuleResponse>(Needs.Bootstrap, rules.Change);
+        On<GetClusterConfigRequest, GetClusterConfigResponse>(_replicas.GetClusterConfig);
+        On<GetSettingsRequest, GetSettingsResponse>(_settings.Get);
+        On<ChangeSettingRequest, ChangeSettingResponse>(_settings.Change);
+        On<ListPlacementRulesRequest, ListPlacementRulesResponse>(rules.List);
+        On<ChangePlacementRuleRequest, ChangePlacementRuleResponse>(rules.Change);
 
         var boundaries = new RequiredSplitKeys(_cluster, _keyspaces, _placement, config.SplitsKeyspaces);
         var views = new ClusterViewFactory(_stores, Regions, _operators, _settings, _placement, boundaries, _health);
@@ -141,111 +140,110 @@ internal sealed class PdState
         );
         var operators = new OperatorService(Regions, _operators, views, _controller);
         var schedulers = new SchedulerService(_schedulers, _stores, _operators);
-        On<ListOperatorsRequest, ListOperatorsResponse>(Needs.Bootstrap, operators.List);
-        On<GetOperatorRequest, GetOperatorResponse>(Needs.Bootstrap, operators.Get);
-        On<AddOperatorRequest, AddOperatorResponse>(Needs.Bootstrap, operators.Add);
-        On<CancelOperatorRequest, CancelOperatorResponse>(Needs.Bootstrap, operators.Cancel);
-        On<ScatterRegionRequest, ScatterRegionResponse>(Needs.Bootstrap, operators.Scatter);
-        On<ListSchedulersRequest, ListSchedulersResponse>(Needs.Bootstrap, schedulers.List);
-        On<ChangeSchedulerRequest, ChangeSchedulerResponse>(Needs.Bootstrap, schedulers.Change);
+        On<ListOperatorsRequest, ListOperatorsResponse>(operators.List);
+        On<GetOperatorRequest, GetOperatorResponse>(operators.Get);
+        On<AddOperatorRequest, AddOperatorResponse>(operators.Add);
+        On<CancelOperatorRequest, CancelOperatorResponse>(operators.Cancel);
+        On<ScatterRegionRequest, ScatterRegionResponse>(operators.Scatter);
+        On<ListSchedulersRequest, ListSchedulersResponse>(schedulers.List);
+        On<ChangeSchedulerRequest, ChangeSchedulerResponse>(schedulers.Change);
 
         _verifier = new ConsistencyChecker(_cluster, _stores, Regions, _health, _controller, Timeline);
         _verifications = new ConsistencyCheckScheduler(views, _verifier);
         var replacement = new ReplicaReplacement(_stores, Regions, _health, _controller);
-        On<VerifyRegionRequest, VerifyRegionResponse>(Needs.Bootstrap, _verifier.Verify);
-        On<ReportHashRequest, ReportHashResponse>(Needs.Bootstrap, _verifier.Report);
-        On<ReplaceReplicasRequest, ReplaceReplicasResponse>(Needs.Bootstrap, replacement.Replace);
+        On<VerifyRegionRequest, VerifyRegionResponse>(_verifier.Verify);
+        On<ReportHashRequest, ReportHashResponse>(_verifier.Report);
+        On<ReplaceReplicasRequest, ReplaceReplicasResponse>(replacement.Replace);
 
         _removal = new StoreRemoval(_cluster, _members, _stores, Regions, _replicas, rules, views, _controller);
         _registry = new StoreRegistry(_cluster, _ids, _stores, _removal, replacement);
         var inspector = new RegionInspector(_stores, Regions, _operators, rules, _health);
         var replicaRepair = new ReplicaRepairCheck(_stores, Regions, _replicas, rules, views, inspector);
-        On<PutStoreRequest, PutStoreResponse>(Needs.ClusterId, _registry.Put);
-        On<StoreHeartbeatRequest, StoreHeartbeatResponse>(Needs.ClusterId, _registry.Heartbeat);
-        On<GetStoreRequest, GetStoreResponse>(Needs.ClusterId, _registry.Get);
-        On<GetAllStoresRequest, GetAllStoresResponse>(Needs.ClusterId, _registry.GetAll);
-        On<RemoveStoreRequest, RemoveStoreResponse>(Needs.ClusterId, _removal.Remove);
-        On<CancelStoreRemovalRequest, CancelStoreRemovalResponse>(Needs.ClusterId, _removal.Cancel);
+        On<PutStoreRequest, PutStoreResponse>(_registry.Put, Needs.ClusterId);
+        On<StoreHeartbeatRequest, StoreHeartbeatResponse>(_registry.Heartbeat, Needs.ClusterId);
+        On<GetStoreRequest, GetStoreResponse>(_registry.Get, Needs.ClusterId);
+        On<GetAllStoresRequest, GetAllStoresResponse>(_registry.GetAll, Needs.ClusterId);
+        On<RemoveStoreRequest, RemoveStoreResponse>(_removal.Remove, Needs.ClusterId);
+        On<CancelStoreRemovalRequest, CancelStoreRemovalResponse>(_removal.Cancel, Needs.ClusterId);
         On<GetStoreStatusRequest, GetStoreStatusResponse>(
-            Needs.ClusterId,
-            new StoreInspector(views, _removal, _replication, replacement, replicaRepair).GetStatus
+            new StoreInspector(views, _removal, _replication, replacement, replicaRepair).GetStatus,
+            Needs.ClusterId
         );
 
         _versions = new ClusterVersionTable(_cluster, _stores, metaMembers ?? (() => []), clusterMembers ?? (() => []));
-        On<ReportVersionRequest, ClusterVersionResponse>(Needs.Serving, _versions.Report);
-        On<HoldClusterVersionRequest, ClusterVersionResponse>(Needs.ClusterId, _versions.Hold);
+        On<ReportVersionRequest, ClusterVersionResponse>(_versions.Report, Needs.Serving);
+        On<HoldClusterVersionRequest, ClusterVersionResponse>(_versions.Hold, Needs.ClusterId);
 
         _tracker = new RegionTracker(_incarnations, Regions, views, _ids, _controller, merges);
         var queries = new RegionQueries(Regions);
         var explainer = new RegionExplainer(views, inspector, rules, _controller, merges, _schedulers);
-        On<RegionHeartbeatRequest, RegionHeartbeatResponse>(Needs.Bootstrap, _tracker.Heartbeat);
-        On<RegionHeartbeatsRequest, RegionHeartbeatsResponse>(Needs.ClusterId, _tracker.ShortHeartbeats);
-        On<AskBatchSplitRequest, AskBatchSplitResponse>(Needs.Bootstrap, _tracker.AskSplit);
-        On<ReportBatchSplitRequest, ReportBatchSplitResponse>(Needs.Bootstrap, _tracker.ReportSplit);
-        On<GetRegionRequest, GetRegionResponse>(Needs.Bootstrap, queries.GetByKey);
-        On<GetPrevRegionRequest, GetRegionResponse>(Needs.Bootstrap, queries.GetPrevious);
-        On<GetRegionByIDRequest, GetRegionResponse>(Needs.Bootstrap, queries.GetById);
-        On<QueryRegionRequest, QueryRegionResponse>(Needs.Bootstrap, queries.Query);
-        On<ScanRegionsRequest, ScanRegionsResponse>(Needs.Bootstrap, queries.Scan);
-        On<BatchScanRegionsRequest, BatchScanRegionsResponse>(Needs.Bootstrap, queries.BatchScan);
-        On<ListRegionsRequest, ListRegionsResponse>(Needs.Bootstrap, inspector.List);
-        On<CheckRegionsRequest, CheckRegionsResponse>(Needs.Bootstrap, inspector.Check);
-        On<ExplainRegionRequest, ExplainRegionResponse>(Needs.Bootstrap, explainer.Explain);
+        On<RegionHeartbeatRequest, RegionHeartbeatResponse>(_tracker.Heartbeat);
+        On<RegionHeartbeatsRequest, RegionHeartbeatsResponse>(_tracker.ShortHeartbeats, Needs.ClusterId);
+        On<AskBatchSplitRequest, AskBatchSplitResponse>(_tracker.AskSplit);
+        On<ReportBatchSplitRequest, ReportBatchSplitResponse>(_tracker.ReportSplit);
+        On<GetRegionRequest, GetRegionResponse>(queries.GetByKey);
+        On<GetPrevRegionRequest, GetRegionResponse>(queries.GetPrevious);
+        On<GetRegionByIDRequest, GetRegionResponse>(queries.GetById);
+        On<QueryRegionRequest, QueryRegionResponse>(queries.Query);
+        On<ScanRegionsRequest, ScanRegionsResponse>(queries.Scan);
+        On<BatchScanRegionsRequest, BatchScanRegionsResponse>(queries.BatchScan);
+        On<ListRegionsRequest, ListRegionsResponse>(inspector.List);
+        On<CheckRegionsRequest, CheckRegionsResponse>(inspector.Check);
+        On<ExplainRegionRequest, ExplainRegionResponse>(explainer.Explain);
 
         var keyspaces = new KeyspaceManager(_cluster, _keyspaces);
-        On<LoadKeyspaceRequest, LoadKeyspaceResponse>(Needs.Bootstrap, keyspaces.LoadByName);
-        On<LoadKeyspaceByIDRequest, LoadKeyspaceResponse>(Needs.Bootstrap, keyspaces.LoadById);
-        On<GetAllKeyspacesRequest, GetAllKeyspacesResponse>(Needs.Bootstrap, keyspaces.GetAll);
-        On<CreateKeyspaceRequest, CreateKeyspaceResponse>(Needs.Bootstrap, keyspaces.Create);
-        On<UpdateKeyspaceStateRequest, UpdateKeyspaceStateResponse>(Needs.Bootstrap, keyspaces.UpdateState);
+        On<LoadKeyspaceRequest, LoadKeyspaceResponse>(keyspaces.LoadByName);
+        On<LoadKeyspaceByIDRequest, LoadKeyspaceResponse>(keyspaces.LoadById);
+        On<GetAllKeyspacesRequest, GetAllKeyspacesResponse>(keyspaces.GetAll);
+        On<CreateKeyspaceRequest, CreateKeyspaceResponse>(keyspaces.Create);
+        On<UpdateKeyspaceStateRequest, UpdateKeyspaceStateResponse>(keyspaces.UpdateState);
 
         _access = new AccessTable(_cluster, _keyspaces, Regions, config.SplitsKeyspaces);
-        On<GetAccessRequest, GetAccessResponse>(Needs.Serving, _access.Get);
-        On<RestoreAccessRequest, GetAccessResponse>(Needs.ClusterId, _access.Restore);
-        On<ChangeAccessRequest, ChangeAccessResponse>(Needs.Bootstrap, _access.Update);
+        On<GetAccessRequest, GetAccessResponse>(_access.Get, Needs.Serving);
+        On<RestoreAccessRequest, GetAccessResponse>(_access.Restore, Needs.ClusterId);
+        On<ChangeAccessRequest, ChangeAccessResponse>(_access.Update);
 
         _gc = new GcPlanner(config.Gc, _cluster, _incarnations, _safePoints);
         var safePoints = new SafePointService(_safePoints, _keyspaces, _incarnations, _gc);
-        On<GetGCStateRequest, GetGCStateResponse>(Needs.Bootstrap, safePoints.GetState);
-        On<GetAllKeyspacesGCStatesRequest, GetAllKeyspacesGCStatesResponse>(Needs.Bootstrap, safePoints.GetAllStates);
-        On<AdvanceTxnSafePointRequest, AdvanceTxnSafePointResponse>(Needs.Bootstrap, safePoints.AdvanceTxn);
-        On<AdvanceGCSafePointRequest, AdvanceGCSafePointResponse>(Needs.Bootstrap, safePoints.AdvanceGc);
-        On<SetGCBarrierRequest, SetGCBarrierResponse>(Needs.Bootstrap, safePoints.SetBarrier);
-        On<DeleteGCBarrierRequest, DeleteGCBarrierResponse>(Needs.Bootstrap, safePoints.DeleteBarrier);
-        On<GetGCSafePointRequest, GetGCSafePointResponse>(Needs.Bootstrap, safePoints.GetGcSafePoint);
-        On<UpdateGCSafePointRequest, UpdateGCSafePointResponse>(Needs.Bootstrap, safePoints.UpdateGcSafePoint);
-        On<UpdateServiceGCSafePointRequest, UpdateServiceGCSafePointResponse>(
-            Needs.Bootstrap,
-            safePoints.UpdateService
-        );
+        On<GetGCStateRequest, GetGCStateResponse>(safePoints.GetState);
+        On<GetAllKeyspacesGCStatesRequest, GetAllKeyspacesGCStatesResponse>(safePoints.GetAllStates);
+        On<AdvanceTxnSafePointRequest, AdvanceTxnSafePointResponse>(safePoints.AdvanceTxn);
+        On<AdvanceGCSafePointRequest, AdvanceGCSafePointResponse>(safePoints.AdvanceGc);
+        On<SetGCBarrierRequest, SetGCBarrierResponse>(safePoints.SetBarrier);
+        On<DeleteGCBarrierRequest, DeleteGCBarrierResponse>(safePoints.DeleteBarrier);
+        On<GetGCSafePointRequest, GetGCSafePointResponse>(safePoints.GetGcSafePoint);
+        On<UpdateGCSafePointRequest, UpdateGCSafePointResponse>(safePoints.UpdateGcSafePoint);
+        On<UpdateServiceGCSafePointRequest, UpdateServiceGCSafePointResponse>(safePoints.UpdateService);
 
         _recovery = new UnsafeRecovery(_cluster, _ids, _stores, Regions, _replicas);
-        On<RecoverRegionsRequest, RecoverRegionsResponse>(Needs.Bootstrap, _recovery.Recover);
-        On<StorePeersRequest, StorePeersResponse>(Needs.Bootstrap, _recovery.ReportPeers);
+        On<RecoverRegionsRequest, RecoverRegionsResponse>(_recovery.Recover);
+        On<StorePeersRequest, StorePeersResponse>(_recovery.ReportPeers);
 
         _locations = new LocationMonitor(_cluster, Timeline);
         _backups = new BackupScheduler(_cluster, _keyspaces, Timeline, _locations);
-        On<AddBackupScheduleRequest, BackupScheduleResponse>(Needs.Bootstrap, _backups.Add);
-        On<ChangeBackupScheduleRequest, BackupScheduleResponse>(Needs.Bootstrap, _backups.Update);
-        On<ListBackupSchedulesRequest, ListBackupSchedulesResponse>(Needs.Bootstrap, _backups.List);
+        On<AddBackupScheduleRequest, BackupScheduleResponse>(_backups.Add);
+        On<ChangeBackupScheduleRequest, BackupScheduleResponse>(_backups.Update);
+        On<ListBackupSchedulesRequest, ListBackupSchedulesResponse>(_backups.List);
         _logBackups = new LogBackupTable(_cluster, _keyspaces, _safePoints);
-        On<CreateLogBackupRequest, LogBackupResponse>(Needs.Bootstrap, _logBackups.Create);
-        On<ChangeLogBackupRequest, LogBackupResponse>(Needs.Bootstrap, _logBackups.Update);
-        On<ListLogBackupsRequest, ListLogBackupsResponse>(Needs.Bootstrap, _logBackups.List);
-        On<BeginImportRequest, ImportResponse>(Needs.Bootstrap, _imports.Begin);
-        On<AdvanceImportRequest, ImportResponse>(Needs.Bootstrap, _imports.Advance);
-        On<EndImportRequest, ImportResponse>(Needs.Bootstrap, _imports.End);
-        On<ListImportsRequest, ListImportsResponse>(Needs.Bootstrap, _imports.List);
-        On<PauseRangesRequest, PauseRangesResponse>(Needs.Bootstrap, views.Pauses.Change);
+        On<CreateLogBackupRequest, LogBackupResponse>(_logBackups.Create);
+        On<ChangeLogBackupRequest, LogBackupResponse>(_logBackups.Update);
+        On<ListLogBackupsRequest, ListLogBackupsResponse>(_logBackups.List);
+        On<BeginImportRequest, ImportResponse>(_imports.Begin);
+        On<AdvanceImportRequest, ImportResponse>(_imports.Advance);
+        On<EndImportRequest, ImportResponse>(_imports.End);
+        On<ListImportsRequest, ListImportsResponse>(_imports.List);
+        On<PauseRangesRequest, PauseRangesResponse>(views.Pauses.Change);
 
         _reset = new PdStateRecovery(_cluster, _incarnations, _ids, _stores, _replicas);
 
         // Not persisted: regions resend their lock waits every second.
         var deadlocks = new DeadlockDetector(TimeSpan.FromSeconds(3));
-        On<ReportLockWaitsRequest, ReportLockWaitsResponse>(Needs.ClusterId, (request, call) =>
-            call.Response.Cycles.AddRange(
-                deadlocks.Report(request.Ended, request.Waits, call.Now, hasKeyspaces: ApiVersion == APIVersion.V2)
-            )
+        On<ReportLockWaitsRequest, ReportLockWaitsResponse>(
+            (request, call) =>
+                call.Response.Cycles.AddRange(
+                    deadlocks.Report(request.Ended, request.Waits, call.Now, hasKeyspaces: ApiVersion == APIVersion.V2)
+                ),
+            Needs.ClusterId
         );
     }
 
@@ -335,7 +333,7 @@ internal sealed class PdState
     }
 
     /// <summary>Registers the handler of a request. It runs only if the request's header passes the check.</summary>
-    private void On<TRequest, TResponse>(Needs needs, Action<TRequest, PdCall<TResponse>> handle)
+    private void On<TRequest, TResponse>(Action<TRequest, PdCall<TResponse>> handle, Needs needs = Needs.Bootstrap)
         where TRequest : IPdRequest
         where TResponse : IPdResponse, new() => _handlers.Add(typeof(TRequest), (command, now, wall) =>
         {

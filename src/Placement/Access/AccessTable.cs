@@ -3,7 +3,6 @@ using TiKvActors.Placement.Requests;
 using TiKvActors.Placement.Tables;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Kvrpcpb;
-using TiKvActors.Protocol.Pdpb;
 using Change = TiKvActors.Protocol.ChangeAccessRequest.ChangeOneofCase;
 using Privilege = TiKvActors.Protocol.Grant.Types.Privilege;
 
@@ -12,7 +11,6 @@ namespace TiKvActors.Placement.Access;
 /// <summary>
 /// Keeps the users' grants and the keyspaces' limits (docs/operating/access.md). The nodes enforce them.
 /// </summary>
-/// <param name="splitsKeyspaces">Whether each keyspace gets regions of its own.</param>
 internal sealed class AccessTable(
     ClusterInfo cluster,
     KeyspaceTable keyspaces,
@@ -74,7 +72,7 @@ internal sealed class AccessTable(
         };
         if ((problem ?? CheckUsable(next, request.RequestedBy)) is { } reason)
         {
-            call.Fail(ErrorType.InvalidValue, reason);
+            call.FailInvalid(reason);
             return;
         }
 

@@ -60,12 +60,12 @@ internal sealed class BackupScheduler(
     {
         var spec = request.Spec;
         if (BackupValidation.Validate(spec, call.Wall) is { } reason)
-            call.Fail(ErrorType.InvalidValue, reason);
+            call.FailInvalid(reason);
         else if (
             spec.Keyspace.Length > 0
             && (cluster.ApiVersion != APIVersion.V2 || keyspaces.Find(spec.Keyspace) is null)
         )
-            call.Fail(ErrorType.EntryNotFound, $"there is no keyspace named {spec.Keyspace}");
+            call.FailNoKeyspace(spec.Keyspace);
         else if (_schedules.TryGetValue(spec.Name, out var existing) && existing.Spec.Equals(spec))
             call.Response.Schedule = StatusOf(existing, call.Wall);
         else if (existing is not null)
@@ -74,7 +74,7 @@ internal sealed class BackupScheduler(
                 $"backup schedule {spec.Name} already exists: to change it, remove it and add it again"
             );
         else if (_schedules.Count >= MaxSchedules)
-            call.Fail(ErrorType.InvalidValue, $"a cluster can have at most {MaxSchedules} backup schedules");
+            call.FailInvalid($"a cluster can have at most {MaxSchedules} backup schedules");
         else
             Record(
                 new BackupScheduleRecord
@@ -124,7 +124,7 @@ internal sealed class BackupScheduler(
                 call.Events.Add(new BackupScheduleChanged { Name = request.Name });
                 return;
             default:
-                call.Fail(ErrorType.InvalidValue, $"{(int)request.Change} is not a change of a backup schedule");
+                call.FailInvalid($"{(int)request.Change} is not a change of a backup schedule");
                 return;
         }
 

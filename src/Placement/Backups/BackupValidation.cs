@@ -9,14 +9,14 @@ namespace TiKvActors.Placement.Backups;
 /// </summary>
 internal static partial class BackupValidation
 {
+    private const string NameRule = "must have 1 to 40 letters, digits, - and _, and begin with a letter or a digit";
     private const int MaxBytes = 4096;
     private const long MaxKeepMillis = 36_500 * TimeSpan.MillisecondsPerDay;
 
     public static string? Validate(BackupScheduleSpec? spec, long wall)
     {
         if (spec is null || !Name().IsMatch(spec.Name))
-            return "the name of a backup schedule must have 1 to 40 letters, digits, - and _, "
-                + "and begin with a letter or a digit";
+            return $"the name of a backup schedule {NameRule}";
         if (spec.CalculateSize() > MaxBytes)
             return $"a backup schedule may have at most {MaxBytes} bytes";
         if (spec.KeepCount < 0 || spec.KeepMillis < 0 || spec.BytesPerSecond < 0)
@@ -31,8 +31,7 @@ internal static partial class BackupValidation
     public static string? Validate(LogBackupSpec? spec)
     {
         if (spec is null || !Name().IsMatch(spec.Name))
-            return "the name of a log backup task must have 1 to 40 letters, digits, - and _, "
-                + "and begin with a letter or a digit";
+            return $"the name of a log backup task {NameRule}";
         if (spec.CalculateSize() > MaxBytes)
             return $"a log backup task may have at most {MaxBytes} bytes";
         if (spec is not { KeepMillis: >= 10_000 and <= MaxKeepMillis, MaxGcLagMillis: >= 0 and <= MaxKeepMillis })

@@ -42,7 +42,7 @@ internal sealed class ImportTable
         var import = request.Import;
         if (Validate(import) is { } reason)
         {
-            call.Fail(ErrorType.InvalidValue, reason);
+            call.FailInvalid(reason);
         }
         else if (_imports.TryGetValue(import.Id, out var existing))
         {
@@ -53,10 +53,7 @@ internal sealed class ImportTable
         }
         else if (import.CalculateSize() + All.Sum(i => i.CalculateSize()) > MaxBytes)
         {
-            call.Fail(
-                ErrorType.InvalidValue,
-                "the unfinished imports would have too many ranges: import fewer at a time"
-            );
+            call.FailInvalid("the unfinished imports would have too many ranges: import fewer at a time");
         }
         else if (All.FirstOrDefault(i => Overlap(i, import)) is { } other)
         {
@@ -80,7 +77,7 @@ internal sealed class ImportTable
     {
         if (!Enum.IsDefined(request.State))
         {
-            call.Fail(ErrorType.InvalidValue, $"{(int)request.State} is not a state of an import");
+            call.FailInvalid($"{(int)request.State} is not a state of an import");
             return;
         }
 
@@ -92,7 +89,7 @@ internal sealed class ImportTable
         switch (import.State, request.State)
         {
             case (ImportState.Closing, ImportState.Writing) when request.CommitTs == 0 && HasTransactionalKeys(import):
-                call.Fail(ErrorType.InvalidValue, "an import of transactional keys needs a commit timestamp");
+                call.FailInvalid("an import of transactional keys needs a commit timestamp");
                 return;
             case (ImportState.Closing, ImportState.Writing):
                 changed.CommitTs = request.CommitTs;
@@ -127,7 +124,7 @@ internal sealed class ImportTable
         }
 
         call.Response.Import = import;
-        call.Fail(ErrorType.InvalidValue, $"import {import.Id} cannot end before it is committed or aborted");
+        call.FailInvalid($"import {import.Id} cannot end before it is committed or aborted");
     }
 
     /// <summary>Returns cleanup tasks for abandoned imports, except those with rows, which can be resumed.</summary>

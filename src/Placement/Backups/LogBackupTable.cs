@@ -57,24 +57,24 @@ internal sealed class LogBackupTable(ClusterInfo cluster, KeyspaceTable keyspace
     {
         var spec = request.Spec;
         if (BackupValidation.Validate(spec) is { } reason)
-            call.Fail(ErrorType.InvalidValue, reason);
+            call.FailInvalid(reason);
         else if (
             cluster.ApiVersion == APIVersion.V1Ttl
             || (cluster.ApiVersion == APIVersion.V1 && cluster.KeyKind == KeyKind.Raw)
         )
-            call.Fail(ErrorType.InvalidValue, "this cluster has only raw keys, which have no history for a log");
+            call.FailInvalid("this cluster has only raw keys, which have no history for a log");
         else if (
             spec.Keyspace.Length > 0
             && (cluster.ApiVersion != APIVersion.V2 || keyspaces.Find(spec.Keyspace) is null)
         )
-            call.Fail(ErrorType.EntryNotFound, $"there is no keyspace named {spec.Keyspace}");
+            call.FailNoKeyspace(spec.Keyspace);
         else if (_logBackups.TryGetValue(spec.Name, out var existing) && !existing.Spec.Equals(spec))
             call.Fail(
                 ErrorType.DuplicatedEntry,
                 $"log backup task {spec.Name} already exists with other options: remove it, or choose another name"
             );
         else if (existing is null && _logBackups.Count >= MaxTasks)
-            call.Fail(ErrorType.InvalidValue, $"a cluster can have at most {MaxTasks} log backup tasks");
+            call.FailInvalid($"a cluster can have at most {MaxTasks} log backup tasks");
         else if (existing is null)
             call.Events.Add(
                 EventOf(
@@ -101,7 +101,7 @@ internal sealed class LogBackupTable(ClusterInfo cluster, KeyspaceTable keyspace
                 safePoints.RemoveBarrier(BarrierOf(task)).Event!,
             ]);
         else
-            call.Fail(ErrorType.InvalidValue, $"{(int)request.Change} is not a change of a log backup task");
+            call.FailInvalid($"{(int)request.Change} is not a change of a log backup task");
     }
 
     /// <summary>Returns the log backup tasks that the node has to stop, and those that it has to start.</summary>

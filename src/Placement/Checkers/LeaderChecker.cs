@@ -1,6 +1,5 @@
 using TiKvActors.Placement.Operators;
 using TiKvActors.Placement.Tables;
-using TiKvActors.Protocol.Pdpb;
 
 namespace TiKvActors.Placement.Checkers;
 
@@ -55,7 +54,6 @@ internal sealed class LeaderChecker
             return null;
         _recent.Add((region.Id, target));
         _byAge.Enqueue((region.Id, target, view.Now));
-        var peer = region.Peers.First(p => p.StoreId == target);
-        return new OperatorStep(new TransferLeader { Peer = peer, Peers = { peer } });
+        return OperatorStep.TransferTo(region.Peers.First(p => p.StoreId == target));
     }
 }

@@ -63,18 +63,18 @@ internal sealed class MergeChecker(long splitBytes, long splitRows)
                 $"the region is small, but cannot merge. To the left: {notLeft}. To the right: {notRight}"
             );
         var goal = new OperatorGoal(
-            info.Region.Id,
+            info.Id,
             Name,
-            $"it has only {SizeOf(info) >> 20} MiB, and region {target!.Region.Id} {SizeOf(target) >> 20} MiB",
+            $"it has only {SizeOf(info) >> 20} MiB, and region {target!.Id} {SizeOf(target) >> 20} MiB",
             OperatorLimit.Merge
         )
         {
-            MergeInto = target.Region.Id,
-            OriginalStores = [.. info.Region.Peers.Select(p => p.StoreId)],
+            MergeInto = target.Id,
+            OriginalStores = [.. info.Region.StoreIds()],
         };
         return new SchedulerProposal(
             goal,
-            $"the region merges into region {target.Region.Id}, if no other regions have priority"
+            $"the region merges into region {target.Id}, if no other regions have priority"
         );
     }
 
@@ -115,7 +115,7 @@ internal sealed class MergeChecker(long splitBytes, long splitRows)
             return "its size is not known yet";
         if (info.IsBusy)
             return "it is busy";
-        if (_postponedAt.TryGetValue(info.Region.Id, out var at) && view.Now - at < view.Config.SplitMergeInterval)
+        if (_postponedAt.TryGetValue(info.Id, out var at) && view.Now - at < view.Config.SplitMergeInterval)
             return "it was split, or could not merge, less than split-merge-interval ago";
         if (info.Region.Peers.FirstOrDefault(p => !view.IsUp(p.StoreId)) is { } silent)
             return $"store {silent.StoreId} is not up";
@@ -128,19 +128,19 @@ internal sealed class MergeChecker(long splitBytes, long splitRows)
         if (target is null)
             return "there is no region";
         if (view.IsBoundary(boundary))
-            return $"the keys of region {target.Region.Id} belong to another keyspace, are of another kind, "
+            return $"the keys of region {target.Id} belong to another keyspace, are of another kind, "
                 + "or have another placement rule";
         if (
             SizeOf(info) + SizeOf(target) > MaxPart * splitBytes
             || info.Statistics.ApproximateKeys + target.Statistics.ApproximateKeys > MaxPart * splitRows
         )
-            return $"with region {target.Region.Id} it would soon be split again";
+            return $"with region {target.Id} it would soon be split again";
         if (CheckReady(target, view) is { Length: > 0 } reason)
-            return $"region {target.Region.Id} is not ready: {reason}";
+            return $"region {target.Id} is not ready: {reason}";
         if (view.CheckDiskSpace(info.Region, target.Region) is { Length: > 0 } full)
             return full;
         if (new ReplicaChecker(view).Check(target) is { } repair)
-            return $"region {target.Region.Id} is not ready: {repair.Reason}";
+            return $"region {target.Id} is not ready: {repair.Reason}";
         return "";
     }
 }

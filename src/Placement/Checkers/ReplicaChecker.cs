@@ -142,7 +142,7 @@ internal sealed class ReplicaChecker(ClusterView view)
             .Peers.Where(p => p.Role == PeerRole.Learner && !wantedLearners.Contains(p.StoreId))
             .Where(p => !MustEvacuate(p.StoreId) && !view.Health.IsUnhealthy(p))
             .OrderBy(p => !view.IsUp(p.StoreId))
-            .ThenBy(p => info.Pending.Any(q => q.Id == p.Id))
+            .ThenBy(info.IsPending)
             .Select(p => p.StoreId)
             .ToList();
         Promote(learners.Where(view.IsUp));
@@ -188,9 +188,7 @@ internal sealed class ReplicaChecker(ClusterView view)
     /// <param name="others">The stores of the other peers with the same role.</param>
     private string NoStoreReason(Region region, RuleFit fit, List<ulong> others)
     {
-        var free = view
-            .UpStores.Where(id => fit.HasRoom(id, others) && region.Peers.All(p => p.StoreId != id))
-            .ToList();
+        var free = view.UpStores.Where(id => fit.HasRoom(id, others) && !region.HasPeerOn(id)).ToList();
         if (free.Count == 0)
             return $"every store that is up {Allowed(fit)}already has a peer of the region: start another store";
         return view.CheckDiskSpace(region, free.Where(id => fit.Takes(id, others))) is { Length: > 0 } full
@@ -257,7 +255,7 @@ internal sealed class ReplicaChecker(ClusterView view)
         ulong storeId
     )
     {
-        var isPlanned = view.Operators.Find(info.Region.Id)?.Goal.Stores.Contains(storeId) == true;
+        var isPlanned = view.Operators.Find(info.Id)?.Goal.Stores.Contains(storeId) == true;
         return (
             -fit.Distance(storeId, others),
             !isPlanned,
@@ -274,10 +272,7 @@ internal sealed class ReplicaChecker(ClusterView view)
     {
         var candidates = view
             .UpStores.Where(id =>
-                info.Region.Peers.All(p => p.StoreId != id)
-                && !others.Contains(id)
-                && !view.IsFull(id)
-                && fit.Takes(id, others)
+                !info.Region.HasPeerOn(id) && !others.Contains(id) && !view.IsFull(id) && fit.Takes(id, others)
             )
             .ToList();
         return candidates.Count == 0 ? null : candidates.MinBy(id => BySuitability(info, fit, others, id));

@@ -69,7 +69,7 @@ internal sealed class UnhealthyReplicaRepair(ClusterView view)
             return $"PD adds no replicas until their number is set: tkv ctl config set max-replicas {others.Count + 1}";
         if (others.Count + 1 < fit.Wanted)
             return "the region lacks another voter";
-        if (others.Find(p => !view.IsUp(p.StoreId) || info.Pending.Any(q => q.Id == p.Id)) is { } behind)
+        if (others.Find(p => !view.IsUp(p.StoreId) || info.IsPending(p)) is { } behind)
             return $"the voter on store {behind.StoreId} is not up, or has not caught up";
         if (!view.IsUp(storeId) || view.IsFull(storeId) || !fit.Takes(storeId, others.Select(p => p.StoreId)))
             return "its store cannot take a new replica";

@@ -72,10 +72,7 @@ internal sealed class ClusterInfo(
     {
         if (ApiVersion != APIVersion.V1 || request.KeyKind == KeyKind.Unknown || !Enum.IsDefined(request.KeyKind))
         {
-            call.Fail(
-                ErrorType.InvalidValue,
-                "the kind of keys can be chosen only in API mode v1, and must be raw or transactional"
-            );
+            call.FailInvalid("the kind of keys can be chosen only in API mode v1, and must be raw or transactional");
             return;
         }
 

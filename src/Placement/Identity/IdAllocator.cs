@@ -9,7 +9,6 @@ namespace TiKvActors.Placement.Identity;
 /// Issues the ids of stores, regions and peers. One event reserves a window of ids, so most ids need no write. Compare
 /// PD's pkg/id.
 /// </summary>
-/// <param name="windowSize">The number of ids that one event reserves.</param>
 internal sealed class IdAllocator(uint windowSize)
 {
     /// <summary>

@@ -1,4 +1,3 @@
-using System.Globalization;
 using TiKvActors.Placement.Requests;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Pdpb;
@@ -6,7 +5,6 @@ using TiKvActors.Protocol.Pdpb;
 namespace TiKvActors.Placement.Identity;
 
 /// <summary>The nodes that can run PD, and the URLs at which clients reach them.</summary>
-/// <param name="metaMembers">Returns the current meta group members.</param>
 /// <param name="ownAddress">The host:port of the node on which this PD runs.</param>
 /// <param name="ownClientUrl">The URL of this node's PD client port; empty if it has none.</param>
 internal sealed class PdMemberUrls(Func<IReadOnlyList<MetaMember>> metaMembers, string ownAddress, string ownClientUrl)
@@ -52,7 +50,7 @@ internal sealed class PdMemberUrls(Func<IReadOnlyList<MetaMember>> metaMembers, 
         var peerUrl = Member.PeerUrlOf(address);
         var member = new Member
         {
-            Name = string.Create(CultureInfo.InvariantCulture, $"pd-{id}"),
+            Name = $"pd-{id}",
             MemberId = id,
             PeerUrls = { peerUrl },
         };

@@ -17,7 +17,7 @@ internal sealed class KeyspaceManager(ClusterInfo cluster, KeyspaceTable keyspac
         if (keyspaces.Find(request.Name) is { } keyspace)
             call.Response.Keyspace = keyspace;
         else
-            call.Fail(ErrorType.EntryNotFound, $"there is no keyspace named {request.Name}");
+            call.FailNoKeyspace(request.Name);
     }
 
     public void LoadById(LoadKeyspaceByIDRequest request, PdCall<LoadKeyspaceResponse> call)
@@ -39,11 +39,11 @@ internal sealed class KeyspaceManager(ClusterInfo cluster, KeyspaceTable keyspac
         if (cluster.ApiVersion != APIVersion.V2)
         {
             var mode = cluster.ApiVersion.ToString().ToLowerInvariant();
-            call.Fail(ErrorType.InvalidValue, $"keyspaces need API mode v2, but the cluster has API mode {mode}");
+            call.FailInvalid($"keyspaces need API mode v2, but the cluster has API mode {mode}");
         }
         else if (KeyspaceTable.ValidateName(request.Name) is { } reason)
         {
-            call.Fail(ErrorType.InvalidValue, reason);
+            call.FailInvalid(reason);
         }
         else if (keyspaces.Find(request.Name) is { } existing)
         {

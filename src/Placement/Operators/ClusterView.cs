@@ -48,7 +48,7 @@ internal sealed class ClusterView(
     public const double HighestScore = 1e12;
 
     private OperatorInfluence? _expected = expected;
-    private double _meanCapacity;
+    private double? _meanCapacity;
     private double? _meanLeaderScore;
     private double? _meanRegionScore;
     private double? _meanPeerSize;
@@ -82,6 +82,8 @@ internal sealed class ClusterView(
     public IEnumerable<ulong> UpStores => stores.All.Where(s => stores.IsUp(s.Id, now)).Select(s => s.Id);
 
     public bool IsUp(ulong storeId) => stores.IsUp(storeId, now);
+
+    public bool HasLiveLeader(TrackedRegion info) => info.Leader is { } leader && stores.IsAlive(leader.StoreId, now);
 
     /// <summary>Returns the number of leaders divided by the store's weight.</summary>
     /// <param name="change">Leaders to add to the number.</param>
@@ -146,13 +148,11 @@ internal sealed class ClusterView(
     }
 
     private double MeanCapacity =>
-        _meanCapacity > 0
-            ? _meanCapacity
-            : _meanCapacity = UpStores
-                .Select(id => (double)(stores.StatsOf(id)?.Capacity ?? 0))
-                .Where(c => c > 0)
-                .DefaultIfEmpty(1)
-                .Average();
+        _meanCapacity ??= UpStores
+            .Select(id => (double)(stores.StatsOf(id)?.Capacity ?? 0))
+            .Where(c => c > 0)
+            .DefaultIfEmpty(1)
+            .Average();
 
     private (double Leaders, double Peers, double Size) Expected(ulong storeId) =>
         (_expected ??= new OperatorInfluence(operators, regions)).On(storeId);
@@ -162,7 +162,7 @@ internal sealed class ClusterView(
     /// <summary>Returns why the store can't get a new peer to balance the cluster; empty if it can.</summary>
     public string CheckCanAddPeer(ulong storeId, Region region, ulong size, bool isBalancing = false)
     {
-        if (region.Peers.Any(p => p.StoreId == storeId))
+        if (region.HasPeerOn(storeId))
             return "it has a peer of the region";
         if (CheckAcceptsPeers(storeId) is { Length: > 0 } reason)
             return reason;
@@ -213,7 +213,7 @@ internal sealed class ClusterView(
     /// none does.
     /// </summary>
     public string CheckDiskSpace(Region region, IEnumerable<ulong> storeIds) =>
-        storeIds.FirstOrDefault(id => IsFull(id) && region.Peers.All(p => p.StoreId != id)) is not 0 and var full
+        storeIds.FirstOrDefault(id => IsFull(id) && !region.HasPeerOn(id)) is not 0 and var full
             ? $"the disk of store {full} is full, so it takes no new replicas: "
                 + "free some space there, or use another store"
             : "";
@@ -222,8 +222,7 @@ internal sealed class ClusterView(
     /// Returns why a full disk keeps the region from moving to the stores of the target for a merge; empty if none
     /// does.
     /// </summary>
-    public string CheckDiskSpace(Region region, Region target) =>
-        CheckDiskSpace(region, target.Peers.Select(p => p.StoreId));
+    public string CheckDiskSpace(Region region, Region target) => CheckDiskSpace(region, target.StoreIds());
 
     /// <summary>Returns the available fraction of the store's capacity; 1 if unknown.</summary>
     public double FreeRatio(ulong storeId) =>
@@ -256,9 +255,9 @@ internal sealed class ClusterView(
     {
         if (!IsUp(storeId))
             return "it is not up";
-        if (info.Region.Peers.FirstOrDefault(p => p.StoreId == storeId) is not { Role: PeerRole.Voter } peer)
+        if (info.Region.PeerOn(storeId) is not { Role: PeerRole.Voter } peer)
             return "it has no voter of the region";
-        if (info.Pending.Any(p => p.Id == peer.Id))
+        if (info.IsPending(peer))
             return "its peer has not caught up";
         if (health.IsUnhealthy(peer))
             return "its replica has to be replaced";
@@ -271,9 +270,6 @@ internal sealed class ClusterView(
 
     // ---- Placement rules
 
-    /// <summary>
-    /// Returns whether the region's leader may move now. <see cref="CheckLeaderMovable"/> has the conditions.
-    /// </summary>
     public bool IsLeaderMovable(TrackedRegion info) => CheckLeaderMovable(info).Length == 0;
 
     /// <summary>
@@ -282,12 +278,12 @@ internal sealed class ClusterView(
     /// </summary>
     public string CheckLeaderMovable(TrackedRegion info)
     {
-        if (info.Leader is not { } leader || !Stores.IsAlive(leader.StoreId, Now))
+        if (!HasLiveLeader(info))
             return "its leader has not reported";
-        if (Operators.Find(info.Region.Id) is { } running)
+        if (Operators.Find(info.Id) is { } running)
             return $"an operator of {running.Goal.Kind} is running";
         // Another leader would show clients other data, and a move of peers could delete the only right replica.
-        if (health.FindingOf(info.Region.Id) is { } finding)
+        if (health.FindingOf(info.Id) is { } finding)
             return ReplicaHealth.Describe(finding);
         if (info.Region.IsJoint())
             return "its peers are changing";
@@ -296,9 +292,7 @@ internal sealed class ClusterView(
         return "";
     }
 
-    /// <summary>
-    /// Returns whether the region's peers may move or merge now. <see cref="CheckMovable"/> has the conditions.
-    /// </summary>
+    /// <summary>Returns whether the region's peers may move or merge now.</summary>
     public bool IsMovable(TrackedRegion info) => CheckMovable(info).Length == 0;
 
     public string CheckMovable(TrackedRegion info)
@@ -307,7 +301,7 @@ internal sealed class ClusterView(
             return reason;
         if (health.UnhealthyOf(info.Region) is [var unhealthy, ..])
             return $"its replica on store {unhealthy.StoreId} has to be replaced";
-        if (Operators.Merges.FirstOrDefault(o => o.Goal.MergeInto == info.Region.Id) is { } merge)
+        if (Operators.Merges.FirstOrDefault(o => o.Goal.MergeInto == info.Id) is { } merge)
             return $"region {merge.Goal.RegionId} merges into it";
         if (info.Pending.Count > 0)
             return $"its peer on store {info.Pending[0].StoreId} has not caught up";
@@ -347,7 +341,7 @@ internal sealed class ClusterView(
         var fit = LearnerFit(info.Region);
         if (fit.Wanted == 0)
             return [];
-        var goal = operators.Find(info.Region.Id)?.Goal;
+        var goal = operators.Find(info.Id)?.Goal;
         var usable = info
             .Region.Peers.Where(p =>
                 p.Role == PeerRole.Learner
@@ -355,7 +349,7 @@ internal sealed class ClusterView(
                 && !stores.MustEvacuate(p.StoreId, now)
                 && !health.IsUnhealthy(p)
             )
-            .OrderBy(p => info.Pending.Any(q => q.Id == p.Id))
+            .OrderBy(info.IsPending)
             .ThenBy(p => IsLeaving(p.StoreId))
             .Select(p => p.StoreId);
         return [.. fit.Keep(usable).Take(fit.Wanted)];

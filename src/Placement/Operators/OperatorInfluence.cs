@@ -31,9 +31,7 @@ internal sealed class OperatorInfluence
 
         if (goal.Stores.Count == 0)
             return;
-        foreach (
-            var storeId in goal.Stores.Concat(goal.Learners).Where(id => info.Region.Peers.All(p => p.StoreId != id))
-        )
+        foreach (var storeId in goal.Stores.Concat(goal.Learners).Where(id => !info.Region.HasPeerOn(id)))
             Change(storeId, peers: 1, size: info.BalancedSize);
         foreach (var peer in info.Region.Peers.Where(p => Leaves(p, goal)))
             Change(peer.StoreId, peers: -1, size: -(double)info.BalancedSize);

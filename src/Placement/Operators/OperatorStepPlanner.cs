@@ -6,7 +6,7 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 
 namespace TiKvActors.Placement.Operators;
 
-/// <param name="Waits">Why the region's next step has to wait; empty if it doesn't.</param>
+/// <param name="WaitReason">Why the region's next step has to wait; empty if it doesn't.</param>
 /// <param name="IsDone">Whether the region has reached its target.</param>
 internal readonly record struct OperatorStep(
     TransferLeader? Transfer = null,
@@ -18,7 +18,7 @@ internal readonly record struct OperatorStep(
 {
     public static OperatorStep None { get; } = new(WaitReason: "");
 
-    public static OperatorStep Done { get; } = new(WaitReason: "", IsDone: true);
+    public static OperatorStep Done { get; } = new(IsDone: true);
 
     public static OperatorStep Of(params IEnumerable<(ConfChangeType Type, Peer Peer)> changes) =>
         new(
@@ -27,6 +27,9 @@ internal readonly record struct OperatorStep(
                 Changes = { changes.Select(c => new ChangePeer { ChangeType = c.Type, Peer = c.Peer }) },
             }
         );
+
+    public static OperatorStep TransferTo(params IReadOnlyList<Peer> candidates) =>
+        new(new TransferLeader { Peer = candidates[0], Peers = { candidates } });
 
     public static OperatorStep Wait(string reason) => new(WaitReason: reason);
 }
@@ -82,7 +85,7 @@ internal sealed class OperatorStepPlanner(StoreTable stores, bool removesExtraRe
             ) && Successors(region, pending, wanted, goal.Leader, now) is { Count: > 0 } successors
         )
         {
-            return new OperatorStep(new TransferLeader { Peer = successors[0], Peers = { successors } });
+            return OperatorStep.TransferTo(successors);
         }
 
         if (goal.Unhealthy.Contains(leader.StoreId))
@@ -105,13 +108,7 @@ internal sealed class OperatorStepPlanner(StoreTable stores, bool removesExtraRe
                 : OperatorStep.Of((ConfChangeType.AddLearnerNode, leaving[0]));
         }
 
-        if (
-            goal
-                .Learners.Where(id => region.Peers.All(p => p.StoreId != id))
-                .Select(id => (ulong?)id)
-                .FirstOrDefault() is
-            { } learner
-        )
+        if (goal.Learners.Where(id => !region.HasPeerOn(id)).ToList() is [var learner, ..])
             return Add(learner, checkCanAdd, newPeerId);
         if (goal.MovesLearner && pending.FirstOrDefault(p => goal.Learners.Contains(p.StoreId)) is { } behind)
             return OperatorStep.Wait($"its learner on store {behind.StoreId} has not caught up");
@@ -132,7 +129,7 @@ internal sealed class OperatorStepPlanner(StoreTable stores, bool removesExtraRe
     ) =>
         Successors(region, pending, goal.Stores, goal.Leader, now) is [var first, ..] successors
         && leaderRank(first.StoreId) < leaderRank(leader.StoreId)
-            ? new OperatorStep(new TransferLeader { Peer = first, Peers = { successors } })
+            ? OperatorStep.TransferTo(successors)
             : null;
 
     private OperatorStep Add(
@@ -185,10 +182,8 @@ internal sealed class OperatorStepPlanner(StoreTable stores, bool removesExtraRe
         || stores.MustEvacuate(learner.StoreId, now);
 
     private OperatorStep Transfer(Region region, IReadOnlyCollection<Peer> pending, ulong storeId, TimeSpan now) =>
-        region.Peers.FirstOrDefault(p => p.StoreId == storeId) is { } peer
-        && stores.IsUp(storeId, now)
-        && !IsPending(peer, pending)
-            ? new OperatorStep(new TransferLeader { Peer = peer, Peers = { peer } })
+        region.PeerOn(storeId) is { } peer && stores.IsUp(storeId, now) && !IsPending(peer, pending)
+            ? OperatorStep.TransferTo(peer)
             : OperatorStep.Wait($"the peer on store {storeId} cannot lead yet");
 
     /// <summary>

@@ -15,7 +15,7 @@ internal sealed class RegionOperator(OperatorGoal goal, TimeSpan began)
 
     public OperatorGoal Goal { get; set; } = goal;
 
-    public TimeSpan Began { get; private set; } = began;
+    public TimeSpan Began { get; set; } = began;
 
     /// <summary>When the region's leader last reported.</summary>
     public TimeSpan SeenAt { get; set; } = began;
@@ -48,13 +48,6 @@ internal sealed class RegionOperator(OperatorGoal goal, TimeSpan began)
 
     /// <summary>Whether a repair takes so long that its new store may have a fault.</summary>
     public bool IsStuck(TimeSpan now) => Goal.IsRepair && now - Began > _peerTime;
-
-    /// <inheritdoc cref="OperatorTable.SkipSuspension"/>
-    public void SkipSuspension(TimeSpan time)
-    {
-        Began += time;
-        SeenAt += time;
-    }
 
     public Operator Describe(TimeSpan now) =>
         new()
@@ -149,7 +142,10 @@ internal sealed class OperatorTable
     public void SkipSuspension(TimeSpan time)
     {
         foreach (var running in _running.Values)
-            running.SkipSuspension(time);
+        {
+            running.Began += time;
+            running.SeenAt += time;
+        }
     }
 
     /// <summary>

@@ -93,7 +93,7 @@ internal sealed record RecoveryPlan(
                     region,
                     IsReplaced(region, ids, table) ? StalePeerKind.Obsolete : StalePeerKind.Abandoned
                 );
-            else if (region.RegionEpoch.IsOlderThan(newest.RegionEpoch) && newest.Peers.All(p => p.StoreId != storeId))
+            else if (region.RegionEpoch.IsOlderThan(newest.RegionEpoch) && !newest.HasPeerOn(storeId))
                 yield return new StalePeer(storeId, region, StalePeerKind.Obsolete);
             else if (!region.StartKey.Equals(newest.StartKey) || !region.EndKey.Equals(newest.EndKey))
                 yield return new StalePeer(storeId, region, StalePeerKind.Late);

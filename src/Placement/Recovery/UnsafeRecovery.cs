@@ -6,7 +6,6 @@ using TiKvActors.Placement.Tables;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Metapb;
-using TiKvActors.Protocol.Pdpb;
 using KeyRange = TiKvActors.Protocol.Pdpb.KeyRange;
 using Region = TiKvActors.Protocol.Metapb.Region;
 
@@ -66,7 +65,7 @@ internal sealed class UnsafeRecovery(
             request.Regions.Select(RegionValidation.ValidateRange).FirstOrDefault(reason => reason is not null) is
             { } invalid
         )
-            call.Fail(ErrorType.InvalidValue, invalid);
+            call.FailInvalid(invalid);
         else
             _reports.Take(request, call.Now);
     }
@@ -80,7 +79,7 @@ internal sealed class UnsafeRecovery(
         var survivors = stores.All.Where(s => !lost.Contains(s.Id)).ToList();
         if (CheckCanRecover(request, survivors, now) is { } reason)
         {
-            call.Fail(ErrorType.InvalidValue, reason);
+            call.FailInvalid(reason);
             return;
         }
 
@@ -157,7 +156,7 @@ internal sealed class UnsafeRecovery(
             {
                 message.LostStoreIds.AddRange(lost);
                 message.Regions.AddRange(
-                    plan.Regions.Where(r => HasPeerOn(r, store.Id))
+                    plan.Regions.Where(r => r.HasPeerOn(store.Id))
                         .Take(MaxRecovered)
                         .Select(r => new RegionToRecover
                         {
@@ -167,7 +166,7 @@ internal sealed class UnsafeRecovery(
                             IsSuccessor = plan.Successors.GetValueOrDefault(r.Id) == store.Id,
                         })
                 );
-                message.Created.AddRange(created.Where(r => HasPeerOn(r, store.Id)));
+                message.Created.AddRange(created.Where(r => r.HasPeerOn(store.Id)));
                 message.PeersToAbandon.AddRange(
                     givenUp
                         .Where(l => l.StoreId == store.Id)
@@ -217,8 +216,6 @@ internal sealed class UnsafeRecovery(
         return contacts;
     }
 
-    private static bool HasPeerOn(Region region, ulong storeId) => region.Peers.Any(p => p.StoreId == storeId);
-
     /// <returns>Null if the regions can be recovered.</returns>
     private string? CheckCanRecover(RecoverRegionsRequest request, List<Store> survivors, TimeSpan now)
     {
@@ -244,14 +241,16 @@ internal sealed class UnsafeRecovery(
             : null;
     }
 
-    private static StoreTableChanged MarkDestroyed(Store store)
-    {
-        var destroyed = store.Clone();
-        destroyed.State = StoreState.Offline;
-        destroyed.NodeState = NodeState.Removing;
-        destroyed.PhysicallyDestroyed = true;
-        return new StoreTableChanged { Store = destroyed };
-    }
+    private static StoreTableChanged MarkDestroyed(Store store) =>
+        new()
+        {
+            Store = new Store(store)
+            {
+                State = StoreState.Offline,
+                NodeState = NodeState.Removing,
+                PhysicallyDestroyed = true,
+            },
+        };
 
     /// <summary>
     /// Discards lost leaders and their terms. The next leader may have a lower term, and PD would ignore its reports.

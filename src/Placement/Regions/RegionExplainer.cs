@@ -38,7 +38,7 @@ internal sealed class RegionExplainer(
             response.Findings.Add(
                 new RegionFinding { Kind = "leader", Conclusion = ExplainLeader(info, leader.StoreId, view) }
             );
-        if (view.Health.FindingOf(info.Region.Id) is { } found)
+        if (view.Health.FindingOf(info.Id) is { } found)
             response.Findings.Add(new RegionFinding { Kind = "verify", Conclusion = ReplicaHealth.Describe(found) });
         response.Findings.Add(
             new RegionFinding { Kind = MergeChecker.Name, Conclusion = merges.Check(info, view).Finding }

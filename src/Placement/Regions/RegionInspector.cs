@@ -43,7 +43,7 @@ internal sealed class RegionInspector(
         bool Visit(TrackedRegion info, TimeSpan now)
         {
             if (
-                (request.StoreId != 0 && info.Region.Peers.All(p => p.StoreId != request.StoreId))
+                (request.StoreId != 0 && !info.Region.HasPeerOn(request.StoreId))
                 || (request.Problem != RegionProblem.NoProblem && !ProblemsOf(info, now).Contains(request.Problem))
             )
             {
@@ -83,10 +83,10 @@ internal sealed class RegionInspector(
                 if (!counts.TryGetValue(problem, out var count))
                     counts[problem] = count = new RegionProblemCount { Problem = problem };
                 count.Regions++;
-                if (operators.Find(info.Region.Id) is null)
+                if (operators.Find(info.Id) is null)
                     count.WithoutOperator++;
                 if (count.SampleRegionIds.Count < MaxSamples)
-                    count.SampleRegionIds.Add(info.Region.Id);
+                    count.SampleRegionIds.Add(info.Id);
             }
 
             return true;
@@ -110,7 +110,7 @@ internal sealed class RegionInspector(
             Statistics = info.Statistics,
             PendingPeerIds = { info.Pending.Select(p => p.Id) },
             Problems = { ProblemsOf(info, now) },
-            Operator = operators.Find(info.Region.Id)?.Describe(now),
+            Operator = operators.Find(info.Id)?.Describe(now),
         };
 
     /// <summary>
@@ -131,7 +131,7 @@ internal sealed class RegionInspector(
     )
     {
         var slice = regions.Scan(startKey, endKey, SliceSize);
-        var wantsMore = slice.TrueForAll(info => info.Region.Id == last || visit(info, now));
+        var wantsMore = slice.TrueForAll(info => info.Id == last || visit(info, now));
         if (wantsMore && slice.Count == SliceSize && slice[^1].Region is { EndKey: { IsEmpty: false } next } region)
             call.Continuation = later => VisitInSlices(call, next, endKey, visit, complete, later, region.Id);
         else
@@ -164,7 +164,7 @@ internal sealed class RegionInspector(
             yield return RegionProblem.RemovingPeer;
         if (info.Leader is null || !stores.IsAlive(info.Leader.StoreId, now))
             yield return RegionProblem.NoLeader;
-        var finding = health.FindingOf(info.Region.Id);
+        var finding = health.FindingOf(info.Id);
         if (finding?.Verdict == Verdict.Different)
             yield return RegionProblem.InconsistentPeer;
         if (finding?.Verdict == Verdict.Unreadable || health.UnhealthyOf(info.Region).Any(health.IsDamaged))

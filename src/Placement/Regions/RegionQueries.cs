@@ -35,12 +35,12 @@ internal sealed class RegionQueries(RegionTable regions)
         {
             if (info is null)
                 return 0;
-            if (!response.RegionsById.ContainsKey(info.Region.Id))
+            if (!response.RegionsById.ContainsKey(info.Id))
                 response.RegionsById.Add(
-                    info.Region.Id,
+                    info.Id,
                     new RegionResponse { Region = info.Region, Leader = info.LeaderAmongPeers }
                 );
-            return info.Region.Id;
+            return info.Id;
         }
     }
 
@@ -60,7 +60,7 @@ internal sealed class RegionQueries(RegionTable regions)
     {
         if (!AreInOrder(request.Ranges))
         {
-            call.Fail(ErrorType.InvalidValue, "a range begins after its end, or before the end of the previous range");
+            call.FailInvalid("a range begins after its end, or before the end of the previous range");
             return;
         }
 
@@ -115,7 +115,7 @@ internal sealed class RegionQueries(RegionTable regions)
         {
             isWhole &= KeyRanges.Compare(info.Region.StartKey, covered) <= 0;
             covered = info.Region.EndKey;
-            if (response.Regions.LastOrDefault()?.Region_.Id != info.Region.Id)
+            if (response.Regions.LastOrDefault()?.Region_.Id != info.Id)
                 response.Regions.Add(new Region { Region_ = info.Region, Leader = info.LeaderAmongPeers });
             if (covered.IsEmpty || response.Regions.Count == limit)
                 return isWhole;

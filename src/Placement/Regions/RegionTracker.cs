@@ -62,16 +62,13 @@ internal sealed class RegionTracker(
             || !region.Peers.Any(p => p.Id == leader.Id && p.StoreId == leader.StoreId)
         )
         {
-            call.Fail(
-                ErrorType.InvalidValue,
-                "a region heartbeat needs a region and its leader among the region's peers"
-            );
+            call.FailInvalid("a region heartbeat needs a region and its leader among the region's peers");
             return;
         }
 
         if (RegionValidation.Validate(region) is { } reason)
         {
-            call.Fail(ErrorType.InvalidValue, reason);
+            call.FailInvalid(reason);
             return;
         }
 
@@ -145,10 +142,7 @@ internal sealed class RegionTracker(
         var most = MaxSplitIds / (1 + region.Peers.Count);
         if (request.SplitCount > most)
         {
-            call.Fail(
-                ErrorType.InvalidValue,
-                $"region {region.Id} can be split at {most} keys at once, not at {request.SplitCount}"
-            );
+            call.FailInvalid($"region {region.Id} can be split at {most} keys at once, not at {request.SplitCount}");
             return;
         }
 
@@ -172,7 +166,7 @@ internal sealed class RegionTracker(
     {
         if (RegionValidation.Validate(request.Regions) is { } reason)
         {
-            call.Fail(ErrorType.InvalidValue, reason);
+            call.FailInvalid(reason);
             return;
         }
 
@@ -186,10 +180,7 @@ internal sealed class RegionTracker(
             change.Regions.Add(region);
             // The new regions' peers on the parent leader's store campaign immediately. Name them as leaders until the
             // real leaders report.
-            if (
-                regions.Find(region.Id) is null
-                && region.Peers.FirstOrDefault(p => p.StoreId == request.Header.SenderId) is { } leader
-            )
+            if (regions.Find(region.Id) is null && region.PeerOn(request.Header.SenderId) is { } leader)
                 _pending.TryAdd(region.Id, new RegionHeartbeatRequest { Region = region, Leader = leader });
             overlapped.AddRange(replaced);
         }

@@ -42,21 +42,22 @@ internal abstract class PdCall(ResponseHeader header, TimeSpan now, long wall)
 
     public void Fail(ErrorType type, string message) => header.Error = new Error { Type = type, Message = message };
 
+    public void FailInvalid(string message) => Fail(ErrorType.InvalidValue, message);
+
     public void FailNoStore(ulong id) => Fail(ErrorType.EntryNotFound, $"there is no store {id}");
 
     public void FailNoRegion(ulong id) => Fail(ErrorType.RegionNotFound, $"region {id} not found");
+
+    public void FailNoKeyspace(string name) => Fail(ErrorType.EntryNotFound, $"there is no keyspace named {name}");
 
     public void FailNoKeyspace(uint id) => Fail(ErrorType.EntryNotFound, $"there is no keyspace with id {id}");
 }
 
 /// <summary>A call with the response that its handler fills in.</summary>
-internal sealed class PdCall<TResponse> : PdCall
+internal sealed class PdCall<TResponse>(ResponseHeader header, TimeSpan now, long wall) : PdCall(header, now, wall)
     where TResponse : IPdResponse, new()
 {
-    public PdCall(ResponseHeader header, TimeSpan now, long wall)
-        : base(header, now, wall) => Response = new TResponse { Header = header };
-
-    public TResponse Response { get; }
+    public TResponse Response { get; } = new() { Header = header };
 
     public PdDecision ToDecision()
     {

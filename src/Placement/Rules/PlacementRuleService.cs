@@ -97,7 +97,7 @@ internal sealed class PlacementRuleService(
             );
         if (problems.FirstOrDefault(reason => reason is not null) is { } problem)
         {
-            call.Fail(ErrorType.InvalidValue, problem);
+            call.FailInvalid(problem);
             return;
         }
 

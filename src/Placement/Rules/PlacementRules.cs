@@ -2,6 +2,7 @@ using Google.Protobuf;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Metapb;
+using TiKvActors.Protocol.Routing;
 
 namespace TiKvActors.Placement.Rules;
 
@@ -13,7 +14,6 @@ namespace TiKvActors.Placement.Rules;
 /// </summary>
 internal sealed class PlacementRules
 {
-    private static readonly Comparer<ByteString> _keyOrder = Comparer<ByteString>.Create(KeyRanges.Compare);
     private static readonly Comparer<ByteString> _endOrder = Comparer<ByteString>.Create(
         (a, b) => RegionKeys.CompareEnds(a.Span, b.Span)
     );
@@ -36,7 +36,7 @@ internal sealed class PlacementRules
                 .Values.OrderBy(r => _groups.GetValueOrDefault(r.Group)?.Index ?? 0)
                 .ThenBy(r => r.Group, StringComparer.Ordinal)
                 .ThenBy(r => r.Index)
-                .ThenBy(r => r.StartKey, _keyOrder)
+                .ThenBy(r => r.StartKey, ByteStringOrder.Instance)
                 .ThenByDescending(r => r.EndKey, _endOrder)
                 .ThenBy(r => !r.Override)
                 .ThenBy(r => r.Id, StringComparer.Ordinal),
@@ -63,7 +63,7 @@ internal sealed class PlacementRules
                 .Values.SelectMany(r => new[] { r.StartKey, r.EndKey })
                 .Append(ByteString.Empty)
                 .Distinct()
-                .Order(_keyOrder),
+                .Order(ByteStringOrder.Instance),
         ];
 
     /// <summary>Returns the rule with the same group and id; null if none.</summary>
@@ -157,7 +157,7 @@ internal sealed class PlacementRules
 
     private int LastBoundUpTo(ByteString key)
     {
-        var at = Array.BinarySearch(Bounds, key, _keyOrder);
+        var at = Array.BinarySearch(Bounds, key, ByteStringOrder.Instance);
         return at >= 0 ? at : ~at - 1;
     }
 

@@ -11,7 +11,6 @@ namespace TiKvActors.Placement.Rules;
 /// The keys that no region may span: those at which a keyspace, or the range of a placement rule, begins or ends.
 /// Clients scan a keyspace region by region, and some expect the last region to end with the keyspace.
 /// </summary>
-/// <param name="splitsKeyspaces">Whether keyspaces get regions of their own in API mode v2.</param>
 internal sealed class RequiredSplitKeys(
     ClusterInfo cluster,
     KeyspaceTable keyspaces,

@@ -15,7 +15,6 @@ internal sealed record GcPolicy(TimeSpan LifeTime, TimeSpan Interval)
     /// <param name="lastTxnStart">
     /// When a transaction last started. In Unix milliseconds, like <paramref name="wall"/>.
     /// </param>
-    /// <param name="wall">The current time.</param>
     /// <param name="uptime">How long this PD has been running.</param>
     /// <returns>The target for the transaction safe point; null if there is nothing to do.</returns>
     internal ulong? Next(SafePointTable points, long lastTxnStart, long wall, TimeSpan uptime)

@@ -56,13 +56,11 @@ internal sealed class BalanceLeader : IScheduler
         );
     }
 
-    /// <summary>Returns a target that moves a leader off the store; null if none.</summary>
     private OperatorGoal? MoveLeaderFrom(ClusterView view, ulong source, Random random) =>
         view.PickLeaders(view.Regions.On(source).Leaders, random)
             .Select(info => view.BestLeader(info) is { } target ? Propose(view, info, source, target) : null)
             .FirstOrDefault(g => g is not null);
 
-    /// <summary>Returns a target that moves a leader to the store; null if none.</summary>
     private OperatorGoal? MoveLeaderTo(ClusterView view, ulong target, Random random) =>
         view.PickLeaders(view.Regions.On(target).Peers, random)
             .Where(info => info.Leader!.StoreId != target && view.CheckCanLead(target, info).Length == 0)

@@ -79,17 +79,15 @@ internal sealed class BalanceRegion : IScheduler
             .Regions.On(source)
             .Peers.All.Take(SchedulerExtensions.Samples)
             .Select(id => view.Regions.Find(id)!)
-            .Where(info =>
-                info.Region.Peers.All(p => p.StoreId != target) && IsWorthIt(view, info, source, target, tolerance)
-            )
+            .Where(info => !info.Region.HasPeerOn(target) && IsWorthIt(view, info, source, target, tolerance))
             .Select(info =>
             {
                 if (view.CheckMovable(info) is { Length: > 0 } stays)
-                    return $"Region {info.Region.Id}: {stays}";
+                    return $"Region {info.Id}: {stays}";
                 if (CheckCanMove(view, info, source, target) is { Length: > 0 } reason)
-                    return $"Store {target} cannot take region {info.Region.Id}: {reason}";
+                    return $"Store {target} cannot take region {info.Id}: {reason}";
                 if (HotRegions.CheckTargetLoad(view, info, source, target, areReads: false) is { Length: > 0 } busy)
-                    return $"Store {target} cannot take region {info.Region.Id}: {busy}";
+                    return $"Store {target} cannot take region {info.Id}: {busy}";
                 return null;
             })
             .FirstOrDefault(blocker => blocker is not null);

@@ -97,7 +97,7 @@ internal sealed class HotRegions(bool areReads) : IScheduler
     private double LoadOf(ClusterView view, ulong storeId) => LoadOf(view, storeId, areReads);
 
     private bool IsOn(TrackedRegion info, ulong storeId) =>
-        areReads ? info.Leader?.StoreId == storeId : info.Region.Peers.Any(p => p.StoreId == storeId);
+        areReads ? info.Leader?.StoreId == storeId : info.Region.HasPeerOn(storeId);
 
     private ulong? TargetOf(ClusterView view, TrackedRegion info, ulong source, List<ulong> stores) =>
         stores

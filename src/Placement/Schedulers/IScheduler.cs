@@ -24,7 +24,6 @@ internal static class SchedulerExtensions
         regions.Pick(random, Samples).Select(id => view.Regions.Find(id)!).Where(view.IsMovable);
 
     /// <summary>Returns some regions whose leaders can move now, in random order.</summary>
-    /// <param name="samples">How many regions are looked at.</param>
     public static IEnumerable<TrackedRegion> PickLeaders(
         this ClusterView view,
         RandomIdSet regions,
@@ -39,13 +38,13 @@ internal static class SchedulerExtensions
         if (view.Regions.On(storeId).Leaders.All.Select(view.Regions.Find).FirstOrDefault() is not { } info)
             return "";
         var blockers = info
-            .Region.Peers.Select(p => p.StoreId)
+            .Region.StoreIds()
             .Where(id => id != storeId)
             .Select(id =>
                 $"store {id}: {(view.CheckCanLead(id, info) is { Length: > 0 } blocker ? blocker : otherwise)}"
             )
             .DefaultIfEmpty("it has no other replica");
-        return $"Region {info.Region.Id}: "
+        return $"Region {info.Id}: "
             + $"{(view.CheckLeaderMovable(info) is { Length: > 0 } error ? error : string.Join("; ", blockers))}";
     }
 
@@ -62,9 +61,8 @@ internal static class SchedulerExtensions
         TrackedRegion info,
         ulong storeId,
         string reason
-    ) => new(info.Region.Id, kind, reason, scheduler.Limit) { Leader = storeId };
+    ) => new(info.Id, kind, reason, scheduler.Limit) { Leader = storeId };
 
-    /// <summary>Returns a target that moves the region's peer between two stores.</summary>
     public static OperatorGoal MoveGoal(
         this IScheduler scheduler,
         string kind,
@@ -72,5 +70,5 @@ internal static class SchedulerExtensions
         ulong from,
         ulong to,
         string reason
-    ) => new OperatorGoal(info.Region.Id, kind, reason, scheduler.Limit).Moving(info, from, to);
+    ) => new OperatorGoal(info.Id, kind, reason, scheduler.Limit).Moving(info, from, to);
 }

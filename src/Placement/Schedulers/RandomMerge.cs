@@ -33,7 +33,7 @@ internal sealed class RandomMerge : IScheduler
             var goal = new OperatorGoal(region.Id, Name, "chance", Limit)
             {
                 MergeInto = targets[random.Next(targets.Count)].Region.Id,
-                OriginalStores = [.. region.Peers.Select(p => p.StoreId)],
+                OriginalStores = [.. region.StoreIds()],
             };
             return new SchedulerProposal(goal, "it merges regions at random");
         }

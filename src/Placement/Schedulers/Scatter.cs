@@ -59,7 +59,7 @@ internal sealed class Scatterer
         foreach (var id in chosen)
             _peers[id] = _peers.GetValueOrDefault(id) + 1;
         _leaders[leader] = _leaders.GetValueOrDefault(leader) + 1;
-        return new OperatorGoal(info.Region.Id, kind, "regions are scattered", limit)
+        return new OperatorGoal(info.Id, kind, "regions are scattered", limit)
         {
             Stores = chosen,
             OriginalStores = before,
@@ -92,11 +92,7 @@ internal sealed class ScatterRange(Google.Protobuf.ByteString startKey, Google.P
         foreach (var info in regions.Where(view.IsLeaderMovable))
         {
             // Once the range is scattered, this leaves nothing to compare.
-            foreach (
-                var source in info
-                    .Region.Peers.Select(p => p.StoreId)
-                    .Where(id => peers[id] >= fewest + 2 && view.IsMovable(info))
-            )
+            foreach (var source in info.Region.StoreIds().Where(id => peers[id] >= fewest + 2 && view.IsMovable(info)))
             {
                 var target = view
                     .UpStores.Where(id => BalanceRegion.CheckCanMove(view, info, source, id).Length == 0)
@@ -113,7 +109,7 @@ internal sealed class ScatterRange(Google.Protobuf.ByteString startKey, Google.P
             if (view.Rules.Granted.Contains(info.Leader!.StoreId))
                 continue;
             var leader = info
-                .Region.Peers.Select(p => p.StoreId)
+                .Region.StoreIds()
                 .Where(id => view.CheckCanLead(id, info).Length == 0)
                 .Select(id => (ulong?)id)
                 .MinBy(id => leaders.GetValueOrDefault(id!.Value));

@@ -49,7 +49,7 @@ internal sealed class OperatorController(
 
     /// <summary>Returns whether the region is not as it should be, even if its next step has to wait.</summary>
     internal bool NeedsStep(TrackedRegion info, ClusterView view) =>
-        operators.Find(info.Region.Id) is not null
+        operators.Find(info.Id) is not null
         || new ReplicaChecker(view).Check(info) is not null
         || LeaderChecker.FindBetter(info, view).Count > 0
         || boundaries.In(info.Region).Count > 0;
@@ -77,7 +77,7 @@ internal sealed class OperatorController(
         var response = new RegionHeartbeatResponse
         {
             Header = cluster.OkHeader(),
-            RegionId = info.Region.Id,
+            RegionId = info.Id,
             RegionEpoch = info.Region.RegionEpoch,
             TargetPeer = info.Leader,
         };
@@ -91,7 +91,7 @@ internal sealed class OperatorController(
     /// <returns>False if there is no step now.</returns>
     internal bool PushNextStep(TrackedRegion info, List<IMessage> events, TimeSpan now)
     {
-        var running = operators.Find(info.Region.Id);
+        var running = operators.Find(info.Id);
         var seenAt = running?.SeenAt;
         // The step may get lost, or have to wait.
         regions.Unsettle(info);
@@ -130,12 +130,8 @@ internal sealed class OperatorController(
     {
         if (!info.Region.IsMajority(p => stores.IsAlive(p.StoreId, now)))
         {
-            var silent = info
-                .Region.Peers.Select(p => p.StoreId)
-                .Where(id => !stores.IsAlive(id, now))
-                .Order()
-                .ToList();
-            return $"region {info.Region.Id}: it has no majority while "
+            var silent = info.Region.StoreIds().Where(id => !stores.IsAlive(id, now)).Order().ToList();
+            return $"region {info.Id}: it has no majority while "
                 + (
                     silent is [var only]
                         ? $"store {only} is unresponsive"
@@ -144,11 +140,11 @@ internal sealed class OperatorController(
         }
 
         if (info.Leader is not { } leader)
-            return $"region {info.Region.Id}: its leader has not reported since PD started";
+            return $"region {info.Id}: its leader has not reported since PD started";
         var view = views.Cached(now);
         if (new ReplicaChecker(view).Check(info) is not { } goal)
             return "";
-        var running = operators.Find(info.Region.Id);
+        var running = operators.Find(info.Id);
         var step = PlannerFor(info, view)
             .Next(
                 info.Region,
@@ -163,7 +159,7 @@ internal sealed class OperatorController(
                 now
             );
         var waits = step.IsDone ? goal.WaitReason : step.WaitReason;
-        return waits.Length > 0 ? $"region {info.Region.Id}: {waits}" : "";
+        return waits.Length > 0 ? $"region {info.Id}: {waits}" : "";
     }
 
     private static string CheckStoreLimit(

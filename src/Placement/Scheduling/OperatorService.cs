@@ -56,7 +56,7 @@ internal sealed class OperatorService(
         var view = views.Exact(call.Now, ignoresPauses: true);
         if (CheckCanBegin(request, info, view) is { } reason)
         {
-            call.Fail(ErrorType.InvalidValue, reason);
+            call.FailInvalid(reason);
             return;
         }
 
@@ -64,7 +64,7 @@ internal sealed class OperatorService(
         if (begun.Status is OperatorStatus.Running or OperatorStatus.Success)
             call.Response.Operator = begun.Describe(call.Now);
         else
-            call.Fail(ErrorType.InvalidValue, $"region {request.RegionId} cannot change now: {begun.Detail}");
+            call.FailInvalid($"region {request.RegionId} cannot change now: {begun.Detail}");
     }
 
     public void Cancel(CancelOperatorRequest request, PdCall<CancelOperatorResponse> call)
@@ -125,7 +125,7 @@ internal sealed class OperatorService(
             Leader = request.LeaderStoreId,
             MergeInto = request.MergeIntoRegionId,
             // A merge also moves the learners.
-            OriginalStores = request.MergeIntoRegionId != 0 ? [.. info.Region.Peers.Select(p => p.StoreId)] : voters,
+            OriginalStores = request.MergeIntoRegionId != 0 ? [.. info.Region.StoreIds()] : voters,
         };
         return request.ToStoreId == 0 ? goal : goal.Moving(info, request.FromStoreId, request.ToStoreId);
     }
@@ -139,7 +139,7 @@ internal sealed class OperatorService(
         if (new[] { isTransfer, isMove, request.Scatter, isMerge }.Count(isWanted => isWanted) != 1)
             return "say what to do: transfer the leader, move a peer, scatter the region, or merge it";
         if (info.Leader is null)
-            return $"no leader of region {info.Region.Id} has reported since PD started";
+            return $"no leader of region {info.Id} has reported since PD started";
         if (isTransfer)
             return CheckCanTransfer(info, request.LeaderStoreId, view);
         if (isMove)
@@ -151,15 +151,15 @@ internal sealed class OperatorService(
 
     private static string? CheckCanTransfer(TrackedRegion info, ulong storeId, ClusterView view) =>
         view.CheckCanLead(storeId, info) is { Length: > 0 } reason
-            ? $"store {storeId} cannot lead region {info.Region.Id}: {reason}"
+            ? $"store {storeId} cannot lead region {info.Id}: {reason}"
             : null;
 
     private static string? CheckCanMove(TrackedRegion info, ulong from, ulong to, ClusterView view)
     {
         if (!info.Voters.Concat(view.WantedLearners(info)).Contains(from))
-            return $"region {info.Region.Id} has no peer on store {from}, or only a learner that no rule wants";
-        if (info.Region.Peers.Any(p => p.StoreId == to))
-            return $"region {info.Region.Id} already has a peer on store {to}";
+            return $"region {info.Id} has no peer on store {from}, or only a learner that no rule wants";
+        if (info.Region.HasPeerOn(to))
+            return $"region {info.Id} already has a peer on store {to}";
         if (!view.IsUp(to))
             return $"store {to} is not up";
         if (view.CheckDiskSpace(info.Region, [to]) is { Length: > 0 } full)
@@ -174,7 +174,7 @@ internal sealed class OperatorService(
 
     private string? CheckCanMerge(TrackedRegion info, ulong targetId, ClusterView view)
     {
-        var refusal = $"region {info.Region.Id} cannot merge into region {targetId}";
+        var refusal = $"region {info.Id} cannot merge into region {targetId}";
         if (regions.Find(targetId) is not { } target)
             return $"{refusal}, which doesn't exist";
         if (MergeChecker.CheckCompatible(info.Region, target.Region, view) is { } incompatible)

@@ -73,7 +73,7 @@ internal sealed class RegionPatrol(
         {
             if (rules.LacksVoters(info))
             {
-                LastIncompleteRegion = info.Region.Id;
+                LastIncompleteRegion = info.Id;
                 _incompleteInRound++;
             }
 
@@ -109,14 +109,12 @@ internal sealed class RegionPatrol(
     {
         var isSent = controller.PushNextStep(info, events, view.Now);
         if (!isSent && view.Operators.Count(OperatorLimit.Replica) > 0)
-            _waiting.Enqueue(info.Region.Id);
+            _waiting.Enqueue(info.Id);
         return isSent;
     }
 
     private static bool CanBeginOperator(TrackedRegion info, ClusterView view) =>
-        info.Leader is { } leader
-        && view.Stores.IsAlive(leader.StoreId, view.Now)
-        && view.Operators.Find(info.Region.Id) is null;
+        view.HasLiveLeader(info) && view.Operators.Find(info.Id) is null;
 
     /// <summary>Detects stores that have gone down or come back, for which there is no event.</summary>
     private void MonitorStores(ClusterView view)

@@ -3,7 +3,6 @@ using TiKvActors.Placement.Requests;
 using TiKvActors.Placement.Schedulers;
 using TiKvActors.Placement.Tables;
 using TiKvActors.Protocol;
-using TiKvActors.Protocol.Pdpb;
 
 namespace TiKvActors.Placement.Scheduling;
 
@@ -46,7 +45,7 @@ internal sealed class SchedulerService(SchedulerTable schedulers, StoreTable sto
             ?? ValidateRangeName(request, active);
         if (reason is not null)
         {
-            call.Fail(ErrorType.InvalidValue, reason);
+            call.FailInvalid(reason);
             return;
         }
 

@@ -89,8 +89,7 @@ internal sealed class ReplicaCount(ClusterInfo cluster, StoreTable stores, uint 
         var up = stores.All.Count(s => stores.IsUp(s.Id, call.Now));
         if (replicas > up && replicas > Current)
         {
-            call.Fail(
-                ErrorType.InvalidValue,
+            call.FailInvalid(
                 $"{Describe(replicas)} need as many stores, "
                     + $"but only {up} of {stores.All.Count(s => s.State == StoreState.Up)} are up: "
                     + "start more nodes first (tkv ctl store list)"

@@ -2,7 +2,6 @@ using TiKvActors.Placement.Requests;
 using TiKvActors.Placement.Tables;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Metapb;
-using TiKvActors.Protocol.Pdpb;
 
 namespace TiKvActors.Placement.Settings;
 
@@ -70,7 +69,7 @@ internal sealed class RuntimeSettings(SchedulingConfig initial, StoreTable store
             else if (uint.TryParse(request.Value, out var count) && count > 0)
                 replicas.Set(count, call);
             else
-                call.Fail(ErrorType.InvalidValue, $"{request.Value} is not valid: it must be a number, at least 1");
+                call.FailInvalid($"{request.Value} is not valid: it must be a number, at least 1");
         }
         else if (request.StoreId != 0 && stores.Find(request.StoreId) is null)
         {
@@ -78,7 +77,7 @@ internal sealed class RuntimeSettings(SchedulingConfig initial, StoreTable store
         }
         else if (Validate(request) is { } reason)
         {
-            call.Fail(ErrorType.InvalidValue, reason);
+            call.FailInvalid(reason);
         }
         else if (_values.GetValueOrDefault((request.StoreId, request.Name), "") != request.Value)
         {

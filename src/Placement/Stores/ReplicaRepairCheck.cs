@@ -69,7 +69,7 @@ internal sealed class ReplicaRepairCheck(
 
         result.Stuck++;
         if (result.Blockers.Count < MaxNamed)
-            result.Blockers.Add($"region {info.Region.Id}: {blocker}");
+            result.Blockers.Add($"region {info.Id}: {blocker}");
     }
 
     /// <returns>Why waiting would not restore the region; null if it would.</returns>

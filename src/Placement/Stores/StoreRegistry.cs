@@ -55,16 +55,13 @@ internal sealed class StoreRegistry(
         var store = request.Store;
         if (store is null || store.Id == 0)
         {
-            call.Fail(ErrorType.InvalidValue, "a store needs an id other than 0");
+            call.FailInvalid("a store needs an id other than 0");
             return;
         }
 
         if (NetworkAddress.Split(store.Address) is null)
         {
-            call.Fail(
-                ErrorType.InvalidValue,
-                $"the address of store {store.Id} must be HOST:PORT, not \"{store.Address}\""
-            );
+            call.FailInvalid($"the address of store {store.Id} must be HOST:PORT, not \"{store.Address}\"");
             return;
         }
 

@@ -7,7 +7,6 @@ using TiKvActors.Placement.Settings;
 using TiKvActors.Placement.Tables;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Metapb;
-using TiKvActors.Protocol.Pdpb;
 using Region = TiKvActors.Protocol.Metapb.Region;
 
 namespace TiKvActors.Placement.Stores;
@@ -42,18 +41,11 @@ internal sealed class StoreRemoval(
     public void Remove(RemoveStoreRequest request, PdCall<RemoveStoreResponse> call)
     {
         if (stores.Find(request.StoreId) is not { } store)
-        {
             call.FailNoStore(request.StoreId);
-            return;
-        }
-
-        if (CheckCanRemove(store, request.PhysicallyDestroyed, call.Now) is { } reason)
-        {
-            call.Fail(ErrorType.InvalidValue, reason);
-            return;
-        }
-
-        Begin(store, request.PhysicallyDestroyed, call);
+        else if (CheckCanRemove(store, request.PhysicallyDestroyed, call.Now) is { } reason)
+            call.FailInvalid(reason);
+        else
+            Begin(store, request.PhysicallyDestroyed, call);
     }
 
     /// <summary>Removes a store as destroyed, because a new one has its address, unless that is unsafe.</summary>
@@ -82,9 +74,7 @@ internal sealed class StoreRemoval(
 
     private static void Begin(Store store, bool isDestroyed, PdCall call)
     {
-        var removed = store.Clone();
-        removed.State = StoreState.Offline;
-        removed.NodeState = NodeState.Removing;
+        var removed = new Store(store) { State = StoreState.Offline, NodeState = NodeState.Removing };
         removed.PhysicallyDestroyed |= isDestroyed;
         if (!removed.Equals(store))
             call.Events.Add(new StoreTableChanged { Store = removed });
@@ -100,17 +90,14 @@ internal sealed class StoreRemoval(
 
         if (StoreTable.IsGone(store))
         {
-            call.Fail(
-                ErrorType.InvalidValue,
+            call.FailInvalid(
                 $"store {store.Id} cannot come back: "
                     + $"it has been removed{(store.State == StoreState.Tombstone ? "" : " with --force")}"
             );
             return;
         }
 
-        var kept = store.Clone();
-        kept.State = StoreState.Up;
-        kept.NodeState = NodeState.Serving;
+        var kept = new Store(store) { State = StoreState.Up, NodeState = NodeState.Serving };
         if (!kept.Equals(store))
             call.Events.Add(new StoreTableChanged { Store = kept });
     }
@@ -127,9 +114,7 @@ internal sealed class StoreRemoval(
             yield break;
         foreach (var store in empty)
         {
-            var tombstone = store.Clone();
-            tombstone.State = StoreState.Tombstone;
-            tombstone.NodeState = NodeState.Removed;
+            var tombstone = new Store(store) { State = StoreState.Tombstone, NodeState = NodeState.Removed };
             yield return new StoreTableChanged { Store = tombstone };
         }
     }

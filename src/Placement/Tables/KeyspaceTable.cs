@@ -3,6 +3,7 @@ using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Keyspacepb;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Metapb;
+using TiKvActors.Protocol.Routing;
 
 namespace TiKvActors.Placement.Tables;
 
@@ -25,12 +26,10 @@ internal sealed class KeyspaceTable
     private readonly Dictionary<string, KeyspaceMeta> _byName = new(StringComparer.Ordinal);
 
     /// <summary>Region keys at which the raw or the transactional keys of a keyspace begin or end.</summary>
-    private readonly SortedSet<ByteString> _bounds = new(_keyOrder);
+    private readonly SortedSet<ByteString> _bounds = new(ByteStringOrder.Instance);
 
     /// <summary>The same bounds for a fast search; null after a change.</summary>
     private ByteString[]? _sortedBounds;
-
-    private static readonly Comparer<ByteString> _keyOrder = Comparer<ByteString>.Create(KeyRanges.Compare);
 
     public KeyspaceTable() => Put(new KeyspaceMeta { Id = KeyspaceId.Default.Value, Name = DefaultName });
 
@@ -68,7 +67,7 @@ internal sealed class KeyspaceTable
     public IEnumerable<ByteString> BoundsIn(Region region, int max)
     {
         var bounds = _sortedBounds ??= [.. _bounds];
-        var found = Array.BinarySearch(bounds, region.StartKey, _keyOrder);
+        var found = Array.BinarySearch(bounds, region.StartKey, ByteStringOrder.Instance);
         var next = found < 0 ? ~found : found + 1;
         // PD asks at each heartbeat, and most regions are inside one keyspace.
         return next == bounds.Length || !KeyRanges.Contains(region, bounds[next])
@@ -89,7 +88,6 @@ internal sealed class KeyspaceTable
             : $"the name {name} is not allowed: it may contain only letters, digits, - and _";
     }
 
-    /// <param name="unixSeconds">The current time.</param>
     /// <returns>Null if all ids are in use.</returns>
     public KeyspaceMeta? New(string name, long unixSeconds)
     {

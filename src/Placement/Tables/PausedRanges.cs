@@ -1,7 +1,6 @@
 using TiKvActors.Placement.Requests;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Keys;
-using TiKvActors.Protocol.Pdpb;
 using Region = TiKvActors.Protocol.Metapb.Region;
 
 namespace TiKvActors.Placement.Tables;
@@ -37,6 +36,6 @@ internal sealed class PausedRanges
         if (_byId.Count < MaxCount || _byId.ContainsKey(range.Id))
             _byId[range.Id] = (range, call.Now + TimeSpan.FromSeconds(range.TtlSeconds));
         else
-            call.Fail(ErrorType.InvalidValue, $"{MaxCount} ranges are already paused");
+            call.FailInvalid($"{MaxCount} ranges are already paused");
     }
 }

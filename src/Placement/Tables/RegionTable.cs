@@ -15,6 +15,8 @@ internal sealed record TrackedRegion(Region Region, Peer? Leader, ulong Term)
 
     public Region Region { get; set; } = Region;
 
+    public ulong Id => Region.Id;
+
     public Peer? Leader { get; set; } = Leader;
 
     public ulong Term { get; set; } = Term;
@@ -65,6 +67,8 @@ internal sealed record TrackedRegion(Region Region, Peer? Leader, ulong Term)
 
     /// <summary>Whether the load is high enough for a move of the region to make a difference.</summary>
     public bool IsBusy => ReadLoad >= RegionTable.SmallestLoad || WriteLoad >= RegionTable.SmallestLoad;
+
+    public bool IsPending(Peer peer) => Pending.Any(p => p.Id == peer.Id);
 }
 
 /// <summary>The regions that have a peer on one store, with their total size and load.</summary>
@@ -153,7 +157,6 @@ internal sealed class RegionTable
     /// <summary>How many regions have a leader that has reported.</summary>
     public int CountWithLeader => _stores.Values.Sum(s => s.Leaders.Count);
 
-    /// <summary>The hot regions.</summary>
     internal IEnumerable<TrackedRegion> Busy => _busy.Select(id => _byId[id]);
 
     /// <summary>Whether every key belongs to a known region. If not, some regions have not reported yet.</summary>
@@ -206,11 +209,11 @@ internal sealed class RegionTable
         var replaced = new List<ulong>();
         foreach (var overlapping in Scan(reported.StartKey, reported.EndKey, 0))
         {
-            if (overlapping.Region.Id == reported.Id)
+            if (overlapping.Id == reported.Id)
                 continue;
             if (overlapping.Region.RegionEpoch.Version > reported.RegionEpoch.Version)
                 return (true, false, []);
-            replaced.Add(overlapping.Region.Id);
+            replaced.Add(overlapping.Id);
         }
 
         if (Find(reported.Id) is not { } known)
@@ -301,13 +304,13 @@ internal sealed class RegionTable
     internal void Unsettle(TrackedRegion info)
     {
         if (info.Leader is { } leader)
-            On(leader.StoreId).Unsettled.Add(info.Region.Id);
+            On(leader.StoreId).Unsettled.Add(info.Id);
     }
 
     internal void Settle(TrackedRegion info)
     {
         if (info.Leader is { } leader)
-            On(leader.StoreId).Unsettled.Remove(info.Region.Id);
+            On(leader.StoreId).Unsettled.Remove(info.Id);
     }
 
     /// <summary>
@@ -332,7 +335,7 @@ internal sealed class RegionTable
 
     private void Insert(TrackedRegion info)
     {
-        _byId.Add(info.Region.Id, info);
+        _byId.Add(info.Id, info);
         Add(info);
         var (left, right) = _byStart.Insert(info);
         _adjacentPairs += Adjacency(left, info) + Adjacency(info, right) - Adjacency(left, right);
@@ -352,9 +355,9 @@ internal sealed class RegionTable
         var voters = VotersOf(info.Region);
         _voters[voters] = _voters.GetValueOrDefault(voters) + 1;
         foreach (var peer in info.Region.Peers)
-            On(peer.StoreId).Peers.Add(info.Region.Id);
+            On(peer.StoreId).Peers.Add(info.Id);
         if (info.Leader is { } leader)
-            On(leader.StoreId).Leaders.Add(info.Region.Id);
+            On(leader.StoreId).Leaders.Add(info.Id);
         Unsettle(info);
         AddLoad(info, 1);
     }
@@ -363,9 +366,9 @@ internal sealed class RegionTable
     {
         _voters[VotersOf(info.Region)]--;
         foreach (var peer in info.Region.Peers)
-            On(peer.StoreId).Peers.Remove(info.Region.Id);
+            On(peer.StoreId).Peers.Remove(info.Id);
         if (info.Leader is { } leader)
-            On(leader.StoreId).Leaders.Remove(info.Region.Id);
+            On(leader.StoreId).Leaders.Remove(info.Id);
         Settle(info);
         AddLoad(info, -1);
     }
@@ -393,9 +396,9 @@ internal sealed class RegionTable
         if (!info.IsBusy)
             return;
         if (sign > 0)
-            _busy.Add(info.Region.Id);
+            _busy.Add(info.Id);
         else
-            _busy.Remove(info.Region.Id);
+            _busy.Remove(info.Id);
     }
 
     private static bool IsOlder(RegionEpoch epoch, RegionEpoch known) =>

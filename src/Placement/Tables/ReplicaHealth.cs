@@ -40,11 +40,8 @@ internal sealed class ReplicaHealth
     public IEnumerable<VerdictChanged> Findings =>
         _findings.Select(f => new VerdictChanged { RegionId = f.Key, Verification = f.Value });
 
-    /// <summary>The ids of the regions with an unhealthy replica.</summary>
-    public IEnumerable<ulong> WithUnhealthy => _unhealthy.Values.Select(u => u.RegionId).Distinct();
-
     /// <summary>The ids of the regions with an unhealthy replica or a finding.</summary>
-    public IEnumerable<ulong> Suspects => WithUnhealthy.Union(_findings.Keys);
+    public IEnumerable<ulong> Suspects => _unhealthy.Values.Select(u => u.RegionId).Union(_findings.Keys);
 
     // ---- Findings
 

@@ -14,18 +14,12 @@ internal sealed record SchedulingConfig
     /// <summary>Whether regions have too few replicas for lack of stores. They then stay together.</summary>
     public bool AwaitsStores { get; init; }
 
-    /// <summary>The maximum number of operators that only transfer leaders.</summary>
     public int LeaderScheduleLimit { get; init; } = 4;
 
-    /// <summary>The maximum number of operators that move peers to balance the stores.</summary>
     public int RegionScheduleLimit { get; init; } = 2048;
 
-    /// <summary>
-    /// The maximum number of operators that replace missing peers, or peers on stores that are down or being removed.
-    /// </summary>
     public int ReplicaScheduleLimit { get; init; } = 64;
 
-    /// <summary>The maximum number of operators that move hot regions.</summary>
     public int HotRegionScheduleLimit { get; init; } = 4;
 
     /// <summary>The maximum number of merges that PD has started on its own. 0: it begins none.</summary>
@@ -67,7 +61,6 @@ internal sealed record SchedulingConfig
     /// </summary>
     public double LowSpaceRatio { get; init; } = 0.8;
 
-    /// <summary>Whether PD removes learners and voters that a region doesn't need.</summary>
     public bool RemoveExtraReplica { get; init; } = true;
 
     /// <summary>

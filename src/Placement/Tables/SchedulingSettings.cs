@@ -55,7 +55,7 @@ internal static class SchedulingSettings
         new(
             "max-merge-region-size",
             "the largest size of a region that PD merges into a neighbour",
-            c => Size(c.MaxMergeRegionSize),
+            c => Sizes.ExactText(c.MaxMergeRegionSize),
             (c, v) => c with { MaxMergeRegionSize = Size(v) }
         ),
         new(
@@ -109,7 +109,7 @@ internal static class SchedulingSettings
         new(
             "verify-rate",
             "the maximum bytes per second that a store reads for these comparisons, on average",
-            c => Size(c.VerifyRate),
+            c => Sizes.ExactText(c.VerifyRate),
             (c, v) => c with { VerifyRate = Size(v) }
         ),
         new(
@@ -231,8 +231,6 @@ internal static class SchedulingSettings
 
     private static string[] List(string value) =>
         value.Split(',', StringSplitOptions.RemoveEmptyEntries | StringSplitOptions.TrimEntries);
-
-    private static string Size(long bytes) => Sizes.ExactText(bytes);
 
     private static long Size(string value) => Sizes.TryParse(value) ?? throw Invalid(value, "a size such as 20MiB");
 

@@ -131,6 +131,6 @@ internal sealed class SortedRegions
     private static bool IsBefore(TrackedRegion info, ByteString key, bool isInclusive)
     {
         var order = KeyRanges.Compare(info.Region.StartKey, key);
-        return (order < 0 || (isInclusive && order == 0));
+        return order < 0 || (isInclusive && order == 0);
     }
 }

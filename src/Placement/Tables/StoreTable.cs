@@ -118,8 +118,7 @@ internal sealed class StoreTable(TimeSpan disconnectTime)
     /// <summary>Returns the time of the store's last liveness signal; null if none since PD started.</summary>
     public TimeSpan? LastSeenAt(ulong id) => _lastSeenAt.TryGetValue(id, out var at) ? at : null;
 
-    public TimeSpan SilenceOf(ulong id, TimeSpan now) =>
-        now - (_lastSeenAt.TryGetValue(id, out var at) ? at : _startedAt ?? now);
+    public TimeSpan SilenceOf(ulong id, TimeSpan now) => now - (LastSeenAt(id) ?? _startedAt ?? now);
 
     public StoreCondition ConditionOf(Store store, TimeSpan now) =>
         store.State switch

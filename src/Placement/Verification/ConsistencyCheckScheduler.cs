@@ -45,15 +45,12 @@ internal sealed class ConsistencyCheckScheduler(ClusterViewFactory views, Consis
             verifier.Begin(next, now, wall);
     }
 
-    private static bool HasLeader(TrackedRegion info, ClusterView view) =>
-        info.Leader is { } leader && view.Stores.IsAlive(leader.StoreId, view.Now);
-
     private static TrackedRegion? NextSuspect(ClusterView view) =>
         view
             .Health.Suspects.Select(view.Regions.Find)
             .OfType<TrackedRegion>()
             .FirstOrDefault(info =>
-                HasLeader(info, view) && view.Operators.Find(info.Region.Id) is null && IsDue(info, view)
+                view.HasLiveLeader(info) && view.Operators.Find(info.Id) is null && IsDue(info, view)
             );
 
     private static bool IsDue(TrackedRegion suspect, ClusterView view) =>
@@ -71,7 +68,7 @@ internal sealed class ConsistencyCheckScheduler(ClusterViewFactory views, Consis
 
         if (!_onDamagedStores.TryDequeue(out var id) || view.Regions.Find(id) is not { } info)
             return null;
-        if (HasLeader(info, view))
+        if (view.HasLiveLeader(info))
             return info;
         _onDamagedStores.Enqueue(id);
         return null;
@@ -102,7 +99,7 @@ internal sealed class ConsistencyCheckScheduler(ClusterViewFactory views, Consis
             ? regions.All.ElementAt((int)(wall / Math.Max(1, (long)pause.TotalMilliseconds) % regions.Count))
             : regions.From(_nextKey).FirstOrDefault();
         _nextKey = info?.Region.EndKey ?? ByteString.Empty;
-        if (info is null || !HasLeader(info, view))
+        if (info is null || !view.HasLiveLeader(info))
             return null;
         _bytesPerStore = (double)info.BalancedSize * info.Region.Peers.Count / Math.Max(1, view.UpStores.Count());
         return info;

@@ -10,7 +10,7 @@ using Verdict = TiKvActors.Protocol.RegionVerification.Types.Verdict;
 namespace TiKvActors.Placement.Verification;
 
 /// <summary>
-/// Runs consistency checks: asks a leader for an entry at which all of them hash their rows, collects the hashes, and
+/// Runs consistency checks: asks a leader for an entry at which all replicas hash their rows, collects the hashes, and
 /// records the result. A running check is lost when PD restarts. See "Verifying replicas" in
 /// docs/internals/architecture.md.
 /// </summary>
@@ -82,13 +82,13 @@ internal sealed class ConsistencyChecker(
     /// <returns>The id of the region's consistency check.</returns>
     public ulong Begin(TrackedRegion info, TimeSpan now, long wall)
     {
-        if (_running.TryGetValue(info.Region.Id, out var running))
+        if (_running.TryGetValue(info.Id, out var running))
             return running.Result.Id;
         // PD's time never goes back, so a report for an earlier incarnation matches no consistency check of this one.
         _lastId = Math.Max(_lastId + 1, (ulong)wall);
         var expiredAt = (ulong)((wall - timeline.Lead) / 1000 + (long)_expiryMargin.TotalSeconds);
         running = new Running(new RegionVerification { Id = _lastId, Region = info.Region }, expiredAt, now);
-        _running.Add(info.Region.Id, running);
+        _running.Add(info.Id, running);
         AskIfDue(running, now);
         return _lastId;
     }
@@ -193,7 +193,7 @@ internal sealed class ConsistencyChecker(
 
         // A damaged replica that is behind may never apply the entry.
         bool IsAwaited(Peer peer) =>
-            stores.IsAlive(peer.StoreId, now) && !(health.IsDamaged(peer) && info.Pending.Any(p => p.Id == peer.Id));
+            stores.IsAlive(peer.StoreId, now) && !(health.IsDamaged(peer) && info.IsPending(peer));
 
         string MissingReason(Peer peer)
         {
@@ -221,8 +221,8 @@ internal sealed class ConsistencyChecker(
     private void Record(RegionVerification result, TrackedRegion info, List<IMessage> events, TimeSpan now)
     {
         health.NoteVerified(result, now);
-        if (Replaces(result, health.FindingOf(info.Region.Id), info))
-            events.Add(new VerdictChanged { RegionId = info.Region.Id, Verification = result });
+        if (Replaces(result, health.FindingOf(info.Id), info))
+            events.Add(new VerdictChanged { RegionId = info.Id, Verification = result });
         // The repair may have waited for this consistency check.
         if (info.Leader is not null && health.UnhealthyOf(info.Region).Count > 0)
             controller.PushNextStep(info, events, now);

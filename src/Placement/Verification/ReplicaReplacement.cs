@@ -57,11 +57,11 @@ internal sealed class ReplicaReplacement(
 
         if (CheckCanReplace(info.Region, request.StoreIds) is { } reason)
         {
-            call.Fail(ErrorType.InvalidValue, reason);
+            call.FailInvalid(reason);
             return;
         }
 
-        health.SetChosen(info.Region.Id, info.Region.Peers.Where(p => request.StoreIds.Contains(p.StoreId)));
+        health.SetChosen(info.Id, info.Region.Peers.Where(p => request.StoreIds.Contains(p.StoreId)));
         BeginRepair(info, call);
     }
 
@@ -69,7 +69,7 @@ internal sealed class ReplicaReplacement(
     {
         if (storeIds.Count == 0)
             return "name the stores whose replicas are to be replaced";
-        if (storeIds.Except(region.Peers.Select(p => p.StoreId)).ToList() is [var stranger, ..])
+        if (storeIds.Except(region.StoreIds()).ToList() is [var stranger, ..])
             return $"region {region.Id} has no replica on store {stranger}";
         return region.Peers.Any(p => RegionTable.Votes(p) && !storeIds.Contains(p.StoreId) && !health.IsDamaged(p))
             ? null
@@ -91,7 +91,7 @@ internal sealed class ReplicaReplacement(
         var suspects = health
             .Suspects.Select(regions.Find)
             .OfType<TrackedRegion>()
-            .OrderBy(info => health.FindingOf(info.Region.Id)?.Verdict != Verdict.Different)
+            .OrderBy(info => health.FindingOf(info.Id)?.Verdict != Verdict.Different)
             .ToList();
         foreach (var warning in suspects.Take(MaxWarnings).SelectMany(info => WarningsOf(info, now)))
             yield return warning;
@@ -102,7 +102,7 @@ internal sealed class ReplicaReplacement(
 
     private IEnumerable<string> WarningsOf(TrackedRegion info, TimeSpan now)
     {
-        var id = info.Region.Id;
+        var id = info.Id;
         var unhealthy = health.UnhealthyOf(info.Region);
         if (health.FindingOf(id) is { } finding && (finding.Verdict == Verdict.Different || unhealthy.Count == 0))
             yield return $"region {id}: "

@@ -11,7 +11,6 @@ namespace TiKvActors.Placement.Versions;
 /// actor system that sent it is a reachable member. So a node that is down always blocks the upgrade, because it may
 /// return with any release.
 /// </summary>
-/// <param name="metaMembers">Returns the current meta group members.</param>
 /// <param name="clusterMembers">Returns the current members of the Akka cluster.</param>
 internal sealed class ClusterVersionTable(
     ClusterInfo cluster,

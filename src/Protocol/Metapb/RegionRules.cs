@@ -2,6 +2,12 @@ namespace TiKvActors.Protocol.Metapb;
 
 public sealed partial class Region
 {
+    internal IEnumerable<ulong> StoreIds() => Peers.Select(p => p.StoreId);
+
+    internal Peer? PeerOn(ulong storeId) => Peers.FirstOrDefault(p => p.StoreId == storeId);
+
+    internal bool HasPeerOn(ulong storeId) => PeerOn(storeId) is not null;
+
     /// <summary>Returns whether the region is between two sets of voters, and needs a majority of each.</summary>
     internal bool IsJoint() => Peers.Any(p => p.Role is PeerRole.IncomingVoter or PeerRole.DemotingVoter);
 
