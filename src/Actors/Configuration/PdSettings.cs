@@ -4,7 +4,6 @@ using TiKvActors.Placement.Settings;
 
 namespace TiKvActors.Actors.Configuration;
 
-/// <param name="Timestamps">The settings of the timestamp oracle.</param>
 /// <param name="RestartBackoff">
 /// The delay before PD restarts after a failure. It doubles up to <see cref="RestartBackoffMax"/>.
 /// </param>

@@ -19,7 +19,7 @@ internal sealed class NodeInstruments(string address) : IDisposable
     /// The nodes of a process share one meter and its instruments. OpenTelemetry joins instruments of the same name,
     /// and would end the metrics of all nodes when one of them disposed its own meter.
     /// </summary>
-    private static readonly Meter _meter = new(Telemetry.MeterName);
+    private static readonly Meter _meter = new("TiKvActors");
 
     private static readonly Dictionary<string, Readers> _instruments = [];
     private static readonly Lock _gate = new();

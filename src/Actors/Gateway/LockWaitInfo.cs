@@ -1,6 +1,5 @@
-using Akka.Actor;
+using TiKvActors.Actors.Network;
 using TiKvActors.Actors.Regions;
-using TiKvActors.Protocol.Deadlockpb;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Regions.Peers;
 
@@ -18,19 +17,10 @@ internal static class LockWaitInfo
     /// </param>
     public static async Task<GetLockWaitInfoResponse> RunAsync(PeerRouter? peers, TimeSpan timeout)
     {
-        var waits = await Task.WhenAll((peers?.PeersWithLockWaits ?? []).Select(peer => WaitsAsync(peer, timeout)));
-        return new GetLockWaitInfoResponse { Entries = { waits.SelectMany(w => w) } };
-    }
-
-    private static async Task<IReadOnlyList<WaitForEntry>> WaitsAsync(IActorRef peer, TimeSpan timeout)
-    {
-        try
-        {
-            return (await peer.Ask<PeerStatus>(PeerMessage.GetStatus.Instance, timeout)).WaitsForLocks;
-        }
-        catch (AskTimeoutException)
-        {
-            return [];
-        }
+        var asked = peers?.PeersWithLockWaits ?? [];
+        var statuses = await Task.WhenAll(
+            asked.Select(peer => peer.TryAskAsync<PeerStatus>(PeerMessage.GetStatus.Instance, timeout))
+        );
+        return new GetLockWaitInfoResponse { Entries = { statuses.SelectMany(s => s?.WaitsForLocks ?? []) } };
     }
 }

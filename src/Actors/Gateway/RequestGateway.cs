@@ -29,7 +29,7 @@ namespace TiKvActors.Actors.Gateway;
 /// came in a batch or not. Each request is answered as soon as it is done. A node with many cores has further gateways
 /// for its gRPC and in-process clients. <see cref="ApiV1Requests"/> are routed, although they name a region.
 /// </summary>
-internal sealed class RequestGateway : UntypedActor
+internal sealed class RequestGateway(TikvSettings settings, NodeState node) : UntypedActor
 {
     /// <summary>
     /// The gateway sends this message to itself. It arrives after everything that is already in the mailbox.
@@ -39,38 +39,26 @@ internal sealed class RequestGateway : UntypedActor
         public static readonly MailboxDrained Instance = new();
     }
 
-    private readonly TikvSettings _settings;
-    private readonly NodeState _node;
-    private readonly RequestFactory _factory;
-    private readonly AdmissionControl _admission;
-    private readonly AdmissionControl _routed;
+    private readonly RequestFactory _factory = new(node.Clock, node.PdTime, Random.Shared, () =>
+        node.Engines.Data.Pins
+    );
+    private readonly AdmissionControl _admission = node.Requests;
+    private readonly AdmissionControl _routed = node.RoutedRequests;
 
     /// <summary>The account for senders that don't release the memory of their responses themselves.</summary>
-    private readonly MemoryAccount _responses;
+    private readonly MemoryAccount _responses = new(node.ResponseMemory);
     private readonly RegionLog _events = new(DynamicLevelLog.Of(Context));
     private readonly Dictionary<IActorRef, BatchResponseCollector> _replies = [];
 
     // The requests that are not yet sent to their peers.
     private readonly Dictionary<IActorRef, List<RegionRequest>> _byPeer = [];
     private bool _isSendScheduled;
-    private readonly KeyKindGuard _firstWrites;
-    private readonly ActorSelection _pd;
+    private readonly KeyKindGuard _firstWrites = new(Context.Self, settings.Gateway);
+    private readonly ActorSelection _pd = Context.ActorSelection(NodePaths.LocalPd);
     private RequestRouter? _router;
 
-    public RequestGateway(TikvSettings settings, NodeState node)
-    {
-        _settings = settings;
-        _node = node;
-        _factory = new RequestFactory(node.Clock, node.PdTime, Random.Shared, () => node.Engines.Data.Pins);
-        _admission = node.Requests;
-        _routed = node.RoutedRequests;
-        _responses = new MemoryAccount(node.ResponseMemory);
-        _firstWrites = new KeyKindGuard(Self, settings.Gateway);
-        _pd = Context.ActorSelection(NodePaths.LocalPd);
-    }
-
     /// <summary>Null while the store doesn't serve.</summary>
-    private ReadProgressTable? Progress => _node.Store?.Context.Progress;
+    private ReadProgressTable? Progress => node.Store?.Context.Progress;
 
     public static Props Props(TikvSettings settings, NodeState node) =>
         Akka
@@ -79,7 +67,7 @@ internal sealed class RequestGateway : UntypedActor
 
     protected override void PostStop()
     {
-        _node.Requests.Close();
+        node.Requests.Close();
         SendToPeers();
         _responses.Dispose();
         Context.System.EventStream.Unsubscribe(Self);
@@ -90,7 +78,7 @@ internal sealed class RequestGateway : UntypedActor
         if (message is MeteredRequest metered)
             Handle(metered.Request, new ResponseMemory(metered.Memory, IsMetered: true), metered.ArrivedAt);
         else
-            Handle(message, new ResponseMemory(_responses, IsMetered: false), _node.RequestMonitor.Time.GetTimestamp());
+            Handle(message, new ResponseMemory(_responses, IsMetered: false), node.RequestMonitor.Time.GetTimestamp());
     }
 
     private void Handle(object message, ResponseMemory memory, long arrivedAt)
@@ -112,7 +100,7 @@ internal sealed class RequestGateway : UntypedActor
                 Sender.Tell(Progress?.Check(request) ?? new CheckLeaderResponse { Ts = request.Ts });
                 break;
             case GetLockWaitInfoRequest:
-                LockWaitInfo.RunAsync(_node.Store?.Router, _settings.Gateway.AttemptTimeout).PipeTo(Sender);
+                LockWaitInfo.RunAsync(node.Store?.Router, settings.Gateway.AttemptTimeout).PipeTo(Sender);
                 break;
             case StoreSafeTSRequest { KeyRange: var range }:
                 Sender.Tell(
@@ -196,7 +184,7 @@ internal sealed class RequestGateway : UntypedActor
     }
 
     private GetHealthFeedbackResponse Health() =>
-        _node.Health is { } health
+        node.Health is { } health
             ? new GetHealthFeedbackResponse { HealthFeedback = health }
             : new GetHealthFeedbackResponse { RegionError = WithoutStore(0) };
 
@@ -206,11 +194,11 @@ internal sealed class RequestGateway : UntypedActor
     /// </param>
     private void Accept(IRegionRequest message, IResponder responder, long arrivedAt, bool isAdmitted = false)
     {
-        var watched = _node.RequestMonitor.Begin(message, arrivedAt);
+        var watched = node.RequestMonitor.Begin(message, arrivedAt);
         if (watched is not null)
-            responder = new MonitoredResponder(responder, _node.RequestMonitor, watched.Value);
+            responder = new MonitoredResponder(responder, node.RequestMonitor, watched.Value);
 
-        if (_node.Store is not { } store)
+        if (node.Store is not { } store)
         {
             responder.Respond(RequestScope.Fail(message, WithoutStore(message.Context?.RegionId ?? 0)));
             return;
@@ -274,11 +262,11 @@ internal sealed class RequestGateway : UntypedActor
         var (request, refusal) = _factory.Create(message, DeadlineOf(context), scope);
         // Refuse a safe point above PD's: GC would remove versions that other clients still read, and this cannot be
         // undone.
-        if (message is GCRequest { SafePoint: var safePoint } && safePoint > _node.SafePoints.Gc)
+        if (message is GCRequest { SafePoint: var safePoint } && safePoint > node.SafePoints.Gc)
         {
             request = null;
             refusal =
-                $"safe point {safePoint} is beyond PD's safe point, which this store knows to be {_node.SafePoints.Gc}";
+                $"safe point {safePoint} is beyond PD's safe point, which this store knows to be {node.SafePoints.Gc}";
         }
         if (request is null)
         {
@@ -305,7 +293,7 @@ internal sealed class RequestGateway : UntypedActor
 
     private void Submit(RegionRequest request)
     {
-        if (_node.Store?.Router.Find(request.Context.RegionId) is not { } peer)
+        if (node.Store?.Router.Find(request.Context.RegionId) is not { } peer)
         {
             request.Fail(RegionErrors.RegionNotFound(request.Context.RegionId));
             return;
@@ -324,7 +312,7 @@ internal sealed class RequestGateway : UntypedActor
     {
         if (regionId != 0)
             return RegionErrors.RegionNotFound(regionId);
-        return _settings.StoreEnabled
+        return settings.StoreEnabled
             ? RegionErrors.ServerIsBusy("the store of this node is starting or has stopped", ActorTransport.RetryAfter)
             : RegionErrors.Other("this node has no store (tikv.store.enabled = off): send the request to another node");
     }
@@ -349,25 +337,25 @@ internal sealed class RequestGateway : UntypedActor
         _isSendScheduled = false;
         foreach (var (peer, requests) in _byPeer)
             peer.Tell(
-                new PeerMessage.Submit(requests) { DiskFull = _node.Disk.Full, TxnSafePoint = _node.SafePoints.Txn }
+                new PeerMessage.Submit(requests) { DiskFull = node.Disk.Full, TxnSafePoint = node.SafePoints.Txn }
             );
         _byPeer.Clear();
     }
 
     private RequestRouter NewRouter(ServingStore store) =>
         new(
-            new ActorTransport(Context.System, _pd, _settings.Gateway, store.ClusterId, store.StoreId, Self)
+            new ActorTransport(Context.System, _pd, settings.Gateway, store.ClusterId, store.StoreId, Self)
             {
-                ResponseMemory = _node.ResponseMemory,
+                ResponseMemory = node.ResponseMemory,
             },
             store.Keys.ApiVersion,
-            _settings.Gateway.DefaultDeadline
+            settings.Gateway.DefaultDeadline
         );
 
     /// <summary>Routes the request of a raw client without a keyspace to the keyspace DEFAULT.</summary>
     private void RouteApiV1(IRegionRequest message, RequestScope scope, ServingStore store, RequestTimeline? timeline)
     {
-        var region = _node.Counters.Leaderships.Find(message.Context!.RegionId);
+        var region = node.Counters.Leaderships.Find(message.Context!.RegionId);
         if (ApiV1Requests.CheckRegion(message.Context, region) is { } error)
         {
             scope.Responder.Respond(RequestScope.Fail(message, error));
@@ -429,7 +417,7 @@ internal sealed class RequestGateway : UntypedActor
             ? (int)
                 Math.Min(
                     context.MaxResponseBytes,
-                    IsSenderInProcess ? int.MaxValue : (uint)_settings.Gateway.MaxResponseBytes
+                    IsSenderInProcess ? int.MaxValue : (uint)settings.Gateway.MaxResponseBytes
                 )
             : RequestScope.DefaultMaxResponseBytes;
 
@@ -444,7 +432,7 @@ internal sealed class RequestGateway : UntypedActor
     private TimeSpan DeadlineOf(Context context) =>
         context.MaxExecutionDurationMs == 0
             ? TimeSpan.MaxValue
-            : _node.Clock.Now + TimeSpan.FromMilliseconds(Math.Min(context.MaxExecutionDurationMs, uint.MaxValue));
+            : node.Clock.Now + TimeSpan.FromMilliseconds(Math.Min(context.MaxExecutionDurationMs, uint.MaxValue));
 }
 
 internal sealed record RoutedResponse(RequestScope Scope, IMessage Response);

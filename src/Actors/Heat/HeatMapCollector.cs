@@ -22,10 +22,7 @@ internal sealed class HeatMapCollector(
 {
     public const string Name = "heat";
 
-    private sealed class Record
-    {
-        public static readonly Record Instance = new();
-    }
+    private sealed record Record;
 
     private static readonly TimeSpan _nodeTimeout = TimeSpan.FromSeconds(1.5);
 
@@ -69,7 +66,7 @@ internal sealed class HeatMapCollector(
     }
 
     private void ScheduleRecord() =>
-        Timers.StartSingleTimer(nameof(Record), Record.Instance, HeatRecorder.UntilNextRecord(clock.UnixMilliseconds));
+        Timers.StartSingleTimer(nameof(Record), new Record(), HeatRecorder.UntilNextRecord(clock.UnixMilliseconds));
 
     private static RegionLoadSample Read(Leadership leadership)
     {
@@ -117,16 +114,9 @@ internal sealed class HeatMapCollector(
     {
         if (NodeConnections.Get(system).LossOf(node) is not { } loss)
             return null;
-        try
-        {
-            return await system
-                .ActorSelection(NodePaths.UserActor(system, node, Name))
-                .Ask<HeatRecordsResponse>(query, _nodeTimeout, loss)
-                .ConfigureAwait(false);
-        }
-        catch (Exception e) when (e is AskTimeoutException or OperationCanceledException)
-        {
-            return null;
-        }
+        return await system
+            .ActorAt(node, Name)
+            .TryAskAsync<HeatRecordsResponse>(query, _nodeTimeout, loss)
+            .ConfigureAwait(false);
     }
 }

@@ -13,9 +13,6 @@ internal static class ResourceBudgetReader
         /// <summary>
         /// Returns the part of this process's resources that <c>tikv.resources</c> gives to the node.
         /// </summary>
-        /// <param name="config">
-        /// The configuration of an actor system; missing settings come from reference.conf.
-        /// </param>
         /// <exception cref="ConfigurationException">
         /// A value is out of range; the message names the setting and the value.
         /// </exception>

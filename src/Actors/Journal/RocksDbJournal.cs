@@ -13,7 +13,7 @@ namespace TiKvActors.Actors.Journal;
 /// dispatcher. Rejects an event that cannot be serialized; any other error fails the whole write. Besides the messages
 /// of Akka.Persistence it takes <see cref="Append"/>.
 /// </summary>
-internal sealed class RocksDbJournal : AsyncWriteJournal
+internal sealed class RocksDbJournal(Config config) : AsyncWriteJournal
 {
     // The journal sends this to itself, so that it comes after the messages that are already in the mailbox.
     private sealed class Flush
@@ -21,17 +21,10 @@ internal sealed class RocksDbJournal : AsyncWriteJournal
         public static readonly Flush Instance = new();
     }
 
-    private readonly StorageExtension _storage;
-    private readonly PayloadCodec _codec;
-    private readonly ReplayDispatcher _reads;
+    private readonly StorageExtension _storage = StorageExtension.Get(Context.System);
+    private readonly PayloadCodec _codec = new((ExtendedActorSystem)Context.System);
+    private readonly ReplayDispatcher _reads = new(Context.System, config.GetString("replay-dispatcher"));
     private AppendBatch? _batch;
-
-    public RocksDbJournal(Config config)
-    {
-        _storage = StorageExtension.Get(Context.System);
-        _codec = new PayloadCodec((ExtendedActorSystem)Context.System);
-        _reads = new ReplayDispatcher(Context.System, config.GetString("replay-dispatcher"));
-    }
 
     protected override bool AroundReceive(Receive receive, object message)
     {

@@ -10,18 +10,11 @@ namespace TiKvActors.Actors.Journal;
 /// The snapshot store plugin <c>akka.persistence.snapshot-store.rocksdb</c>. It uses the same engine and group commit
 /// as the journal, so a saved snapshot is durable. A new snapshot replaces an older one with the same sequence number.
 /// </summary>
-internal sealed class RocksDbSnapshotStore : SnapshotStore
+internal sealed class RocksDbSnapshotStore(Config config) : SnapshotStore
 {
-    private readonly StorageExtension _storage;
-    private readonly PayloadCodec _codec;
-    private readonly ReplayDispatcher _reads;
-
-    public RocksDbSnapshotStore(Config config)
-    {
-        _storage = StorageExtension.Get(Context.System);
-        _codec = new PayloadCodec((ExtendedActorSystem)Context.System);
-        _reads = new ReplayDispatcher(Context.System, config.GetString("replay-dispatcher"));
-    }
+    private readonly StorageExtension _storage = StorageExtension.Get(Context.System);
+    private readonly PayloadCodec _codec = new((ExtendedActorSystem)Context.System);
+    private readonly ReplayDispatcher _reads = new(Context.System, config.GetString("replay-dispatcher"));
 
     protected override async Task<SelectedSnapshot?> LoadAsync(
         string persistenceId,

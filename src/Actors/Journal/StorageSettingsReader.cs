@@ -9,12 +9,6 @@ internal static class StorageSettingsReader
 {
     extension(StorageSettings)
     {
-        /// <param name="config">
-        /// The configuration of an actor system; missing settings come from reference.conf.
-        /// </param>
-        /// <exception cref="ConfigurationException">
-        /// A value is out of range; the message names the setting and the value.
-        /// </exception>
         public static StorageSettings From(Config config) => StorageSettings.From(config, ResourceBudget.From(config));
 
         /// <param name="config">

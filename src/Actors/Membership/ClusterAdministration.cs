@@ -45,9 +45,7 @@ internal sealed class ClusterAdministration(Func<Task<IReadOnlyList<string>>> ch
     private void Forward(SafeToStopRequest request)
     {
         if (State(_cluster).Members.Any(m => m.Address == request.Address && !m.Unreachable))
-            Context
-                .ActorSelection(NodePaths.UserActor(Context.System, request.Address, NodePaths.ClusterName))
-                .Tell(request, Sender);
+            Context.System.ActorAt(request.Address, NodePaths.ClusterName).Tell(request, Sender);
         else
             Sender.Tell(
                 new SafeToStopResponse

@@ -81,10 +81,10 @@ internal sealed class ClusterMembership : IExtension
         QuarantineGuard.Install(system);
         _group = MetaClient.Get(system);
         _actor = system.SystemActorOf(
-            MembershipActor.Props(_cluster, settings, _group, this),
+            Props.Create(() => new MembershipActor(_cluster, settings, _group, this)),
             NodePaths.MembershipName
         );
-        system.SystemActorOf(VersionReporter.Props(this), VersionReporter.Name);
+        system.SystemActorOf(Props.Create(() => new VersionReporter(this)), VersionReporter.Name);
     }
 
     /// <exception cref="ArgumentException">

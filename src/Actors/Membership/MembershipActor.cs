@@ -25,7 +25,12 @@ namespace TiKvActors.Actors.Membership;
 /// outside the cluster, this happens only after <see cref="ClusterJoin"/> has decided which cluster the node belongs
 /// to. Also removes members whose process has crashed, as <see cref="CrashedMembers"/> decides.
 /// </summary>
-internal sealed class MembershipActor : UntypedActor, IWithTimers
+internal sealed class MembershipActor(
+    AkkaCluster cluster,
+    FormationSettings settings,
+    MetaClient group,
+    ClusterMembership membership
+) : UntypedActor, IWithTimers
 {
     /// <summary>The name of the meta group's record of the newest cluster incarnation.</summary>
     public const string Record = "cluster-incarnation";
@@ -53,10 +58,7 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
     /// <param name="IsSettled">Whether the node has had the time to learn that it is leaving or down.</param>
     public sealed record SingletonEnded(bool IsSettled = false);
 
-    private sealed class Tick
-    {
-        public static readonly Tick Instance = new();
-    }
+    private sealed record Tick;
 
     private sealed record RecordRead(ulong Round, MetaRecord? Record);
 
@@ -70,12 +72,13 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
 
     private sealed record CrashRecorded(SystemAddress Member, bool IsRecorded);
 
-    private readonly AkkaCluster _cluster;
-    private readonly FormationSettings _settings;
-    private readonly MetaClient _group;
-    private readonly ClusterMembership _membership;
-    private readonly ClusterFormation _formation;
-    private readonly JoinDriver _join;
+    private readonly ClusterFormation _formation = new(
+        settings,
+        Convert(cluster.SelfUniqueAddress),
+        VotersOf(group.Members),
+        () => (ulong)Random.Shared.NextInt64()
+    );
+    private readonly JoinDriver _join = new(Context, Convert(cluster.SelfUniqueAddress), settings, membership);
     private readonly CrashedMembers _crashed = new();
     private readonly ClusterVersionGate _version = ClusterVersionGate.Get(Context.System);
     private readonly MonotonicClock _clock = new(TimeProvider.System);
@@ -85,31 +88,7 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
     private MemberPhase? _end;
     private bool _isLeader;
 
-    public MembershipActor(
-        AkkaCluster cluster,
-        FormationSettings settings,
-        MetaClient group,
-        ClusterMembership membership
-    )
-    {
-        _cluster = cluster;
-        _settings = settings;
-        _group = group;
-        _membership = membership;
-        _join = new JoinDriver(Context, Convert(cluster.SelfUniqueAddress), settings, membership);
-        _formation = new ClusterFormation(settings, Convert(cluster.SelfUniqueAddress), VotersOf(group.Members), () =>
-            (ulong)Random.Shared.NextInt64()
-        );
-    }
-
     public ITimerScheduler Timers { get; set; } = null!;
-
-    public static Props Props(
-        AkkaCluster cluster,
-        FormationSettings settings,
-        MetaClient group,
-        ClusterMembership membership
-    ) => Akka.Actor.Props.Create(() => new MembershipActor(cluster, settings, group, membership));
 
     /// <summary>
     /// Returns the members' addresses without duplicates. While a member is being replaced, the old and the new one can
@@ -120,17 +99,17 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
 
     protected override void PreStart()
     {
-        _cluster.Subscribe(Self, typeof(ClusterEvent.MemberRemoved), typeof(ClusterEvent.UnreachableMember));
+        cluster.Subscribe(Self, typeof(ClusterEvent.MemberRemoved), typeof(ClusterEvent.UnreachableMember));
         Context.System.EventStream.Subscribe(Self, typeof(ThisActorSystemQuarantinedEvent));
         Context.System.EventStream.Subscribe(Self, typeof(AssociationEvent));
-        Timers.StartPeriodicTimer("tick", Tick.Instance, TimeSpan.Zero, _settings.RetryInterval);
-        _group.Identity.Known.PipeTo(Self, success: () => Tick.Instance);
+        Timers.StartPeriodicTimer("tick", new Tick(), TimeSpan.Zero, settings.RetryInterval);
+        group.Identity.Known.PipeTo(Self, success: () => new Tick());
     }
 
     protected override void PostStop()
     {
         Context.System.EventStream.Unsubscribe(Self);
-        _cluster.Unsubscribe(Self);
+        cluster.Unsubscribe(Self);
     }
 
     protected override void OnReceive(object message)
@@ -140,7 +119,7 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
         {
             case Tick:
                 _join.Tick(View(), now);
-                _formation.Voters = VotersOf(_group.Members);
+                _formation.Voters = VotersOf(group.Members);
                 if (_view.Phase == MemberPhase.Outside || !_crashed.IsEmpty)
                     Context
                         .ActorSelection($"/user/tikv/{NodePaths.MetaName}")
@@ -152,7 +131,7 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
                 _formation.IsMajority = addresses => AreMajority(addresses, status.Region);
                 if (!_crashed.IsEmpty)
                     _crashed.Advance(
-                        _cluster.State.Members.Select(m => Convert(m.UniqueAddress)).ToHashSet(),
+                        cluster.State.Members.Select(m => Convert(m.UniqueAddress)).ToHashSet(),
                         _isLeader
                     );
                 break;
@@ -190,7 +169,7 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
             case MembershipRequest request:
                 if (_formation.Respond(request, View()) is { } reply)
                 {
-                    reply.Identity = _group.Identity.Current;
+                    reply.Identity = group.Identity.Current;
                     reply.ClusterVersion = _version.Current;
                     if (request.Round == 0 && Sender.Path.Address.HasGlobalScope)
                         _join.Respond(Sender.Path.Address.HostAndPort(), reply, View(), now);
@@ -204,7 +183,7 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
             case MembershipResponse:
                 break;
             case SingletonEnded { IsSettled: false }:
-                Timers.StartSingleTimer("singleton", new SingletonEnded(IsSettled: true), _settings.ResponseTimeout);
+                Timers.StartSingleTimer("singleton", new SingletonEnded(IsSettled: true), settings.ResponseTimeout);
                 break;
             case SingletonEnded:
                 _formation.SingletonEnded(View());
@@ -216,7 +195,7 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
                 _formation.Quarantined(quarantined.RemoteAddress.HostAndPort(), View());
                 break;
             case ClusterEvent.MemberRemoved removed:
-                if (removed.Member.UniqueAddress == _cluster.SelfUniqueAddress)
+                if (removed.Member.UniqueAddress == cluster.SelfUniqueAddress)
                 {
                     // The system may be removed before this actor sees it with the status Down.
                     _end = removed.PreviousStatus is MemberStatus.Leaving or MemberStatus.Exiting
@@ -260,7 +239,7 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
 
     private void Receive(MembershipResponse response, TimeSpan now)
     {
-        var known = _group.Identity;
+        var known = group.Identity;
         var own = new ClusterIdentity { ClusterId = known.Current?.ClusterId ?? 0, GroupId = known.GroupId };
         var isSame = response.Identity is { } identity ? IdentityCheck.AreSame(own, identity) : null;
         var isUsable = isSame != false && MayJoin(response, isSame == true);
@@ -296,10 +275,10 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
     /// </summary>
     private void RemoveIfClient(Member member)
     {
-        if (!IsClient(member) || IsClient(_cluster.SelfMember))
+        if (!IsClient(member) || IsClient(cluster.SelfMember))
             return;
         _log.ClientRemoved(member.Address.HostAndPort());
-        _cluster.Down(member.Address);
+        cluster.Down(member.Address);
     }
 
     private static bool IsClient(Member member) => member.Roles.SetEquals([ClientRole]);
@@ -309,7 +288,7 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
         switch (action)
         {
             case FormationAction.ReadRecord read:
-                _group
+                group
                     .ReadRecordAsync(Record)
                     .PipeTo(
                         Self,
@@ -320,7 +299,7 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
             case FormationAction.CommitRecord commit:
                 var number = commit.ExpectedRevision + 1;
                 var incarnation = commit.Incarnation;
-                _group
+                group
                     .PutRecordAsync(Record, commit.ExpectedRevision, incarnation.ToByteString())
                     .PipeTo(
                         Self,
@@ -336,22 +315,22 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
                 break;
             case FormationAction.Restart restart:
                 _log.RestartNeeded(restart.Reason.Reason);
-                _membership.Restart(restart.Reason);
+                membership.Restart(restart.Reason);
                 break;
         }
     }
 
     private void Join(string address)
     {
-        if (address == _cluster.SelfAddress.HostAndPort())
+        if (address == cluster.SelfAddress.HostAndPort())
         {
             _log.FormingCluster();
-            _cluster.Join(_cluster.SelfAddress);
+            cluster.Join(cluster.SelfAddress);
         }
         else
         {
             _log.JoiningCluster(address);
-            _cluster.Join(Address.Parse(NodePaths.Root(Context.System, address)));
+            cluster.Join(Address.Parse(NodePaths.Root(Context.System, address)));
         }
     }
 
@@ -362,8 +341,8 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
         // Only a meta group member can become its leader. A member that is exiting terminates its process gracefully,
         // and is removed anyway.
         if (
-            _group.MemberAt(_cluster.SelfAddress.HostAndPort()) is not null
-            && _cluster.State.Members.FirstOrDefault(m => m.Address == address && m.Status != MemberStatus.Exiting)
+            group.MemberAt(cluster.SelfAddress.HostAndPort()) is not null
+            && cluster.State.Members.FirstOrDefault(m => m.Address == address && m.Status != MemberStatus.Exiting)
                 is { } member
         )
             _crashed.Disconnected(Convert(member.UniqueAddress));
@@ -387,7 +366,7 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
                 break;
             case CrashAction.Remove:
                 var address = Address.Parse(NodePaths.Root(Context.System, member.Address));
-                _cluster.Down(address);
+                cluster.Down(address);
                 // Akka removes a member that is down only if it is also unreachable. This event tells it so; the
                 // failure detector would need seconds. Provider.Quarantine doesn't always publish the event while
                 // remoting tries to connect to the member.
@@ -431,15 +410,15 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
     /// </summary>
     private async Task<bool> RecordCrashAsync(SystemAddress member)
     {
-        var last = await _group.ReadRecordAsync(CrashRecord).ConfigureAwait(false);
-        return await _group
+        var last = await group.ReadRecordAsync(CrashRecord).ConfigureAwait(false);
+        return await group
             .PutRecordAsync(CrashRecord, last?.Revision ?? 0, member.ToByteString())
             .ConfigureAwait(false);
     }
 
     private bool AreMajority(IReadOnlyCollection<string> addresses, Region region)
     {
-        var ids = _group.Members.Where(m => addresses.Contains(m.Address)).Select(m => m.Id).ToHashSet();
+        var ids = group.Members.Where(m => addresses.Contains(m.Address)).Select(m => m.Id).ToHashSet();
         return region.IsMajority(p => ids.Contains(p.Id));
     }
 
@@ -448,13 +427,13 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
 
     private AkkaClusterView View()
     {
-        var state = _cluster.State;
+        var state = cluster.State;
         if (ReferenceEquals(state, _viewSource) && _end is null)
             return _view;
         _viewSource = state;
         var members = state.Members.Where(m => m.Status is not (MemberStatus.Down or MemberStatus.Removed)).ToList();
         _view = new AkkaClusterView(
-            _end ?? PhaseOf(state.Members.FirstOrDefault(m => m.UniqueAddress == _cluster.SelfUniqueAddress)),
+            _end ?? PhaseOf(state.Members.FirstOrDefault(m => m.UniqueAddress == cluster.SelfUniqueAddress)),
             members.Select(m => Convert(m.UniqueAddress)).ToHashSet(),
             members.Where(IsClient).Select(m => Convert(m.UniqueAddress)).ToHashSet()
         );

@@ -16,10 +16,7 @@ internal sealed class VersionReporter(ClusterMembership membership) : UntypedAct
 {
     public const string Name = "tikv-version";
 
-    private sealed class Report
-    {
-        public static readonly Report Instance = new();
-    }
+    private sealed record Report;
 
     private sealed record Refused(string Reason);
 
@@ -30,12 +27,9 @@ internal sealed class VersionReporter(ClusterMembership membership) : UntypedAct
 
     public ITimerScheduler Timers { get; set; } = null!;
 
-    public static Props Props(ClusterMembership membership) =>
-        Akka.Actor.Props.Create(() => new VersionReporter(membership));
-
     protected override void PreStart()
     {
-        Timers.StartPeriodicTimer(nameof(Report), Report.Instance, _interval);
+        Timers.StartPeriodicTimer(nameof(Report), new Report(), _interval);
         _version.Refused.PipeTo(Self, success: reason => new Refused(reason));
     }
 

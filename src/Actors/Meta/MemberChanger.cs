@@ -30,10 +30,7 @@ internal sealed class MemberChanger(
 {
     private sealed record MembersResponded(MetaReply Reply, MetaMembersResponse Response);
 
-    private sealed record StepEnded(long Number, MemberStep Step, string? Failure)
-    {
-        public string What => Describe(Step);
-    }
+    private sealed record StepEnded(long Number, MemberStep Step, string? Failure);
 
     /// <summary>
     /// How long a member counts as alive after a liveness signal. This is several heartbeats, so that a slow member
@@ -250,11 +247,11 @@ internal sealed class MemberChanger(
         {
             // Retry at the next check, not immediately: the step could be refused again immediately.
             _stepDeadline = null;
-            host.Log.MetaMembersNotChanged(ended.What, reason);
+            host.Log.MetaMembersNotChanged(Describe(ended.Step), reason);
             return;
         }
 
-        host.Log.MetaMembersChanged(ended.What);
+        host.Log.MetaMembersChanged(Describe(ended.Step));
         // A leadership transfer has only started at this point.
         _stepDeadline = ended.Step is MemberStep.Transfer ? store.Now + _transferTimeout : null;
         // Read the rows again to see the result of the step.

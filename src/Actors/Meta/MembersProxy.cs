@@ -11,8 +11,6 @@ namespace TiKvActors.Actors.Meta;
 /// </summary>
 internal sealed class MembersProxy : UntypedActor
 {
-    public static Props Props() => Akka.Actor.Props.Create(() => new MembersProxy());
-
     protected override void OnReceive(object message)
     {
         if (message is not MetaMembersRequest request)

@@ -14,7 +14,8 @@ namespace TiKvActors.Actors.Meta;
 
 /// <summary>
 /// Sends requests to the meta group, from any node. Calls with the same persistence id are answered in order.
-/// Thread-safe.
+/// Thread-safe. A call throws a <see cref="MetaGroupException"/> if there is no response in time or the group refuses
+/// the command, and an <see cref="AskTimeoutException"/> if the actor system terminates.
 /// </summary>
 internal sealed class MetaClient : IExtension
 {
@@ -33,10 +34,9 @@ internal sealed class MetaClient : IExtension
         _cache = new MemberCache(directory, DynamicLevelLog.Of(system, typeof(MemberCache)));
         if (directory.Length == 0)
             Identity.SetMember(null, isRunning: false);
-        _caller = system.SystemActorOf(Caller.Props(_cache, Identity, self), "tikv-meta-client");
+        _caller = system.SystemActorOf(Props.Create(() => new Caller(_cache, Identity, self)), "tikv-meta-client");
     }
 
-    /// <summary>The cluster that the node belongs to.</summary>
     public NodeIdentity Identity { get; } = new();
 
     /// <summary>The clock of <see cref="PdJournal"/>, and of PD on this node.</summary>
@@ -59,7 +59,7 @@ internal sealed class MetaClient : IExtension
     public void UpdateMembers(MetaMemberList memberList, bool replaces = false)
     {
         if (_cache.Update(memberList, replaces))
-            _caller.Tell(Caller.MembersChanged.Instance);
+            _caller.Tell(new Caller.MembersChanged());
     }
 
     /// <summary>Records that a member was reached at this address, even if the table has a different one.</summary>
@@ -68,20 +68,16 @@ internal sealed class MetaClient : IExtension
     {
         if (!_cache.RecordAddress(memberId, address))
             return false;
-        _caller.Tell(Caller.MembersChanged.Instance);
+        _caller.Tell(new Caller.MembersChanged());
         return true;
     }
 
     /// <summary>Reports that this node's member accepts requests from now on.</summary>
-    public void NotifyMemberOpened() => _caller.Tell(Caller.MemberOpened.Instance);
+    public void NotifyMemberOpened() => _caller.Tell(new Caller.MemberOpened());
 
     public static MetaClient Get(ActorSystem system) => system.WithExtension<MetaClient, Provider>();
 
     /// <exception cref="FencedException"/>
-    /// <exception cref="MetaGroupException">
-    /// There was no response in time, or the group refused the command.
-    /// </exception>
-    /// <exception cref="AskTimeoutException">The actor system terminates.</exception>
     public async Task ExecuteAsync(string persistenceId, MetaCommand command)
     {
         var result = await ResultOfAsync(persistenceId, command).ConfigureAwait(false);
@@ -90,10 +86,6 @@ internal sealed class MetaClient : IExtension
     }
 
     /// <returns>False if the record has a different revision. It is then unchanged.</returns>
-    /// <exception cref="MetaGroupException">
-    /// There was no response in time, or the group refused the command.
-    /// </exception>
-    /// <exception cref="AskTimeoutException">The actor system terminates.</exception>
     public async Task<bool> PutRecordAsync(string name, ulong expectedRevision, ByteString value)
     {
         var put = new MetaCommand.Types.PutRecord
@@ -112,24 +104,18 @@ internal sealed class MetaClient : IExtension
     }
 
     /// <returns>The record; null if none.</returns>
-    /// <exception cref="MetaGroupException">There was no response in time.</exception>
-    /// <exception cref="AskTimeoutException">The actor system terminates.</exception>
     public async Task<MetaRecord?> ReadRecordAsync(string name)
     {
         var query = new MetaQuery { ReadRecord = new MetaQuery.Types.ReadRecord { Name = name } };
         return (await QueryAsync(name, query).ConfigureAwait(false)).Record;
     }
 
-    /// <exception cref="MetaGroupException">There was no response in time.</exception>
-    /// <exception cref="AskTimeoutException">The actor system terminates.</exception>
     public async Task<MetaQueryResult> QueryAsync(string persistenceId, MetaQuery query) =>
         (await CallAsync(persistenceId, new MetaRequest { Query = query }).ConfigureAwait(false)).QueryResult;
 
     /// <summary>
     /// Sends an administrative request about the group's members to the leader, and returns its response.
     /// </summary>
-    /// <exception cref="MetaGroupException">There was no response in time.</exception>
-    /// <exception cref="AskTimeoutException">The actor system terminates.</exception>
     public async Task<MetaMembersResponse> AskAboutMembersAsync(MetaMembersRequest request) =>
         (await CallAsync("ctl/members", new MetaRequest { Members = request }).ConfigureAwait(false)).Members;
 
@@ -163,53 +149,22 @@ internal sealed class MetaClient : IExtension
     /// The actor that runs <see cref="MetaCalls{T}"/>: sends its requests to the members, and passes in responses,
     /// connection changes and the time.
     /// </summary>
-    private sealed class Caller : UntypedActor, IWithTimers
+    private sealed class Caller(MemberCache cache, NodeIdentity identity, string address) : UntypedActor, IWithTimers
     {
         public sealed record Call(string PersistenceId, MetaRequest Request);
 
-        public sealed class MembersChanged
-        {
-            public static readonly MembersChanged Instance = new();
-        }
+        public sealed record MembersChanged;
 
-        public sealed class MemberOpened
-        {
-            public static readonly MemberOpened Instance = new();
-        }
+        public sealed record MemberOpened;
 
-        private sealed class TimerFired
-        {
-            public static readonly TimerFired Instance = new();
-        }
+        private sealed record TimerFired;
 
         private readonly MonotonicClock _clock = new(TimeProvider.System);
         private readonly ClusterVersionGate _version = ClusterVersionGate.Get(Context.System);
-        private readonly MetaCalls<IActorRef> _calls;
-        private readonly MemberCache _cache;
-        private readonly NodeIdentity _identity;
-        private readonly string _address;
+        private readonly MetaCalls<IActorRef> _calls = NewCalls(cache.Current.Members, address);
         private TimeSpan? _due;
 
-        public Caller(MemberCache cache, NodeIdentity identity, string address)
-        {
-            _cache = cache;
-            _identity = identity;
-            _address = address;
-            var members = cache.Current.Members;
-            var nearest = 0;
-            for (var i = 0; i < members.Count; i++)
-            {
-                if (members[i].Address == address)
-                    nearest = i;
-            }
-
-            _calls = new MetaCalls<IActorRef>(members, nearest);
-        }
-
         public ITimerScheduler Timers { get; set; } = null!;
-
-        public static Props Props(MemberCache cache, NodeIdentity identity, string address) =>
-            Akka.Actor.Props.Create(() => new Caller(cache, identity, address));
 
         protected override void PreStart() =>
             Context.System.EventStream.Subscribe(Self, typeof(RemotingLifecycleEvent));
@@ -227,15 +182,15 @@ internal sealed class MetaClient : IExtension
                 case MetaResponse response:
                     // Update the members first: the response may name a leader that only the newer table contains.
                     // Until the node names its group, a member of another one may answer.
-                    if (_identity.GroupId != 0 && response.MemberList is { } memberList && _cache.Update(memberList))
-                        _calls.SetMembers(_cache.Current.Members);
+                    if (identity.GroupId != 0 && response.MemberList is { } memberList && cache.Update(memberList))
+                        _calls.SetMembers(cache.Current.Members);
                     _calls.Receive(response, now);
                     break;
                 case MembersChanged:
-                    _calls.SetMembers(_cache.Current.Members);
+                    _calls.SetMembers(cache.Current.Members);
                     break;
                 case MemberOpened:
-                    _calls.Opened(_address, now);
+                    _calls.Opened(address, now);
                     break;
                 case AssociatedEvent e:
                     _calls.Found(e.RemoteAddress.HostAndPort());
@@ -256,12 +211,10 @@ internal sealed class MetaClient : IExtension
 
             foreach (var attempt in _calls.Attempts)
             {
-                attempt.Request.MemberListRevision = _cache.Current.MemberList.Revision;
-                attempt.Request.GroupId = _identity.GroupId;
+                attempt.Request.MemberListRevision = cache.Current.MemberList.Revision;
+                attempt.Request.GroupId = identity.GroupId;
                 attempt.Request.ClusterVersion = _version.Current;
-                Context
-                    .ActorSelection(NodePaths.UserActor(Context.System, attempt.To.Address, NodePaths.MetaName))
-                    .Tell(attempt.Request, Self);
+                Context.System.ActorAt(attempt.To.Address, NodePaths.MetaName).Tell(attempt.Request, Self);
             }
 
             _calls.Attempts.Clear();
@@ -271,12 +224,18 @@ internal sealed class MetaClient : IExtension
             Schedule(now);
         }
 
+        private static MetaCalls<IActorRef> NewCalls(IReadOnlyList<MetaMember> members, string address)
+        {
+            var own = members.ToList().FindLastIndex(m => m.Address == address);
+            return new(members, Math.Max(0, own));
+        }
+
         private void Schedule(TimeSpan now)
         {
             if (_calls.NextEvent is not { } next || next == _due)
                 return;
             _due = next;
-            Timers.StartSingleTimer("due", TimerFired.Instance, next > now ? next - now : TimeSpan.Zero);
+            Timers.StartSingleTimer("due", new TimerFired(), next > now ? next - now : TimeSpan.Zero);
         }
     }
 }

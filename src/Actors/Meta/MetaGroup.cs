@@ -234,7 +234,7 @@ internal sealed class MetaGroup(
             case SendHello:
                 foreach (var (to, hello) in _admission.Hellos(address, _client.Members))
                     _host.At(to.Address).Tell(hello, Self);
-                FoundGroupIfAdmitted();
+                BootstrapIfAdmitted();
                 break;
             case MetaHelloResponse response:
                 if (_admission.Receive(response) is { } reason)
@@ -242,7 +242,7 @@ internal sealed class MetaGroup(
                 if (_admission.Membership.Added)
                     JoinAsAddedMember();
                 else
-                    FoundGroupIfAdmitted();
+                    BootstrapIfAdmitted();
                 break;
             case Bootstrapped bootstrapped:
                 Serve(null, bootstrapped.Start);
@@ -255,7 +255,7 @@ internal sealed class MetaGroup(
                 throw new PeerFailedException($"{failed.What} failed", failed.Cause);
             default:
                 if (OnHello(message))
-                    FoundGroupIfAdmitted();
+                    BootstrapIfAdmitted();
                 else
                     Refuse(message);
                 break;
@@ -277,7 +277,7 @@ internal sealed class MetaGroup(
             _host.Log.MetaMemberWaits(_self, reason);
     }
 
-    private void FoundGroupIfAdmitted()
+    private void BootstrapIfAdmitted()
     {
         if (!_admission.IsComplete || !Timers.IsTimerActive("hello"))
             return;
@@ -500,12 +500,20 @@ internal sealed class MetaGroup(
         };
         var deadline = node.Clock.Now + TimeSpan.FromMilliseconds(Math.Min(request.TimeoutMillis, int.MaxValue));
         // Don't propose requests of an unknown kind: every member would stop when it applies such an entry.
-        RegionRequest? wanted = request.KindCase switch
+        RegionRequest? wanted = request switch
         {
-            MetaRequest.KindOneofCase.Command when request.Command.KindCase == MetaCommand.KindOneofCase.None => null,
-            MetaRequest.KindOneofCase.Query when request.Query.KindCase == MetaQuery.KindOneofCase.None => null,
-            MetaRequest.KindOneofCase.Command => new MetaWrite(reply, context, deadline, request.Command),
-            MetaRequest.KindOneofCase.Query => new MetaRead(reply, context, deadline, request.Query),
+            { Command.KindCase: not MetaCommand.KindOneofCase.None } => new MetaWrite(
+                reply,
+                context,
+                deadline,
+                request.Command
+            ),
+            { Query.KindCase: not MetaQuery.KindOneofCase.None } => new MetaRead(
+                reply,
+                context,
+                deadline,
+                request.Query
+            ),
             _ => null,
         };
         if (wanted is not null)

@@ -19,22 +19,13 @@ namespace TiKvActors.Actors.Meta;
 /// continue writing. Usable on every member of the Akka cluster. Writes fail but are never rejected, even if an event
 /// can't be serialized: a failure always stops the actor, while an actor could ignore a rejection.
 /// </summary>
-internal class ReplicatedJournal : AsyncWriteJournal
+internal class ReplicatedJournal(Config config) : AsyncWriteJournal
 {
     private readonly ActorSystem _system = Context.System;
-    private readonly MetaClient _group;
-    private readonly PayloadCodec _codec;
-    private readonly long _chunkBytes;
-
-    public ReplicatedJournal(Config config)
-    {
-        _group = MetaClient.Get(Context.System);
-        _codec = new PayloadCodec((ExtendedActorSystem)Context.System);
-        _chunkBytes = config.GetByteSize("chunk-size")
-            ?? throw new ArgumentException(
-                "akka.persistence.journal.replicated.chunk-size must be a size, such as 1 MiB"
-            );
-    }
+    private readonly MetaClient _group = MetaClient.Get(Context.System);
+    private readonly PayloadCodec _codec = new((ExtendedActorSystem)Context.System);
+    private readonly long _chunkBytes = config.GetByteSize("chunk-size")
+        ?? throw new ArgumentException("akka.persistence.journal.replicated.chunk-size must be a size, such as 1 MiB");
 
     public override async Task<long> ReadHighestSequenceNrAsync(
         string persistenceId,

@@ -19,29 +19,22 @@ namespace TiKvActors.Actors.Meta;
 /// parts but the first one are snapshots of another persistence id. They are saved before the first part, and deleted
 /// after it.
 /// </summary>
-internal sealed class ReplicatedSnapshotStore : SnapshotStore
+internal sealed class ReplicatedSnapshotStore(Config config) : SnapshotStore
 {
     /// <summary>
     /// The sequence number of a part is that of the snapshot times this, plus the number of the part.
     /// </summary>
     private const long MaxParts = 1 << 16;
 
-    private readonly int _partBytes;
+    private readonly int _partBytes = (int)(
+        config.GetByteSize("part-size")
+        ?? throw new ArgumentException(
+            "akka.persistence.snapshot-store.replicated.part-size must be a size, such as 4 MiB"
+        )
+    );
     private readonly ActorSystem _system = Context.System;
-    private readonly MetaClient _group;
-    private readonly PayloadCodec _codec;
-
-    public ReplicatedSnapshotStore(Config config)
-    {
-        _partBytes = (int)(
-            config.GetByteSize("part-size")
-            ?? throw new ArgumentException(
-                "akka.persistence.snapshot-store.replicated.part-size must be a size, such as 4 MiB"
-            )
-        );
-        _group = MetaClient.Get(Context.System);
-        _codec = new PayloadCodec((ExtendedActorSystem)Context.System);
-    }
+    private readonly MetaClient _group = MetaClient.Get(Context.System);
+    private readonly PayloadCodec _codec = new((ExtendedActorSystem)Context.System);
 
     protected override async Task<SelectedSnapshot?> LoadAsync(
         string persistenceId,

@@ -33,6 +33,9 @@ internal static class NodePaths
     public static string UserActor(ActorSystem system, string address, string name) =>
         $"{Root(system, address)}/user/tikv/{name}";
 
+    public static ActorSelection ActorAt(this ActorSystem system, string address, string name) =>
+        system.ActorSelection(UserActor(system, address, name));
+
     public static string Membership(ActorSystem system, string address) =>
         $"{Root(system, address)}/system/{MembershipName}";
 

@@ -20,8 +20,6 @@ internal sealed class NodeEventRecorder : UntypedActor
     private readonly LogFilterEvaluator _filter = Context.System.Settings.LogFilter;
     private readonly AkkaCluster _cluster = AkkaCluster.Get(Context.System);
 
-    public static Props Props() => Akka.Actor.Props.Create(() => new NodeEventRecorder());
-
     protected override void PreStart()
     {
         Context.System.EventStream.Subscribe(Self, typeof(Warning));

@@ -16,10 +16,7 @@ namespace TiKvActors.Actors.Nodes;
 /// </summary>
 internal sealed class NodeMonitor : UntypedActor, IWithTimers
 {
-    private sealed class TakeSample
-    {
-        public static readonly TakeSample Instance = new();
-    }
+    private sealed record TakeSample;
 
     /// <summary>How long another node may take to respond.</summary>
     private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(2);
@@ -47,7 +44,7 @@ internal sealed class NodeMonitor : UntypedActor, IWithTimers
         var system = Context.System;
         _tikv = tikv;
         _roundTrips = new RoundTrips(address =>
-            MonitorAt(system, address).Ask<ActorIdentity>(new Identify(null), _timeout)
+            system.ActorAt(address, NodePaths.MonitorName).Ask<ActorIdentity>(new Identify(null), _timeout)
         );
         _reporter = new NodeReporter(system, tikv, _roundTrips);
     }
@@ -55,8 +52,6 @@ internal sealed class NodeMonitor : UntypedActor, IWithTimers
     public ITimerScheduler Timers { get; set; } = null!;
 
     private static long Now => TimeProvider.System.GetUtcNow().ToUnixTimeMilliseconds();
-
-    public static Props Props(TikvExtension tikv) => Akka.Actor.Props.Create(() => new NodeMonitor(tikv));
 
     protected override void PreStart()
     {
@@ -93,7 +88,7 @@ internal sealed class NodeMonitor : UntypedActor, IWithTimers
     }
 
     private void ScheduleSample() =>
-        Timers.StartSingleTimer(nameof(TakeSample), TakeSample.Instance, NodeHistory.UntilNext(Now));
+        Timers.StartSingleTimer(nameof(TakeSample), new TakeSample(), NodeHistory.UntilNext(Now));
 
     private NodeSample Sample()
     {
@@ -158,7 +153,8 @@ internal sealed class NodeMonitor : UntypedActor, IWithTimers
             return;
         }
 
-        MonitorAt(Context.System, address)
+        Context
+            .System.ActorAt(address, NodePaths.MonitorName)
             .Ask<SetLogLevelResponse>(new SetLogLevelRequest { Level = Quoted(level) }, _timeout)
             .PipeTo(Sender, failure: _ => new SetLogLevelResponse
             {
@@ -168,7 +164,4 @@ internal sealed class NodeMonitor : UntypedActor, IWithTimers
 
     /// <summary>Truncates a string from a request, so that a message that quotes it can be sent.</summary>
     private static string Quoted(string text) => ReportTrimmer.Shorten(text, 300);
-
-    private static ActorSelection MonitorAt(ActorSystem system, string address) =>
-        system.ActorSelection(NodePaths.UserActor(system, address, NodePaths.MonitorName));
 }

@@ -13,47 +13,38 @@ internal static class NodeOutages
     internal static IEnumerable<string> WithRemedies(TikvExtension node) =>
         Find(node).Select(outage => $"{outage.Reason.TrimEnd('.')}. {outage.Remedy}");
 
-    private static List<(string Reason, string Remedy)> Find(TikvExtension node)
+    private static IEnumerable<(string Reason, string Remedy)> Find(TikvExtension node)
     {
-        var outages = new List<(string, string)>();
         if (node.ClosedReason is { } failure)
         {
-            outages.Add(
-                (
-                    failure,
-                    node.Damaged.IsCompleted
-                        ? "The store stays closed: replace it (docs/operating/recovery.md#replace-a-damaged-store)"
-                        : "The store is closed, and tries to open again: check its disk, and the node's log"
-                )
+            yield return (
+                failure,
+                node.Damaged.IsCompleted
+                    ? "The store stays closed: replace it (docs/operating/recovery.md#replace-a-damaged-store)"
+                    : "The store is closed, and tries to open again: check its disk, and the node's log"
             );
         }
 
         if (node.Store?.Router is { Failed: > 0 and var failed, Serving: var serving } && failed >= serving)
-            outages.Add(
-                (
-                    $"{failed} of the store's {failed + serving} replicas have failed and are restarting",
-                    "The node's log says why"
-                )
+            yield return (
+                $"{failed} of the store's {failed + serving} replicas have failed and are restarting",
+                "The node's log says why"
             );
         if (node.Broken.IsCompleted)
-            outages.Add(
-                (
-                    "the process ran out of file descriptors while .NET loaded code, and must be restarted",
-                    FileDescriptors.Remedy
-                )
+            yield return (
+                "the process ran out of file descriptors while .NET loaded code, and must be restarted",
+                FileDescriptors.Remedy
             );
         if (FileDescriptors.AreExhausted())
-            outages.Add(
-                ($"the process has no free file descriptors (limit {FileDescriptors.Limit})", FileDescriptors.Remedy)
+            yield return (
+                $"the process has no free file descriptors (limit {FileDescriptors.Limit})",
+                FileDescriptors.Remedy
             );
         if (HeapMonitor.OfProcess.IsNearlyFull())
-            outages.Add(
-                (
-                    HeapMonitor.OfProcess.Description,
-                    "Give the process more memory, or send it fewer or smaller requests"
-                )
+            yield return (
+                HeapMonitor.OfProcess.Description,
+                "Give the process more memory, or send it fewer or smaller requests"
             );
-        return outages;
     }
 
     /// <summary>Returns the shortages and risks that don't yet stop the node from serving its clients.</summary>

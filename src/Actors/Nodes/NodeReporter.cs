@@ -5,6 +5,7 @@ using Google.Protobuf;
 using TiKvActors.Actors.Diagnostics;
 using TiKvActors.Actors.Gateway;
 using TiKvActors.Actors.Meta;
+using TiKvActors.Actors.Network;
 using TiKvActors.Cluster.History;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Errors;
@@ -65,7 +66,7 @@ internal sealed class NodeReporter(ActorSystem system, TikvExtension tikv, Round
             Address = tikv.Address,
             StoreId = storeId,
             MemberId = tikv.Node is null ? 0 : MetaClient.Get(system).Identity.Describe()?.MemberId ?? 0,
-            Roles = { Roles() },
+            Roles = { AkkaCluster.Get(system).SelfRoles.Order(StringComparer.Ordinal) },
             Version = ProgramVersion.Current.Release,
             StartedMillis = _records.StartedMillis,
             Problems =
@@ -93,8 +94,6 @@ internal sealed class NodeReporter(ActorSystem system, TikvExtension tikv, Round
         report.TimeMillis = TimeProvider.System.GetUtcNow().ToUnixTimeMilliseconds();
         return report;
     }
-
-    private IEnumerable<string> Roles() => AkkaCluster.Get(system).SelfRoles.Order(StringComparer.Ordinal);
 
     /// <param name="removal">Why the node was removed from the cluster; null if it was not.</param>
     private IEnumerable<string> Problems(string? removal)
@@ -168,21 +167,16 @@ internal sealed class NodeReporter(ActorSystem system, TikvExtension tikv, Round
 
     private static async Task<EntityShards?> ShardsAsync(string typeName, IActorRef region)
     {
-        try
-        {
-            var shards = (
-                await region.Ask<ShardRegionStats>(GetShardRegionStats.Instance, _timeout).ConfigureAwait(false)
-            ).Stats;
-            return new EntityShards
-            {
-                TypeName = typeName,
-                Shards = (uint)shards.Count,
-                Entities = (uint)shards.Values.Sum(),
-            };
-        }
-        catch (AskTimeoutException)
-        {
+        var response = await region
+            .TryAskAsync<ShardRegionStats>(GetShardRegionStats.Instance, _timeout)
+            .ConfigureAwait(false);
+        if (response is not { Stats: var shards })
             return null;
-        }
+        return new EntityShards
+        {
+            TypeName = typeName,
+            Shards = (uint)shards.Count,
+            Entities = (uint)shards.Values.Sum(),
+        };
     }
 }

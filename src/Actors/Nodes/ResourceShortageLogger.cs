@@ -12,10 +12,7 @@ namespace TiKvActors.Actors.Nodes;
 /// </summary>
 internal sealed class ResourceShortageLogger : UntypedActor, IWithTimers
 {
-    private sealed class Poll
-    {
-        public static readonly Poll Instance = new();
-    }
+    private sealed record Poll;
 
     private static readonly TimeSpan _interval = TimeSpan.FromSeconds(2);
 
@@ -26,9 +23,7 @@ internal sealed class ResourceShortageLogger : UntypedActor, IWithTimers
 
     public ITimerScheduler Timers { get; set; } = null!;
 
-    public static Props Props() => Akka.Actor.Props.Create(() => new ResourceShortageLogger());
-
-    protected override void PreStart() => Timers.StartPeriodicTimer("poll", Poll.Instance, _interval);
+    protected override void PreStart() => Timers.StartPeriodicTimer("poll", new Poll(), _interval);
 
     protected override void OnReceive(object message)
     {

@@ -99,15 +99,15 @@ internal sealed class RootActor(TikvExtension extension, EngineOwner owner, Node
 
     protected override void PreStart()
     {
-        Context.ActorOf(NodeEventRecorder.Props(), "events");
-        Context.ActorOf(NodeMonitor.Props(extension), NodePaths.MonitorName);
+        Context.ActorOf(Props.Create<NodeEventRecorder>(), "events");
+        Context.ActorOf(Props.Create(() => new NodeMonitor(extension)), NodePaths.MonitorName);
         Context.ActorOf(ClusterAdministration.Props(extension.CheckSafeToStopAsync), NodePaths.ClusterName);
-        Context.ActorOf(ClockMonitor.Props(), ClockMonitor.Name);
+        Context.ActorOf(Props.Create<ClockMonitor>(), ClockMonitor.Name);
         _slowWorker = Context.ActorOf(BlockingIoWorker.Props(), "slow-worker");
         _log.BudgetChosen(_settings);
-        Context.ActorOf(ResourceShortageLogger.Props(), "resources");
+        Context.ActorOf(Props.Create<ResourceShortageLogger>(), "resources");
         StartPd();
-        Context.ActorOf(MembersProxy.Props(), NodePaths.MembersName);
+        Context.ActorOf(Props.Create<MembersProxy>(), NodePaths.MembersName);
         if (extension.KeepsData)
             Open();
         StartHeatMapCollector();
@@ -136,7 +136,7 @@ internal sealed class RootActor(TikvExtension extension, EngineOwner owner, Node
             );
         }
 
-        Context.ActorOf(PdRouter.Props(), "pd");
+        Context.ActorOf(Props.Create<PdRouter>(), "pd");
     }
 
     protected override void OnReceive(object message) => Opening(message);
@@ -257,7 +257,7 @@ internal sealed class RootActor(TikvExtension extension, EngineOwner owner, Node
         Start(VersionRecorder.Props(opened.Engines), "version");
         Start(DiskMonitor.Props(_settings.DataDirectory, _settings.Disk, opened.Engines, extension.Disk), "disk");
         Start(BacklogMonitor.Props(node), "backlog");
-        Start(SpaceReclaimerActor.Props(node, _settings.Disk), "space");
+        Start(Props.Create(() => new SpaceReclaimerActor(node, _settings.Disk)), "space");
         if (opened.MemberId is { } admitted)
             _member ??= new JoinAction.StartMember(admitted, FirstMembers: []);
         var member = _member is null ? null : StartMember(node, _member);
@@ -313,8 +313,7 @@ internal sealed class RootActor(TikvExtension extension, EngineOwner owner, Node
             {
                 Config = _settings.Pd.Config with { Address = extension.Address, ClientUrl = extension.Clients.PdUrl },
                 Gateway = _settings.Gateway,
-            },
-            PdRandom.Secure
+            }
         );
 
     private void Serving(object message)

@@ -43,5 +43,4 @@ internal sealed class SettingOrigins(IReadOnlyList<SettingSource> sources, strin
 
 /// <summary>A part of a node's configuration.</summary>
 /// <param name="Origin">The name of a file, or a constant of <see cref="SettingOrigins"/>.</param>
-/// <param name="Config">The settings that come from there.</param>
 internal sealed record SettingSource(string Origin, Config Config);

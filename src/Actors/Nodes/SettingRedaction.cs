@@ -8,7 +8,7 @@ namespace TiKvActors.Actors.Nodes;
 /// Decides which values of a node's settings may be shown. Plugins and applications keep secrets under any name, so a
 /// value is hidden unless it is known to be harmless. Immutable.
 /// </summary>
-internal sealed partial class SettingRedaction
+internal sealed partial class SettingRedaction(SettingOrigins origins)
 {
     private const string Hidden = "(not shown)";
 
@@ -44,15 +44,12 @@ internal sealed partial class SettingRedaction
         "akka.remote.dot-netty.tcp.applied-adapters",
     ];
 
-    private readonly ILookup<string, string> _defaults;
-
-    internal SettingRedaction(SettingOrigins origins) =>
-        _defaults = origins
-            .WithDefaults(TikvSettings.Reference())
-            .Defaults.SelectMany(ConfigValues.Of)
-            .Select(setting => (Name: setting.Key, setting.Value))
-            .Concat(NodeSettingList.AkkaDefaults(assembly => _partsOfAkka.Contains(assembly)))
-            .ToLookup(setting => setting.Name, setting => setting.Value);
+    private readonly ILookup<string, string> _defaults = origins
+        .WithDefaults(TikvSettings.Reference())
+        .Defaults.SelectMany(ConfigValues.Of)
+        .Select(setting => (Name: setting.Key, setting.Value))
+        .Concat(NodeSettingList.AkkaDefaults(assembly => _partsOfAkka.Contains(assembly)))
+        .ToLookup(setting => setting.Name, setting => setting.Value);
 
     /// <summary>Returns all settings of a node under <c>akka</c> and <c>tikv</c>, as they may be shown.</summary>
     public static IEnumerable<(string Name, string Value)> Of(ActorSystem system)

@@ -56,11 +56,8 @@ internal sealed class TikvExtension : IExtension
         _log = DynamicLevelLog.Of(system, typeof(TikvExtension));
         Settings = TikvSettings.From(system.Settings.Config);
         AkkaSettingsCheck.Run(system, Settings);
-        var address = system.Provider.DefaultAddress;
-        Address = address.HostAndPort();
-        Clients = system.Settings.Setup.Get<ClientAddresses>() is { HasValue: true } setup
-            ? setup.Value
-            : ClientAddresses.None;
+        Address = system.Provider.DefaultAddress.HostAndPort();
+        Clients = system.Settings.Setup.Get<ClientAddresses>().GetOrElse(ClientAddresses.None);
         CheckRequirements();
         EngineOwner = new EngineOwner(system, Settings, FailPoints, _log);
         RequestMonitor = new RequestMonitor(Address, Settings.RequestMonitor, TimeProvider.System, _log.SlowRequest);

@@ -18,10 +18,7 @@ namespace TiKvActors.Actors.Placement;
 /// </summary>
 internal sealed class EtcdActor : UntypedPersistentActor, IWithTimers
 {
-    private sealed class Tick
-    {
-        public static readonly Tick Instance = new();
-    }
+    private sealed record Tick;
 
     private sealed record JournalEnd(long SequenceNr);
 
@@ -104,7 +101,7 @@ internal sealed class EtcdActor : UntypedPersistentActor, IWithTimers
                     NodeMonitoringData.Get(Context.System).Time.GetUtcNow()
                 );
                 ReportTidb();
-                Self.Tell(Tick.Instance);
+                Self.Tell(new Tick());
                 break;
         }
     }
@@ -150,8 +147,8 @@ internal sealed class EtcdActor : UntypedPersistentActor, IWithTimers
     {
         if (_server!.TryBeginRound(_group.Clock.Now, out var changes))
             Confirm(changes);
-        else if (_server.NeedsTicks && !Timers.IsTimerActive(Tick.Instance))
-            Timers.StartSingleTimer(Tick.Instance, Tick.Instance, EtcdServer<IActorRef>.TickInterval);
+        else if (_server.NeedsTicks && !Timers.IsTimerActive(nameof(Tick)))
+            Timers.StartSingleTimer(nameof(Tick), new Tick(), EtcdServer<IActorRef>.TickInterval);
     }
 
     private void Confirm(EtcdChanged? changes)

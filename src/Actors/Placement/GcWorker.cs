@@ -17,12 +17,9 @@ namespace TiKvActors.Actors.Placement;
 /// region by region, and only then advances the GC safe point, up to which stores delete old versions. It keeps no
 /// state between runs: every step is idempotent. Compare client-go's tikv/gc.go.
 /// </summary>
-internal sealed class GcWorker : UntypedActor, IWithTimers
+internal sealed class GcWorker(ulong clusterId, PdSettings settings) : UntypedActor, IWithTimers
 {
-    private sealed class Poll
-    {
-        public static readonly Poll Instance = new();
-    }
+    private sealed record Poll;
 
     private sealed record Resolved(ulong SafePoint, int Locks);
 
@@ -35,19 +32,12 @@ internal sealed class GcWorker : UntypedActor, IWithTimers
     /// <summary>More than twice the stores' <c>tikv.store.safe-ts-interval</c>.</summary>
     private static readonly TimeSpan PauseBetween = TimeSpan.FromSeconds(2.5);
 
-    private readonly RequestHeader _header;
-    private readonly GatewaySettings _gateway;
-    private readonly TimeSpan _interval;
+    private readonly RequestHeader _header = new() { ClusterId = clusterId };
+    private readonly GatewaySettings _gateway = settings.Gateway!;
+    private readonly TimeSpan _interval = settings.Config.Gc!.Interval / 10;
     private readonly CancellationTokenSource _end = new();
     private readonly ILoggingAdapter _log = DynamicLevelLog.Of(Context);
     private bool _isRunning;
-
-    public GcWorker(ulong clusterId, PdSettings settings)
-    {
-        _header = new RequestHeader { ClusterId = clusterId };
-        _gateway = settings.Gateway!;
-        _interval = settings.Config.Gc!.Interval / 10;
-    }
 
     public ITimerScheduler Timers { get; set; } = null!;
 
@@ -55,7 +45,7 @@ internal sealed class GcWorker : UntypedActor, IWithTimers
     public static Props Props(ulong clusterId, PdSettings settings) =>
         Akka.Actor.Props.Create(() => new GcWorker(clusterId, settings));
 
-    protected override void PreStart() => Timers.StartPeriodicTimer("poll", Poll.Instance, _interval);
+    protected override void PreStart() => Timers.StartPeriodicTimer("poll", new Poll(), _interval);
 
     protected override void PostStop() => _end.Cancel();
 
@@ -165,7 +155,7 @@ internal sealed class GcWorker : UntypedActor, IWithTimers
         try
         {
             return await system
-                .ActorSelection(NodePaths.UserActor(system, address, NodePaths.StoreName))
+                .ActorAt(address, NodePaths.StoreName)
                 .Ask<RangesWithoutLocksResponse>(
                     new RangesWithoutLocksRequest { SafePoint = safePoint },
                     PauseBetween,

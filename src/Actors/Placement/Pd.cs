@@ -24,20 +24,6 @@ using AkkaCluster = Akka.Cluster.Cluster;
 
 namespace TiKvActors.Actors.Placement;
 
-/// <summary>The sources of PD's random ids.</summary>
-/// <param name="ClusterId">Returns a new cluster id, which is never 0. Used once in a cluster's life.</param>
-/// <param name="IncarnationId">Returns a new incarnation id of 16 bytes.</param>
-internal sealed record PdRandom(Func<ulong> ClusterId, Func<ByteString> IncarnationId)
-{
-    public static PdRandom Secure { get; } =
-        new(
-            () =>
-                (ulong)RandomNumberGenerator.GetInt32(1, int.MaxValue) << 32
-                | (uint)RandomNumberGenerator.GetInt32(int.MaxValue),
-            () => ByteString.CopyFrom(RandomNumberGenerator.GetBytes(16))
-        );
-}
-
 /// <summary>
 /// The actor around <see cref="PdState"/>. It sends a response once the response's events are durable, unless they only
 /// record a leader's report. It persists events in the meta group. Once a newer incarnation has started, the older one
@@ -77,41 +63,20 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
             );
     }
 
-    private sealed class ReleaseTimedOut
-    {
-        public static readonly ReleaseTimedOut Instance = new();
-    }
+    private sealed record ReleaseTimedOut;
 
-    private sealed class LeaseExpired
-    {
-        public static readonly LeaseExpired Instance = new();
-    }
+    private sealed record LeaseExpired;
 
-    private sealed class Schedule
-    {
-        public static readonly Schedule Instance = new();
-    }
+    private sealed record Schedule;
 
     /// <summary>Continues a long decision for the sender.</summary>
     private sealed record Continue(Func<TimeSpan, PdDecision> Rest);
 
-    private sealed class RecordCluster
-    {
-        public static readonly RecordCluster Instance = new();
-    }
+    private sealed record RecordCluster;
 
-    private sealed class ClusterRecordFailed
-    {
-        public static readonly ClusterRecordFailed Instance = new();
-    }
-
-    private sealed class ClusterRecorded
-    {
-        public static readonly ClusterRecorded Instance = new();
-    }
+    private sealed record ClusterRecordFailed;
 
     private readonly PdSettings _settings;
-    private readonly PdRandom _random;
     private readonly PdState _state;
     private readonly MetaClient _group = MetaClient.Get(Context.System);
     private readonly ClusterVersionGate _version = ClusterVersionGate.Get(Context.System);
@@ -140,15 +105,14 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
     /// <summary>A time at which all recovered events were already in the journal.</summary>
     private TimeSpan _storedBy;
 
-    public Pd(PdSettings settings, PdRandom random)
+    public Pd(PdSettings settings)
     {
         _settings = settings;
-        _random = random;
         _clock = _group.Clock;
         var cluster = AkkaCluster.Get(Context.System);
         _state = new PdState(
             settings.ConfigFor(_group.Members.Count),
-            random.IncarnationId(),
+            ByteString.CopyFrom(RandomNumberGenerator.GetBytes(16)),
             () => _group.Members,
             () => ClusterAdministration.State(cluster).Members
         );
@@ -165,9 +129,9 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
     /// <summary>
     /// Returns a supervisor that starts a new incarnation when one fails, and stops when one is released.
     /// </summary>
-    public static Props Props(PdSettings settings, PdRandom random)
+    public static Props Props(PdSettings settings)
     {
-        var incarnation = Akka.Actor.Props.Create(() => new Pd(settings, random));
+        var incarnation = Akka.Actor.Props.Create(() => new Pd(settings));
         // The back-off is reset only after PD has run for a long time. Otherwise two PDs that supersede each other
         // would both restart immediately, forever, and clients that retry after a timeout could always reach the one
         // that has just been superseded.
@@ -204,7 +168,7 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
                 _storedBy = _group.PdJournal.StoredBy(LastSequenceNr);
                 ScheduleSnapshot();
                 if (!_state.IsInitialized)
-                    FoundCluster();
+                    BootstrapCluster();
                 else if (_version.Check(_state.ClusterVersion))
                     Start([]);
                 break;
@@ -215,11 +179,11 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
     /// Bootstraps the cluster, unless this node's directory belongs to one: then its PD's state is in another meta
     /// group, and a second cluster would be bootstrapped.
     /// </summary>
-    private void FoundCluster()
+    private void BootstrapCluster()
     {
         if (_group.Identity.Current is not { ClusterId: not 0 and var existing })
         {
-            Start(ClusterInitialization.New(_settings.Config, _random.ClusterId(), ProgramVersion.Current.Oldest));
+            Start(ClusterInitialization.New(_settings.Config, NewClusterId(), ProgramVersion.Current.Oldest));
             return;
         }
 
@@ -229,6 +193,11 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
         _state.RefuseRequests(error);
         _log.PdCannotStart(error);
     }
+
+    /// <summary>Returns a random id that is never 0.</summary>
+    private static ulong NewClusterId() =>
+        (ulong)RandomNumberGenerator.GetInt32(1, int.MaxValue) << 32
+        | (uint)RandomNumberGenerator.GetInt32(int.MaxValue);
 
     // Requests are refused, not queued, until the events are durable.
     private void Start(IReadOnlyList<IMessage> initialEvents) => PersistAllAsync(_state.Start(initialEvents), @event =>
@@ -247,8 +216,8 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
         var window = _state.TimestampWindow;
         _timestamps.Start(window?.End ?? 0, TimeSpan.FromMilliseconds(window?.LeaseMillis ?? 0), _storedBy);
         WaitForLeaseExpiry();
-        Self.Tell(RecordCluster.Instance);
-        Timers.StartPeriodicTimer(nameof(Schedule), Schedule.Instance, PdSettings.ScheduleInterval);
+        Self.Tell(new RecordCluster());
+        Timers.StartPeriodicTimer(nameof(Schedule), new Schedule(), PdSettings.ScheduleInterval);
         Context.ActorOf(PdMetricsPoller.Props(_state.ClusterId, _metrics), "metrics-poller");
         _etcd = Context.ActorOf(EtcdActor.Props(Self, _state.ClusterId, _settings), "etcd");
     }
@@ -279,15 +248,11 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
             case DeleteMessagesSuccess or DeleteMessagesFailure or DeleteSnapshotsSuccess or DeleteSnapshotsFailure:
                 break;
             case RecordCluster:
-                ClusterRecord
-                    .PutAsync(_group, _state.Cluster)
-                    .PipeTo(Self, success: () => ClusterRecorded.Instance, failure: _ => ClusterRecordFailed.Instance);
+                ClusterRecord.PutAsync(_group, _state.Cluster).PipeTo(Self, failure: _ => new ClusterRecordFailed());
                 break;
             case ClusterRecordFailed:
                 // If the meta group doesn't respond, PD itself can't continue for long, either.
-                Timers.StartSingleTimer(nameof(RecordCluster), RecordCluster.Instance, _settings.RestartBackoff);
-                break;
-            case ClusterRecorded:
+                Timers.StartSingleTimer(nameof(RecordCluster), new RecordCluster(), _settings.RestartBackoff);
                 break;
             case TsoRequest request:
                 TakeTimestamps(request, new TimestampCaller(Sender, request));
@@ -353,9 +318,7 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
         }
 
         if (decision.StoreToProbe is { } address)
-            Context
-                .ActorSelection(NodePaths.UserActor(Context.System, address, NodePaths.StoreName))
-                .Tell(new StoreStatisticsRequest(), Self);
+            TellStore(address, new StoreStatisticsRequest());
         var sender = Sender;
         // A snapshot needs a moment at which all events are durable.
         var isSnapshotDue = _durableSequenceNr + _eventsInBackground >= _nextSnapshot;
@@ -381,12 +344,13 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
         }
     }
 
+    private void TellStore(string address, IMessage message) =>
+        Context.System.ActorAt(address, NodePaths.StoreName).Tell(message, Self);
+
     private void CallStores(IReadOnlyList<StoreCall> calls)
     {
         foreach (var call in calls)
-            Context
-                .ActorSelection(NodePaths.UserActor(Context.System, call.Address, NodePaths.StoreName))
-                .Tell(call.Message, Self);
+            TellStore(call.Address, call.Message);
     }
 
     /// <param name="then">Called once the events are durable and applied. Other commands wait until then.</param>
@@ -430,9 +394,7 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
     private void PushOperatorSteps()
     {
         foreach (var push in _state.TakePushes())
-            Context
-                .ActorSelection(NodePaths.UserActor(Context.System, push.Address, NodePaths.StoreName))
-                .Tell(push.Steps, Self);
+            TellStore(push.Address, push.Steps);
     }
 
     private void SendBackupOrders()
@@ -490,7 +452,7 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
         if (@event is ClusterBootstrapped bootstrapped)
             _log.ClusterBootstrapped(
                 bootstrapped.FirstRegion.Id,
-                string.Join(", ", bootstrapped.FirstRegion.Peers.Select(p => p.StoreId))
+                string.Join(", ", bootstrapped.FirstRegion.StoreIds())
             );
         else if (@event is StoreTableChanged { Store: var store })
             _log.StoreChanged(store.Id, store.Address, store.NodeState);
@@ -546,7 +508,7 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
             return;
         var left = _timestamps.ServesFrom - _clock.Now;
         if (left > TimeSpan.Zero)
-            Timers.StartSingleTimer(nameof(LeaseExpired), LeaseExpired.Instance, left);
+            Timers.StartSingleTimer(nameof(LeaseExpired), new LeaseExpired(), left);
         else
             IssueTimestamps();
     }
@@ -643,7 +605,7 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
             return;
         }
 
-        Timers.StartSingleTimer(nameof(ReleaseTimedOut), ReleaseTimedOut.Instance, PdSettings.ReleaseTimeout);
+        Timers.StartSingleTimer(nameof(ReleaseTimedOut), new ReleaseTimedOut(), PdSettings.ReleaseTimeout);
         PersistAsync(_state.Release(), _ => Context.Stop(Self));
     }
 

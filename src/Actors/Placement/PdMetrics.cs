@@ -50,11 +50,7 @@ internal sealed class PdMetrics : IDisposable
     private readonly ConcurrentDictionary<(string Kind, OperatorStatus Status), long> _ended = new();
     private readonly AtomicCounter _timestampRequests = new();
     private readonly AtomicCounter _timestamps = new();
-    private volatile GetStoreStatusResponse? _stores;
-    private volatile CheckRegionsResponse? _regions;
-    private volatile GetGCStateResponse? _gc;
-    private volatile ListBackupSchedulesResponse? _backups;
-    private volatile ListLogBackupsResponse? _logBackups;
+    private readonly ConcurrentDictionary<Type, IPdResponse> _responses = new();
 
     /// <param name="address">host:port of PD's node.</param>
     public PdMetrics(string address, PdState state)
@@ -147,20 +143,15 @@ internal sealed class PdMetrics : IDisposable
     public void CountEndedOperator(string kind, OperatorStatus status) =>
         _ended.AddOrUpdate((kind, status), 1, (_, count) => count + 1);
 
-    public void Update(GetStoreStatusResponse stores) => _stores = stores;
-
-    public void Update(CheckRegionsResponse regions) => _regions = regions;
-
-    public void Update(GetGCStateResponse gc) => _gc = gc;
-
-    public void Update(ListBackupSchedulesResponse backups) => _backups = backups;
-
-    public void Update(ListLogBackupsResponse logBackups) => _logBackups = logBackups;
+    public void Update(IPdResponse response) => _responses[response.GetType()] = response;
 
     public void Dispose() => _metrics.Dispose();
 
+    private T? Last<T>()
+        where T : class, IPdResponse => (T?)_responses.GetValueOrDefault(typeof(T));
+
     private IEnumerable<MetricSample> ClusterStatus() =>
-        _stores is not { Stores: var stores } status
+        Last<GetStoreStatusResponse>() is not { Stores: var stores } status
             ? []
             :
             [
@@ -174,7 +165,8 @@ internal sealed class PdMetrics : IDisposable
 
     private IEnumerable<MetricSample> StoreStatus()
     {
-        foreach (var store in _stores?.Stores.Where(store => store.Condition != StoreCondition.Tombstone) ?? [])
+        var stores = Last<GetStoreStatusResponse>()?.Stores ?? [];
+        foreach (var store in stores.Where(store => store.Condition != StoreCondition.Tombstone))
         {
             var id = store.Store.Id.ToString(CultureInfo.InvariantCulture);
             (string, string)[] labels = [("address", store.Store.Address), ("store", id)];
@@ -186,7 +178,7 @@ internal sealed class PdMetrics : IDisposable
     }
 
     private IEnumerable<MetricSample> RegionStatus() =>
-        _regions is not { Problems: var found }
+        Last<CheckRegionsResponse>() is not { Problems: var found }
             ? []
             : _problems.Select(p => new MetricSample(
                 found.FirstOrDefault(count => count.Problem == p.Problem)?.Regions ?? 0,
@@ -194,7 +186,7 @@ internal sealed class PdMetrics : IDisposable
             ));
 
     private IEnumerable<MetricSample> BySchedule(Func<BackupScheduleStatus, long, double> read) =>
-        _backups is not { } backups
+        Last<ListBackupSchedulesResponse>() is not { } backups
             ? []
             : backups.Schedules.Select(s => new MetricSample(
                 read(s, backups.NowMillis),
@@ -202,9 +194,12 @@ internal sealed class PdMetrics : IDisposable
             ));
 
     private IEnumerable<MetricSample> ByTask(Func<LogBackupStatus, double> read) =>
-        _logBackups?.LogBackups.Select(task => new MetricSample(read(task), ("task", task.Record.Spec.Name))) ?? [];
+        Last<ListLogBackupsResponse>()
+            ?.LogBackups.Select(task => new MetricSample(read(task), ("task", task.Record.Spec.Name)))
+        ?? [];
 
-    private MetricSample[] FromGc(Func<GetGCStateResponse, MetricSample[]> read) => _gc is { } gc ? read(gc) : [];
+    private MetricSample[] FromGc(Func<GetGCStateResponse, MetricSample[]> read) =>
+        Last<GetGCStateResponse>() is { } gc ? read(gc) : [];
 
     private static double AgeOfSafePoint(GetGCStateResponse gc) =>
         gc.GcState.GcSafePoint == 0

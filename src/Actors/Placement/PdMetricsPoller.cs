@@ -11,10 +11,7 @@ namespace TiKvActors.Actors.Placement;
 /// </summary>
 internal sealed class PdMetricsPoller(ulong clusterId, PdMetrics metrics) : UntypedActor, IWithTimers
 {
-    private sealed class Poll
-    {
-        public static readonly Poll Instance = new();
-    }
+    private sealed record Poll;
 
     private static readonly TimeSpan _interval = TimeSpan.FromSeconds(10);
 
@@ -26,7 +23,7 @@ internal sealed class PdMetricsPoller(ulong clusterId, PdMetrics metrics) : Unty
     public static Props Props(ulong clusterId, PdMetrics metrics) =>
         Akka.Actor.Props.Create(() => new PdMetricsPoller(clusterId, metrics));
 
-    protected override void PreStart() => Self.Tell(Poll.Instance);
+    protected override void PreStart() => Self.Tell(new Poll());
 
     protected override void OnReceive(object message)
     {
@@ -39,25 +36,13 @@ internal sealed class PdMetricsPoller(ulong clusterId, PdMetrics metrics) : Unty
                 Context.Parent.Tell(new ListBackupSchedulesRequest { Header = header });
                 Context.Parent.Tell(new ListLogBackupsRequest { Header = header });
                 Context.Parent.Tell(new CheckRegionsRequest { Header = header });
-                Timers.StartSingleTimer(nameof(Poll), Poll.Instance, _interval);
+                Timers.StartSingleTimer(nameof(Poll), new Poll(), _interval);
                 break;
             case IPdResponse { Header.Error: not null }:
-                Timers.StartSingleTimer(nameof(Poll), Poll.Instance, _bootstrapInterval);
+                Timers.StartSingleTimer(nameof(Poll), new Poll(), _bootstrapInterval);
                 break;
-            case GetStoreStatusResponse stores:
-                metrics.Update(stores);
-                break;
-            case GetGCStateResponse gc:
-                metrics.Update(gc);
-                break;
-            case CheckRegionsResponse regions:
-                metrics.Update(regions);
-                break;
-            case ListBackupSchedulesResponse backups:
-                metrics.Update(backups);
-                break;
-            case ListLogBackupsResponse logBackups:
-                metrics.Update(logBackups);
+            case IPdResponse response:
+                metrics.Update(response);
                 break;
             default:
                 Unhandled(message);

@@ -25,8 +25,6 @@ internal sealed class PdRouter : UntypedActor
 
     public PdRouter() => _proxy = StartProxy();
 
-    public static Props Props() => Akka.Actor.Props.Create(() => new PdRouter());
-
     protected override void OnReceive(object message)
     {
         if (message is not PdSiteChosen chosen)

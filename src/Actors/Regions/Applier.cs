@@ -44,6 +44,10 @@ internal sealed class Applier : UntypedActor, IWithTimers
     private readonly ApplierInbox _inbox;
     private readonly StoreQueues _queues;
 
+    /// <param name="queues">
+    /// Senders must add all entries to <see cref="StoreQueues.Applying"/> before they send them here.
+    /// </param>
+    /// <param name="hasher">The <see cref="BlockingIoWorker"/> that runs the jobs of <paramref name="hashes"/>.</param>
     public Applier(
         ApplierInbox inbox,
         IDataEngine engine,
@@ -71,20 +75,6 @@ internal sealed class Applier : UntypedActor, IWithTimers
     }
 
     public ITimerScheduler Timers { get; set; } = null!;
-
-    /// <param name="queues">
-    /// Senders must add all entries to <see cref="StoreQueues.Applying"/> before they send them here.
-    /// </param>
-    /// <param name="hasher">The <see cref="BlockingIoWorker"/> that runs the jobs of <paramref name="hashes"/>.</param>
-    public static Props Props(
-        ApplierInbox inbox,
-        IDataEngine engine,
-        StoreSettings settings,
-        StoreQueues queues,
-        ReplicaHashes hashes,
-        IActorRef hasher,
-        IChangeSink changes
-    ) => Akka.Actor.Props.Create(() => new Applier(inbox, engine, settings, queues, hashes, hasher, changes));
 
     protected override void PostStop() => _applier.Dispose();
 

@@ -40,8 +40,7 @@ internal sealed class HostActor(IActorContext context, ITimerScheduler timers, I
         where T : ActorBase => context.ActorOf(Props.Create(create).WithDispatcher(dispatcher), name);
 
     /// <summary>Selects the same actor on another node. Thread-safe.</summary>
-    public ActorSelection At(string address) =>
-        System.ActorSelection(NodePaths.UserActor(System, address, Self.Path.Name));
+    public ActorSelection At(string address) => System.ActorAt(address, Self.Path.Name);
 
     public void TellPd(object request) => pd.Tell(request, Self);
 

@@ -30,7 +30,7 @@ internal sealed class LeaderTransfer : TransferLeaderRequest
         try
         {
             var status = await peer.Ask<PeerStatus>(PeerMessage.GetStatus.Instance, timeout).ConfigureAwait(false);
-            if (status.Region.Peers.FirstOrDefault(p => p.StoreId == toStoreId) is not { } to)
+            if (status.Region.PeerOn(toStoreId) is not { } to)
                 return $"region {status.Region.Id} has no peer on store {toStoreId}";
             var transfer = new LeaderTransfer(status, to);
             peer.Tell(new PeerMessage.Submit([transfer]), ActorRefs.NoSender);

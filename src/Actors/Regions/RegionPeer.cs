@@ -46,7 +46,7 @@ internal sealed class RegionPeer
     private readonly StoreWorkers _workers;
     private readonly StoreTransport _transport;
     private readonly PeerRouter _router;
-    private readonly PeerWatchdog<Peer> _hangWatch;
+    private readonly PeerWatchdog<Peer> _watchdog;
     private readonly IActorRef _supervisor = Context.Parent;
     private readonly PeerStart _start;
     private readonly ApplierInbox _applier;
@@ -72,7 +72,7 @@ internal sealed class RegionPeer
         StoreWorkers workers,
         StoreTransport transport,
         PeerRouter router,
-        PeerWatchdog<Peer> hangWatch,
+        PeerWatchdog<Peer> watchdog,
         RequestMonitor monitor
     )
     {
@@ -80,7 +80,7 @@ internal sealed class RegionPeer
         _workers = workers;
         _transport = transport;
         _router = router;
-        _hangWatch = hangWatch;
+        _watchdog = watchdog;
         _start = start;
         _recovered = new RecoveredLog(start.Apply?.AppliedIndex ?? 0);
         _applier = workers.ApplierOf(start.RegionId);
@@ -142,7 +142,7 @@ internal sealed class RegionPeer
 
     protected override void OnCommand(object message)
     {
-        using var turn = _shell.Peer is { IsLeader: true } leader ? _hangWatch.Enter(leader) : null;
+        using var turn = _shell.Peer is { IsLeader: true } leader ? _watchdog.Enter(leader) : null;
         Monitor(message);
         switch (message)
         {

@@ -25,10 +25,7 @@ internal sealed class SnapshotReceiver(
 ) : UntypedActor, IWithTimers
 {
     /// <summary>Lets the pull ignore the rate limit.</summary>
-    public sealed class Expedite : INotInfluenceReceiveTimeout
-    {
-        public static readonly Expedite Instance = new();
-    }
+    public sealed record Expedite : INotInfluenceReceiveTimeout;
 
     private sealed record PauseEnded;
 

@@ -20,10 +20,7 @@ internal sealed class SnapshotSource : UntypedActor, IWithTimers
 
     private sealed record PausedChunk(SnapshotChunkResponse Chunk, IActorRef Receiver);
 
-    private sealed class DropIdle
-    {
-        public static readonly DropIdle Instance = new();
-    }
+    private sealed record DropIdle;
 
     private readonly ServedSnapshots<IActorRef> _offers;
     private readonly MonotonicClock _clock;
@@ -55,17 +52,8 @@ internal sealed class SnapshotSource : UntypedActor, IWithTimers
 
     public ITimerScheduler Timers { get; set; } = null!;
 
-    public static Props Props(
-        IDataEngine engine,
-        MonotonicClock clock,
-        SnapshotSettings settings,
-        ulong clusterId,
-        ulong storeId,
-        SnapshotRateLimiter rate
-    ) => Akka.Actor.Props.Create(() => new SnapshotSource(engine, clock, settings, clusterId, storeId, rate));
-
     protected override void PreStart() =>
-        Timers.StartPeriodicTimer("drop-idle", DropIdle.Instance, _settings.ChunkTimeout / 2);
+        Timers.StartPeriodicTimer("drop-idle", new DropIdle(), _settings.ChunkTimeout / 2);
 
     protected override void PostStop() => _offers.Dispose();
 

@@ -45,10 +45,7 @@ internal sealed class StoreLink(
     }
 
     /// <summary>Tells the other store that this one needs safe timestamps, for regions that are led there.</summary>
-    public sealed class WantsSafeTs
-    {
-        public static readonly WantsSafeTs Instance = new();
-    }
+    public sealed record WantsSafeTs;
 
     /// <summary>
     /// Measures a round trip. The other store answers this store with an <see cref="ActorIdentity"/> whose id is
@@ -100,9 +97,7 @@ internal sealed class StoreLink(
                 break;
             case AddressKnown known when known.Address != _address:
                 _address = known.Address;
-                _remote = Context.ActorSelection(
-                    NodePaths.UserActor(Context.System, known.Address, Context.Parent.Path.Name)
-                );
+                _remote = Context.System.ActorAt(known.Address, Context.Parent.Path.Name);
                 // If one of the two stores has lost writes, it should learn that before it votes for a third one.
                 if (report().Seen is not null)
                     Send(new StoreRaftBatch());

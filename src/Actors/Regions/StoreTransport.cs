@@ -181,8 +181,7 @@ internal sealed class StoreTransport(
         }
         catch (InvalidDataException e)
         {
-            if (host.IsNewRefusal($"{batch.Header.FromStoreId} {e.Message}"))
-                host.Log.MessagesRefused(role.NameOf(batch.Header.FromStoreId), $"{host.SenderAddress}", e.Message);
+            LogRefusal(batch.Header, e.Message);
             return null;
         }
     }
@@ -208,9 +207,14 @@ internal sealed class StoreTransport(
         };
         if (wrong is null)
             return true;
-        if (host.IsNewRefusal($"{header?.FromStoreId} {wrong}"))
-            host.Log.MessagesRefused(role.NameOf(header?.FromStoreId ?? 0), $"{host.SenderAddress}", wrong);
+        LogRefusal(header, wrong);
         return false;
+    }
+
+    private void LogRefusal(StoreHeader? header, string reason)
+    {
+        if (host.IsNewRefusal($"{header?.FromStoreId} {reason}"))
+            host.Log.MessagesRefused(role.NameOf(header?.FromStoreId ?? 0), $"{host.SenderAddress}", reason);
     }
 
     private void LinkTo(ulong storeId)

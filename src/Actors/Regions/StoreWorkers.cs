@@ -30,7 +30,7 @@ internal sealed class StoreWorkers : IDisposable
     private readonly StoreQueues _queues;
     private readonly OpenSnapshots _snapshots;
     private readonly ReplicaHashes _hashes;
-    private readonly InlineReads _quickReads;
+    private readonly InlineReads _inlineReads;
     private readonly IActorRef[] _pointReaders;
     private readonly IActorRef[] _scanReaders;
     private readonly IActorRef _slowWorker;
@@ -85,15 +85,10 @@ internal sealed class StoreWorkers : IDisposable
             settings.Store.ScanReaders,
             reader.WithDispatcher("tikv.internal.dispatchers.scan-read")
         );
-        _quickReads = new InlineReads(() => _engine.NewSnapshot(onlyMemory: true), store.Clock);
+        _inlineReads = new InlineReads(() => _engine.NewSnapshot(onlyMemory: true), store.Clock);
 
-        var source = SnapshotSource.Props(
-            _engine,
-            store.Clock,
-            settings.Snapshot,
-            store.ClusterId,
-            store.StoreId,
-            sendRate
+        var source = Props.Create(() =>
+            new SnapshotSource(_engine, store.Clock, settings.Snapshot, store.ClusterId, store.StoreId, sendRate)
         );
         _snapshotSources = new(
             Pool("snapshots", _workersOfEachKind, source.WithDispatcher("tikv.internal.dispatchers.slow"))
@@ -105,7 +100,9 @@ internal sealed class StoreWorkers : IDisposable
         ApplierInbox StartApplier(int number) =>
             new(inbox =>
             {
-                var props = Applier.Props(inbox, _engine, settings.Store, queues, _hashes, hasher, Changes);
+                var props = Props.Create(() =>
+                    new Applier(inbox, _engine, settings.Store, queues, _hashes, hasher, Changes)
+                );
                 return host.ActorOf(props.WithDispatcher("tikv.internal.dispatchers.apply"), $"applier-{number}");
             });
     }
@@ -135,8 +132,8 @@ internal sealed class StoreWorkers : IDisposable
     /// </summary>
     public void Read(IActorRef peer, IReadOnlyList<ReadTask> reads, IReadOnlyList<DecisionTask> decisions)
     {
-        reads = _quickReads.Respond(reads);
-        decisions = _quickReads.Decide(decisions, out var decided);
+        reads = _inlineReads.Respond(reads);
+        decisions = _inlineReads.Decide(decisions, out var decided);
         // The result comes back as a message, as a reader's does.
         if (decided is not null)
             peer.Tell(decided);

@@ -25,7 +25,6 @@ internal static class PortSecurity
         + "or allow this with tikv.allow-plaintext = on";
 
     /// <summary>Checks a port that has no TLS.</summary>
-    /// <param name="system">The configuration of the node's actor system.</param>
     /// <param name="what">Names the port in the error.</param>
     /// <exception cref="ConfigurationException">
     /// Other machines can reach the port, or other ports of the node have TLS.

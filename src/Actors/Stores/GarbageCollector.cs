@@ -28,25 +28,22 @@ internal sealed class GarbageCollector(
 ) : UntypedActor, IWithTimers
 {
     /// <summary>Sent when PD has reported its safe point, even if that hasn't changed.</summary>
-    public sealed class SafePointReported
-    {
-        public static readonly SafePointReported Instance = new();
-    }
+    public sealed record SafePointReported;
 
-    private sealed record NextPage(RegionGcScan Walk);
+    private sealed record NextPage(RegionGcScan Scan);
 
     /// <summary>The peer has stopped without answering the request for a page.</summary>
-    private sealed record PageLost(RegionGcScan Walk);
+    private sealed record PageLost(RegionGcScan Scan);
 
-    private sealed record Page(RegionGcScan Walk, TimeSpan AskedAt, GCResponse Response);
+    private sealed record Page(RegionGcScan Scan, TimeSpan AskedAt, GCResponse Response);
 
-    private sealed class PageResponder(IActorRef collector, RegionGcScan walk, TimeSpan askedAt) : IResponder
+    private sealed class PageResponder(IActorRef collector, RegionGcScan scan, TimeSpan askedAt) : IResponder
     {
-        public void Respond(IMessage response) => collector.Tell(new Page(walk, askedAt, (GCResponse)response));
+        public void Respond(IMessage response) => collector.Tell(new Page(scan, askedAt, (GCResponse)response));
     }
 
     private const int PauseToWorkRatio = 2;
-    private const int CoresPerWalk = 4;
+    private const int CoresPerScan = 4;
     private static readonly TimeSpan _pageTimeout = TimeSpan.FromSeconds(20);
     private static readonly TimeSpan _busyPause = TimeSpan.FromMilliseconds(50);
 
@@ -59,8 +56,8 @@ internal sealed class GarbageCollector(
 
     protected override void PreStart()
     {
-        var minWalks = Math.Max(1, Environment.ProcessorCount / CoresPerWalk);
-        _schedule = new GcSchedule(store.Counters.Leaderships, ReadState, minWalks);
+        var minScans = Math.Max(1, Environment.ProcessorCount / CoresPerScan);
+        _schedule = new GcSchedule(store.Counters.Leaderships, ReadState, minScans);
     }
 
     protected override void OnReceive(object message)
@@ -70,17 +67,17 @@ internal sealed class GarbageCollector(
             case SafePointReported:
                 if (safePoints.Gc > 0 && keys.HasTransactions)
                     _schedule.Update(safePoints.Gc, isDiskFull: disk.Full is not null);
-                BeginWalks(TimeSpan.Zero);
+                BeginScans(TimeSpan.Zero);
                 break;
             case NextPage next:
-                AskForPage(next.Walk);
+                AskForPage(next.Scan);
                 break;
             case Page page:
-                if (_schedule.IsInProgress(page.Walk))
-                    OnPage(page.Walk, page.Response, took: store.Now - page.AskedAt);
+                if (_schedule.IsInProgress(page.Scan))
+                    OnPage(page.Scan, page.Response, took: store.Now - page.AskedAt);
                 break;
             case PageLost lost:
-                End(lost.Walk, TimeSpan.Zero);
+                End(lost.Scan, TimeSpan.Zero);
                 break;
             default:
                 Unhandled(message);
@@ -103,39 +100,39 @@ internal sealed class GarbageCollector(
         }
     }
 
-    private void BeginWalks(TimeSpan pause)
+    private void BeginScans(TimeSpan pause)
     {
-        for (var walk = _schedule.BeginWalk(); walk is not null; walk = _schedule.BeginWalk())
-            Continue(walk, pause);
+        for (var scan = _schedule.BeginWalk(); scan is not null; scan = _schedule.BeginWalk())
+            Continue(scan, pause);
     }
 
-    private void Continue(RegionGcScan walk, TimeSpan pause)
+    private void Continue(RegionGcScan scan, TimeSpan pause)
     {
         // Even a timer without a delay waits for the scheduler's next tick.
         if (pause == TimeSpan.Zero)
-            Self.Tell(new NextPage(walk));
+            Self.Tell(new NextPage(scan));
         else
-            Timers.StartSingleTimer(walk, new NextPage(walk), pause);
+            Timers.StartSingleTimer(scan, new NextPage(scan), pause);
     }
 
-    private void End(RegionGcScan walk, TimeSpan pause)
+    private void End(RegionGcScan scan, TimeSpan pause)
     {
-        _schedule.End(walk);
-        BeginWalks(pause);
+        _schedule.End(scan);
+        BeginScans(pause);
     }
 
-    private void AskForPage(RegionGcScan walk)
+    private void AskForPage(RegionGcScan scan)
     {
-        if (router.Find(walk.RegionId) is not { } peer)
+        if (router.Find(scan.RegionId) is not { } peer)
         {
-            End(walk, TimeSpan.Zero);
+            End(scan, TimeSpan.Zero);
             return;
         }
 
         var now = store.Now;
-        var request = walk.NextPage();
+        var request = scan.NextPage();
         var command = new CollectGarbage(request, request.StartKey, _schedule.PageRecords);
-        var responder = new PageResponder(Self, walk, now);
+        var responder = new PageResponder(Self, scan, now);
         var scope = new RequestScope(responder, keys.ApiVersion, int.MaxValue, new RegionLog(_log));
         peer.Tell(
             new PeerMessage.SubmitInternal(context =>
@@ -144,15 +141,15 @@ internal sealed class GarbageCollector(
                 return new TxnRequest(request, command, now + _pageTimeout, scope);
             })
         );
-        Timers.StartSingleTimer(walk, new PageLost(walk), 2 * _pageTimeout);
+        Timers.StartSingleTimer(scan, new PageLost(scan), 2 * _pageTimeout);
     }
 
-    private void OnPage(RegionGcScan walk, GCResponse page, TimeSpan took)
+    private void OnPage(RegionGcScan scan, GCResponse page, TimeSpan took)
     {
-        Timers.Cancel(walk);
+        Timers.Cancel(scan);
         if (page.RegionError?.ServerIsBusy is not null)
         {
-            Continue(walk, _busyPause);
+            Continue(scan, _busyPause);
             return;
         }
         if (page.RegionError is not null || page.Error is not null)
@@ -160,23 +157,23 @@ internal sealed class GarbageCollector(
             // Skip the region. Either another store leads it now, or it is retried after PD's next report of the safe
             // point.
             if (page.Error is not null)
-                _log.OldVersionsNotRemoved(walk.RegionId, page.Error.Abort);
-            End(walk, took);
+                _log.OldVersionsNotRemoved(scan.RegionId, page.Error.Abort);
+            End(scan, took);
             return;
         }
 
-        walk.Add(page);
+        scan.Add(page);
         store.Counters.CollectedRecords.Add((long)page.Removed);
         var pause = _schedule.IsBehind ? TimeSpan.Zero : PauseToWorkRatio * took;
-        if (!walk.IsComplete)
+        if (!scan.IsComplete)
         {
-            Continue(walk, pause);
+            Continue(scan, pause);
             return;
         }
 
-        router.Find(walk.RegionId)?.Tell(walk.ToResult());
-        if (walk.Removed > 0)
-            _log.OldVersionsRemoved(walk.RegionId, walk.Removed, walk.SafePoint);
-        End(walk, pause);
+        router.Find(scan.RegionId)?.Tell(scan.ToResult());
+        if (scan.Removed > 0)
+            _log.OldVersionsRemoved(scan.RegionId, scan.Removed, scan.SafePoint);
+        End(scan, pause);
     }
 }

@@ -50,7 +50,6 @@ internal sealed class NodeState(
     /// </summary>
     public required Action<NodeRemoval> ReportRemoval { get; init; }
 
-    /// <summary>The cluster that the node belongs to.</summary>
     public required NodeIdentity Identity { get; init; }
 
     /// <summary>Null until the store serves, and after it has stopped.</summary>

@@ -43,7 +43,7 @@ internal sealed class PeerSupervisor : IStoreHost<IActorRef>, IDisposable
     private readonly StorePeers<IActorRef> _peers;
     private readonly SnapshotPulls<IActorRef, IActorRef> _pulls;
     private readonly SnapshotRateLimiter _receiveRate;
-    private readonly PeerWatchdog<Peer> _hangWatch;
+    private readonly PeerWatchdog<Peer> _watchdog;
     private readonly LeaderHandOver _handOver;
     private readonly IActorRef _tickBarrier;
     private bool _isStopReserved;
@@ -73,9 +73,9 @@ internal sealed class PeerSupervisor : IStoreHost<IActorRef>, IDisposable
             (peer, failed) => peer.Tell(failed, host.Self)
         );
         _receiveRate = new SnapshotRateLimiter(settings.Snapshot, node.RequestsPerCore);
-        _hangWatch = new PeerWatchdog<Peer>(8 + Environment.ProcessorCount, Store.Config.Raft.ElectionTimeoutTicks);
+        _watchdog = new PeerWatchdog<Peer>(8 + Environment.ProcessorCount, Store.Config.Raft.ElectionTimeoutTicks);
         _handOver = new LeaderHandOver(host, Router, role.NameOf(Store.StoreId));
-        _tickBarrier = host.ActorOf(TickBarrier.Props().WithDispatcher(role.PeerDispatcher), "tick-barrier");
+        _tickBarrier = host.ActorOf(Props.Create<TickBarrier>().WithDispatcher(role.PeerDispatcher), "tick-barrier");
         role.Counters.DamagedReplicas = 0;
     }
 
@@ -182,7 +182,7 @@ internal sealed class PeerSupervisor : IStoreHost<IActorRef>, IDisposable
                 PullSnapshotFor(_host.Sender, pull.Announcement);
                 return true;
             case StoreMessage.ExpeditePull:
-                _pulls.Expedite(_host.Sender, Store.Now)?.Tell(SnapshotReceiver.Expedite.Instance);
+                _pulls.Expedite(_host.Sender, Store.Now)?.Tell(new SnapshotReceiver.Expedite());
                 return true;
             case StoreMessage.CancelPull:
                 _pulls.Cancel(_host.Sender);
@@ -197,14 +197,9 @@ internal sealed class PeerSupervisor : IStoreHost<IActorRef>, IDisposable
             case ReplicaReportCollector.Start:
                 ReplicaReportCollector.AskStoresAsync(_host, Store.StoreId, Transport.Addresses).PipeTo(_host.Sender);
                 return true;
-            case ReplicaReportsRequest availability:
+            case ReplicaReportsRequest request:
                 ReplicaReportCollector
-                    .AskPeersAsync(
-                        availability,
-                        Store.StoreId,
-                        [.. _peers.Peers],
-                        _handOver.HasBegun || _isStopReserved
-                    )
+                    .AskPeersAsync(request, Store.StoreId, [.. _peers.Peers], _handOver.HasBegun || _isStopReserved)
                     .PipeTo(_host.Sender);
                 return true;
             case ReplicaReportCollector.StopReservation reservation:
@@ -249,7 +244,7 @@ internal sealed class PeerSupervisor : IStoreHost<IActorRef>, IDisposable
     /// </summary>
     public void CreateFirstPeer(Region region)
     {
-        if (region.Peers.FirstOrDefault(p => p.StoreId == Store.StoreId) is not { } self || !_peers.ExpectFirst(region))
+        if (region.PeerOn(Store.StoreId) is not { } self || !_peers.ExpectFirst(region))
             return;
         var engine = Store.Engine;
         _host.RunSlow($"writing the initial state of region {region.Id}", () =>
@@ -272,7 +267,7 @@ internal sealed class PeerSupervisor : IStoreHost<IActorRef>, IDisposable
             peer.Tell(PeerMessage.Tick.Instance);
         foreach (var regionId in Store.Liveness.Tick(now, _settings.Store.ElectionsPerTick))
             _peers.Find(regionId)?.Tell(PeerMessage.Tick.Instance);
-        foreach (var peer in _hangWatch.Tick())
+        foreach (var peer in _watchdog.Tick())
             Depose(peer);
         _isTickInProgress = true;
         _tickBarrier.Tell(TickBarrier.Passed.Instance);
@@ -341,7 +336,7 @@ internal sealed class PeerSupervisor : IStoreHost<IActorRef>, IDisposable
     IActorRef IStoreHost<IActorRef>.Start(PeerStart start)
     {
         var props = Props
-            .Create(() => new RegionPeer(start, Store, Workers, Transport, Router, _hangWatch, _monitor))
+            .Create(() => new RegionPeer(start, Store, Workers, Transport, Router, _watchdog, _monitor))
             .WithDispatcher(_role.PeerDispatcher);
         var actor = _host.Context.Watch(_host.ActorOf(props, $"region-{start.RegionId}-{start.Self.Id}"));
         _handOver.Include(start.RegionId, actor);

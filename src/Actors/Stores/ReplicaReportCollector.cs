@@ -13,10 +13,7 @@ namespace TiKvActors.Actors.Stores;
 internal static class ReplicaReportCollector
 {
     /// <summary>Asks a supervisor for the <see cref="ReplicaAvailability"/> of its own replicas.</summary>
-    public sealed class Start
-    {
-        public static readonly Start Instance = new();
-    }
+    public sealed record Start;
 
     /// <summary>Tells a supervisor whether to answer replica checks as if its node were stopping already.</summary>
     public sealed record StopReservation(bool IsReserved);
@@ -30,7 +27,7 @@ internal static class ReplicaReportCollector
     public static Task<ReplicaAvailability[]> OfAsync(List<IActorRef> supervisors) =>
         Task.WhenAll(
             supervisors.Select(async supervisor =>
-                await AskAsync<ReplicaAvailability>(supervisor, Start.Instance, _reportTimeout).ConfigureAwait(false)
+                await supervisor.TryAskAsync<ReplicaAvailability>(new Start(), _reportTimeout).ConfigureAwait(false)
                 ?? new ReplicaAvailability(0, [])
             )
         );
@@ -71,7 +68,7 @@ internal static class ReplicaReportCollector
         var request = new ReplicaReportsRequest { StoreId = storeId };
         var asked = addresses
             .Select(store => AskStoreAsync(store.Key, store.Value))
-            .Append(AskAsync<ReplicaReportsResponse>(host.Self, request, _storeTimeout));
+            .Append(host.Self.TryAskAsync<ReplicaReportsResponse>(request, _storeTimeout));
         return new ReplicaAvailability(
             storeId,
             [.. (await Task.WhenAll(asked).ConfigureAwait(false)).OfType<ReplicaReportsResponse>()]
@@ -81,7 +78,8 @@ internal static class ReplicaReportCollector
         {
             if (NodeConnections.Get(host.System).LossOf(address) is not { } loss)
                 return null;
-            var response = await AskAsync<ReplicaReportsResponse>(host.At(address), request, _storeTimeout, loss)
+            var response = await host.At(address)
+                .TryAskAsync<ReplicaReportsResponse>(request, _storeTimeout, loss)
                 .ConfigureAwait(false);
             // Another store may have got the address.
             return response?.StoreId == id ? response : null;
@@ -96,7 +94,7 @@ internal static class ReplicaReportCollector
         bool isStopping
     )
     {
-        var reports = await Task.WhenAll(peers.Select(peer => AskAsync<ReplicaReport>(peer, request, _peerTimeout)))
+        var reports = await Task.WhenAll(peers.Select(peer => peer.TryAskAsync<ReplicaReport>(request, _peerTimeout)))
             .ConfigureAwait(false);
         var wanted = reports
             .OfType<ReplicaReport>()
@@ -108,24 +106,5 @@ internal static class ReplicaReportCollector
             IsComplete = reports.All(r => r is not null),
             IsStopping = isStopping,
         };
-    }
-
-    /// <returns>Null if there is no response in time, or the connection is lost.</returns>
-    private static async Task<T?> AskAsync<T>(
-        ICanTell actor,
-        object request,
-        TimeSpan timeout,
-        CancellationToken loss = default
-    )
-        where T : class
-    {
-        try
-        {
-            return await actor.Ask<T>(request, timeout, loss).ConfigureAwait(false);
-        }
-        catch (Exception e) when (e is AskTimeoutException or OperationCanceledException)
-        {
-            return null;
-        }
     }
 }

@@ -24,7 +24,7 @@ internal sealed class SafeTsRounds(
         store.StoreId,
         store.Progress,
         interval * 60,
-        to => transport.FindLink(to)?.Tell(StoreLink.WantsSafeTs.Instance),
+        to => transport.FindLink(to)?.Tell(new StoreLink.WantsSafeTs()),
         (regionId, timestamp) => router.Find(regionId)?.Tell(new PeerMessage.Resolve(timestamp), host.Self),
         (to, request) => transport.FindLink(to)?.Tell(request)
     );

@@ -60,9 +60,6 @@ internal sealed class SpaceReclaimerActor : UntypedActor, IWithTimers, ISpaceRec
 
     public ITimerScheduler Timers { get; set; } = null!;
 
-    public static Props Props(NodeState node, DiskSettings settings) =>
-        Akka.Actor.Props.Create(() => new SpaceReclaimerActor(node, settings));
-
     protected override void PreStart() => WorkAfter(_settings.ReclaimInterval);
 
     protected override void PostStop() => _end.Cancel();

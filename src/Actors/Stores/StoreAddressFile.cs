@@ -11,23 +11,17 @@ namespace TiKvActors.Actors.Stores;
 /// are in the file <c>stores</c> of the data directory (a <see cref="KnownStores"/> message). The file is only a hint,
 /// so it is always replaced as a whole and not synced.
 /// </summary>
-internal sealed class StoreAddressFile
+internal sealed class StoreAddressFile(
+    string file,
+    IReadOnlyList<Protocol.Metapb.Store> atStart,
+    Exception? damage = null
+)
 {
-    private readonly string _file;
-    private readonly IReadOnlyList<Protocol.Metapb.Store> _atStart;
-
-    private StoreAddressFile(string file, IReadOnlyList<Protocol.Metapb.Store> atStart, Exception? damage = null)
-    {
-        _file = file;
-        _atStart = atStart;
-        Damage = damage;
-    }
-
     /// <summary>
     /// The error if the file could not be read, otherwise null. After an error, the table is empty until PD reports the
     /// stores again.
     /// </summary>
-    public Exception? Damage { get; }
+    public Exception? Damage { get; } = damage;
 
     /// <summary>
     /// When this store last heard from each other one, in Unix milliseconds. Only the store's actor uses it.
@@ -56,7 +50,7 @@ internal sealed class StoreAddressFile
         }
     }
 
-    public IReadOnlyList<Protocol.Metapb.Store> Read() => _atStart;
+    public IReadOnlyList<Protocol.Metapb.Store> Read() => atStart;
 
     public void Write(IReadOnlyList<Protocol.Metapb.Store> stores, HostActor host)
     {
@@ -65,13 +59,13 @@ internal sealed class StoreAddressFile
         {
             try
             {
-                var temporary = _file + ".tmp";
+                var temporary = file + ".tmp";
                 File.WriteAllBytes(temporary, bytes);
-                File.Move(temporary, _file, overwrite: true);
+                File.Move(temporary, file, overwrite: true);
             }
             catch (Exception e) when (e is IOException or UnauthorizedAccessException)
             {
-                host.Log.StoresFileNotWritten(_file, e);
+                host.Log.StoresFileNotWritten(file, e);
             }
 
             return new Written();

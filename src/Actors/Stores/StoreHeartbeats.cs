@@ -70,7 +70,7 @@ internal sealed class StoreHeartbeats(
             case GetGCStateResponse { Header.Error: null, GcState: { } state } reply:
                 node.SafePoints.Learn(state.TxnSafePoint, state.GcSafePoint);
                 node.PdTime.Learn((long)reply.NowMillis);
-                collector.Tell(GarbageCollector.SafePointReported.Instance);
+                collector.Tell(new GarbageCollector.SafePointReported());
                 return true;
             default:
                 return false;

@@ -14,7 +14,5 @@ internal sealed class TickBarrier : UntypedActor
         public static readonly Passed Instance = new();
     }
 
-    public static Props Props() => Akka.Actor.Props.Create(() => new TickBarrier());
-
     protected override void OnReceive(object message) => Sender.Tell(message);
 }

@@ -3,7 +3,7 @@ using TiKvActors.Storage.Resources;
 namespace TiKvActors.Actors.Workarounds;
 
 /// <summary>
-/// Returns whether .NET's heap is nearly full. Quotas keep a node's own data far below that. This catches what they
+/// Detects that .NET's heap is nearly full. Quotas keep a node's own data far below that. This catches what they
 /// don't count: the application's objects, other nodes of the process, and messages for nodes that hang. Thread-safe.
 /// </summary>
 /// <remarks>

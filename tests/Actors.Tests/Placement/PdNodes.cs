@@ -37,7 +37,7 @@ internal static class PdNodes
     {
         var settings = node.Tikv.Settings;
         var config = settings.Pd.Config with { Address = node.Tikv.Address };
-        return node.System.ActorOf(Pd.Props(settings.Pd with { Config = config }, PdRandom.Secure));
+        return node.System.ActorOf(Pd.Props(settings.Pd with { Config = config }));
     }
 
     /// <summary>

@@ -1,6 +1,0 @@
-namespace TiKvActors.Actors.Diagnostics;
-
-internal static class Telemetry
-{
-    public const string MeterName = "TiKvActors";
-}
