@@ -33,10 +33,7 @@ internal static class RequestLimits
     {
         if (userKey.IsEmpty)
             return "the key is empty: a key has 1 to 8192 bytes";
-        return userKey.Length <= MaxKeyBytes
-            ? null
-            : $"max key size exceeded: key {KeyText.Brief(userKey)} has {userKey.Length} bytes, "
-                + $"the limit is {MaxKeyBytes}";
+        return CheckLength("key", userKey);
     }
 
     public static string? CheckEntry(ReadOnlySpan<byte> userKey, long valueBytes)
@@ -57,12 +54,9 @@ internal static class RequestLimits
     /// </summary>
     public static string? CheckRange(ReadOnlySpan<byte> start, ReadOnlySpan<byte> end)
     {
-        if (start.Length > MaxKeyBytes)
-            return $"max key size exceeded: start {KeyText.Brief(start)} has {start.Length} bytes, "
-                + $"the limit is {MaxKeyBytes}";
-        if (end.Length > MaxKeyBytes)
-            return $"max key size exceeded: end {KeyText.Brief(end)} has {end.Length} bytes, "
-                + $"the limit is {MaxKeyBytes}";
+        var tooLong = CheckLength("start", start) ?? CheckLength("end", end);
+        if (tooLong is not null)
+            return tooLong;
         return end.IsEmpty || start.SequenceCompareTo(end) <= 0
             ? null
             : $"inverted range: start {KeyText.Brief(start)} is greater than end {KeyText.Brief(end)}";
@@ -77,4 +71,9 @@ internal static class RequestLimits
             > MaxTtlSeconds => $"TTL of {seconds} s is too long: the limit is {MaxTtlSeconds} s (100 years)",
             _ => null,
         };
+
+    private static string? CheckLength(string what, ReadOnlySpan<byte> key) =>
+        key.Length <= MaxKeyBytes
+            ? null
+            : $"max key size exceeded: {what} {KeyText.Brief(key)} has {key.Length} bytes, the limit is {MaxKeyBytes}";
 }

@@ -20,7 +20,6 @@ internal sealed partial class Timeline
 
     private const string Recovered = "an unsafe recovery has discarded committed writes";
 
-    /// <summary>The mark that was made last.</summary>
     public TimelineMark LastMark => new(Eras[^1].Id, Eras[^1].Marks);
 
     /// <summary>How far timestamps are ahead of the wall-clock time now, in milliseconds.</summary>

@@ -17,9 +17,9 @@ public sealed class RangeTests
     [InlineData("a-z", "a-c d-z", "c-d")]
     public void Gaps_are_what_no_part_covers(string range, string parts, string gaps)
     {
-        var section = new Section(
+        var section = new ManifestSection(
             Parse(range).Single(),
-            [.. Parse(parts).Select(part => new Part(part.Start, part.End, null))]
+            [.. Parse(parts).Select(part => new SavedRange(part.Start, part.End, null))]
         );
         Assert.Equal(Parse(gaps), section.Gaps());
 

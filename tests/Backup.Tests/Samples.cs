@@ -10,7 +10,7 @@ namespace TiKvActors.Backup.Tests;
 /// <summary>Builds ranges and backups without a cluster.</summary>
 internal static class Samples
 {
-    public static Summary Summary { get; } =
+    public static ManifestSummary Summary { get; } =
         new(ClusterId: ulong.MaxValue, TikvApiVersion.V2, "the cluster", 10, EndTimestamp: 99)
         {
             Mark = new TimelineMark(1, 1),
@@ -32,17 +32,17 @@ internal static class Samples
     /// Writes a data file, and returns the content of its manifest. All that encryption must hide has the word
     /// "secret".
     /// </summary>
-    public static async Task<Content> WriteRowsAsync(BackupFiles files)
+    public static async Task<ManifestContent> WriteRowsAsync(BackupFiles files)
     {
         var rows = new ArrayBufferWriter<byte>();
         PackedRow.Write(rows, "secret key"u8, "secret value"u8, validUntil: 0);
         var file = await files.WriteRowsAsync(rows.WrittenMemory, RowSum.Of(rows.WrittenSpan), default);
         var range = Range("secret", "");
-        return new Content(
+        return new ManifestContent(
             [new SavedKeyspace(1, "secret", default)],
             new Dictionary<string, string> { ["secret"] = "1" },
             [new PlacementRule { Id = "secret" }],
-            [new Section(range, [new Part(range.Start, range.End, file)])]
+            [new ManifestSection(range, [new SavedRange(range.Start, range.End, file)])]
         );
     }
 
@@ -50,7 +50,7 @@ internal static class Samples
         BackupLocation location,
         string name,
         BackupKey? key = null,
-        Summary? summary = null
+        ManifestSummary? summary = null
     )
     {
         var files = location.FilesOf(name, key);

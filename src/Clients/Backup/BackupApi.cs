@@ -58,13 +58,7 @@ public sealed class BackupApi
         BackupLocation location,
         RestoreOptions? options = null,
         CancellationToken cancellationToken = default
-    ) =>
-        RunAsync(
-            location,
-            options ?? new RestoreOptions(),
-            job => job.RestoreAsync(cancellationToken),
-            cancellationToken
-        );
+    ) => RunAsync(location, options, job => job.RestoreAsync(cancellationToken), cancellationToken);
 
     /// <summary>
     /// Checks the files of a backup, and compares their checksums with those of the cluster's current keys. Raw keys
@@ -79,13 +73,7 @@ public sealed class BackupApi
         BackupLocation location,
         RestoreOptions? options = null,
         CancellationToken cancellationToken = default
-    ) =>
-        RunAsync(
-            location,
-            options ?? new RestoreOptions(),
-            job => job.CompareAsync(cancellationToken),
-            cancellationToken
-        );
+    ) => RunAsync(location, options, job => job.CompareAsync(cancellationToken), cancellationToken);
 
     /// <summary>
     /// Gives transactional keys of the client's keyspace the values that they had at a timestamp, as new versions. The
@@ -132,12 +120,13 @@ public sealed class BackupApi
 
     private Task<T> RunAsync<T>(
         BackupLocation location,
-        RestoreOptions options,
+        RestoreOptions? options,
         Func<RestoreJob, Task<T>> run,
         CancellationToken cancellation
     )
     {
         ArgumentNullException.ThrowIfNull(location);
+        options ??= new RestoreOptions();
         return BulkClient.RunAsync(
             _client,
             async cluster =>

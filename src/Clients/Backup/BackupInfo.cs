@@ -73,7 +73,7 @@ public sealed class BackupInfo
     /// </summary>
     public IReadOnlyList<ulong> OmittedImports { get; init; } = [];
 
-    /// <inheritdoc cref="Format.Summary.PendingImports"/>
+    /// <inheritdoc cref="Format.ManifestSummary.PendingImports"/>
     internal IReadOnlyList<ulong> PendingImports { get; init; } = [];
 
     internal TimelineMark Mark { get; init; }

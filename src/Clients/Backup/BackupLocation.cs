@@ -206,6 +206,9 @@ public sealed class BackupLocation : IDisposable
     internal async Task<List<string>> ListFoldersAsync(CancellationToken cancellation) =>
         [.. (await _storage.ListFoldersAsync(cancellation)).Order(StringComparer.Ordinal)];
 
+    private async Task<List<string>> ListLogNamesAsync(CancellationToken cancellation) =>
+        (await ListFoldersAsync(cancellation)).FindAll(LogFiles.IsName);
+
     /// <summary>
     /// Returns the names of the backups and logs that have a cluster's id, but are not from its history. Nothing may
     /// expire while there are any.
@@ -219,7 +222,7 @@ public sealed class BackupLocation : IDisposable
     )
     {
         var points = new List<TimelinePoint>();
-        foreach (var name in (await ListFoldersAsync(cancellation)).Where(LogFiles.IsName))
+        foreach (var name in await ListLogNamesAsync(cancellation))
         {
             var (segments, problems) = await LogOf(name, key: null).ReadSegmentsAsync(cancellation);
             points.AddRange(
@@ -235,11 +238,7 @@ public sealed class BackupLocation : IDisposable
     {
         var logs = new List<RestoreWindowFinder>();
         var backups = default(IReadOnlyList<BackupInfo>);
-        foreach (
-            var name in (await _storage.ListFoldersAsync(cancellation))
-                .Where(LogFiles.IsName)
-                .Order(StringComparer.Ordinal)
-        )
+        foreach (var name in await ListLogNamesAsync(cancellation))
         {
             backups ??= await ListAsync(cancellation);
             try
@@ -285,11 +284,8 @@ public sealed class BackupLocation : IDisposable
             );
         var complete = all.Where(backup => backup.State == BackupState.Complete).ToList();
         // The full backups of log backup tasks lack raw keys.
-        var logs = (await _storage.ListFoldersAsync(cancellation))
-            .Where(LogFiles.IsName)
-            .Select(log => LogOf(log, key))
-            .ToList();
-        if (complete.FindAll(backup => !logs.Exists(log => log.Owns(backup))) is [_, ..] others)
+        var logs = await ListLogNamesAsync(cancellation);
+        if (complete.FindAll(backup => !logs.Exists(log => LogFiles.Owns(log, backup))) is [_, ..] others)
             complete = others;
         if (complete.Skip(1).Any(backup => !BackupPlan.HaveSameScope(complete[0], backup)))
             throw new InvalidRequestException(

@@ -289,7 +289,7 @@ public static class TikvExtensions
     ) => transaction.InsertAsync(key, transaction.Serializer.Serialize(value), cancellationToken);
 
     /// <summary>
-    /// Returns the outcome of an undetermined commit. The response is final. A failed call may be retried.
+    /// Returns the outcome of an undetermined commit. The result is final. A failed call may be retried.
     /// </summary>
     /// <param name="transactions">The client that has run the transaction, or another one of the same keyspace.</param>
     /// <returns>The commit timestamp. Null: the transaction had no effect and never will.</returns>

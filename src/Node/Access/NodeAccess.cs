@@ -97,7 +97,6 @@ internal sealed class NodeAccess : IAsyncDisposable
 
     private ILoggingAdapter Log => Logging.GetLogger(_system(), "access");
 
-    /// <summary>Returns whether the sender of a request may do everything.</summary>
     public bool IsAdmin(HttpContext http) => Rules.Allow(CallerIdentification.Of(http), AccessLevel.Admin);
 
     /// <summary>

@@ -43,7 +43,6 @@ internal sealed class PolicyFile(string directory)
         }
     }
 
-    /// <exception cref="IOException"/>
     public void Write(AccessPolicy policy)
     {
         var bytes = policy.ToByteArray();

@@ -7,6 +7,7 @@ using TiKvActors.Node.Http;
 using TiKvActors.Node.Lifecycle;
 using TiKvActors.Protocol;
 using AkkaCluster = Akka.Cluster.Cluster;
+using Change = TiKvActors.Protocol.ClusterChangeRequest.Types.Change;
 
 namespace TiKvActors.Node.Management;
 
@@ -134,11 +135,11 @@ internal sealed class ManagementSite(
         var operation = isPut ? $"{http.Request.Query["operation"]}" : "leave";
         var change = operation.ToLowerInvariant() switch
         {
-            "leave" => ClusterChangeRequest.Types.Change.Leave,
-            "down" => ClusterChangeRequest.Types.Change.Down,
-            _ => ClusterChangeRequest.Types.Change.None,
+            "leave" => Change.Leave,
+            "down" => Change.Down,
+            _ => Change.None,
         };
-        if (change == ClusterChangeRequest.Types.Change.None)
+        if (change == Change.None)
             return Text("operation must be leave or down", StatusCodes.Status400BadRequest);
         var reason = ClusterAdministration.Change(
             AkkaCluster.Get(node.System),
@@ -146,8 +147,7 @@ internal sealed class ManagementSite(
         );
         if (reason.Length > 0)
             return Text(reason, StatusCodes.Status404NotFound);
-        var action =
-            change == ClusterChangeRequest.Types.Change.Leave ? $"Make {address} leave" : $"Mark {address} as down";
+        var action = change == Change.Leave ? $"Make {address} leave" : $"Mark {address} as down";
         node.Access.RecordChange(http, action, "begun over HTTP");
         return Text($"{address}: {operation} has begun", StatusCodes.Status202Accepted);
     }

@@ -25,7 +25,6 @@ internal static class MetricsEndpoint
             .Build()
     );
 
-    /// <summary>Adds <c>/metrics</c> to a port's endpoints.</summary>
     public static void Map(IEndpointRouteBuilder routes) => routes.MapGet("/metrics", Create(routes.ServiceProvider));
 
     /// <summary>Returns the handler of scrapes. Measuring begins with the first call.</summary>

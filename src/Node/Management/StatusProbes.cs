@@ -3,7 +3,6 @@ using Microsoft.AspNetCore.Http;
 namespace TiKvActors.Node.Management;
 
 /// <summary>Answers the probes of callers that can't authenticate: with a status, and no body. Thread-safe.</summary>
-/// <param name="isReady">Checks the node.</param>
 internal sealed class StatusProbes(Func<Task<bool>> isReady)
 {
     private readonly Lock _gate = new();

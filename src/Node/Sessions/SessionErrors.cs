@@ -5,7 +5,6 @@ using Kind = TiKvActors.Protocol.TxnSessionError.Types.Kind;
 
 namespace TiKvActors.Node.Sessions;
 
-/// <summary>Converts failures to the errors that callers receive.</summary>
 internal static class SessionErrors
 {
     public static TxnSessionError Of(Kind kind, string message) => new() { Kind = kind, Message = message };

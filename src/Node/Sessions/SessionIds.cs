@@ -33,7 +33,7 @@ internal static class SessionIds
     public static string OnAnyNode(string id, uint attempt = 0)
     {
         var shard = (SHA256.HashData(Encoding.UTF8.GetBytes(id))[0] + attempt) % AnywhereShards;
-        return string.Create(CultureInfo.InvariantCulture, $"{Anywhere}{shard:d2}-{id}");
+        return $"{Anywhere}{shard:d2}-{id}";
     }
 
     /// <returns>The shard in the name; null if it is not the name of a session.</returns>
@@ -55,7 +55,6 @@ internal static class SessionIds
             : null;
     }
 
-    /// <summary>Finds the shard and the session of a request.</summary>
     public sealed class Extractor : IMessageExtractor
     {
         public string? EntityId(object message) => (message as ITxnSessionRequest)?.Session;

@@ -100,8 +100,7 @@ internal sealed class SessionRouter(SessionHost host, IActorRef region) : Untype
 
     private async Task<TxnBeginRequest> PlaceAsync(TxnBeginRequest begin)
     {
-        var client = host.GetTransactions();
-        var start = await client.FindRegionStartAsync(begin.PlacementKey.Memory).ConfigureAwait(false);
+        var start = await host.GetTransactions().FindRegionStartAsync(begin.PlacementKey.Memory).ConfigureAwait(false);
         begin.Session = SessionIds.Near(start.Span, begin.Id);
         return begin;
     }

@@ -27,7 +27,6 @@ internal sealed class SessionTransaction(ITransaction transaction, string name, 
     /// <summary>The number of successful requests to put, delete or lock.</summary>
     private uint _writes;
 
-    /// <summary>True until the transaction is committed or rolled back.</summary>
     public bool IsOpen => transaction.IsOpen;
 
     /// <summary>

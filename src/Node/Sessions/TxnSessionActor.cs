@@ -18,7 +18,7 @@ namespace TiKvActors.Node.Sessions;
 /// A failed session stays for a while, so that later requests learn the reason. A session never stops on its own, but
 /// asks its shard to stop it. So no message is lost: the shard delivers later messages to a new session.
 /// </summary>
-internal sealed class TxnSessionActor : UntypedActor, IWithTimers
+internal sealed class TxnSessionActor(SessionHost host, string name) : UntypedActor, IWithTimers
 {
     /// <summary>The maximum number of requests that wait for an earlier one.</summary>
     private const int MaxWaiting = 256;
@@ -54,8 +54,6 @@ internal sealed class TxnSessionActor : UntypedActor, IWithTimers
 
     private const uint MaxForwards = 8;
 
-    private readonly SessionHost _host;
-    private readonly string _name;
     private readonly Queue<PendingRequest> _waiting = new();
     private readonly ILoggingAdapter _log = Context.GetLogger();
     private SessionTransaction? _transaction;
@@ -70,12 +68,6 @@ internal sealed class TxnSessionActor : UntypedActor, IWithTimers
     /// <summary>The reason why the session has ended. Null if it is open, has ended normally, or never began.</summary>
     private TxnSessionError? _failure;
 
-    public TxnSessionActor(SessionHost host, string name)
-    {
-        _host = host;
-        _name = name;
-    }
-
     public ITimerScheduler Timers { get; set; } = null!;
 
     public static Props Props(SessionHost host, string name) =>
@@ -84,14 +76,14 @@ internal sealed class TxnSessionActor : UntypedActor, IWithTimers
     protected override void PostStop()
     {
         _transaction?.End();
-        _host.Leave(Self, _bytes);
+        host.Leave(Self, _bytes);
     }
 
     protected override void OnReceive(object message)
     {
         switch (message)
         {
-            case TxnBeginRequest begin when _host.IsLeaving && begin.PassedOn < MaxForwards:
+            case TxnBeginRequest begin when host.IsLeaving && begin.PassedOn < MaxForwards:
                 ForwardToAnotherShard(begin);
                 End(failure: null);
                 break;
@@ -99,10 +91,7 @@ internal sealed class TxnSessionActor : UntypedActor, IWithTimers
                 Begin(new PendingRequest(begin, Sender), begin);
                 break;
             case ITxnSessionRequest request:
-                // An unknown session has nothing to roll back, so a rollback succeeds.
-                Sender.Tell(
-                    Fill(request.NewResponse(), request is TxnRollbackRequest ? null : SessionErrors.Unknown(request))
-                );
+                Refuse(request, Sender);
                 End(failure: null);
                 break;
             case Stop:
@@ -116,7 +105,7 @@ internal sealed class TxnSessionActor : UntypedActor, IWithTimers
 
     private void Begin(PendingRequest pending, TxnBeginRequest begin)
     {
-        if (_host.IsLeaving || !_host.TryEnter(Self))
+        if (host.IsLeaving || !host.TryEnter(Self))
         {
             var refusal = SessionErrors.Of(
                 Kind.ServerIsBusy,
@@ -131,11 +120,10 @@ internal sealed class TxnSessionActor : UntypedActor, IWithTimers
         var isWatched = IsOnClusterMember(pending.Caller);
         if (isWatched)
             Context.Watch(pending.Caller);
-        _idleTimeout = isWatched ? _host.Settings.IdleTimeout : _host.Settings.OwnerLease;
+        _idleTimeout = isWatched ? host.Settings.IdleTimeout : host.Settings.OwnerLease;
         RestartIdleTimer();
         _current = begin;
-        _host
-            .BeginAsync(begin)
+        host.BeginAsync(begin)
             .PipeTo(
                 Self,
                 success: transaction => new RequestCompleted(
@@ -217,13 +205,13 @@ internal sealed class TxnSessionActor : UntypedActor, IWithTimers
         if (request is not (TxnPutRequest or TxnDeleteRequest or TxnLockRequest))
             return null;
         var bytes = request.CalculateSize();
-        if (_bytes + bytes > _host.Settings.MaxSessionBytes)
+        if (_bytes + bytes > host.Settings.MaxSessionBytes)
             return SessionErrors.Of(
                 Kind.TooLarge,
-                $"the session would have {_bytes + bytes} bytes, the limit is {_host.Settings.MaxSessionBytes}: "
+                $"the session would have {_bytes + bytes} bytes, the limit is {host.Settings.MaxSessionBytes}: "
                     + "use several transactions"
             );
-        if (!_host.TryReserve(bytes))
+        if (!host.TryReserve(bytes))
             return SessionErrors.Of(
                 Kind.ServerIsBusy,
                 "the sessions of this node have reached their memory limit (tikv.txn.max-sessions-size): "
@@ -250,7 +238,7 @@ internal sealed class TxnSessionActor : UntypedActor, IWithTimers
     /// <summary>Creates the response to a request that failed unexpectedly. Thread-safe.</summary>
     private ITxnSessionResponse Unexpected(ITxnSessionRequest request, Exception failure)
     {
-        _log.RequestFailed(request.Descriptor.Name, _name, failure);
+        _log.RequestFailed(request.Descriptor.Name, name, failure);
         return Fill(request.NewResponse(), SessionErrors.Unexpected(request, failure));
     }
 
@@ -274,10 +262,7 @@ internal sealed class TxnSessionActor : UntypedActor, IWithTimers
 
     private void RollBack(string reason) =>
         End(
-            SessionErrors.Of(
-                Kind.Aborted,
-                $"session {_name} was rolled back, because {reason}: begin a new transaction"
-            )
+            SessionErrors.Of(Kind.Aborted, $"session {name} was rolled back, because {reason}: begin a new transaction")
         );
 
     /// <summary>
@@ -295,11 +280,11 @@ internal sealed class TxnSessionActor : UntypedActor, IWithTimers
         while (_waiting.TryDequeue(out var pending))
             Refuse(pending.Request, pending.Caller);
         if (_current is null)
-            _host.Leave(Self, _bytes);
+            host.Leave(Self, _bytes);
         if (_failure is null)
             Context.Parent.Tell(new Passivate(Stop.Instance));
         else
-            Timers.StartSingleTimer(IdleTimeout.Instance, IdleTimeout.Instance, _host.Settings.OwnerLease);
+            Timers.StartSingleTimer(IdleTimeout.Instance, IdleTimeout.Instance, host.Settings.OwnerLease);
     }
 
     private void Ended(object message)
@@ -316,7 +301,7 @@ internal sealed class TxnSessionActor : UntypedActor, IWithTimers
                 completed.Pending.Caller.Tell(
                     completed.Transaction is null ? completed.Response : Fill(completed.Response, _failure)
                 );
-                _host.Leave(Self, _bytes);
+                host.Leave(Self, _bytes);
                 if (_hasToStop)
                     Context.Stop(Self);
                 break;
@@ -337,6 +322,7 @@ internal sealed class TxnSessionActor : UntypedActor, IWithTimers
         }
     }
 
+    /// <summary>An unknown or ended session has nothing to roll back, so a rollback succeeds.</summary>
     private void Refuse(ITxnSessionRequest request, IActorRef caller) =>
         caller.Tell(
             Fill(
@@ -356,7 +342,7 @@ internal sealed class TxnSessionActor : UntypedActor, IWithTimers
 
     private ITxnSessionResponse Fill(ITxnSessionResponse response, TxnSessionError? error = null)
     {
-        response.Session = _name;
+        response.Session = name;
         if (error is not null)
             response.Error = error;
         return _transaction?.Fill(response) ?? response;

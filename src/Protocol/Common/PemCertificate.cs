@@ -5,7 +5,7 @@ namespace TiKvActors.Protocol.Common;
 internal static class PemCertificate
 {
     /// <summary>Returns the first certificate of a PEM text, with its private key.</summary>
-    /// <exception cref="System.Security.Cryptography.CryptographicException">A string is malformed.</exception>
+    /// <exception cref="System.Security.Cryptography.CryptographicException">The PEM is malformed.</exception>
     /// <exception cref="ArgumentException">The key belongs to another certificate.</exception>
     public static X509Certificate2 WithKey(string certificate, string key)
     {

@@ -1,5 +1,3 @@
-using System.Globalization;
-
 namespace TiKvActors.Protocol.Errors;
 
 /// <summary>
@@ -11,10 +9,7 @@ internal static class BelowSafePoint
     private const string Beginning = "GC life time is shorter than transaction duration";
 
     public static string Describe(ulong startTs, ulong safePoint) =>
-        string.Create(
-            CultureInfo.InvariantCulture,
-            $"{Beginning}, transaction starts at {startTs}, GC safe point is {safePoint}"
-        );
+        $"{Beginning}, transaction starts at {startTs}, GC safe point is {safePoint}";
 
     public static bool Is(string message) => message.StartsWith(Beginning, StringComparison.Ordinal);
 }

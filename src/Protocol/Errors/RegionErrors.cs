@@ -1,4 +1,3 @@
-using System.Globalization;
 using Google.Protobuf;
 using TiKvActors.Protocol.Errorpb;
 using TiKvActors.Protocol.Keys;
@@ -17,32 +16,32 @@ internal static class RegionErrors
     public static Error StoreNotMatch(ulong requested, ulong actual) =>
         new()
         {
-            Message = Text($"the request is for store {requested}, but this is store {actual}"),
-            StoreNotMatch = new StoreNotMatch { RequestStoreId = requested, ActualStoreId = actual },
+            Message = $"the request is for store {requested}, but this is store {actual}",
+            StoreNotMatch = new() { RequestStoreId = requested, ActualStoreId = actual },
         };
 
     public static Error RegionNotFound(ulong regionId) =>
         new()
         {
-            Message = Text($"{Describe(regionId)} not found on this store"),
-            RegionNotFound = new RegionNotFound { RegionId = regionId },
+            Message = $"{Describe(regionId)} not found on this store",
+            RegionNotFound = new() { RegionId = regionId },
         };
 
     public static Error MismatchPeerId(ulong requested, ulong actual) =>
         new()
         {
-            Message = Text($"the request is for peer {requested}, but this store has peer {actual}"),
-            MismatchPeerId = new MismatchPeerId { RequestPeerId = requested, StorePeerId = actual },
+            Message = $"the request is for peer {requested}, but this store has peer {actual}",
+            MismatchPeerId = new() { RequestPeerId = requested, StorePeerId = actual },
         };
 
     /// <summary>The error for a stale read above the peer's safe timestamp.</summary>
     public static Error DataIsNotReady(ulong regionId, ulong peerId, ulong safeTs) =>
         new()
         {
-            Message = Text(
-                $"data is not ready: peer {peerId} of {Describe(regionId)} can serve stale reads only up to timestamp {safeTs}"
-            ),
-            DataIsNotReady = new DataIsNotReady
+            Message =
+                $"data is not ready: peer {peerId} of {Describe(regionId)} "
+                + $"can serve stale reads only up to timestamp {safeTs}",
+            DataIsNotReady = new()
             {
                 RegionId = regionId,
                 PeerId = peerId,
@@ -55,11 +54,10 @@ internal static class RegionErrors
         new()
         {
             Message = leader is null
-                ? Text($"{Describe(regionId)} has no known leader")
-                : Text(
-                    $"peer is not leader of {Describe(regionId)}; the leader may be peer {leader.Id} on store {leader.StoreId}"
-                ),
-            NotLeader = new NotLeader { RegionId = regionId, Leader = leader },
+                ? $"{Describe(regionId)} has no known leader"
+                : $"peer is not leader of {Describe(regionId)}; "
+                    + $"the leader may be peer {leader.Id} on store {leader.StoreId}",
+            NotLeader = new() { RegionId = regionId, Leader = leader },
         };
 
     /// <summary>
@@ -69,8 +67,8 @@ internal static class RegionErrors
     public static Error LeaderTransferring(ulong regionId) =>
         new()
         {
-            Message = Text($"the leadership of {Describe(regionId)} is being transferred"),
-            NotLeader = new NotLeader { RegionId = regionId },
+            Message = $"the leadership of {Describe(regionId)} is being transferred",
+            NotLeader = new() { RegionId = regionId },
         };
 
     /// <summary>
@@ -80,19 +78,19 @@ internal static class RegionErrors
     public static Error Unreadable(ulong regionId, string reason) =>
         new()
         {
-            Message = Text($"{Describe(regionId)} could not be read: {reason}"),
-            NotLeader = new NotLeader { RegionId = regionId },
+            Message = $"{Describe(regionId)} could not be read: {reason}",
+            NotLeader = new() { RegionId = regionId },
         };
 
     public static Error StaleCommand(string reason) =>
-        new() { Message = $"stale command: {reason}", StaleCommand = new StaleCommand() };
+        new() { Message = $"stale command: {reason}", StaleCommand = new() };
 
     /// <param name="requested">The epoch in the request; null if it had none.</param>
     /// <param name="current">The regions that now cover the old range, as far as the store knows; may be empty.</param>
     public static Error EpochNotMatch(RegionEpoch? requested, IEnumerable<Region> current)
     {
         var details = new EpochNotMatch { CurrentRegions = { current } };
-        var now = details.CurrentRegions.Select(r => Text($"{Describe(r.Id)} {Show(r.RegionEpoch)}"));
+        var now = details.CurrentRegions.Select(r => $"{Describe(r.Id)} {Show(r.RegionEpoch)}");
         return new Error
         {
             Message = $"epoch not match: request {Show(requested)}, now {string.Join(", ", now)}",
@@ -105,9 +103,9 @@ internal static class RegionErrors
         new()
         {
             Message =
-                Text($"key {KeyText.Brief(key.Span)} is not in region {region.Id} ")
+                $"key {KeyText.Brief(key.Span)} is not in region {region.Id} "
                 + $"[{KeyText.Brief(region.StartKey.Span)}, {KeyText.Brief(region.EndKey.Span)})",
-            KeyNotInRegion = new KeyNotInRegion
+            KeyNotInRegion = new()
             {
                 Key = key,
                 RegionId = region.Id,
@@ -120,50 +118,44 @@ internal static class RegionErrors
         new()
         {
             Message = $"server is busy: {reason}",
-            ServerIsBusy = new ServerIsBusy
-            {
-                Reason = reason,
-                BackoffMs = (ulong)Math.Max(0, backoff.TotalMilliseconds),
-            },
+            ServerIsBusy = new() { Reason = reason, BackoffMs = (ulong)Math.Max(0, backoff.TotalMilliseconds) },
         };
 
     /// <summary>The error for a write while the store accepts no more data. Nothing was written.</summary>
     public static Error DiskFull(ulong storeId, string reason) =>
         new()
         {
-            Message = Text($"disk full on store {storeId}: {reason}"),
-            DiskFull = new DiskFull { StoreId = { storeId }, Reason = reason },
+            Message = $"disk full on store {storeId}: {reason}",
+            DiskFull = new() { StoreId = { storeId }, Reason = reason },
         };
 
     public static Error RaftEntryTooLarge(ulong regionId, ulong entryBytes, ulong limitBytes) =>
         new()
         {
-            Message = Text(
-                $"raft entry too large: {entryBytes} bytes for {Describe(regionId)}, the limit is {limitBytes}"
-            ),
-            RaftEntryTooLarge = new RaftEntryTooLarge { RegionId = regionId, EntrySize = entryBytes },
+            Message = $"raft entry too large: {entryBytes} bytes for {Describe(regionId)}, the limit is {limitBytes}",
+            RaftEntryTooLarge = new() { RegionId = regionId, EntrySize = entryBytes },
         };
 
     public static Error ReadIndexNotReady(ulong regionId, string reason) =>
         new()
         {
-            Message = Text($"read index of {Describe(regionId)} not ready: {reason}"),
-            ReadIndexNotReady = new ReadIndexNotReady { RegionId = regionId, Reason = reason },
+            Message = $"read index of {Describe(regionId)} not ready: {reason}",
+            ReadIndexNotReady = new() { RegionId = regionId, Reason = reason },
         };
 
     public static Error ProposalInMergingMode(ulong regionId) =>
         new()
         {
-            Message = Text($"{Describe(regionId)} is being merged"),
-            ProposalInMergingMode = new ProposalInMergingMode { RegionId = regionId },
+            Message = $"{Describe(regionId)} is being merged",
+            ProposalInMergingMode = new() { RegionId = regionId },
         };
 
     /// <param name="startTs">The start timestamp of the flashback.</param>
     public static Error FlashbackInProgress(ulong regionId, ulong startTs) =>
         new()
         {
-            Message = Text($"{Describe(regionId)} is in flashback progress, which began at {startTs}"),
-            FlashbackInProgress = new FlashbackInProgress { RegionId = regionId, FlashbackStartTs = startTs },
+            Message = $"{Describe(regionId)} is in flashback progress, which began at {startTs}",
+            FlashbackInProgress = new() { RegionId = regionId, FlashbackStartTs = startTs },
         };
 
     /// <summary>
@@ -172,34 +164,33 @@ internal static class RegionErrors
     public static Error ImportInProgress(ulong regionId, ulong importId) =>
         new()
         {
-            Message = Text(
-                $"region {regionId} is closed until import {importId}, a restore or bulk load, is finished or aborted"
-            ),
-            FlashbackInProgress = new FlashbackInProgress { RegionId = regionId, FlashbackStartTs = importId },
+            Message =
+                $"region {regionId} is closed until import {importId}, a restore or bulk load, is finished or aborted",
+            FlashbackInProgress = new() { RegionId = regionId, FlashbackStartTs = importId },
         };
 
     public static Error ImportEnded(ulong regionId, ulong importId) =>
         new()
         {
             Message =
-                Text(
-                    $"region {regionId} does not accept import {importId}: it has ended, or a later import has used the region"
-                ) + Text($". After an unsafe recovery, run 'tkv ctl import abort {importId}' and start again"),
-            FlashbackNotPrepared = new FlashbackNotPrepared { RegionId = regionId },
+                $"region {regionId} does not accept import {importId}: it has ended, "
+                + "or a later import has used the region"
+                + $". After an unsafe recovery, run 'tkv ctl import abort {importId}' and start again",
+            FlashbackNotPrepared = new() { RegionId = regionId },
         };
 
     public static Error FlashbackNotPrepared(ulong regionId) =>
         new()
         {
-            Message = Text($"{Describe(regionId)} is not prepared for the flashback"),
-            FlashbackNotPrepared = new FlashbackNotPrepared { RegionId = regionId },
+            Message = $"{Describe(regionId)} is not prepared for the flashback",
+            FlashbackNotPrepared = new() { RegionId = regionId },
         };
 
     public static Error RegionNotInitialized(ulong regionId) =>
         new()
         {
-            Message = Text($"peer of {Describe(regionId)} has no data yet"),
-            RegionNotInitialized = new RegionNotInitialized { RegionId = regionId },
+            Message = $"peer of {Describe(regionId)} has no data yet",
+            RegionNotInitialized = new() { RegionId = regionId },
         };
 
     /// <summary>The error for a write that was proposed, but whose outcome this store can no longer learn.</summary>
@@ -209,7 +200,7 @@ internal static class RegionErrors
         return new Error
         {
             Message = text,
-            UndeterminedResult = new UndeterminedResult { Message = text },
+            UndeterminedResult = new() { Message = text },
         };
     }
 
@@ -221,14 +212,12 @@ internal static class RegionErrors
         new()
         {
             Message = "Deadline is exceeded",
-            ServerIsBusy = new ServerIsBusy { Reason = "deadline is exceeded" },
+            ServerIsBusy = new() { Reason = "deadline is exceeded" },
         };
 
     /// <summary>An error for which there is no field. Only the message describes it.</summary>
     public static Error Other(string message) => new() { Message = message };
 
     private static string Show(RegionEpoch? epoch) =>
-        epoch is null ? "without epoch" : Text($"conf_ver {epoch.ConfVer} version {epoch.Version}");
-
-    private static string Text(FormattableString text) => text.ToString(CultureInfo.InvariantCulture);
+        epoch is null ? "without epoch" : $"conf_ver {epoch.ConfVer} version {epoch.Version}";
 }

@@ -37,9 +37,6 @@ internal abstract class KeySpace
     /// </summary>
     public abstract ByteString ToRegionKey(ByteString requestKey);
 
-    /// <summary>
-    /// Returns the request key of a region key or a region's boundary. The inverse of <see cref="ToRegionKey"/>.
-    /// </summary>
     /// <exception cref="FormatException">The key should be memcomparable, but isn't.</exception>
     public abstract ByteString FromRegionKey(ByteString regionKey);
 

@@ -100,7 +100,8 @@ internal static class KeyText
         );
     }
 
-    private static readonly UTF8Encoding StrictUtf8 = new(
+    /// <summary>Refuses unpaired surrogates. If it replaced them, different strings would be the same key.</summary>
+    public static readonly UTF8Encoding StrictUtf8 = new(
         encoderShouldEmitUTF8Identifier: false,
         throwOnInvalidBytes: true
     );

@@ -12,19 +12,11 @@ internal static class RegionKeys
     /// Returns the region key of a raw request key. An empty key stays empty, because an empty boundary means no bound.
     /// </summary>
     public static ByteString FromRawRequestKey(APIVersion apiVersion, ByteString requestKey) =>
-        apiVersion != APIVersion.V2 || requestKey.IsEmpty
-            ? requestKey
-            : UnsafeByteOperations.UnsafeWrap(Memcomparable.Encode(requestKey.Span));
+        apiVersion == APIVersion.V2 ? FromTxnKey(requestKey) : requestKey;
 
-    /// <summary>
-    /// Returns the raw request key of a region key or a region's boundary. The inverse of
-    /// <see cref="FromRawRequestKey"/>.
-    /// </summary>
     /// <exception cref="FormatException">The API mode is V2, but the key is not memcomparable.</exception>
     public static ByteString ToRawRequestKey(APIVersion apiVersion, ByteString regionKey) =>
-        apiVersion != APIVersion.V2 || regionKey.IsEmpty
-            ? regionKey
-            : UnsafeByteOperations.UnsafeWrap(Memcomparable.Decode(regionKey.Span));
+        apiVersion == APIVersion.V2 ? ToTxnKey(regionKey) : regionKey;
 
     /// <summary>
     /// Returns the region key of a transactional request key, which is the same in every API mode. An empty key stays
@@ -33,10 +25,6 @@ internal static class RegionKeys
     public static ByteString FromTxnKey(ByteString requestKey) =>
         requestKey.IsEmpty ? requestKey : UnsafeByteOperations.UnsafeWrap(Memcomparable.Encode(requestKey.Span));
 
-    /// <summary>
-    /// Returns the transactional request key of a region key or a region's boundary. The inverse of
-    /// <see cref="FromTxnKey"/>.
-    /// </summary>
     /// <exception cref="FormatException">The key is not memcomparable.</exception>
     public static ByteString ToTxnKey(ByteString regionKey) =>
         regionKey.IsEmpty ? regionKey : UnsafeByteOperations.UnsafeWrap(Memcomparable.Decode(regionKey.Span));

@@ -35,11 +35,6 @@ internal static class TupleEncoding
     /// <summary>Keeps the stack small, whatever bytes a key has.</summary>
     public const int MaxDepth = 32;
 
-    private static readonly UTF8Encoding _strict = new(
-        encoderShouldEmitUTF8Identifier: false,
-        throwOnInvalidBytes: true
-    );
-
     /// <exception cref="ArgumentException">A part cannot be encoded.</exception>
     public static byte[] Encode(List<object?> parts)
     {
@@ -126,7 +121,7 @@ internal static class TupleEncoding
                 WriteEscaped(to, BytesCode, bytes);
                 break;
             case string text:
-                WriteEscaped(to, StringCode, _strict.GetBytes(text));
+                WriteEscaped(to, StringCode, KeyText.StrictUtf8.GetBytes(text));
                 break;
             case List<object?> when depth == MaxDepth:
                 throw new ArgumentException($"tuples can be nested {MaxDepth} deep");

@@ -18,7 +18,6 @@ internal interface IPdResponse : IMessage
 
 internal sealed partial class Member
 {
-    /// <summary>Returns the peer URL of a node.</summary>
     /// <param name="address">The host:port of the node's actor protocol.</param>
     public static string PeerUrlOf(string address) => $"tcp://{address}";
 }

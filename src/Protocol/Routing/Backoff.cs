@@ -33,9 +33,6 @@ internal sealed class Backoff(Func<double> random)
 {
     private readonly int[] _steps = new int[Enum.GetValues<BackoffKind>().Length];
 
-    /// <param name="kind">
-    /// The reason for the backoff. Each delay is up to twice as long as the previous one of the same kind.
-    /// </param>
     /// <param name="atLeast">The minimum delay that the server has requested.</param>
     public TimeSpan Next(BackoffKind kind, TimeSpan atLeast = default)
     {
@@ -45,9 +42,7 @@ internal sealed class Backoff(Func<double> random)
         return pause > atLeast ? pause : atLeast;
     }
 
-    /// <summary>
-    /// Returns the initial delay, the growth factor and the maximum delay. Delays are in milliseconds.
-    /// </summary>
+    /// <summary>The delays are in milliseconds.</summary>
     private static (double First, double Growth, double Cap) Curve(BackoffKind kind) =>
         kind switch
         {

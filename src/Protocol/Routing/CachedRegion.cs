@@ -5,29 +5,21 @@ using TiKvActors.Protocol.Metapb;
 namespace TiKvActors.Protocol.Routing;
 
 /// <summary>A region as the client knows it. Its boundaries are request keys. Thread-safe.</summary>
-internal sealed class CachedRegion
+internal sealed class CachedRegion(Region region, ByteString start, ByteString end, Peer target)
 {
-    private volatile Peer _target;
+    private volatile Peer _target = target;
 
     /// <summary>The peers that have failed in this round. Every voter is tried before any is retried.</summary>
     private volatile ulong[] _tried = [];
 
     private int _failures;
 
-    private CachedRegion(Region region, ByteString start, ByteString end, Peer target)
-    {
-        Region = region;
-        Start = start;
-        End = end;
-        _target = target;
-    }
+    public Region Region => region;
 
-    public Region Region { get; }
-
-    public ByteString Start { get; }
+    public ByteString Start => start;
 
     /// <summary>The exclusive end of the region; empty for the end of all keys.</summary>
-    public ByteString End { get; }
+    public ByteString End => end;
 
     /// <summary>The peer to which requests are sent: the leader, as far as the client knows.</summary>
     public Peer Target => _target;
@@ -55,7 +47,6 @@ internal sealed class CachedRegion
     public bool ContainsBelow(ByteString end) =>
         (end.IsEmpty || Start.Span.SequenceCompareTo(end.Span) < 0) && RegionKeys.CompareEnds(end.Span, End.Span) <= 0;
 
-    /// <summary>Sends further requests to a new leader.</summary>
     /// <returns>False if the client does not know the new leader as a peer of this region.</returns>
     public bool TrySetLeader(Peer leader)
     {
@@ -88,7 +79,6 @@ internal sealed class CachedRegion
         )!;
     }
 
-    /// <summary>Counts a failed attempt.</summary>
     /// <returns>
     /// True for the one caller that should ask PD about the region, and then call <see cref="ForgetFailures"/>.
     /// </returns>

@@ -129,7 +129,6 @@ internal sealed class Call
         _shared.Environment.OnAttemptFailed(_shared.Operation, problem, text);
     }
 
-    /// <summary>True if the last attempt failed because of another transaction's lock.</summary>
     public bool FailedOnLock => _shared.Last.Problem == FailureKind.Locked;
 
     /// <summary>True if the last attempt failed because of a certificate.</summary>
@@ -143,7 +142,6 @@ internal sealed class Call
 
     public ReplicaResponses ReplicaResponses => LazyInitializer.EnsureInitialized(ref _shared.ReplicaResponses);
 
-    /// <summary>Records that the response to a request was lost.</summary>
     /// <exception cref="Exception">
     /// The request was a write that must not be repeated (<see cref="CallEnvironment.Undetermined"/>).
     /// </exception>

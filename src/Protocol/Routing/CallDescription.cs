@@ -7,6 +7,8 @@ namespace TiKvActors.Protocol.Routing;
 /// <param name="Count">The number of keys, for calls on several keys.</param>
 internal readonly record struct CallDescription(string What, ReadOnlyMemory<byte>? Key = null, int? Count = null)
 {
+    public static implicit operator CallDescription(string what) => new(what);
+
     public override string ToString()
     {
         if (Key is { } key)

@@ -23,6 +23,9 @@ internal abstract class CallEnvironment(TimeProvider time, RoutingLimits limits)
         set => Volatile.Write(ref _isClosed, value);
     }
 
+    public Call StartRead(CallDescription operation, TimeSpan timeout, CancellationToken cancellation) =>
+        new(operation, CallKind.Read, timeout, this, cancellation);
+
     /// <summary>Returns a random number that is at least 0 and less than 1.</summary>
     public abstract double NextRandom();
 
@@ -53,22 +56,13 @@ internal abstract class CallEnvironment(TimeProvider time, RoutingLimits limits)
 
     public abstract Exception Undetermined(CallDescription operation, string text);
 
-    /// <summary>Returns whether an exception says that the outcome of a write is unknown.</summary>
     public abstract bool IsUndetermined(Exception exception);
 
     /// <summary>Creates the exception for a call that had no effect until its deadline.</summary>
     public abstract Exception TimedOut(CallTimeout timeout);
 }
 
-/// <param name="AttemptTimeout">The timeout of one attempt.</param>
-/// <param name="SlowAttemptTimeout">The timeout of one attempt if the work grows with the data, as in scans.</param>
-/// <param name="PdAttemptTimeout">The timeout of one request to PD.</param>
-/// <param name="RegionsPerLoad">The number of regions that one request to PD loads into the cache.</param>
-/// <param name="MaxParallelShares">
-/// The maximum number of requests that one batch call has in progress concurrently.
-/// </param>
-/// <param name="MaxBatchRequests">The maximum number of items in one request of a batch call.</param>
-/// <param name="MaxBatchBytes">The size from which a batch call begins another request.</param>
+/// <summary>See the properties of the same names in <c>TikvClientOptions</c>.</summary>
 internal sealed record RoutingLimits(
     TimeSpan AttemptTimeout,
     TimeSpan SlowAttemptTimeout,
@@ -79,10 +73,8 @@ internal sealed record RoutingLimits(
     int MaxBatchBytes = int.MaxValue
 );
 
-/// <summary>Describes a call that did not finish in time.</summary>
 /// <param name="Limit">The timeout of the call, with its unit.</param>
 /// <param name="Tries">The number of failed attempts, in words.</param>
-/// <param name="Last">The reason why the last attempt failed.</param>
 /// <param name="ReplicaResponses">What the replicas of the last region answered.</param>
 internal sealed record CallTimeout(
     CallDescription Operation,

@@ -63,7 +63,6 @@ internal sealed class DeliveryState
     public bool MayHaveArrived() => Interlocked.CompareExchange(ref _state, NeverSent, Waiting) == Sent;
 }
 
-/// <summary>A store could not be reached, or did not accept a request.</summary>
 internal class StoreUnreachableException(string address, string reason, bool isBusy = false)
     : Exception($"{address}: {reason}")
 {

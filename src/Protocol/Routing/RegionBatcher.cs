@@ -3,7 +3,6 @@ using TiKvActors.Protocol.Kvrpcpb;
 
 namespace TiKvActors.Protocol.Routing;
 
-/// <summary>One item of a batch call.</summary>
 /// <param name="Bytes">The approximate size that the item adds to a request.</param>
 internal readonly record struct BatchItem(int Index, ByteString RequestKey, int Bytes)
 {

@@ -1,4 +1,5 @@
 using Google.Protobuf;
+using TiKvActors.Protocol.Keys;
 
 namespace TiKvActors.Protocol.Routing;
 
@@ -15,10 +16,8 @@ internal sealed class RegionCache
 
     public int Count => _byStart.Length;
 
-    /// <returns>The region that contains the key; null if none is known.</returns>
     public CachedRegion? Find(ByteString requestKey) => Find(_byStart, requestKey);
 
-    /// <inheritdoc cref="Find(ByteString)"/>
     public CachedRegion? FindStale(ByteString requestKey) => Find(_stale, requestKey);
 
     private static CachedRegion? Find(CachedRegion[] regions, ByteString requestKey)
@@ -33,7 +32,6 @@ internal sealed class RegionCache
     /// </summary>
     public CachedRegion? FindBelow(ByteString end) => FindBelow(_byStart, end);
 
-    /// <inheritdoc cref="FindBelow(ByteString)"/>
     public CachedRegion? FindStaleBelow(ByteString end) => FindBelow(_stale, end);
 
     private static CachedRegion? FindBelow(CachedRegion[] regions, ByteString end)
@@ -107,11 +105,7 @@ internal sealed class RegionCache
         params ReadOnlySpan<CachedRegion> by
     ) => [.. regions.AsSpan(0, first), .. by, .. regions.AsSpan(first + count)];
 
-    private static bool Overlap(CachedRegion a, CachedRegion b) =>
-        StartsBefore(a.Start, b.End) && StartsBefore(b.Start, a.End);
-
-    private static bool StartsBefore(ByteString start, ByteString end) =>
-        end.IsEmpty || start.Span.SequenceCompareTo(end.Span) < 0;
+    private static bool Overlap(CachedRegion a, CachedRegion b) => KeyRanges.Overlaps(a.Start, a.End, b.Start, b.End);
 
     /// <summary>
     /// Compares two overlapping regions. Their versions are comparable, because a split gives all resulting regions a

@@ -29,11 +29,7 @@ internal readonly record struct RegionErrorAction(
     FailureKind Problem = FailureKind.Other,
     TimeSpan AtLeast = default,
     bool DropStore = false
-)
-{
-    public static RegionErrorAction TryAgain(BackoffKind? pause, FailureKind problem = FailureKind.Other) =>
-        new(RegionErrorOutcome.TryAgain, pause, problem);
-}
+);
 
 /// <summary>
 /// Decides how the client reacts to a region error, and corrects the region cache. Compare client-go's
@@ -45,7 +41,7 @@ internal static class RegionErrorPolicy
     public static RegionErrorAction React(
         Error error,
         CachedRegion asked,
-        Protocol.Metapb.Peer askedPeer,
+        Metapb.Peer askedPeer,
         RegionCache cache,
         KeySpace keys
     )
@@ -54,61 +50,58 @@ internal static class RegionErrorPolicy
         {
             case RegionErrorKind.NotLeader when error.NotLeader.Leader is { Id: not 0 } leader:
                 if (leader.Id == askedPeer.Id)
-                    return RegionErrorAction.TryAgain(BackoffKind.NoLeader, FailureKind.NoLeader);
+                    return TryAgain(BackoffKind.NoLeader, FailureKind.NoLeader);
                 if (!asked.TrySetLeader(leader))
                     cache.Drop(asked);
-                return RegionErrorAction.TryAgain(null, FailureKind.NoLeader);
+                return TryAgain(null, FailureKind.NoLeader);
 
             case RegionErrorKind.NotLeader:
                 asked.SwitchToNextVoter(askedPeer);
-                return RegionErrorAction.TryAgain(BackoffKind.NoLeader, FailureKind.NoLeader);
+                return TryAgain(BackoffKind.NoLeader, FailureKind.NoLeader);
 
             case RegionErrorKind.EpochNotMatch:
                 return ReactToEpoch(error.EpochNotMatch, asked, askedPeer, cache, keys);
 
             case RegionErrorKind.StoreNotMatch:
                 cache.Drop(asked);
-                return RegionErrorAction.TryAgain(BackoffKind.RegionMiss) with { DropStore = true };
+                return TryAgain(BackoffKind.RegionMiss) with { DropStore = true };
 
             case RegionErrorKind.RegionNotFound:
                 // The peer is being removed, or the store does not know the region yet. PD may still name this store,
                 // so ask another peer first.
                 asked.SwitchToNextVoter(askedPeer);
                 cache.Drop(asked);
-                return RegionErrorAction.TryAgain(BackoffKind.RegionMiss, FailureKind.NoLeader);
+                return TryAgain(BackoffKind.RegionMiss, FailureKind.NoLeader);
 
             case RegionErrorKind.KeyNotInRegion
             or RegionErrorKind.MismatchPeerId
             or RegionErrorKind.BucketVersionNotMatch
             or RegionErrorKind.Unknown:
                 cache.Drop(asked);
-                return RegionErrorAction.TryAgain(BackoffKind.RegionMiss);
+                return TryAgain(BackoffKind.RegionMiss);
 
             case RegionErrorKind.RegionNotInitialized
             or RegionErrorKind.IsWitness:
                 asked.SwitchToNextVoter(askedPeer);
-                return RegionErrorAction.TryAgain(BackoffKind.NotReady);
+                return TryAgain(BackoffKind.NotReady);
 
             case RegionErrorKind.ServerIsBusy:
                 var asksFor = TimeSpan.FromMilliseconds(Math.Min(error.ServerIsBusy.BackoffMs, 60_000));
-                return RegionErrorAction.TryAgain(BackoffKind.ServerIsBusy, FailureKind.ServerIsBusy) with
-                {
-                    AtLeast = asksFor,
-                };
+                return TryAgain(BackoffKind.ServerIsBusy, FailureKind.ServerIsBusy) with { AtLeast = asksFor };
 
             case RegionErrorKind.DiskFull:
-                return RegionErrorAction.TryAgain(BackoffKind.ServerIsBusy, FailureKind.DiskFull);
+                return TryAgain(BackoffKind.ServerIsBusy, FailureKind.DiskFull);
 
             case RegionErrorKind.StaleCommand
             or RegionErrorKind.MaxTimestampNotSynced
             or RegionErrorKind.ReadIndexNotReady
             or RegionErrorKind.ProposalInMergingMode
             or RegionErrorKind.RecoveryInProgress:
-                return RegionErrorAction.TryAgain(BackoffKind.NotReady);
+                return TryAgain(BackoffKind.NotReady);
 
             // The replica cannot serve a stale read yet. The next attempt goes to the leader, which has all data.
             case RegionErrorKind.DataIsNotReady:
-                return RegionErrorAction.TryAgain(null);
+                return TryAgain(null);
 
             case RegionErrorKind.RaftEntryTooLarge:
                 return new RegionErrorAction(RegionErrorOutcome.Invalid, null);
@@ -129,20 +122,23 @@ internal static class RegionErrorPolicy
         }
     }
 
+    private static RegionErrorAction TryAgain(BackoffKind? pause, FailureKind problem = FailureKind.Other) =>
+        new(RegionErrorOutcome.TryAgain, pause, problem);
+
     private static RegionErrorAction ReactToEpoch(
         EpochNotMatch error,
         CachedRegion asked,
-        Protocol.Metapb.Peer askedPeer,
+        Metapb.Peer askedPeer,
         RegionCache cache,
         KeySpace keys
     )
     {
         var current = error.CurrentRegions;
         if (current.Any(r => r.Id == asked.Region.Id && r.RegionEpoch.Version < asked.Region.RegionEpoch.Version))
-            return RegionErrorAction.TryAgain(BackoffKind.RegionMiss); // the store is behind, not the cache
+            return TryAgain(BackoffKind.RegionMiss); // the store is behind, not the cache
         cache.Drop(asked);
         if (current.Count == 0)
-            return RegionErrorAction.TryAgain(BackoffKind.RegionMiss);
+            return TryAgain(BackoffKind.RegionMiss);
         foreach (var region in current)
         {
             // After a split, the leaders of the new regions are usually on the store that led the old one.
@@ -150,6 +146,6 @@ internal static class RegionErrorPolicy
             if (CachedRegion.Create(keys, region, leader) is { } known)
                 cache.Insert(known);
         }
-        return RegionErrorAction.TryAgain(null);
+        return TryAgain(null);
     }
 }

@@ -13,7 +13,7 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
 {
     /// <summary>A key greater than every key and boundary. It is used to ask PD for the last region.</summary>
     private static readonly ByteString AboveAllKeys = ByteString.CopyFrom(
-        Enumerable.Repeat((byte)0xFF, Protocol.RequestLimits.MaxKeyBytes + 1).ToArray()
+        Enumerable.Repeat((byte)0xFF, RequestLimits.MaxKeyBytes + 1).ToArray()
     );
 
     private readonly StoreCache _stores = new(pd, environment);
@@ -26,7 +26,6 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
     /// </summary>
     public Context NewContext() => new() { ApiVersion = keys.ApiVersion, KeyspaceId = keys.Keyspace.Value };
 
-    /// <summary>Returns the region that contains a request key.</summary>
     public ValueTask<CachedRegion> LocateAsync(Call call, ByteString requestKey) =>
         Cache.Find(requestKey) is { } known
             ? new(known)
@@ -64,7 +63,6 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
     /// <param name="start">The first request key of the range.</param>
     /// <param name="end">The exclusive end of the range; empty for the end of all keys.</param>
     /// <param name="build">Creates the request for a part of the range.</param>
-    /// <param name="take">Processes the response about a part.</param>
     public Task ForEachRegionAsync<TResponse>(
         Call call,
         ByteString start,
@@ -96,7 +94,7 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
     public async Task WalkAsync(Func<Call> nextCall, ByteString start, ByteString end, Step step)
     {
         Call? call = null;
-        while (end.IsEmpty || start.Span.SequenceCompareTo(end.Span) < 0)
+        while (!KeyRanges.IsBelow(end, start))
         {
             call ??= nextCall();
             var region = await LocateAsync(call, start).ConfigureAwait(false);
@@ -190,13 +188,7 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
     }
 
     /// <param name="timeout">How long the client waits. The store drops the request after that time.</param>
-    private void FillContext(
-        Context context,
-        Call call,
-        CachedRegion region,
-        Protocol.Metapb.Peer peer,
-        TimeSpan timeout
-    )
+    private void FillContext(Context context, Call call, CachedRegion region, Metapb.Peer peer, TimeSpan timeout)
     {
         context.RegionId = region.Region.Id;
         context.RegionEpoch = region.Region.RegionEpoch;
@@ -206,7 +198,7 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
         context.TraceId = call.TraceId;
     }
 
-    private async Task OnNoAddressAsync(Call call, CachedRegion region, Protocol.Metapb.Peer peer)
+    private async Task OnNoAddressAsync(Call call, CachedRegion region, Metapb.Peer peer)
     {
         Cache.Drop(region);
         call.Failed(FailureKind.Other, $"PD has no address for store {peer.StoreId}");
@@ -217,7 +209,7 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
     private async Task OnNoResponseAsync(
         Call call,
         CachedRegion region,
-        Protocol.Metapb.Peer peer,
+        Metapb.Peer peer,
         string address,
         DeliveryState delivery,
         TimeSpan timeout,
@@ -271,21 +263,16 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
         _stores.MarkSilent(peer.StoreId);
         _stores.RefreshInBackground();
         NoteFailure(region);
-        // Before LostAnswer, which ends the call of a write: the next write must not go to the same peer again.
+        // Before RecordLostResponse, which ends the call of a write: the next write must go to another peer.
         region.SwitchToNextVoter(peer, _stores.SiteOf);
         if (delivery.MayHaveArrived())
             call.RecordLostResponse(text);
         await call.PauseAsync(BackoffKind.Unreachable).ConfigureAwait(false);
     }
 
-    private async Task OnRegionErrorAsync(
-        Call call,
-        Protocol.Errorpb.Error error,
-        CachedRegion region,
-        Protocol.Metapb.Peer peer
-    )
+    private async Task OnRegionErrorAsync(Call call, Errorpb.Error error, CachedRegion region, Metapb.Peer peer)
     {
-        if (Protocol.Errors.PermissionDenied.Is(error.Message))
+        if (Errors.PermissionDenied.Is(error.Message))
             throw call.Refused(error.Message);
         var text = $"region {region.Region.Id} on store {peer.StoreId}: {error.Message}";
         var reaction = RegionErrorPolicy.React(error, region, peer, Cache, keys);
@@ -323,11 +310,9 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
     /// </summary>
     private async Task RefreshAsync(CachedRegion region)
     {
-        var call = new Call(
-            new CallDescription("looking up a region"),
-            CallKind.Read,
+        var call = environment.StartRead(
+            "looking up a region",
             environment.Limits.PdAttemptTimeout,
-            environment,
             CancellationToken.None
         );
         try
@@ -363,7 +348,7 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
             or SplitRegionRequest
             or ScanRequest
             or ResolveLockRequest
-            or Protocol.IBulkRequest
+            or IBulkRequest
             or FlashbackToVersionRequest => environment.Limits.SlowAttemptTimeout,
             _ => environment.Limits.AttemptTimeout,
         };
@@ -407,9 +392,7 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
             return RestoreToCache(stale!);
         if (AddToCache(call, response.Region, response.Leader) is { } holding && holding.ContainsBelow(end))
             return holding;
-        response = await pd.AskAsync<GetRegionResponse>(call, () =>
-                new Protocol.GetPrevRegionRequest { RegionKey = key }
-            )
+        response = await pd.AskAsync<GetRegionResponse>(call, () => new GetPrevRegionRequest { RegionKey = key })
             .ConfigureAwait(false);
         return AddToCache(call, response.Region, response.Leader) is { } previous && previous.ContainsBelow(end)
             ? previous
@@ -437,7 +420,7 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
     /// The region, even if the cache knows a newer one that overlaps it: the store then responds with the current
     /// regions.
     /// </returns>
-    private CachedRegion? AddToCache(Call call, Protocol.Metapb.Region? region, Protocol.Metapb.Peer? leader)
+    private CachedRegion? AddToCache(Call call, Metapb.Region? region, Metapb.Peer? leader)
     {
         try
         {

@@ -55,7 +55,6 @@ internal sealed class ReplicaResponses
         }
     }
 
-    /// <summary>Describes the region's replicas and the response of each one.</summary>
     public string Describe()
     {
         lock (_gate)

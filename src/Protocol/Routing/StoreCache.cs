@@ -70,7 +70,7 @@ internal sealed class StoreCache(IPdCalls pd, CallEnvironment environment)
             .ConfigureAwait(false);
         foreach (var store in response.Stores)
         {
-            _sites[store.Id] = Protocol.Sites.Of(store.Labels);
+            _sites[store.Id] = Sites.Of(store.Labels);
             _addresses[store.Id] = store.Address;
         }
         return _addresses.GetValueOrDefault(storeId);
@@ -80,11 +80,9 @@ internal sealed class StoreCache(IPdCalls pd, CallEnvironment environment)
     {
         try
         {
-            var call = new Call(
-                new CallDescription("looking up the stores"),
-                CallKind.Read,
+            var call = environment.StartRead(
+                "looking up the stores",
                 environment.Limits.PdAttemptTimeout,
-                environment,
                 CancellationToken.None
             );
             await LoadAsync(call, 0).ConfigureAwait(false);

@@ -200,7 +200,7 @@ internal sealed class TransactionResolver(Action<IReadOnlyList<LockInfo>, TxnSta
     {
         if (response.LockTtl > 0)
             return new TxnStatus(
-                response.Action == Protocol.Kvrpcpb.Action.MinCommitTspushed ? TxnState.CommitsAfterRead : TxnState.Open
+                response.Action == Kvrpcpb.Action.MinCommitTspushed ? TxnState.CommitsAfterRead : TxnState.Open
             );
         var status = response.CommitVersion > 0 ? TxnStatus.Committed(response.CommitVersion) : TxnStatus.RolledBack;
         // Remember only what applies to all locks of the transaction. The rollback of a pessimistic lock leaves no
@@ -211,10 +211,7 @@ internal sealed class TransactionResolver(Action<IReadOnlyList<LockInfo>, TxnSta
             || (
                 !met.Key.IsEmpty
                 && response.Action
-                    is not (
-                        Protocol.Kvrpcpb.Action.TtlexpirePessimisticRollback
-                        or Protocol.Kvrpcpb.Action.LockNotExistDoNothing
-                    )
+                    is not (Kvrpcpb.Action.TtlexpirePessimisticRollback or Kvrpcpb.Action.LockNotExistDoNothing)
             )
         )
             _decided.Add(met.LockVersion, met.PrimaryLock, status);

@@ -92,7 +92,7 @@ public sealed class BackupFilesTests : IDisposable
             RowsPath
         );
 
-        Task RefusedAsync(Part wrong, string file)
+        Task RefusedAsync(SavedRange wrong, string file)
         {
             var changed = content with { Sections = [content.Sections[0] with { Parts = [wrong] }] };
             File.WriteAllBytes(ManifestPath, ManifestCodec.Encode(Samples.Summary, changed, null));

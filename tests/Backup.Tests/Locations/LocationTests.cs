@@ -15,7 +15,7 @@ public sealed class LocationTests : IDisposable
 
     public LocationTests() => _location = BackupLocation.Open(_folder.Path);
 
-    private static Summary Staging => Samples.Summary with { ClusterId = 2 };
+    private static ManifestSummary Staging => Samples.Summary with { ClusterId = 2 };
 
     public void Dispose()
     {
@@ -172,7 +172,7 @@ public sealed class LocationTests : IDisposable
         await Assert.ThrowsAsync<BackupUnreadableException>(() => _location.GetAsync());
     }
 
-    private static Summary InEras(params ulong[] ids)
+    private static ManifestSummary InEras(params ulong[] ids)
     {
         var timeline = new Protocol.Timeline { Eras = { ids.Select(id => new Protocol.Era { Id = id }) } };
         return Samples.Summary with { Mark = timeline.LastMark, Timeline = timeline };
@@ -181,7 +181,7 @@ public sealed class LocationTests : IDisposable
     private string[] SegmentsOf(string log) =>
         [.. Directory.GetFiles(_folder.File(log), "*.json").Order(StringComparer.Ordinal)];
 
-    private Task<Summary> ChooseAsync(ulong timestamp, string? name = null, string? keyspace = null) =>
+    private Task<ManifestSummary> ChooseAsync(ulong timestamp, string? name = null, string? keyspace = null) =>
         PointInTimeRestore.UseAsync(
             _location,
             new()
@@ -195,7 +195,7 @@ public sealed class LocationTests : IDisposable
         );
 
     /// <summary>Writes a full backup, and a log from its timestamp on, with a segment for each checkpoint.</summary>
-    private async Task WriteLogAsync(string task, Summary summary, params ulong[] checkpoints)
+    private async Task WriteLogAsync(string task, ManifestSummary summary, params ulong[] checkpoints)
     {
         await WriteBackupAsync(_location, $"{task}.first", summary: summary);
         var writer = new BackupLogWriter(_location.LogOf($"{task}@log", null), summary.Timestamp, segmentLength: 1);
@@ -203,7 +203,7 @@ public sealed class LocationTests : IDisposable
             await writer.CheckpointAsync(
                 checkpoint,
                 summary,
-                new Content([], new Dictionary<string, string>(), [], []),
+                new ManifestContent([], new Dictionary<string, string>(), [], []),
                 default
             );
     }

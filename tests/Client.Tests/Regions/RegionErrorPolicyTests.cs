@@ -51,7 +51,7 @@ public class RegionErrorPolicyTests
     public void A_new_leader_is_asked_immediately()
     {
         var reaction = React(RegionErrors.NotLeader(7, _region.Peers[2]));
-        Assert.Equal(RegionErrorAction.TryAgain(null, FailureKind.NoLeader), reaction);
+        Assert.Equal(new RegionErrorAction(RegionErrorOutcome.TryAgain, null, FailureKind.NoLeader), reaction);
         Assert.Equal(73ul, _cached.Target.Id);
         Assert.True(IsCached);
     }

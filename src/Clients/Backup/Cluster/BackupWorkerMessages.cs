@@ -27,7 +27,7 @@ internal static class BackupWorkerMessages
             File = file?.ToMessage(),
         };
 
-    public static BackupPart ToMessage(this Part part) =>
+    public static BackupPart ToMessage(this SavedRange part) =>
         new()
         {
             StartKey = part.Start,
@@ -51,5 +51,5 @@ internal static class BackupWorkerMessages
             ? new RowRange(space.Kind, Keyspace: null, space.Prefix, part.StartKey, part.EndKey, space.Cf)
             : throw new BackupException("the message names no range");
 
-    public static Part ToPart(this BackupPart part) => new(part.StartKey, part.EndKey, part.File?.ToFile());
+    public static SavedRange ToPart(this BackupPart part) => new(part.StartKey, part.EndKey, part.File?.ToFile());
 }

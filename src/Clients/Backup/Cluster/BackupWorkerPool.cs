@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using TiKvActors.Backup.Format;
 using TiKvActors.Client.Transport;
 using TiKvActors.Protocol;
+using TiKvActors.Protocol.Common;
 using TiKvActors.Protocol.Pdpb;
 
 namespace TiKvActors.Backup.Cluster;
@@ -212,7 +213,7 @@ internal sealed class BackupWorkerPool(BulkClient cluster, TransferRoute route, 
     {
         if (problem is not null && route == TransferRoute.Nodes)
             throw new RouteRefusedException(problem);
-        var stores = _stores.Count == 1 ? "1 store" : $"{_stores.Count} stores";
+        var stores = EnglishText.Count(_stores.Count, "store");
         var way = _stores.IsEmpty
             ? "the data passes through this client"
             : $"the data moves directly between the location and {stores}";

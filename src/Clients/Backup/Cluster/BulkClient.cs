@@ -17,7 +17,7 @@ namespace TiKvActors.Backup.Cluster;
 /// <summary>
 /// Sends the requests of long jobs to PD, and to the regions of any keyspace. All of them are idempotent. Thread-safe.
 /// </summary>
-internal sealed class BulkClient
+internal sealed class BulkClient(TikvClient client)
 {
     /// <summary>
     /// A job waits this many times as long as other calls, so that it outlasts the failover of a store and of PD.
@@ -28,18 +28,14 @@ internal sealed class BulkClient
 
     private const int LocksPerPage = 256;
 
-    private readonly TikvClient _client;
+    public ClusterConnection Connection => client.Cluster;
 
-    public BulkClient(TikvClient client) => _client = client;
-
-    public ClusterConnection Connection => _client.Cluster;
-
-    public LockResolver Locks => _client.TxnContext.Locks;
+    public LockResolver Locks => client.TxnContext.Locks;
 
     /// <summary>How long a request may go without progress.</summary>
     public TimeSpan Timeout => TimeoutFactor * Connection.Environment.Options.CallTimeout;
 
-    public AdminApi Admin => _client.Admin;
+    public AdminApi Admin => client.Admin;
 
     public APIVersion ApiVersion => Connection.Keys.ApiVersion;
 
@@ -62,7 +58,7 @@ internal sealed class BulkClient
         );
 
     public Call Start(string what, CancellationToken cancellation) =>
-        new(new CallDescription(what), CallKind.Read, Timeout, Connection.Environment, cancellation);
+        Connection.Environment.StartRead(what, Timeout, cancellation);
 
     public RegionRouter RouterOf(RowRange range) =>
         range.Kind == KeyKind.Raw ? Connection.Router : Connection.TxnRouter;
@@ -86,7 +82,7 @@ internal sealed class BulkClient
         WatchedKeys keys,
         WatchOptions options,
         CancellationToken cancellation
-    ) => new Watcher(Connection, _client.Transactions, () => keys, options).RunAsync(cancellation);
+    ) => new Watcher(Connection, client.Transactions, () => keys, options).RunAsync(cancellation);
 
     public Task<T> AskPdAsync<T>(string what, Func<IPdRequest> build, CancellationToken cancellation)
         where T : class, IPdResponse => Connection.Pd.AskAsync<T>(Start(what, cancellation), build);

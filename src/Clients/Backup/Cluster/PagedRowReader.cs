@@ -78,7 +78,12 @@ internal sealed class PagedRowReader(
         var router = cluster.RouterOf(rest);
         while (true)
         {
-            var page = await SendAsync(call, router, rest);
+            var page = await router.SendAsync<ExportRowsResponse>(
+                call,
+                rest.Start,
+                () => NewRequest(router, rest),
+                followers
+            );
             followers?.Answered();
             if (page.Error is { } error)
                 throw KeyErrorConverter.ToException(error, call, cluster.Connection.TxnKeys);
@@ -95,9 +100,6 @@ internal sealed class PagedRowReader(
             return page;
         }
     }
-
-    private Task<ExportRowsResponse> SendAsync(Call call, RegionRouter router, RowRange rest) =>
-        router.SendAsync<ExportRowsResponse>(call, rest.Start, () => NewRequest(router, rest), followers);
 
     private ExportRowsRequest NewRequest(RegionRouter router, RowRange rest)
     {

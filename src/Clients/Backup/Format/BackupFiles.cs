@@ -56,11 +56,11 @@ internal sealed partial class BackupFiles(IBackupStorage storage, string name, B
         foreach (var file in new[] { ManifestFile, ProgressFile, ManifestFile })
         {
             if (await storage.ReadAsync(PathOf(file), cancellation) is { } bytes)
-                return ManifestCodec.Decode(bytes, storage.Describe(PathOf(file)), key);
+                return ManifestCodec.Decode(bytes, Describe(file), key);
         }
 
-        return (await storage.ListFilesAsync(Name, cancellation)).Keys.Any(DataFileName().IsMatch)
-            ? throw new BackupUnreadableException($"{storage.Describe(PathOf(ManifestFile))} is missing")
+        return (await storage.ListFilesAsync(Name, cancellation)).Keys.Any(IsDataFile)
+            ? throw new BackupUnreadableException($"{Describe(ManifestFile)} is missing")
             : null;
     }
 
@@ -68,15 +68,13 @@ internal sealed partial class BackupFiles(IBackupStorage storage, string name, B
         await FindManifestAsync(cancellation) ?? throw new BackupNotFoundException($"there is no backup {this}");
 
     /// <summary>Reads the manifest of a backup whose rows are needed.</summary>
-    public async Task<(Manifest Manifest, Content Content)> ReadCompleteAsync(CancellationToken cancellation)
+    public async Task<(Manifest Manifest, ManifestContent Content)> ReadCompleteAsync(CancellationToken cancellation)
     {
         var manifest = await ReadManifestAsync(cancellation);
         if (!manifest.IsComplete)
             throw new BackupException($"backup {this} is unfinished: it is still running, or was interrupted");
         var content = ContentOf(manifest);
-        return
-            content.Sections.Any(s => s.Gaps().Any())
-            || !content.AllFiles().All(file => DataFileName().IsMatch(file.Name))
+        return content.Sections.Any(s => s.Gaps().Any()) || !content.AllFiles().All(file => IsDataFile(file.Name))
             ? throw Damaged(ManifestFile, "its files don't cover its ranges")
             : (manifest, content);
     }
@@ -84,7 +82,7 @@ internal sealed partial class BackupFiles(IBackupStorage storage, string name, B
     /// <summary>
     /// Also refuses a plain backup if there is a key: it could be a forgery in the place of the encrypted one.
     /// </summary>
-    public Content ContentOf(Manifest manifest) =>
+    public ManifestContent ContentOf(Manifest manifest) =>
         key is not null && !manifest.IsEncrypted
             ? throw new BackupException($"backup {this} is not encrypted, but an encryption key was given")
             : manifest.Content
@@ -93,7 +91,7 @@ internal sealed partial class BackupFiles(IBackupStorage storage, string name, B
                         + "--encryption-key-file or --encryption-key-env)"
                 );
 
-    public Task WriteProgressAsync(Summary summary, Content content, CancellationToken cancellation) =>
+    public Task WriteProgressAsync(ManifestSummary summary, ManifestContent content, CancellationToken cancellation) =>
         WriteListAsync(
             PathOf(ProgressFile),
             ManifestCodec.Encode(summary, content, key),
@@ -145,7 +143,7 @@ internal sealed partial class BackupFiles(IBackupStorage storage, string name, B
     }
 
     /// <summary>Deletes the data files of an unfinished backup that has started again.</summary>
-    public async Task DeleteRowsAsync(Content abandoned, CancellationToken cancellation)
+    public async Task DeleteRowsAsync(ManifestContent abandoned, CancellationToken cancellation)
     {
         await CheckUnfinishedAsync(cancellation);
         await DeleteAsync(abandoned.AllFiles().Select(file => file.Name), cancellation);
@@ -177,7 +175,11 @@ internal sealed partial class BackupFiles(IBackupStorage storage, string name, B
     }
 
     /// <summary>Completes the backup, and deletes what interrupted attempts have left.</summary>
-    public async Task WriteManifestAsync(Summary summary, Content content, CancellationToken cancellation)
+    public async Task WriteManifestAsync(
+        ManifestSummary summary,
+        ManifestContent content,
+        CancellationToken cancellation
+    )
     {
         if (await FindLostFileAsync(content, cancellation) is { } lost)
             throw new BackupException($"{lost} was deleted or changed while the backup ran");
@@ -196,11 +198,11 @@ internal sealed partial class BackupFiles(IBackupStorage storage, string name, B
     }
 
     /// <returns>The full name of a data file that is missing, or has another size; null if none.</returns>
-    public async Task<string?> FindLostFileAsync(Content content, CancellationToken cancellation)
+    public async Task<string?> FindLostFileAsync(ManifestContent content, CancellationToken cancellation)
     {
         var sizes = await storage.ListFilesAsync(Name, cancellation);
         var lost = content.AllFiles().FirstOrDefault(file => sizes.GetValueOrDefault(file.Name) != file.StoredBytes);
-        return lost is null ? null : storage.Describe(PathOf(lost.Name));
+        return lost is null ? null : Describe(lost.Name);
     }
 
     /// <summary>
@@ -213,7 +215,7 @@ internal sealed partial class BackupFiles(IBackupStorage storage, string name, B
         if (!files.Keys.Any(OwnFileName().IsMatch))
             return false;
         // Other programs have files of these names, too.
-        if (!files.Keys.Any(DataFileName().IsMatch) && !files.Keys.All(OwnFileName().IsMatch))
+        if (!files.Keys.Any(IsDataFile) && !files.Keys.All(OwnFileName().IsMatch))
             await ReadManifestAsync(cancellation);
         await storage.DeleteAsync(PathOf(ManifestFile), cancellation);
         await DeleteExceptAsync([], cancellation);
@@ -268,7 +270,7 @@ internal sealed partial class BackupFiles(IBackupStorage storage, string name, B
     public async Task<ReadOnlyMemory<byte>> ReadRowsAsync(DataFile file, CancellationToken cancellation)
     {
         var stored = await storage.ReadAsync(PathOf(file.Name), cancellation)
-            ?? throw new BackupUnreadableException($"{storage.Describe(PathOf(file.Name))} is missing");
+            ?? throw new BackupUnreadableException($"{Describe(file.Name)} is missing");
         if (stored.Length != file.StoredBytes)
             throw Damaged(file.Name, $"it has {stored.Length} bytes instead of {file.StoredBytes}");
         if (!file.Sha256.Span.SequenceEqual(SHA256.HashData(stored)))
@@ -321,10 +323,12 @@ internal sealed partial class BackupFiles(IBackupStorage storage, string name, B
             cancellation
         );
 
+    private string Describe(string file) => storage.Describe(PathOf(file));
+
     private string PathOf(string file) => $"{Name}/{file}";
 
     private BackupUnreadableException Damaged(string file, string reason) =>
-        new($"{storage.Describe(PathOf(file))} is damaged: {reason}");
+        new($"{Describe(file)} is damaged: {reason}");
 
     [GeneratedRegex(@"\A[A-Za-z0-9_-][A-Za-z0-9._-]{0,99}\z")]
     private static partial Regex BackupName();

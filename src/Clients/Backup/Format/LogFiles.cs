@@ -43,7 +43,7 @@ internal sealed partial class LogFiles(IBackupStorage storage, string name, Back
 
     public string Name => name;
 
-    /// <summary>The prefix of the names of the full backups that the log's log backup task makes.</summary>
+    /// <summary>The prefix of the names of the full backups that the log's task makes.</summary>
     public string BackupPrefix => BackupPrefixOf(name);
 
     /// <summary>
@@ -61,7 +61,7 @@ internal sealed partial class LogFiles(IBackupStorage storage, string name, Back
     public static string NameOf(LogBackupRecord task, uint number) =>
         $"{task.Spec.Name}-{task.CreatedAt}{(number == 0 ? "" : $"_{number:000}")}{Suffix}";
 
-    /// <summary>Returns whether a log's log backup task has left it for another log.</summary>
+    /// <summary>Returns whether a log's task has left it for another log.</summary>
     public static bool IsFollowedBy(string name, string other) =>
         NumberInName().Replace(name, "") == NumberInName().Replace(other, "") && string.CompareOrdinal(name, other) < 0;
 
@@ -100,7 +100,12 @@ internal sealed partial class LogFiles(IBackupStorage storage, string name, Back
     public async Task<bool> HasSegmentAsync(string file, CancellationToken cancellation) =>
         await storage.ReadAsync($"{name}/{file}", cancellation) is not null;
 
-    public Task WriteSegmentAsync(string file, Summary summary, Content content, CancellationToken cancellation) =>
+    public Task WriteSegmentAsync(
+        string file,
+        ManifestSummary summary,
+        ManifestContent content,
+        CancellationToken cancellation
+    ) =>
         Rows.WriteListAsync(
             $"{name}/{file}",
             ManifestCodec.Encode(summary, content, key, ManifestCodec.LogType),

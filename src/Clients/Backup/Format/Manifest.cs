@@ -13,7 +13,7 @@ namespace TiKvActors.Backup.Format;
 /// <summary>The part of a manifest that is never encrypted. It has no keys.</summary>
 /// <param name="Timestamp">The timestamp at which transactional keys are read.</param>
 /// <param name="EndTimestamp">A timestamp from after the last read; 0 while the backup is unfinished.</param>
-internal sealed record Summary(
+internal sealed record ManifestSummary(
     ulong ClusterId,
     TikvApiVersion ApiMode,
     string Scope,
@@ -46,19 +46,17 @@ internal sealed record Summary(
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
     public long LeadMillis { get; init; }
 
-    /// <summary>
-    /// The cluster's timeline when the manifest was written. Null for a backup that has just begun.
-    /// </summary>
+    /// <summary>The cluster's timeline when the manifest was written. Null for a backup that has just begun.</summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
     public Timeline? Timeline { get; init; }
 }
 
 /// <summary>The part of a manifest that is encrypted if the backup is.</summary>
-internal sealed record Content(
+internal sealed record ManifestContent(
     IReadOnlyList<SavedKeyspace> Keyspaces,
     IReadOnlyDictionary<string, string> Settings,
     IReadOnlyList<PlacementRule> PlacementRules,
-    IReadOnlyList<Section> Sections
+    IReadOnlyList<ManifestSection> Sections
 )
 {
     public IReadOnlyList<RuleGroup> RuleGroups { get; init; } = [];
@@ -77,11 +75,11 @@ internal sealed record Content(
 internal sealed record SavedKeyspace(uint Id, string Name, KeyspaceState State);
 
 /// <param name="Parts">In key order. In a complete backup they cover the range.</param>
-internal sealed record Section(RowRange Range, IReadOnlyList<Part> Parts)
+internal sealed record ManifestSection(RowRange Range, IReadOnlyList<SavedRange> Parts)
 {
     public RowSum Sum() => Parts.Aggregate(default(RowSum), (sum, part) => sum + (part.File?.Rows ?? default));
 
-    public RowRange RangeOf(Part part) => Range with { Start = part.Start, End = part.End };
+    public RowRange RangeOf(SavedRange part) => Range with { Start = part.Start, End = part.End };
 
     /// <summary>Returns the ranges that no part covers.</summary>
     public IEnumerable<RowRange> Gaps()
@@ -104,14 +102,13 @@ internal sealed record Section(RowRange Range, IReadOnlyList<Part> Parts)
 
 /// <summary>A range of request keys that was read.</summary>
 /// <param name="File">Null if the range has no rows.</param>
-internal sealed record Part(ByteString Start, ByteString End, DataFile? File);
+internal sealed record SavedRange(ByteString Start, ByteString End, DataFile? File);
 
 /// <param name="Sha256">The hash of the file as it is stored.</param>
 internal sealed record DataFile(string Name, long StoredBytes, ByteString Sha256, RowSum Rows);
 
-/// <summary>Describes a backup.</summary>
 /// <param name="Content">Null if it is encrypted, and no key was given.</param>
-internal sealed record Manifest(Summary Summary, Content? Content, bool IsEncrypted)
+internal sealed record Manifest(ManifestSummary Summary, ManifestContent? Content, bool IsEncrypted)
 {
     public bool IsComplete => Summary.EndTimestamp != 0;
 

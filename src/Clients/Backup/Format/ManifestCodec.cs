@@ -42,10 +42,15 @@ internal static class ManifestCodec
         },
     };
 
-    public static bool AreEqual(Content a, Content b) =>
+    public static bool AreEqual(ManifestContent a, ManifestContent b) =>
         JsonSerializer.Serialize(a, _json) == JsonSerializer.Serialize(b, _json);
 
-    public static byte[] Encode(Summary summary, Content content, BackupKey? key, string type = FullType)
+    public static byte[] Encode(
+        ManifestSummary summary,
+        ManifestContent content,
+        BackupKey? key,
+        string type = FullType
+    )
     {
         var summaryJson = JsonSerializer.SerializeToUtf8Bytes(summary, _json);
         var contentJson = JsonSerializer.SerializeToUtf8Bytes(content, _json);
@@ -121,11 +126,11 @@ internal static class ManifestCodec
         var contentJson = JsonMarshal.GetRawUtf8Value(content);
         if (root.GetProperty("sha256").GetString() != HashOf(summaryJson, contentJson))
             throw new BackupUnreadableException($"{name} is damaged: its checksum doesn't match");
-        var summary = Parse<Summary>(summaryJson);
+        var summary = Parse<ManifestSummary>(summaryJson);
         if (content.ValueKind != JsonValueKind.String)
-            return new Manifest(summary, Parse<Content>(contentJson), IsEncrypted: false);
+            return new Manifest(summary, Parse<ManifestContent>(contentJson), IsEncrypted: false);
         var decrypted = key?.Decrypt(content.GetBytesFromBase64(), associated: summaryJson);
-        return new Manifest(summary, decrypted is null ? null : Parse<Content>(decrypted), IsEncrypted: true);
+        return new Manifest(summary, decrypted is null ? null : Parse<ManifestContent>(decrypted), IsEncrypted: true);
     }
 
     /// <summary>Refuses the manifests of unreleased builds, which have the same version number.</summary>

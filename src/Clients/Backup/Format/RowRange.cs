@@ -76,7 +76,10 @@ internal sealed record RowRange(
 
     /// <summary>Returns the parts that <see cref="Within"/> leaves.</summary>
     public IEnumerable<RowRange> Outside(IEnumerable<RowRange> others) =>
-        new Section(this, [.. Within(others).Select(part => new Part(part.Start, part.End, null))]).Gaps();
+        new ManifestSection(
+            this,
+            [.. Within(others).Select(part => new SavedRange(part.Start, part.End, null))]
+        ).Gaps();
 
     /// <summary>Returns what is left after a first part with this end; null if nothing is.</summary>
     public RowRange? After(ByteString end) =>

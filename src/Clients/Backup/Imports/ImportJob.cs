@@ -64,10 +64,7 @@ internal sealed class ImportJob(BulkClient cluster, TransferOptions options)
                 if (import.DoneChunks == 0)
                     await new RegionPreSplitter(cluster, options.OnNotice).RunAsync(plan, cancellation);
                 await FillAsync(import, plan, workers, cancellation);
-                import = await AdvanceAsync(
-                    new AdvanceImportRequest { Id = import.Id, State = ImportState.Committed },
-                    cancellation
-                );
+                import = await AdvanceAsync(new() { Id = import.Id, State = ImportState.Committed }, cancellation);
             }
 
             await _records.FinishAsync(import, cancellation);
@@ -236,10 +233,7 @@ internal sealed class ImportJob(BulkClient cluster, TransferOptions options)
             await WriteAllAsync(import, plan, workers, cancellation);
             if (stores.IsSubsetOf(await ListStoresAsync()))
                 return;
-            import = await AdvanceAsync(
-                new AdvanceImportRequest { Id = import.Id, State = ImportState.Writing },
-                cancellation
-            );
+            import = await AdvanceAsync(new() { Id = import.Id, State = ImportState.Writing }, cancellation);
         }
 
         async Task<HashSet<(ulong, StoreState)>> ListStoresAsync() =>

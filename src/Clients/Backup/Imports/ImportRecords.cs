@@ -135,7 +135,7 @@ internal sealed class ImportRecords(BulkClient cluster)
     private Task FenceAsync(Import import, Fence.Types.Change change, CancellationToken cancellation) =>
         cluster.SendToRegionsAsync(
             change == Fence.Types.Change.Close ? "closing a region" : "opening a region",
-            import.Ranges.Select(RowRange.Of),
+            RangesOf(import),
             range => new FenceRegionRequest
             {
                 Kind = range.Kind,

@@ -10,7 +10,7 @@ namespace TiKvActors.Backup.Imports;
 /// An external merge sort: writes sorted runs to a temporary file, and merges them. Of rows with the same key, the last
 /// one that was added wins. Not thread-safe; blocks on disk I/O.
 /// </summary>
-internal sealed class RowSorter : IDisposable
+internal sealed class RowSorter(string folder, int runBytes = 60 << 20) : IDisposable
 {
     /// <summary>
     /// A run consists of blocks of about this size, each after its length. The merge keeps one block of each run.
@@ -22,18 +22,11 @@ internal sealed class RowSorter : IDisposable
     /// <summary>The memory that a row needs for being sorted, in addition to its bytes.</summary>
     private const int EntryBytes = 16;
 
-    private readonly int _runBytes;
-    private readonly FileStream _file;
+    private readonly FileStream _file = TemporaryFile.Create(folder);
     private readonly List<(long Start, long End)> _runs = [];
     private readonly List<SizeSample> _samples = [];
     private readonly List<Entry> _entries = [];
     private readonly ArrayBufferWriter<byte> _rows = new();
-
-    public RowSorter(string folder, int runBytes = 60 << 20)
-    {
-        _runBytes = runBytes;
-        _file = TemporaryFile.Create(folder);
-    }
 
     /// <summary>Makes the <see cref="Samples"/> finer than the size of a run does.</summary>
     public long MaxSampleBytes { get; init; } = long.MaxValue;
@@ -45,7 +38,7 @@ internal sealed class RowSorter : IDisposable
     public IReadOnlyList<SizeSample> Samples => _samples;
 
     /// <summary>True if it is time to call <see cref="EndRun"/>.</summary>
-    public bool IsRunFull => _rows.WrittenCount + (_entries.Count * EntryBytes) >= _runBytes;
+    public bool IsRunFull => _rows.WrittenCount + (_entries.Count * EntryBytes) >= runBytes;
 
     public void Add(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value, long validUntil)
     {
@@ -68,7 +61,7 @@ internal sealed class RowSorter : IDisposable
         var start = _file.Position;
         var block = new ArrayBufferWriter<byte>();
         var firstSample = _samples.Count;
-        var sampleBytes = Math.Min(_runBytes / SamplesPerRun, MaxSampleBytes);
+        var sampleBytes = Math.Min(runBytes / SamplesPerRun, MaxSampleBytes);
         for (var i = 0; i < entries.Length; i++)
         {
             var row = new PackedRow(rows.Span[entries[i].Row..]);

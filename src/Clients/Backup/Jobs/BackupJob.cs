@@ -130,7 +130,7 @@ internal sealed class BackupJob(BulkClient cluster, BackupFiles files, BackupOpt
             cancellation
         );
 
-        async Task<List<Part>> CopyAsync(RowRange range, CancellationToken token)
+        async Task<List<SavedRange>> CopyAsync(RowRange range, CancellationToken token)
         {
             var copy = new ChunkTask.Types.Copy
             {
@@ -152,7 +152,9 @@ internal sealed class BackupJob(BulkClient cluster, BackupFiles files, BackupOpt
     /// <summary>
     /// Returns the manifest of the unfinished backup if it can be resumed, or else a new one. Sets its barrier.
     /// </summary>
-    private async Task<(Summary Summary, Content Content, bool IsResumed)> BeginAsync(CancellationToken cancellation)
+    private async Task<(ManifestSummary Summary, ManifestContent Content, bool IsResumed)> BeginAsync(
+        CancellationToken cancellation
+    )
     {
         var found = await files.FindManifestAsync(cancellation);
         if (found is { IsComplete: true })
@@ -194,7 +196,11 @@ internal sealed class BackupJob(BulkClient cluster, BackupFiles files, BackupOpt
 
     /// <summary>Sets the barrier of an unfinished backup, and checks its files.</summary>
     /// <returns>Why it cannot be resumed; null if it can.</returns>
-    private async Task<string?> FindBlockerAsync(Summary summary, Content content, CancellationToken cancellation)
+    private async Task<string?> FindBlockerAsync(
+        ManifestSummary summary,
+        ManifestContent content,
+        CancellationToken cancellation
+    )
     {
         if (!await TrySetBarrierAsync(summary, content, cancellation))
             return "garbage collection has passed its timestamp";
@@ -218,17 +224,20 @@ internal sealed class BackupJob(BulkClient cluster, BackupFiles files, BackupOpt
         }
     }
 
-    private async Task<bool> TrySetBarrierAsync(Summary summary, Content content, CancellationToken cancellation) =>
-        BarrierOf(summary, content) is not { } barrier || await barrier.TrySetAsync(cancellation);
+    private async Task<bool> TrySetBarrierAsync(
+        ManifestSummary summary,
+        ManifestContent content,
+        CancellationToken cancellation
+    ) => BarrierOf(summary, content) is not { } barrier || await barrier.TrySetAsync(cancellation);
 
     /// <returns>Null if the backup needs no old versions.</returns>
-    private BackupGcBarrier? BarrierOf(Summary summary, Content content) =>
+    private BackupGcBarrier? BarrierOf(ManifestSummary summary, ManifestContent content) =>
         content.Sections.Any(s => s.Range.Kind == KeyKind.Transactional)
             ? new BackupGcBarrier(cluster, $"backup-{summary.Timestamp}", summary.Timestamp, _barrierTtl)
             : null;
 
     private async Task<TransferMeter> CreateMeterAsync(
-        Content content,
+        ManifestContent content,
         BackupWorkerPool workers,
         CancellationToken cancellation
     )

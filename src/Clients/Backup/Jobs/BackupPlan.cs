@@ -16,7 +16,7 @@ internal static class BackupPlan
 
     /// <summary>Returns a manifest without any rows.</summary>
     /// <exception cref="InvalidRequestException">The options don't fit the cluster.</exception>
-    public static async Task<(Summary Summary, Content Content)> CreateAsync(
+    public static async Task<(ManifestSummary Summary, ManifestContent Content)> CreateAsync(
         BulkClient cluster,
         BackupOptions options,
         CancellationToken cancellation
@@ -43,12 +43,17 @@ internal static class BackupPlan
         var settings = await cluster.Admin.Scheduling.GetSettingsAsync(cancellationToken: cancellation);
         var rules = await cluster.Admin.Rules.ListAsync(cancellation);
         return (
-            new Summary(cluster.Admin.ClusterId, (TikvApiVersion)cluster.ApiVersion, ScopeOf(only, options), timestamp),
-            new Content(
+            new ManifestSummary(
+                cluster.Admin.ClusterId,
+                (TikvApiVersion)cluster.ApiVersion,
+                ScopeOf(only, options),
+                timestamp
+            ),
+            new ManifestContent(
                 keyspaces,
                 settings.Where(s => s.Value != s.InitialValue).ToDictionary(s => s.Name, s => s.Value),
                 [.. rules.Select(rule => rule.Status.Rule).Where(rule => !rule.IsDefault)],
-                [.. ranges.Where(range => range.IsOf(options.Kinds)).Select(range => new Section(range, []))]
+                [.. ranges.Where(range => range.IsOf(options.Kinds)).Select(range => new ManifestSection(range, []))]
             )
             {
                 RuleGroups = await cluster.Admin.Rules.ListGroupsAsync(cancellation),

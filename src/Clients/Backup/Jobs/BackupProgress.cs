@@ -10,7 +10,12 @@ namespace TiKvActors.Backup.Jobs;
 /// <summary>
 /// Collects the parts of a running backup, and saves them periodically so that it can be resumed. Thread-safe.
 /// </summary>
-internal sealed class BackupProgress(BulkClient cluster, BackupFiles files, Summary summary, Content content)
+internal sealed class BackupProgress(
+    BulkClient cluster,
+    BackupFiles files,
+    ManifestSummary summary,
+    ManifestContent content
+)
 {
     /// <summary>
     /// The progress record grows with the backup. The interval between saves is this many times as long as a save.
@@ -18,7 +23,7 @@ internal sealed class BackupProgress(BulkClient cluster, BackupFiles files, Summ
     private const int PauseToSaveRatio = 20;
 
     private readonly Lock _gate = new();
-    private readonly Dictionary<RowRange, List<Part>> _parts = content.Sections.ToDictionary(
+    private readonly Dictionary<RowRange, List<SavedRange>> _parts = content.Sections.ToDictionary(
         s => s.Range,
         s => s.Parts.ToList()
     );
@@ -46,7 +51,7 @@ internal sealed class BackupProgress(BulkClient cluster, BackupFiles files, Summ
                 foreach (var closed in section.Gaps().SelectMany(gap => gap.Within(ImportRecords.RangesOf(import))))
                 {
                     isInTheWay = true;
-                    _parts[section.Range].Add(new Part(closed.Start, closed.End, null));
+                    _parts[section.Range].Add(new SavedRange(closed.Start, closed.End, null));
                     _omittedImports.Add(import.Id);
                     if (closed.Kind == KeyKind.Transactional && import.CommitTs <= summary.Timestamp)
                         _pendingImports.Add(import.CommitTs);
@@ -57,7 +62,7 @@ internal sealed class BackupProgress(BulkClient cluster, BackupFiles files, Summ
         return isInTheWay;
     }
 
-    public async Task AddAsync(Section section, IEnumerable<Part> parts, CancellationToken cancellation)
+    public async Task AddAsync(ManifestSection section, IEnumerable<SavedRange> parts, CancellationToken cancellation)
     {
         var began = _watch.Elapsed;
         lock (_gate)
@@ -79,7 +84,7 @@ internal sealed class BackupProgress(BulkClient cluster, BackupFiles files, Summ
     /// Returns the manifest of the parts so far, with a mark from after they were read. One call at a time.
     /// </summary>
     /// <exception cref="BackupException">The parts may be of two histories.</exception>
-    public async Task<(Summary Summary, Content Content)> MarkAsync(CancellationToken cancellation)
+    public async Task<(ManifestSummary Summary, ManifestContent Content)> MarkAsync(CancellationToken cancellation)
     {
         var current = Snapshot();
         var timeline = await cluster.MarkAsync(cancellation);
@@ -89,7 +94,7 @@ internal sealed class BackupProgress(BulkClient cluster, BackupFiles files, Summ
         return (current.Summary with { Mark = _mark, Timeline = timeline }, current.Content);
     }
 
-    public (Summary Summary, Content Content) Snapshot()
+    public (ManifestSummary Summary, ManifestContent Content) Snapshot()
     {
         lock (_gate)
         {
@@ -101,18 +106,15 @@ internal sealed class BackupProgress(BulkClient cluster, BackupFiles files, Summ
             );
             var current = content with { Sections = [.. sections] };
             var all = current.AllFiles().ToList();
-            var keys = all.Sum(f => f.Rows.Keys);
-            var bytes = all.Sum(f => f.Rows.Bytes);
-            var stored = all.Sum(f => f.StoredBytes);
-            var sized = summary with { Keys = keys, Bytes = bytes, StoredBytes = stored };
-            return (
-                sized with
-                {
-                    PendingImports = [.. _pendingImports],
-                    OmittedImports = [.. _omittedImports],
-                },
-                current
-            );
+            var sized = summary with
+            {
+                Keys = all.Sum(f => f.Rows.Keys),
+                Bytes = all.Sum(f => f.Rows.Bytes),
+                StoredBytes = all.Sum(f => f.StoredBytes),
+                PendingImports = [.. _pendingImports],
+                OmittedImports = [.. _omittedImports],
+            };
+            return (sized, current);
         }
     }
 }

@@ -28,7 +28,7 @@ internal sealed class RegionBackupWriter(
     private const int MaxRestarts = 20;
 
     /// <summary>Writes the rows from the start of a range to the end of its first region.</summary>
-    public async Task<List<Part>> CopyAsync(RowRange range, CancellationToken cancellation)
+    public async Task<List<SavedRange>> CopyAsync(RowRange range, CancellationToken cancellation)
     {
         for (var restarts = 0; restarts < MaxRestarts; restarts++)
         {
@@ -43,7 +43,7 @@ internal sealed class RegionBackupWriter(
     /// <returns>
     /// Null if the store has lost its snapshot. The files that were written until then are deleted at the end.
     /// </returns>
-    private async Task<List<Part>?> TryCopyAsync(RowRange range, CancellationToken cancellation)
+    private async Task<List<SavedRange>?> TryCopyAsync(RowRange range, CancellationToken cancellation)
     {
         var template = new ExportRowsRequest
         {
@@ -54,7 +54,7 @@ internal sealed class RegionBackupWriter(
         var followers = new FollowerSelector(cluster.Connection.Environment.NextRandom, ownStoreId);
         var reader = new PagedRowReader(cluster, range, template, followers);
         var rows = new ArrayBufferWriter<byte>();
-        var parts = new List<Part>();
+        var parts = new List<SavedRange>();
         var ofFile = default(RowSum);
         var ofRegion = default(RowSum);
         ExportRowsResponse page;
@@ -77,7 +77,7 @@ internal sealed class RegionBackupWriter(
                 continue;
             var file =
                 rows.WrittenCount == 0 ? null : await files.WriteRowsAsync(rows.WrittenMemory, ofFile, cancellation);
-            parts.Add(new Part(parts.LastOrDefault()?.End ?? range.Start, page.EndKey, file));
+            parts.Add(new SavedRange(parts.LastOrDefault()?.End ?? range.Start, page.EndKey, file));
             rows.ResetWrittenCount();
             ofFile = default;
         } while (page.HasMore);

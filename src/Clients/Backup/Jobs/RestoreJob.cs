@@ -21,13 +21,14 @@ internal sealed class RestoreJob
     private readonly IRowFiles _files;
     private readonly RestoreOptions _options;
     private readonly Manifest _manifest;
-    private readonly Content _content;
-    private readonly List<Section> _sections;
+    private readonly ManifestContent _content;
+    private readonly List<ManifestSection> _sections;
 
     private readonly Dictionary<string, uint> _keyspaces = [];
 
-    private RestoreJob(BulkClient cluster, IRowFiles files, RestoreOptions options, Manifest manifest, Content content)
+    private RestoreJob(BulkClient cluster, IRowFiles files, RestoreOptions options, Manifest manifest)
     {
+        var content = manifest.Content!;
         _cluster = cluster;
         _files = files;
         _options = options;
@@ -80,10 +81,11 @@ internal sealed class RestoreJob
         CancellationToken cancellation
     )
     {
-        var content = manifest.Content!;
-        var job = new RestoreJob(cluster, files, options, manifest, content);
+        var job = new RestoreJob(cluster, files, options, manifest);
         foreach (
-            var keyspace in content.Keyspaces.Count == 0 ? [] : await cluster.Admin.Keyspaces.ListAsync(cancellation)
+            var keyspace in job._content.Keyspaces.Count == 0
+                ? []
+                : await cluster.Admin.Keyspaces.ListAsync(cancellation)
         )
             job._keyspaces.Add(keyspace.Name, keyspace.Id);
         return job;
@@ -165,11 +167,12 @@ internal sealed class RestoreJob
                 BackupFiles.Parallelism,
                 async (part, token) =>
                 {
-                    var chunk = await ReadAsync(section.RangeOf(part), part.File, token);
+                    var place = PlaceOf(section.RangeOf(part));
+                    var rows = part.File is null ? default : await _files.ReadRowsAsync(part.File, token);
                     var (expected, found) = await PagedRowReader.CompareAsync(
                         _cluster,
-                        chunk.Range,
-                        chunk.Rows,
+                        place,
+                        rows,
                         importId: 0,
                         token
                     );
@@ -189,9 +192,6 @@ internal sealed class RestoreJob
 
         return comparisons;
     }
-
-    private async Task<ImportChunk> ReadAsync(RowRange saved, DataFile? file, CancellationToken cancellation) =>
-        new(PlaceOf(saved), file is null ? default : await _files.ReadRowsAsync(file, cancellation));
 
     private IEnumerable<SavedKeyspace> SelectedKeyspaces() =>
         _content.Keyspaces.IntersectBy(_sections.Select(s => s.Range.Keyspace), k => k.Name);

@@ -67,5 +67,5 @@ internal static class BackupLogSelector
         );
     }
 
-    private static Summary SummaryOf(RestoreWindowFinder log) => log.Segments[0].Manifest.Summary;
+    private static ManifestSummary SummaryOf(RestoreWindowFinder log) => log.Segments[0].Manifest.Summary;
 }

@@ -20,7 +20,7 @@ internal sealed class BackupLogWriter(LogFiles log, ulong from, ulong segmentLen
     private readonly List<DataFile> _files = [];
     private (string File, ulong From) _segment = (LogFiles.NewSegmentName(from), from);
     private ulong _lastCommitTs;
-    private (string File, Content Content)? _lastCheckpoint;
+    private (string File, ManifestContent Content)? _lastCheckpoint;
 
     /// <summary>The size of the files that were written during the current segment.</summary>
     private long _storedBytes;
@@ -38,7 +38,12 @@ internal sealed class BackupLogWriter(LogFiles log, ulong from, ulong segmentLen
 
     /// <summary>Makes the log durable up to a timestamp, whose changes were all appended.</summary>
     /// <param name="summary">Describes the cluster, as for a full backup. So does <paramref name="content"/>.</param>
-    public async Task CheckpointAsync(ulong timestamp, Summary summary, Content content, CancellationToken cancellation)
+    public async Task CheckpointAsync(
+        ulong timestamp,
+        ManifestSummary summary,
+        ManifestContent content,
+        CancellationToken cancellation
+    )
     {
         if (_lastCheckpoint is { } last && !await log.HasSegmentAsync(last.File, cancellation))
             throw new BackupException($"log {log} was deleted while it was written");

@@ -201,13 +201,14 @@ internal sealed class LogBackupJob(
                 continue;
             written = Stopwatch.StartNew();
             var (summary, content) = await BackupPlan.CreateAsync(cluster, _options, cancellation);
+            var timeline = await cluster.MarkAsync(cancellation);
             summary = summary with
             {
                 GapFrom = gapFrom,
                 PendingImports = imports.All.ConvertAll(import => import.CommitTs),
+                Mark = timeline.LastMark,
+                Timeline = timeline,
             };
-            var timeline = await cluster.MarkAsync(cancellation);
-            summary = summary with { Mark = timeline.LastMark, Timeline = timeline };
             await writer.CheckpointAsync(mark, summary, content, cancellation);
             yield return update.Cursor.Value;
             if (change == PendingImports.Change.Begun)

@@ -4,6 +4,7 @@ using TiKvActors.Backup.Format;
 using TiKvActors.Backup.Imports;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Keys;
+using TiKvActors.Protocol.Routing;
 using TiKvActors.Protocol.Rows;
 
 namespace TiKvActors.Backup.Logs;
@@ -30,20 +31,20 @@ internal sealed class ReplayedBackup(BackupFiles full, ulong timestamp, LatestCh
 
     /// <summary>Returns the sections that ranges have at the timestamp. Must end before other calls.</summary>
     /// <param name="saved">The content of the full backup, which covers the ranges.</param>
-    public async Task<List<Section>> ReplayAsync(
-        Content saved,
+    public async Task<List<ManifestSection>> ReplayAsync(
+        ManifestContent saved,
         IEnumerable<RowRange> ranges,
         TransferMeter meter,
         CancellationToken cancellation
     )
     {
-        var sections = new List<Section>();
+        var sections = new List<ManifestSection>();
         using var sorted = changes.Sorted().GetEnumerator();
         var hasChange = sorted.MoveNext();
         var rows = new ArrayBufferWriter<byte>();
-        foreach (var range in ranges.OrderBy(range => range.Start, Comparer<ByteString>.Create(KeyRanges.Compare)))
+        foreach (var range in ranges.OrderBy(range => range.Start, ByteStringOrder.Instance))
         {
-            var parts = new List<Part>();
+            var parts = new List<SavedRange>();
             foreach (var (whole, spec) in Divide(saved, range))
             {
                 for (var rest = spec.Range; rest is not null; rest = rest.After(parts[^1].End))
@@ -54,12 +55,12 @@ internal sealed class ReplayedBackup(BackupFiles full, ulong timestamp, LatestCh
                         && changes.RangeDeletionsIn(rest).Count == 0
                         && (whole.Prefix, whole.Start, whole.End) == (rest.Prefix, rest.Start, rest.End);
                     var file = isUnchanged ? spec.File : await AddAsync(chunk, rows.WrittenMemory, cancellation);
-                    parts.Add(new Part(chunk.Range.Start, chunk.Range.End, file));
+                    parts.Add(new SavedRange(chunk.Range.Start, chunk.Range.End, file));
                     meter.Add(file?.Rows.Keys ?? 0, file?.Rows.Bytes ?? 0);
                 }
             }
 
-            sections.Add(new Section(range, parts));
+            sections.Add(new ManifestSection(range, parts));
         }
 
         return sections;
@@ -114,7 +115,7 @@ internal sealed class ReplayedBackup(BackupFiles full, ulong timestamp, LatestCh
     /// Divides a range at the boundaries of the full backup's parts. A later keyspace lies within a part of another
     /// prefix. Keys that no part covers get only the changes from the log.
     /// </summary>
-    private static IEnumerable<(RowRange Whole, FileSpec FileSpec)> Divide(Content saved, RowRange range)
+    private static IEnumerable<(RowRange Whole, FileSpec FileSpec)> Divide(ManifestContent saved, RowRange range)
     {
         var covered = (
             from section in saved.Sections
@@ -131,7 +132,7 @@ internal sealed class ReplayedBackup(BackupFiles full, ulong timestamp, LatestCh
         var gaps = range
             .Outside(covered.Select(part => part.Whole))
             .Select(gap => (Whole: gap, FileSpec: new FileSpec(gap, null, range.Prefix)));
-        return covered.Concat(gaps).OrderBy(part => part.Whole.Start, Comparer<ByteString>.Create(KeyRanges.Compare));
+        return covered.Concat(gaps).OrderBy(part => part.Whole.Start, ByteStringOrder.Instance);
     }
 
     /// <returns>Null if no row is left.</returns>

@@ -13,7 +13,7 @@ internal static class AdminCalls
     public static string NodeAddress(string address) => Endpoint.Parse(address, Endpoint.ActorPort).ToString();
 
     public static Call StartRead(this ClusterConnection cluster, string what, CancellationToken cancellationToken) =>
-        cluster.Start(new CallDescription(what), CallKind.Read, cancellationToken);
+        cluster.Start(what, CallKind.Read, cancellationToken);
 
     public static Task<T> AskPdAsync<T>(
         this ClusterConnection cluster,
@@ -38,9 +38,7 @@ internal static class AdminCalls
     )
         where T : class, IPdResponse
     {
-        var call = await cluster
-            .StartAsync(new CallDescription(what), CallKind.IdempotentWrite, cancellationToken)
-            .ConfigureAwait(false);
+        var call = await cluster.StartAsync(what, CallKind.IdempotentWrite, cancellationToken).ConfigureAwait(false);
         return await cluster.Pd.ChangeAsync<T>(call, build).ConfigureAwait(false);
     }
 
@@ -83,7 +81,7 @@ internal static class AdminCalls
     )
         where T : class, IMessage =>
         cluster.Nodes.AskAsync<T>(
-            cluster.Start(new CallDescription(what), kind, cancellationToken),
+            cluster.Start(what, kind, cancellationToken),
             request,
             cluster.Environment.Options.AttemptTimeout
         );

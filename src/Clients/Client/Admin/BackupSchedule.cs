@@ -1,6 +1,6 @@
 namespace TiKvActors.Client.Admin;
 
-/// <summary>Indicates when and where PD takes backups, and how long it keeps them.</summary>
+/// <summary>Defines when and where PD takes backups, and how long it keeps them.</summary>
 public sealed class BackupSchedule
 {
     /// <summary>

@@ -1,6 +1,5 @@
 using TiKvActors.Client.Cluster;
 using TiKvActors.Protocol;
-using TiKvActors.Protocol.Pdpb;
 using Change = TiKvActors.Protocol.ChangeBackupScheduleRequest.Types.Change;
 
 namespace TiKvActors.Client.Admin;
@@ -56,14 +55,14 @@ public sealed class BackupScheduleApi
         };
         if (schedule.BytesPerSecond is { } rate)
             spec.BytesPerSecond = rate;
-        return new(
-            await SendAsync(
-                    "adding a backup schedule",
-                    () => new AddBackupScheduleRequest { Spec = spec },
-                    cancellationToken
-                )
-                .ConfigureAwait(false)
-        );
+        var response = await _cluster
+            .ChangePdAsync<BackupScheduleResponse>(
+                "adding a backup schedule",
+                () => new AddBackupScheduleRequest { Spec = spec },
+                cancellationToken
+            )
+            .ConfigureAwait(false);
+        return new(response.Schedule);
     }
 
     /// <summary>
@@ -104,21 +103,18 @@ public sealed class BackupScheduleApi
         return status;
     }
 
-    private Task<BackupScheduleStatus> ChangeAsync(string name, Change change, CancellationToken cancellationToken) =>
-        SendAsync(
-            $"change of backup schedule {name}",
-            () => new ChangeBackupScheduleRequest { Name = name, Change = change },
-            cancellationToken
-        );
-
-    private async Task<BackupScheduleStatus> SendAsync(
-        string what,
-        Func<IPdRequest> build,
+    private async Task<BackupScheduleStatus> ChangeAsync(
+        string name,
+        Change change,
         CancellationToken cancellationToken
     )
     {
         var response = await _cluster
-            .ChangePdAsync<BackupScheduleResponse>(what, build, cancellationToken)
+            .ChangePdAsync<BackupScheduleResponse>(
+                $"change of backup schedule {name}",
+                () => new ChangeBackupScheduleRequest { Name = name, Change = change },
+                cancellationToken
+            )
             .ConfigureAwait(false);
         return response.Schedule;
     }

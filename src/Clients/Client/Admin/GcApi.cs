@@ -48,10 +48,6 @@ public sealed class GcApi
         return response.DeletedBarrierInfo is not null;
     }
 
-    /// <summary>
-    /// Returns both safe points, the barriers that have not expired, and the settings by which PD advances the safe
-    /// points.
-    /// </summary>
     internal async Task<GcStatus> GetStateAsync(CancellationToken cancellationToken = default)
     {
         var response = await _cluster
@@ -98,13 +94,8 @@ public sealed class GcApi
         );
 }
 
-/// <summary>The state of GC, which removes old versions.</summary>
-/// <param name="TxnSafePoint">
-/// The transaction safe point. Transactions and snapshots cannot read below this timestamp.
-/// </param>
-/// <param name="GcSafePoint">
-/// The GC safe point. Stores may remove the versions that only reads below this timestamp would need.
-/// </param>
+/// <param name="TxnSafePoint">Transactions and snapshots cannot read below this timestamp.</param>
+/// <param name="GcSafePoint">Stores may remove the versions that only reads below this timestamp would need.</param>
 /// <param name="Barriers">
 /// The barriers that have not expired, lowest timestamp first. If a barrier blocks the safe points, it is the first
 /// one.
@@ -112,7 +103,6 @@ public sealed class GcApi
 /// <param name="LifeTime">
 /// How long old versions stay readable. Null: PD does not advance the safe points on its own.
 /// </param>
-/// <param name="RunInterval">The interval at which PD advances the safe points.</param>
 /// <param name="Problem">Why the last run did not finish; empty if it did.</param>
 internal sealed record GcStatus(
     ulong TxnSafePoint,

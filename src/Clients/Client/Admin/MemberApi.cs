@@ -7,7 +7,8 @@ using Verdict = TiKvActors.Protocol.MetaMembersResponse.Types.Verdict;
 namespace TiKvActors.Client.Admin;
 
 /// <summary>
-/// Manages the members of PD's meta group. Any node forwards these calls to the group, even without PD.
+/// Manages the members of PD's meta group. Any node forwards these calls to the group, even without PD. A change
+/// returns once it is recorded. The group then executes it, and <see cref="ListAsync"/> shows the progress.
 /// </summary>
 internal sealed class MemberApi(ClusterConnection cluster)
 {
@@ -18,14 +19,11 @@ internal sealed class MemberApi(ClusterConnection cluster)
         AskMembersAsync(
             "listing the members",
             CallKind.Read,
-            new MetaMembersRequest { List = new MetaMembersRequest.Types.List() },
+            new MetaMembersRequest { List = new() },
             cancellationToken
         );
 
-    /// <summary>
-    /// Adds a member to the meta group. Returns once the change is recorded; the group then executes it on its own, and
-    /// <see cref="ListAsync"/> shows the progress. Repeating the call is harmless.
-    /// </summary>
+    /// <summary>Repeating the call is harmless.</summary>
     /// <param name="address">
     /// The address of the node that is configured as this member: HOST:PORT of its actor protocol.
     /// </param>
@@ -39,28 +37,22 @@ internal sealed class MemberApi(ClusterConnection cluster)
             CallKind.IdempotentWrite,
             new MetaMembersRequest
             {
-                Add = new MetaMembersRequest.Types.Add { Id = id, Address = AdminCalls.NodeAddress(address) },
+                Add = new() { Id = id, Address = AdminCalls.NodeAddress(address) },
             },
             cancellationToken
         );
 
-    /// <summary>
-    /// Removes a member from the meta group. Its id can never be used again. Like <see cref="AddAsync"/>, the
-    /// call returns once the change is recorded.
-    /// </summary>
+    /// <summary>Removes a member from the meta group. Its id can never be used again.</summary>
     /// <exception cref="NoSuchMemberException">The group has never had a member with this id.</exception>
     public Task<IReadOnlyList<Member>> RemoveAsync(ulong id, CancellationToken cancellationToken = default) =>
         AskMembersAsync(
             $"removal of member {id}",
             CallKind.IdempotentWrite,
-            new MetaMembersRequest { Remove = new MetaMembersRequest.Types.Remove { Id = id } },
+            new MetaMembersRequest { Remove = new() { Id = id } },
             cancellationToken
         );
 
-    /// <summary>
-    /// Replaces a meta group member by a new one, as soon as the new member has received all data. Like
-    /// <see cref="AddAsync"/>, the call returns once the change is recorded.
-    /// </summary>
+    /// <summary>Replaces a meta group member by a new one, as soon as the new member has received all data.</summary>
     /// <param name="address">
     /// The address of the node that is configured as the new member: HOST:PORT of its actor protocol.
     /// </param>
@@ -76,7 +68,7 @@ internal sealed class MemberApi(ClusterConnection cluster)
             CallKind.IdempotentWrite,
             new MetaMembersRequest
             {
-                Replace = new MetaMembersRequest.Types.Replace
+                Replace = new()
                 {
                     OldId = oldId,
                     NewId = newId,
@@ -95,7 +87,7 @@ internal sealed class MemberApi(ClusterConnection cluster)
     {
         var response = await cluster
             .Nodes.AskAsync<MetaMembersResponse>(
-                cluster.Start(new CallDescription(what), kind, cancellationToken),
+                cluster.Start(what, kind, cancellationToken),
                 request,
                 cluster.Environment.Options.MembersAttemptTimeout,
                 lacks: reply => reply.Verdict == Verdict.Unknown ? reply.Reason : null

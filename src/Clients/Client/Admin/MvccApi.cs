@@ -57,7 +57,7 @@ internal sealed class MvccApi(ClusterConnection cluster)
             if (found.Info is not null && cluster.TxnKeys.Contains(found.Key))
                 yield return (cluster.TxnKeys.ToUserKey(found.Key).ToArray(), found.Info);
             next = region.End;
-            if (next.IsEmpty || (!end.IsEmpty && next.Span.SequenceCompareTo(end.Span) >= 0))
+            if (next.IsEmpty || KeyRanges.IsBelow(end, next))
                 yield break;
         }
     }
@@ -66,7 +66,6 @@ internal sealed class MvccApi(ClusterConnection cluster)
     /// Lists the oldest locks in all keyspaces, oldest first. They belong to transactions that are still running, or
     /// whose client has died. This call sends requests to every region.
     /// </summary>
-    /// <param name="limit">The maximum number of locks to return; at least 1.</param>
     public async Task<IReadOnlyList<HeldLock>> ListOldestLocksAsync(
         int limit,
         CancellationToken cancellationToken = default
@@ -103,11 +102,7 @@ internal sealed class MvccApi(ClusterConnection cluster)
                     oldest.Dequeue();
             }
 
-            // Continue at the first possible key after the last lock.
-            after =
-                page.Locks.Count < LocksPerPage
-                    ? ByteString.Empty
-                    : ByteString.CopyFrom([.. page.Locks[^1].Key.Span, 0]);
+            after = page.Locks.Count < LocksPerPage ? ByteString.Empty : KeyRanges.After(page.Locks[^1].Key);
             start = after.IsEmpty ? region.Region.EndKey : RegionKeys.FromTxnKey(after);
             if (start.IsEmpty)
                 break;
@@ -152,10 +147,6 @@ internal sealed class MvccApi(ClusterConnection cluster)
     }
 }
 
-/// <summary>
-/// A lock that a transaction holds. The lock of the transaction's primary key decides whether the whole transaction is
-/// committed.
-/// </summary>
 /// <param name="Key">
 /// The locked key. It begins with the prefix of its keyspace, unless that is the client's own.
 /// </param>
@@ -165,7 +156,6 @@ internal sealed class MvccApi(ClusterConnection cluster)
 /// The time from the transaction's start until the lock expires. Other clients may then roll the transaction back.
 /// Heartbeats prolong only the lock of the primary key.
 /// </param>
-/// <param name="Kind">The operation that the transaction is about to perform on the key.</param>
 internal sealed record HeldLock(byte[] Key, byte[] Primary, ulong Transaction, TimeSpan Ttl, Op Kind)
 {
     /// <summary>The locked key as requests have it: always with the prefix of its keyspace.</summary>

@@ -5,26 +5,21 @@ namespace TiKvActors.Client.Admin;
 
 internal sealed class PlacementRuleApi(ClusterConnection cluster, RegionBoundaries boundaries)
 {
-    /// <summary>
-    /// Lists the placement rules, which say how many replicas a key range has, and on which stores, in the order in
-    /// which they apply.
-    /// </summary>
+    /// <summary>Lists the rules in the order in which they apply.</summary>
     public async Task<IReadOnlyList<PlacementRuleInfo>> ListAsync(CancellationToken cancellationToken = default)
     {
-        var call = await boundaries
-            .StartReadAsync("listing the placement rules", cancellationToken)
-            .ConfigureAwait(false);
-        var response = await cluster
-            .AskPdAsync<ListPlacementRulesResponse>(call, () => new ListPlacementRulesRequest())
+        var response = await boundaries
+            .AskPdAsync<ListPlacementRulesResponse>(
+                "listing the placement rules",
+                () => new ListPlacementRulesRequest(),
+                cancellationToken
+            )
             .ConfigureAwait(false);
         return
         [
             .. response.Rules.Select(r => new PlacementRuleInfo(
                 r,
-                boundaries.Describe(
-                    new Protocol.Metapb.Region { StartKey = r.Rule.StartKey, EndKey = r.Rule.EndKey },
-                    null
-                )
+                boundaries.DescribeRange(r.Rule.StartKey, r.Rule.EndKey)
             )),
         ];
     }
@@ -55,7 +50,6 @@ internal sealed class PlacementRuleApi(ClusterConnection cluster, RegionBoundari
             cancellationToken
         );
 
-    /// <summary>Removes a placement rule.</summary>
     /// <param name="id">The rule's <see cref="PlacementRule.Name"/>.</param>
     public Task RemoveAsync(string id, CancellationToken cancellationToken = default) =>
         cluster.ChangePdAsync<ChangePlacementRuleResponse>(

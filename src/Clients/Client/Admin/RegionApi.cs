@@ -10,7 +10,6 @@ using TiKvActors.Protocol.Routing;
 
 namespace TiKvActors.Client.Admin;
 
-/// <summary>Finds, splits, verifies and repairs regions.</summary>
 internal sealed class RegionApi(ClusterConnection cluster, RegionBoundaries boundaries)
 {
     private static readonly TimeSpan _firstVerificationPause = TimeSpan.FromMilliseconds(10);
@@ -19,22 +18,25 @@ internal sealed class RegionApi(ClusterConnection cluster, RegionBoundaries boun
     /// <summary>
     /// Lists regions with their sizes, loads and problems, as their leaders last reported them to PD.
     /// </summary>
-    /// <returns>The regions, and whether there are more of them than the limit allows.</returns>
     public async Task<(IReadOnlyList<RegionInfo> Regions, bool HasMore)> ListAsync(
         RegionFilter filter,
         CancellationToken cancellationToken = default
     )
     {
-        var call = await boundaries.StartReadAsync("listing the regions", cancellationToken).ConfigureAwait(false);
-        var response = await cluster
-            .AskPdAsync<ListRegionsResponse>(call, () => new ListRegionsRequest
-                {
-                    StartKey = filter.StartKey,
-                    StoreId = filter.StoreId,
-                    Problem = filter.Problem,
-                    Order = filter.Order,
-                    Limit = (uint)filter.Limit,
-                })
+        var response = await boundaries
+            .AskPdAsync<ListRegionsResponse>(
+                "listing the regions",
+                () =>
+                    new ListRegionsRequest
+                    {
+                        StartKey = filter.StartKey,
+                        StoreId = filter.StoreId,
+                        Problem = filter.Problem,
+                        Order = filter.Order,
+                        Limit = (uint)filter.Limit,
+                    },
+                cancellationToken
+            )
             .ConfigureAwait(false);
         return ([.. response.Regions.Select(boundaries.Describe)], response.HasMore);
     }
@@ -42,22 +44,21 @@ internal sealed class RegionApi(ClusterConnection cluster, RegionBoundaries boun
     /// <summary>Lists all regions in key order.</summary>
     public async Task<IReadOnlyList<RegionInfo>> ListAsync(CancellationToken cancellationToken = default)
     {
-        var call = await boundaries.StartReadAsync("listing the regions", cancellationToken).ConfigureAwait(false);
-        var response = await cluster
-            .AskPdAsync<ScanRegionsResponse>(call, () => new ScanRegionsRequest())
+        var response = await boundaries
+            .AskPdAsync<ScanRegionsResponse>("listing the regions", () => new ScanRegionsRequest(), cancellationToken)
             .ConfigureAwait(false);
         return [.. response.Regions.Select(r => boundaries.Describe(r.Region_, r.Leader))];
     }
 
-    /// <summary>Returns a region by its id.</summary>
     /// <returns>Null if PD knows no such region.</returns>
     public async Task<RegionInfo?> GetAsync(ulong regionId, CancellationToken cancellationToken = default)
     {
-        var call = await boundaries
-            .StartReadAsync($"looking up region {regionId}", cancellationToken)
-            .ConfigureAwait(false);
-        var response = await cluster
-            .AskPdAsync<GetRegionResponse>(call, () => new GetRegionByIDRequest { RegionId = regionId })
+        var response = await boundaries
+            .AskPdAsync<GetRegionResponse>(
+                $"looking up region {regionId}",
+                () => new GetRegionByIDRequest { RegionId = regionId },
+                cancellationToken
+            )
             .ConfigureAwait(false);
         return response.Region is null ? null : boundaries.Describe(response.Region, response.Leader);
     }
@@ -65,12 +66,12 @@ internal sealed class RegionApi(ClusterConnection cluster, RegionBoundaries boun
     /// <summary>Returns the region that holds a raw key.</summary>
     public async Task<RegionInfo?> GetByKeyAsync(TikvBytes key, CancellationToken cancellationToken = default)
     {
-        var call = await boundaries
-            .StartReadAsync("looking up a key's region", cancellationToken)
-            .ConfigureAwait(false);
-        var regionKey = boundaries.RegionKeyOf(key);
-        var response = await cluster
-            .AskPdAsync<GetRegionResponse>(call, () => new GetRegionRequest { RegionKey = regionKey })
+        var response = await boundaries
+            .AskPdAsync<GetRegionResponse>(
+                "looking up a key's region",
+                () => new GetRegionRequest { RegionKey = boundaries.RegionKeyOf(key) },
+                cancellationToken
+            )
             .ConfigureAwait(false);
         return response.Region is null ? null : boundaries.Describe(response.Region, response.Leader);
     }
@@ -92,11 +93,12 @@ internal sealed class RegionApi(ClusterConnection cluster, RegionBoundaries boun
         CancellationToken cancellationToken = default
     )
     {
-        var call = await boundaries
-            .StartReadAsync($"asking PD about region {regionId}", cancellationToken)
-            .ConfigureAwait(false);
-        var response = await cluster
-            .AskPdAsync<ExplainRegionResponse>(call, () => new ExplainRegionRequest { RegionId = regionId })
+        var response = await boundaries
+            .AskPdAsync<ExplainRegionResponse>(
+                $"asking PD about region {regionId}",
+                () => new ExplainRegionRequest { RegionId = regionId },
+                cancellationToken
+            )
             .ConfigureAwait(false);
         return (boundaries.Describe(response.Region), response.Findings);
     }
@@ -108,7 +110,7 @@ internal sealed class RegionApi(ClusterConnection cluster, RegionBoundaries boun
     /// <param name="keys">The keys, in any order. Duplicates are ignored.</param>
     /// <param name="kind">Whether the keys are raw or transactional, for clusters that have both kinds.</param>
     /// <returns>The resulting regions, and those that already began at one of the keys, in key order.</returns>
-    /// <exception cref="UndeterminedException">Answers were lost: some of the regions may have been split.</exception>
+    /// <exception cref="UndeterminedException">Responses were lost: some regions may have been split.</exception>
     public async Task<IReadOnlyList<RegionInfo>> SplitAsync(
         IReadOnlyList<TikvBytes> keys,
         KeyKind kind,
@@ -120,9 +122,8 @@ internal sealed class RegionApi(ClusterConnection cluster, RegionBoundaries boun
                 ? new CallDescription("split of the region at key", keys[0].Memory)
                 : new CallDescription("split of regions at", Count: keys.Count);
         await cluster.LearnKeyKindAsync(Begin()).ConfigureAwait(false);
-        var isTransactional = kind == KeyKind.Transactional || cluster.KeyKind == KeyKind.Transactional;
-        KeySpace space = isTransactional ? cluster.TxnKeys : cluster.Keys;
-        var router = isTransactional ? cluster.TxnRouter : cluster.Router;
+        var space = boundaries.KeysOf(kind);
+        var router = space is TxnKeySpace ? cluster.TxnRouter : cluster.Router;
         var regions = new ConcurrentDictionary<ulong, Protocol.Metapb.Region>();
         foreach (var group in RegionBatcher.GroupSplitKeys(keys.Select(key => RegionBoundaries.RequestKey(space, key))))
         {
@@ -172,7 +173,6 @@ internal sealed class RegionApi(ClusterConnection cluster, RegionBoundaries boun
     /// keeps serving. PD waits up to 30 s for the hashes, and remembers a difference until the replicas are equal
     /// again.
     /// </summary>
-    /// <returns>The result, and what each replica has found.</returns>
     public async Task<RegionVerification> VerifyAsync(ulong regionId, CancellationToken cancellationToken = default)
     {
         var id = 0ul;
@@ -231,23 +231,23 @@ internal sealed class RegionApi(ClusterConnection cluster, RegionBoundaries boun
         CancellationToken cancellationToken = default
     )
     {
-        var call = await boundaries.StartReadAsync("recovering regions", cancellationToken).ConfigureAwait(false);
-        var reply = await cluster
-            .AskPdAsync<RecoverRegionsResponse>(call, () => new RecoverRegionsRequest
-                {
-                    StoreIds = { storeIds },
-                    Confirmed = isConfirmed,
-                    FillsLostRanges = fillsLostRanges,
-                })
+        var reply = await boundaries
+            .AskPdAsync<RecoverRegionsResponse>(
+                "recovering regions",
+                () =>
+                    new RecoverRegionsRequest
+                    {
+                        StoreIds = { storeIds },
+                        Confirmed = isConfirmed,
+                        FillsLostRanges = fillsLostRanges,
+                    },
+                cancellationToken
+            )
             .ConfigureAwait(false);
         return new RegionRecovery(
             reply.WaitsForStoreIds,
             [.. reply.Regions.Select(r => boundaries.Describe(r, null))],
-            [
-                .. reply.LostRanges.Select(r =>
-                    boundaries.Describe(new Protocol.Metapb.Region { StartKey = r.StartKey, EndKey = r.EndKey }, null)
-                ),
-            ],
+            [.. reply.LostRanges.Select(r => boundaries.DescribeRange(r.StartKey, r.EndKey))],
             (int)reply.RegionsWithoutLeader
         )
         {
@@ -295,7 +295,6 @@ internal sealed record RegionFilter
     /// <summary>Only the region of this region key, and those after it. Empty: all regions.</summary>
     public ByteString StartKey { get; init; } = ByteString.Empty;
 
-    /// <summary>The order of the regions. The default is that of their keys.</summary>
     public RegionOrder Order { get; init; }
 
     /// <summary>The maximum number of regions; 0 means 10,000, which is also the highest possible value.</summary>

@@ -4,7 +4,7 @@ using TiKvActors.Protocol;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Metapb;
-using TiKvActors.Protocol.Routing;
+using TiKvActors.Protocol.Pdpb;
 
 namespace TiKvActors.Client.Admin;
 
@@ -17,12 +17,13 @@ internal sealed class RegionBoundaries(ClusterConnection cluster)
     /// </summary>
     private KeySpace Keys => cluster.KeyKind == KeyKind.Transactional ? cluster.TxnKeys : cluster.Keys;
 
-    /// <summary>Starts a call whose result has boundaries, which depend on the cluster's kind of keys.</summary>
-    public async Task<Call> StartReadAsync(string what, CancellationToken cancellationToken)
+    /// <summary>Asks PD for a response with boundaries, which depend on the cluster's kind of keys.</summary>
+    public async Task<T> AskPdAsync<T>(string what, Func<IPdRequest> build, CancellationToken cancellationToken)
+        where T : class, IPdResponse
     {
         var call = cluster.StartRead(what, cancellationToken);
         await cluster.LearnKeyKindAsync(call).ConfigureAwait(false);
-        return call;
+        return await cluster.AskPdAsync<T>(call, build).ConfigureAwait(false);
     }
 
     /// <summary>
@@ -36,25 +37,28 @@ internal sealed class RegionBoundaries(ClusterConnection cluster)
     /// </summary>
     public byte[] KeyOf(ByteString regionKey) => Boundary(null, regionKey);
 
-    /// <summary>Converts a key range to region keys.</summary>
     /// <param name="start">Empty: the first raw or transactional key of the client's keyspace.</param>
     /// <param name="end">Exclusive. Empty: after the last of these keys.</param>
     /// <param name="kind">Whether the keys are raw or transactional, for clusters that have both kinds.</param>
     /// <exception cref="InvalidRequestException">A key is too long.</exception>
     public (ByteString Start, ByteString End) RegionRangeOf(TikvBytes start, TikvBytes end, KeyKind kind)
     {
-        KeySpace keys =
-            kind == KeyKind.Transactional || cluster.KeyKind == KeyKind.Transactional ? cluster.TxnKeys : cluster.Keys;
+        var keys = KeysOf(kind);
         return (
             keys.ToRegionKey(start.IsEmpty ? keys.ToRequestStart([]) : RequestKey(keys, start)),
             keys.ToRegionKey(end.IsEmpty ? keys.ToRequestEnd([]) : RequestKey(keys, end))
         );
     }
 
+    public KeySpace KeysOf(KeyKind kind) => kind == KeyKind.Transactional ? cluster.TxnKeys : Keys;
+
     public static ByteString RequestKey(KeySpace keys, TikvBytes key) =>
         RequestLimits.CheckKey(key.Span) is { } error
             ? throw new InvalidRequestException(error)
             : keys.ToRequestKey(key.Span);
+
+    public RegionInfo DescribeRange(ByteString start, ByteString end) =>
+        Describe(new() { StartKey = start, EndKey = end }, leader: null);
 
     public RegionInfo Describe(RegionStatus status) => Describe(status.Region, status.Leader) with { Status = status };
 

@@ -8,7 +8,6 @@ namespace TiKvActors.Client.Admin;
 /// </summary>
 internal sealed class SchedulingApi(ClusterConnection cluster)
 {
-    /// <summary>Lists the operators: the changes of regions that PD has started.</summary>
     /// <param name="regionId">Only the operators of this region. 0: of all regions.</param>
     /// <param name="withEnded">Whether to include the last 1,000 operators that have ended.</param>
     public async Task<IReadOnlyList<Operator>> ListOperatorsAsync(

@@ -6,7 +6,6 @@ using TiKvActors.Protocol.Routing;
 
 namespace TiKvActors.Client.Admin;
 
-/// <summary>Lists, removes and compacts stores.</summary>
 internal sealed class StoreApi(ClusterConnection cluster)
 {
     private static readonly TimeSpan _compactionPollInterval = TimeSpan.FromMilliseconds(200);
@@ -23,21 +22,16 @@ internal sealed class StoreApi(ClusterConnection cluster)
     /// <summary>Lists the states of all stores in id order, including the removed ones.</summary>
     public async Task<IReadOnlyList<StoreStatus>> ListStatusAsync(CancellationToken cancellationToken = default)
     {
-        var response = await AskForStatusAsync(cluster.StartRead("listing the stores", cancellationToken), 0)
-            .ConfigureAwait(false);
+        var response = await AskForStatusAsync("listing the stores", 0, cancellationToken).ConfigureAwait(false);
         return response.Stores;
     }
 
-    /// <summary>Returns a store's state.</summary>
     /// <returns>Null if there is no such store.</returns>
     public async Task<StoreStatus?> GetStatusAsync(ulong storeId, CancellationToken cancellationToken = default)
     {
         if (storeId == 0)
             return null;
-        var response = await AskForStatusAsync(
-                cluster.StartRead($"looking up store {storeId}", cancellationToken),
-                storeId
-            )
+        var response = await AskForStatusAsync($"looking up store {storeId}", storeId, cancellationToken)
             .ConfigureAwait(false);
         return response.Stores.FirstOrDefault();
     }
@@ -46,21 +40,16 @@ internal sealed class StoreApi(ClusterConnection cluster)
     /// <exception cref="ConnectionFailedException">The store does not respond.</exception>
     public async Task<StoreStatistics> GetStatisticsAsync(ulong storeId, CancellationToken cancellationToken = default)
     {
-        var call = new Call(
-            new CallDescription($"reading the statistics of store {storeId}"),
-            CallKind.Read,
-            cluster.Environment.Options.AttemptTimeout,
-            cluster.Environment,
+        var timeout = cluster.Environment.Options.AttemptTimeout;
+        var call = cluster.Environment.StartRead(
+            $"reading the statistics of store {storeId}",
+            timeout,
             cancellationToken
         );
         try
         {
             return await cluster
-                .Nodes.AskAsync<StoreStatistics>(
-                    call,
-                    new StoreStatisticsRequest { StoreId = storeId },
-                    cluster.Environment.Options.AttemptTimeout
-                )
+                .Nodes.AskAsync<StoreStatistics>(call, new StoreStatisticsRequest { StoreId = storeId }, timeout)
                 .ConfigureAwait(false);
         }
         catch (DeadlineExceededException e)
@@ -131,10 +120,7 @@ internal sealed class StoreApi(ClusterConnection cluster)
     /// </summary>
     public async Task<Replication> GetReplicationAsync(CancellationToken cancellationToken = default)
     {
-        var response = await AskForStatusAsync(
-                cluster.StartRead("reading the number of replicas", cancellationToken),
-                0
-            )
+        var response = await AskForStatusAsync("reading the number of replicas", 0, cancellationToken)
             .ConfigureAwait(false);
         return response.Replication ?? new Replication();
     }
@@ -164,8 +150,16 @@ internal sealed class StoreApi(ClusterConnection cluster)
         }
     }
 
-    private Task<GetStoreStatusResponse> AskForStatusAsync(Call call, ulong storeId) =>
-        cluster.AskPdAsync<GetStoreStatusResponse>(call, () => new GetStoreStatusRequest { StoreId = storeId });
+    private Task<GetStoreStatusResponse> AskForStatusAsync(
+        string what,
+        ulong storeId,
+        CancellationToken cancellationToken
+    ) =>
+        cluster.AskPdAsync<GetStoreStatusResponse>(
+            what,
+            () => new GetStoreStatusRequest { StoreId = storeId },
+            cancellationToken
+        );
 }
 
 /// <summary>The size of a store's SST files and WALs before and after a compaction.</summary>

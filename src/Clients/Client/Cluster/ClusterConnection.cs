@@ -134,8 +134,7 @@ internal sealed class ClusterConnection : IAsyncDisposable
     /// <returns>The first of <paramref name="count"/> consecutive timestamps.</returns>
     public async Task<ulong> GetTimestampsAsync(int count, CancellationToken cancellation)
     {
-        var call = await StartAsync(new CallDescription("getting a timestamp"), CallKind.Read, cancellation)
-            .ConfigureAwait(false);
+        var call = await StartAsync("getting a timestamp", CallKind.Read, cancellation).ConfigureAwait(false);
         return await Timestamps.GetAsync(count, call).ConfigureAwait(false);
     }
 
@@ -178,13 +177,7 @@ internal sealed class ClusterConnection : IAsyncDisposable
     private async Task IdentifyAsync()
     {
         var options = Environment.Options;
-        var call = new Call(
-            new CallDescription("connecting"),
-            CallKind.Read,
-            options.ConnectTimeout,
-            Environment,
-            CancellationToken.None
-        );
+        var call = Environment.StartRead("connecting", options.ConnectTimeout, CancellationToken.None);
         var identity = await Pd.ConnectAsync(call).ConfigureAwait(false);
         var mode = identity.ApiVersion;
         if (options.ApiVersion is { } wanted && (APIVersion)wanted != mode)

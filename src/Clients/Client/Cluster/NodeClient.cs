@@ -8,12 +8,6 @@ namespace TiKvActors.Client.Cluster;
 /// <summary>Sends administrative requests that any node can serve, even without PD. Thread-safe.</summary>
 internal sealed class NodeClient(PdClient pd, ITransport transport)
 {
-    /// <summary>
-    /// The number of times that all endpoints may refuse connections before the client gives up. Several attempts allow
-    /// for a node that is about to start.
-    /// </summary>
-    private const int MaxRefusedRounds = 4;
-
     /// <summary>Sends a request to one endpoint after the other, until one of them responds.</summary>
     /// <param name="timeout">The timeout of one request to one endpoint.</param>
     /// <param name="lacks">
@@ -53,7 +47,7 @@ internal sealed class NodeClient(PdClient pd, ITransport transport)
             }
 
             refusedRounds = refused == endpoints.Count ? refusedRounds + 1 : 0;
-            if (refusedRounds == MaxRefusedRounds)
+            if (refusedRounds == PdClient.MaxRefusedRounds)
                 throw new ConnectionFailedException(
                     $"no response from {string.Join(", ", endpoints)} ({problem}): are nodes running there?"
                 );

@@ -20,7 +20,7 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
     /// The number of times that all endpoints may refuse connections before the client gives up. Several attempts allow
     /// for a node that is about to start.
     /// </summary>
-    private const int MaxRefusedRounds = 4;
+    public const int MaxRefusedRounds = 4;
 
     private static readonly TimeSpan _discoveryInterval = TimeSpan.FromSeconds(5);
 
@@ -50,13 +50,7 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
         {
             try
             {
-                var call = new Call(
-                    new CallDescription("listing members"),
-                    CallKind.Read,
-                    timeout * _addresses.Length,
-                    environment,
-                    closing
-                );
+                var call = environment.StartRead("listing members", timeout * _addresses.Length, closing);
                 var reply = await AskOnceAsync<GetMembersResponse>(call, () => new GetMembersRequest())
                     .ConfigureAwait(false);
                 if (reply?.Header.ClusterId == ClusterId)
@@ -96,12 +90,7 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
                 if (call.Remaining == TimeSpan.Zero)
                     throw NoEndpointResponded(problems, isTlsFailure);
                 var address = endpoint.ToString();
-                var reply = await TryAsync<GetClusterIdentityResponse>(
-                        call,
-                        address,
-                        new GetClusterIdentityRequest(),
-                        environment.Options.PdAttemptTimeout
-                    )
+                var reply = await TryAsync<GetClusterIdentityResponse>(call, address, new GetClusterIdentityRequest())
                     .ConfigureAwait(false);
                 if (reply.Status == StatusCode.Unimplemented)
                     reply = await IdentifyTikvAsync(call, address).ConfigureAwait(false);
@@ -216,8 +205,7 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
         {
             call.ThrowIfEnded();
             var address = _current;
-            var reply = await TryAsync<TResponse>(call, address, build(), environment.Options.PdAttemptTimeout)
-                .ConfigureAwait(false);
+            var reply = await TryAsync<TResponse>(call, address, build()).ConfigureAwait(false);
             switch (reply.Response)
             {
                 case null when reply.Status is StatusCode.FailedPrecondition:
@@ -293,13 +281,7 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
     /// <returns>HOST:PORT of the leader; null if this PD does not know it.</returns>
     private async Task<string?> LeaderAsync(Call call, string address)
     {
-        var members = await TryAsync<GetMembersResponse>(
-                call,
-                address,
-                new GetMembersRequest(),
-                environment.Options.PdAttemptTimeout
-            )
-            .ConfigureAwait(false);
+        var members = await TryAsync<GetMembersResponse>(call, address, new GetMembersRequest()).ConfigureAwait(false);
         return AddressOfLeader(members.Response);
     }
 
@@ -319,13 +301,7 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
     /// </summary>
     private async Task<CallResult<GetClusterIdentityResponse>> IdentifyTikvAsync(Call call, string address)
     {
-        var members = await TryAsync<GetMembersResponse>(
-                call,
-                address,
-                new GetMembersRequest(),
-                environment.Options.PdAttemptTimeout
-            )
-            .ConfigureAwait(false);
+        var members = await TryAsync<GetMembersResponse>(call, address, new GetMembersRequest()).ConfigureAwait(false);
         if (members.Status == StatusCode.Unimplemented)
             return new(
                 null,
@@ -350,11 +326,12 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
         Call call,
         string address,
         IPdRequest request,
-        TimeSpan timeout
+        TimeSpan? ownTimeout = null
     )
         where TResponse : class, IPdResponse
     {
         request.Header = new RequestHeader { ClusterId = ClusterId };
+        var timeout = ownTimeout ?? environment.Options.PdAttemptTimeout;
         using var attempt = call.StartAttempt(timeout);
         try
         {

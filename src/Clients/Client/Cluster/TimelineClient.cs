@@ -60,7 +60,7 @@ internal sealed class TimelineClient(PdClient pd, TimestampClient timestamps, Cl
             {
                 var operation = new CallDescription($"finding the era of timestamp {timestamp}");
                 _shared = AskAsync(
-                    new Call(operation, CallKind.Read, environment.Options.CallTimeout, environment, default),
+                    environment.StartRead(operation, environment.Options.CallTimeout, default),
                     marks: false
                 );
             }

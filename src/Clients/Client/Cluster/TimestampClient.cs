@@ -39,8 +39,6 @@ internal sealed class TimestampClient(PdClient pd, IContinuationQueue callers, C
 
     /// <param name="count">1 to <see cref="TimestampLayout.LogicalCount"/>.</param>
     /// <returns>The first of <paramref name="count"/> consecutive timestamps.</returns>
-    /// <exception cref="TikvException"/>
-    /// <exception cref="OperationCanceledException">The call was cancelled.</exception>
     public Task<ulong> GetAsync(int count, Call call)
     {
         var waiter = new Waiter(count, call, environment.Time.GetTimestamp(), callers);
@@ -133,13 +131,7 @@ internal sealed class TimestampClient(PdClient pd, IContinuationQueue callers, C
 
     private async Task AskAsync(List<Waiter> batch)
     {
-        var call = new Call(
-            new CallDescription("getting a timestamp"),
-            CallKind.Read,
-            Remaining(batch[0]),
-            environment,
-            CancellationToken.None
-        );
+        var call = environment.StartRead("getting a timestamp", Remaining(batch[0]), CancellationToken.None);
         var count = batch.Sum(w => w.Count);
         var response = await pd.AskAsync<TsoResponse>(call, () => new TsoRequest { Count = (uint)count })
             .ConfigureAwait(false);

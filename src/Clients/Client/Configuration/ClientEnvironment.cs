@@ -9,7 +9,6 @@ using TiKvActors.Protocol.Routing;
 
 namespace TiKvActors.Client.Configuration;
 
-/// <summary>Time, randomness, options and errors of one client.</summary>
 internal sealed class ClientEnvironment(TikvClientOptions options)
     : CallEnvironment(
         options.TimeProvider,

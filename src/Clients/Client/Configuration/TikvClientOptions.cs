@@ -202,7 +202,6 @@ public sealed record TikvClientOptions : IBindableOptions
     public static TikvClientOptions Parse(string connectionString) =>
         new TikvClientOptions().Apply(connectionString).Validated();
 
-    /// <summary>Sets what a connection string says.</summary>
     /// <returns>This object.</returns>
     internal TikvClientOptions Apply(string connectionString)
     {
@@ -240,56 +239,45 @@ public sealed record TikvClientOptions : IBindableOptions
     /// </exception>
     internal TikvClientOptions Validated()
     {
-        foreach (
-            var (name, time) in new[]
-            {
-                Named(ConnectTimeout),
-                Named(CallTimeout),
-                Named(AttemptTimeout),
-                Named(SlowAttemptTimeout),
-                Named(SilenceTimeout),
-                Named(PdAttemptTimeout),
-                Named(MembersAttemptTimeout),
-                Named(LockTtl),
-                Named(ShortLockTtl),
-                Named(MaxTransactionTime),
-                Named(RegisterAfter),
-                Named(MaxSnapshotIdleTime),
-            }
-        )
-        {
-            if (time <= TimeSpan.Zero || time > TimeSpan.FromDays(MaxDays))
-                throw new InvalidRequestException(
-                    $"{name} = {time} is not allowed, it must be positive and at most {MaxDays} days"
-                );
-        }
-
-        foreach (
-            var (name, number) in new[]
-            {
-                Named<long>(MaxBatchRequests),
-                Named<long>(MaxBatchBytes),
-                Named<long>(MaxParallelShares),
-                Named<long>(MaxPendingRequests),
-                Named<long>(ScanPagePairs),
-                Named<long>(ScanPageBytes),
-                Named<long>(RegionsPerLoad),
-                Named<long>(MaxTransactionKeys),
-                Named(MaxTransactionBytes),
-            }
-        )
-        {
-            if (number <= 0)
-                throw new InvalidRequestException($"{name} = {number} is not allowed, it must be positive");
-        }
-
+        CheckTime(ConnectTimeout);
+        CheckTime(CallTimeout);
+        CheckTime(AttemptTimeout);
+        CheckTime(SlowAttemptTimeout);
+        CheckTime(SilenceTimeout);
+        CheckTime(PdAttemptTimeout);
+        CheckTime(MembersAttemptTimeout);
+        CheckTime(LockTtl);
+        CheckTime(ShortLockTtl);
+        CheckTime(MaxTransactionTime);
+        CheckTime(RegisterAfter);
+        CheckTime(MaxSnapshotIdleTime);
+        CheckPositive(MaxBatchRequests);
+        CheckPositive(MaxBatchBytes);
+        CheckPositive(MaxParallelShares);
+        CheckPositive(MaxPendingRequests);
+        CheckPositive(ScanPagePairs);
+        CheckPositive(ScanPageBytes);
+        CheckPositive(RegionsPerLoad);
+        CheckPositive(MaxTransactionKeys);
+        CheckPositive(MaxTransactionBytes);
         if (!Enum.IsDefined(Isolation))
             throw new InvalidRequestException($"Isolation = {Isolation} is not allowed: use Snapshot or Serializable");
         Endpoint.ParseList(Endpoints);
         _ = KeyspaceId;
         return this;
+    }
 
-        static (string Name, T Value) Named<T>(T value, [CallerArgumentExpression(nameof(value))] string name = "") =>
-            (name, value);
+    private static void CheckTime(TimeSpan time, [CallerArgumentExpression(nameof(time))] string name = "")
+    {
+        if (time <= TimeSpan.Zero || time > TimeSpan.FromDays(MaxDays))
+            throw new InvalidRequestException(
+                $"{name} = {time} is not allowed, it must be positive and at most {MaxDays} days"
+            );
+    }
+
+    private static void CheckPositive(long number, [CallerArgumentExpression(nameof(number))] string name = "")
+    {
+        if (number <= 0)
+            throw new InvalidRequestException($"{name} = {number} is not allowed, it must be positive");
     }
 }

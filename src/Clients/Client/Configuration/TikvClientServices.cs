@@ -97,7 +97,6 @@ public static class TikvClientServices
         TikvClient Resolve(IServiceProvider provider) => provider.GetRequiredKeyedService<TikvClient>(serviceKey);
     }
 
-    /// <summary>Returns the client for a service that needs one.</summary>
     /// <param name="name">The service key; null for the client without a key.</param>
     /// <exception cref="InvalidOperationException">The application has not added that client.</exception>
     internal static ITikvClient GetTikvClient(this IServiceProvider services, string? name) =>

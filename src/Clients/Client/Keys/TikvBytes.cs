@@ -3,6 +3,7 @@ using System.Runtime.Serialization;
 using System.Text;
 using System.Text.Json.Serialization;
 using TiKvActors.Client.Serialization;
+using TiKvActors.Protocol.Keys;
 
 namespace TiKvActors.Client;
 
@@ -15,12 +16,6 @@ namespace TiKvActors.Client;
 [TypeConverter(typeof(DictionaryKeyConverter))]
 public readonly struct TikvBytes : IEquatable<TikvBytes>
 {
-    /// <summary>Refuses unpaired surrogates. If it replaced them, different strings would be the same key.</summary>
-    private static readonly UTF8Encoding _strict = new(
-        encoderShouldEmitUTF8Identifier: false,
-        throwOnInvalidBytes: true
-    );
-
     /// <summary>Wraps bytes without copying them.</summary>
     public TikvBytes(ReadOnlyMemory<byte> bytes) => Memory = bytes;
 
@@ -47,7 +42,7 @@ public readonly struct TikvBytes : IEquatable<TikvBytes>
     /// <summary>Encodes a string as UTF-8.</summary>
     /// <exception cref="ArgumentException">The string is null, or has an unpaired surrogate.</exception>
     public static implicit operator TikvBytes(string text) =>
-        new(_strict.GetBytes(text ?? throw new ArgumentNullException(nameof(text))));
+        new(KeyText.StrictUtf8.GetBytes(text ?? throw new ArgumentNullException(nameof(text))));
 
     /// <summary>Wraps an array without copying it.</summary>
     /// <exception cref="ArgumentNullException">The array is null.</exception>

@@ -85,7 +85,7 @@ public interface IRawClient : IKeyReader
 
     /// <summary>Deletes all keys in [start, end). An empty bound means no limit. The call is not atomic.</summary>
     /// <exception cref="InvalidRequestException">The range is inverted, or a bound is too long.</exception>
-    /// <exception cref="UndeterminedException">Answers were lost: some of the keys may have been deleted.</exception>
+    /// <exception cref="UndeterminedException">Responses were lost: some of the keys may have been deleted.</exception>
     Task DeleteRangeAsync(TikvBytes start, TikvBytes end, CancellationToken cancellationToken = default);
 
     /// <summary>

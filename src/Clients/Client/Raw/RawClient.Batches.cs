@@ -23,10 +23,10 @@ internal sealed partial class RawClient
             async () =>
             {
                 var operation = new CallDescription("batch get of", Count: keys.Count);
-                var call = await StartAsync(operation, CallKind.Read, cancellationToken).ConfigureAwait(false);
+                var call = await cluster.StartAsync(operation, CallKind.Read, cancellationToken).ConfigureAwait(false);
                 var items = ItemsOf(keys);
                 var values = new byte[]?[keys.Count];
-                await new RegionBatcher(Router, cluster.Environment)
+                await Batcher
                     .RunAsync(
                         call,
                         items,
@@ -68,7 +68,8 @@ internal sealed partial class RawClient
                 }
 
                 var operation = new CallDescription($"batch put of {pairs.Count} pairs{PartialWriteNote}");
-                var call = await StartAsync(operation, CallKind.IdempotentWrite, cancellationToken)
+                var call = await cluster
+                    .StartAsync(operation, CallKind.IdempotentWrite, cancellationToken)
                     .ConfigureAwait(false);
                 var last = new Dictionary<ByteString, int>();
                 for (var i = 0; i < pairs.Count; i++)
@@ -82,7 +83,7 @@ internal sealed partial class RawClient
 
                 KvPair Pair(BatchItem item) =>
                     new() { Key = item.RequestKey, Value = ByteString.CopyFrom(pairs[item.Index].Value.Span) };
-                await new RegionBatcher(Router, cluster.Environment)
+                await Batcher
                     .RunAsync(call, items, async (part, region, share) =>
                     {
                         var response = await Router
@@ -111,9 +112,10 @@ internal sealed partial class RawClient
             async () =>
             {
                 var operation = new CallDescription($"batch delete of {keys.Count} keys{PartialWriteNote}");
-                var call = await StartAsync(operation, CallKind.IdempotentWrite, cancellationToken)
+                var call = await cluster
+                    .StartAsync(operation, CallKind.IdempotentWrite, cancellationToken)
                     .ConfigureAwait(false);
-                await new RegionBatcher(Router, cluster.Environment)
+                await Batcher
                     .RunAsync(call, ItemsOf(keys), async (part, region, share) =>
                     {
                         var response = await Router

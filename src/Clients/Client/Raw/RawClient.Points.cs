@@ -27,11 +27,8 @@ internal sealed partial class RawClient
         {
             Check(RequestLimits.CheckEntry(key.Span, value.Length));
             var seconds = TtlSeconds(ttl);
-            var call = await StartAsync(
-                    new CallDescription("put of key", key.Memory),
-                    CallKind.IdempotentWrite,
-                    cancellationToken
-                )
+            var call = await cluster
+                .StartAsync(new CallDescription("put of key", key.Memory), CallKind.IdempotentWrite, cancellationToken)
                 .ConfigureAwait(false);
             var requestKey = Keys.ToRequestKey(key.Span);
             var copy = ByteString.CopyFrom(value.Span);
@@ -49,7 +46,8 @@ internal sealed partial class RawClient
         Telemetry.ObserveAsync("raw.delete", async () =>
         {
             Check(RequestLimits.CheckKey(key.Span));
-            var call = await StartAsync(
+            var call = await cluster
+                .StartAsync(
                     new CallDescription("delete of key", key.Memory),
                     CallKind.IdempotentWrite,
                     cancellationToken
@@ -74,7 +72,8 @@ internal sealed partial class RawClient
                     ?? RequestLimits.CheckEntry(key.Span, expected?.Length ?? 0)
             );
             var seconds = TtlSeconds(ttl);
-            var call = await StartAsync(
+            var call = await cluster
+                .StartAsync(
                     new CallDescription("compare-and-swap of key", key.Memory),
                     CallKind.ConditionalWrite,
                     cancellationToken
@@ -102,11 +101,8 @@ internal sealed partial class RawClient
         Telemetry.ObserveAsync<RawTtl?>("raw.get_ttl", async () =>
         {
             Check(RequestLimits.CheckKey(key.Span));
-            var call = await StartAsync(
-                    new CallDescription("reading the TTL of key", key.Memory),
-                    CallKind.Read,
-                    cancellationToken
-                )
+            var call = await cluster
+                .StartAsync(new CallDescription("reading the TTL of key", key.Memory), CallKind.Read, cancellationToken)
                 .ConfigureAwait(false);
             var requestKey = Keys.ToRequestKey(key.Span);
             var response = await Router
@@ -125,7 +121,8 @@ internal sealed partial class RawClient
         where T : class
     {
         Check(RequestLimits.CheckKey(key.Span));
-        var call = await StartAsync(new CallDescription("get of key", key.Memory), CallKind.Read, cancellationToken)
+        var call = await cluster
+            .StartAsync(new CallDescription("get of key", key.Memory), CallKind.Read, cancellationToken)
             .ConfigureAwait(false);
         var requestKey = Keys.ToRequestKey(key.Span);
         var response = await Router

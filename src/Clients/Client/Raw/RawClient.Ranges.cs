@@ -13,7 +13,9 @@ internal sealed partial class RawClient
         Telemetry.ObserveAsync("raw.delete_range", async () =>
         {
             var operation = new CallDescription($"delete of range {Describe(start, end)}{PartialWriteNote}");
-            var call = await StartAsync(operation, CallKind.IdempotentWrite, cancellationToken).ConfigureAwait(false);
+            var call = await cluster
+                .StartAsync(operation, CallKind.IdempotentWrite, cancellationToken)
+                .ConfigureAwait(false);
             await ForEachRegionAsync<RawDeleteRangeResponse>(
                     call,
                     start,
@@ -32,7 +34,7 @@ internal sealed partial class RawClient
         {
             var total = new RawChecksum();
             var operation = new CallDescription($"checksum of range {Describe(start, end)}");
-            var call = await StartAsync(operation, CallKind.Read, cancellationToken).ConfigureAwait(false);
+            var call = await cluster.StartAsync(operation, CallKind.Read, cancellationToken).ConfigureAwait(false);
             await ForEachRegionAsync<RawChecksumResponse>(
                     call,
                     start,

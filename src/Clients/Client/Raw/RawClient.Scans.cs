@@ -48,8 +48,7 @@ internal sealed partial class RawClient
         [EnumeratorCancellation] CancellationToken cancellationToken
     )
     {
-        await StartAsync(new CallDescription("starting a scan"), CallKind.Read, cancellationToken)
-            .ConfigureAwait(false);
+        await cluster.StartAsync("starting a scan", CallKind.Read, cancellationToken).ConfigureAwait(false);
         var cursor = new ScanCursor(
             Keys.ToRequestStart(range.Start.Span),
             Keys.ToRequestEnd(range.End.Span),

@@ -5,19 +5,17 @@ using TiKvActors.Protocol.Routing;
 
 namespace TiKvActors.Client.Raw;
 
-/// <inheritdoc cref="IRawClient"/>
 internal sealed partial class RawClient(ClusterConnection cluster) : IRawClient
 {
     public ITikvSerializer Serializer => cluster.Environment.Options.Serializer;
 
     private RegionRouter Router => cluster.Router;
 
+    private RegionBatcher Batcher => new(Router, cluster.Environment);
+
     private RawKeySpace Keys => cluster.Keys;
 
     private ClientTelemetry Telemetry => cluster.Environment.Telemetry;
-
-    private ValueTask<Call> StartAsync(CallDescription operation, CallKind kind, CancellationToken cancellationToken) =>
-        cluster.StartAsync(operation, kind, cancellationToken);
 
     private static void Check(string? error)
     {

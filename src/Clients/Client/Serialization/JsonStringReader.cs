@@ -2,7 +2,6 @@ using System.Text.Json;
 
 namespace TiKvActors.Client.Serialization;
 
-/// <summary>Reads the values that JSON holds as strings.</summary>
 internal static class JsonStringReader
 {
     /// <exception cref="JsonException">

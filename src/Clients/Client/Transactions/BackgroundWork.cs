@@ -12,7 +12,7 @@ internal sealed class BackgroundWork
     private int _holds = 1;
     private int _isAwaited;
 
-    /// <param name="work">The work to run. It must end by its own timeout.</param>
+    /// <param name="work">Must end by its own timeout.</param>
     public void Run(Func<Task> work)
     {
         Interlocked.Increment(ref _holds);

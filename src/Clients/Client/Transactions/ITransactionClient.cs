@@ -74,11 +74,11 @@ public interface ITransactionClient
 
     /// <summary>
     /// Returns the outcome of a transaction whose commit was not answered. The transaction may belong to another
-    /// client. If it is not decided yet, this call rolls it back, so the response is final.
+    /// client. If it is not decided yet, this call rolls it back, so the result is final.
     /// </summary>
     /// <param name="startTimestamp">The start timestamp of the transaction.</param>
     /// <param name="primaryKey">
-    /// The transaction's <see cref="ITransaction.PrimaryKey"/>. With any other key, the response may be wrong.
+    /// The transaction's <see cref="ITransaction.PrimaryKey"/>. With any other key, the result may be wrong.
     /// </param>
     /// <returns>The commit timestamp. Null: the transaction had no effect and never will.</returns>
     /// <exception cref="InvalidRequestException">The key is empty or too long.</exception>

@@ -6,7 +6,6 @@ using TiKvActors.Protocol.Routing;
 
 namespace TiKvActors.Client.Transactions;
 
-/// <summary>Converts the errors that stores return for single keys into exceptions.</summary>
 internal static class KeyErrorConverter
 {
     private const string RolledBack =

@@ -16,7 +16,6 @@ internal sealed class KeyedMutex<TKey>(IContinuationQueue callers, TimeProvider 
             return _byKey.Count == 0 ? null : keys.FirstOrDefault(_byKey.ContainsKey);
     }
 
-    /// <summary>Waits for the caller's turn, in arrival order.</summary>
     /// <returns>
     /// The caller's turn. Disposing of it lets the next caller run. Null if the turn did not come in time.
     /// </returns>

@@ -110,7 +110,7 @@ internal sealed class LockResolver
             return;
         _cluster.Background.Run(async () =>
         {
-            var call = _cluster.Start(new CallDescription("resolving locks"), CallKind.Read, CancellationToken.None);
+            var call = _cluster.Start("resolving locks", CallKind.Read, CancellationToken.None);
             try
             {
                 await _transactions.ResolveAsync(new Requests(_cluster, call), locks, status).ConfigureAwait(false);

@@ -5,13 +5,11 @@ using Reason = TiKvActors.Protocol.Kvrpcpb.WriteConflict.Types.Reason;
 
 namespace TiKvActors.Client.Transactions;
 
-/// <summary>A key that a pessimistic transaction is about to lock.</summary>
 /// <param name="MustBeUnchanged">
 /// True: a write after the transaction's snapshot is a conflict. False: the latest version is locked.
 /// </param>
 internal readonly record struct KeyToLock(ByteString Key, bool MustBeUnchanged);
 
-/// <summary>A pessimistic lock that a transaction has taken.</summary>
 /// <param name="Value">The key's value; null if the key is absent.</param>
 /// <param name="ForUpdateTs">
 /// The timestamp as of which the value was read. The commit needs a lock with exactly this timestamp. A delayed request

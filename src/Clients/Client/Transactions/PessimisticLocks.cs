@@ -34,10 +34,7 @@ internal sealed class PessimisticLocks(TxnContext cluster, ulong startTs)
 
     /// <summary>Takes all of the locks, or none.</summary>
     /// <param name="wanted">The keys to lock, without those that the transaction has locked already.</param>
-    /// <param name="readTs">The timestamp of the transaction's snapshot.</param>
-    /// <param name="wait">
-    /// How long to wait for the locks of other transactions. 0: not at all. Null: as long as the call may last.
-    /// </param>
+    /// <inheritdoc cref="PessimisticLockCall" path="/param"/>
     /// <returns>The lock of each key, in the order of the keys.</returns>
     /// <exception cref="OperationCanceledException">
     /// The token was cancelled, or all locks have been released.
@@ -147,7 +144,7 @@ internal sealed class PessimisticLocks(TxnContext cluster, ulong startTs)
 
     private Task SendReleaseAsync(IReadOnlyList<BatchItem> items) =>
         cluster.SendAllAsync(
-            cluster.Start(new CallDescription("release of locks"), CallKind.Read, CancellationToken.None),
+            cluster.Start("release of locks", CallKind.Read, CancellationToken.None),
             items,
             share => new PessimisticRollbackRequest
             {

@@ -12,16 +12,20 @@ namespace TiKvActors.Client.Transactions;
 /// is one barrier for the whole client, which expires if the client dies. Short transactions are never registered.
 /// Thread-safe.
 /// </summary>
-internal sealed class ServiceSafePointUpdater
+internal sealed class ServiceSafePointUpdater(
+    PdClient pd,
+    TimestampClient timestamps,
+    ClientEnvironment environment,
+    CancellationToken closing
+)
 {
     private static int _count;
 
-    private readonly PdClient _pd;
-    private readonly TimestampClient _timestamps;
-    private readonly ClientEnvironment _environment;
-    private readonly CancellationToken _closing;
-    private readonly ActiveReadTimestamps _open;
-    private readonly long _origin;
+    private readonly ActiveReadTimestamps _open = new(
+        environment.Options.MaxSnapshotIdleTime,
+        environment.Options.MaxTransactionTime
+    );
+    private readonly long _origin = environment.Time.GetTimestamp();
 
     /// <summary>The id of the barrier. It also tells administrators which client blocks GC.</summary>
     private readonly string _id = string.Create(
@@ -33,27 +37,9 @@ internal sealed class ServiceSafePointUpdater
     private bool _isWatching;
     private volatile bool _isRegistered;
 
-    public ServiceSafePointUpdater(
-        PdClient pd,
-        TimestampClient timestamps,
-        ClientEnvironment environment,
-        CancellationToken closing
-    )
-    {
-        _pd = pd;
-        _timestamps = timestamps;
-        _environment = environment;
-        _closing = closing;
-        _open = new ActiveReadTimestamps(
-            environment.Options.MaxSnapshotIdleTime,
-            environment.Options.MaxTransactionTime
-        );
-        _origin = environment.Time.GetTimestamp();
-    }
+    private TimeSpan Now => environment.Time.GetElapsedTime(_origin);
 
-    private TimeSpan Now => _environment.Time.GetElapsedTime(_origin);
-
-    private TikvClientOptions Options => _environment.Options;
+    private TikvClientOptions Options => environment.Options;
 
     /// <summary>Keeps a timestamp open until <see cref="Release"/> is called.</summary>
     public void Hold(ulong timestamp)
@@ -84,7 +70,7 @@ internal sealed class ServiceSafePointUpdater
     {
         var began = DateTimeOffset.FromUnixTimeMilliseconds(TimestampLayout.Physical((long)timestamp));
         return AgeOf(timestamp) >= Options.RegisterAfter
-            || _environment.Time.GetUtcNow() - began >= Options.RegisterAfter;
+            || environment.Time.GetUtcNow() - began >= Options.RegisterAfter;
     }
 
     /// <inheritdoc cref="ActiveReadTimestamps.End"/>
@@ -95,9 +81,9 @@ internal sealed class ServiceSafePointUpdater
 
     private TimeSpan AgeOf(ulong timestamp)
     {
-        var now = _timestamps.Estimate is not 0 and var estimate
+        var now = timestamps.Estimate is not 0 and var estimate
             ? TimestampLayout.Physical((long)estimate)
-            : _environment.Time.GetUtcNow().ToUnixTimeMilliseconds();
+            : environment.Time.GetUtcNow().ToUnixTimeMilliseconds();
         return TimeSpan.FromMilliseconds(now - TimestampLayout.Physical((long)timestamp));
     }
 
@@ -122,9 +108,9 @@ internal sealed class ServiceSafePointUpdater
     {
         while (true)
         {
-            await Task.Delay(Options.RegisterAfter / 2, _environment.Time, _closing)
+            await Task.Delay(Options.RegisterAfter / 2, environment.Time, closing)
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            if (_closing.IsCancellationRequested)
+            if (closing.IsCancellationRequested)
                 return;
             if (await RegisterOldestAsync().ConfigureAwait(false))
                 continue;
@@ -172,7 +158,7 @@ internal sealed class ServiceSafePointUpdater
     {
         try
         {
-            await _pd.AskAsync<SetGCBarrierResponse>(Start("registration of a snapshot", _closing), () =>
+            await pd.AskAsync<SetGCBarrierResponse>(Start("registration of a snapshot", closing), () =>
                     new SetGCBarrierRequest
                     {
                         BarrierId = _id,
@@ -203,7 +189,7 @@ internal sealed class ServiceSafePointUpdater
         _isRegistered = false;
         try
         {
-            await _pd.AskAsync<DeleteGCBarrierResponse>(
+            await pd.AskAsync<DeleteGCBarrierResponse>(
                     Start("end of a snapshot's registration", CancellationToken.None),
                     () => new DeleteGCBarrierRequest { BarrierId = _id }
                 )
@@ -216,5 +202,5 @@ internal sealed class ServiceSafePointUpdater
     }
 
     private Call Start(string what, CancellationToken cancellation) =>
-        new(new CallDescription(what), CallKind.Read, Options.PdAttemptTimeout * 2, _environment, cancellation);
+        environment.StartRead(what, Options.PdAttemptTimeout * 2, cancellation);
 }

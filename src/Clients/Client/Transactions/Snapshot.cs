@@ -6,49 +6,40 @@ using TiKvActors.Protocol.Routing;
 
 namespace TiKvActors.Client.Transactions;
 
-/// <inheritdoc cref="ISnapshot"/>
-internal sealed class Snapshot : ISnapshot
+/// <param name="timestamp">
+/// The timestamp to read at. 0: the first read determines it and holds it in <see cref="ServiceSafePointUpdater"/>;
+/// the transaction that owns the snapshot releases it.
+/// </param>
+internal sealed class Snapshot(TxnContext cluster, ulong timestamp, SnapshotOptions? options = null) : ISnapshot
 {
     /// <summary>The estimated size of a key in a request, in addition to its bytes.</summary>
     private const int KeyOverheadBytes = 16;
 
-    private readonly TxnContext _cluster;
-    private readonly SnapshotOptions _options;
+    private readonly SnapshotOptions _options = options ?? new SnapshotOptions();
     private readonly BypassedLocks _passed = new();
-    private ulong _timestamp;
-
-    /// <param name="timestamp">
-    /// The timestamp to read at. 0: the first read determines it and holds it in <see cref="ServiceSafePointUpdater"/>;
-    /// the transaction that owns the snapshot releases it.
-    /// </param>
-    internal Snapshot(TxnContext cluster, ulong timestamp, SnapshotOptions? options = null)
-    {
-        _cluster = cluster;
-        _timestamp = timestamp;
-        _options = options ?? new SnapshotOptions();
-    }
+    private ulong _timestamp = timestamp;
 
     /// <summary>True if the timestamp is from the application, so that PD may not have reached it.</summary>
     internal bool ChecksTimestamp { get; init; }
 
     public ulong Timestamp => Volatile.Read(ref _timestamp);
 
-    public ITikvSerializer Serializer => _cluster.Options.Serializer;
+    public ITikvSerializer Serializer => cluster.Options.Serializer;
 
-    public void Dispose() => _cluster.SafePoints.End(Timestamp);
+    public void Dispose() => cluster.SafePoints.End(Timestamp);
 
     public Task<byte[]?> GetAsync(TikvBytes key, CancellationToken cancellationToken = default) =>
-        _cluster.Telemetry.ObserveAsync("txn.get", async () =>
+        cluster.Telemetry.ObserveAsync("txn.get", async () =>
         {
-            var call = await _cluster
+            var call = await cluster
                 .StartReadAsync(new CallDescription("get of key", key.Memory), cancellationToken)
                 .ConfigureAwait(false);
-            var requestKey = _cluster.RequestKey(key);
+            var requestKey = cluster.RequestKey(key);
             await EnsureTimestampAsync(call).ConfigureAwait(false);
             var replicas = ChooseReplicas();
             while (true)
             {
-                var response = await _cluster
+                var response = await cluster
                     .Router.SendAsync<GetResponse>(
                         call,
                         requestKey,
@@ -71,27 +62,27 @@ internal sealed class Snapshot : ISnapshot
         IReadOnlyList<TikvBytes> keys,
         CancellationToken cancellationToken = default
     ) =>
-        _cluster.Telemetry.ObserveAsync<IReadOnlyList<byte[]?>>(
+        cluster.Telemetry.ObserveAsync<IReadOnlyList<byte[]?>>(
             "txn.batch_get",
             async () =>
             {
-                var call = await _cluster
+                var call = await cluster
                     .StartReadAsync(new CallDescription("batch get of", Count: keys.Count), cancellationToken)
                     .ConfigureAwait(false);
                 var items = keys.Select(
-                        (key, i) => new BatchItem(i, _cluster.RequestKey(key), key.Length + KeyOverheadBytes)
+                        (key, i) => new BatchItem(i, cluster.RequestKey(key), key.Length + KeyOverheadBytes)
                     )
                     .ToList();
                 var values = new byte[]?[keys.Count];
                 await EnsureTimestampAsync(call).ConfigureAwait(false);
                 var replicas = ChooseReplicas();
-                await _cluster
+                await cluster
                     .Shares.RunAsync(
                         call,
                         items,
                         async (part, region, share) =>
                         {
-                            var response = await _cluster
+                            var response = await cluster
                                 .Router.TryAsync<BatchGetResponse>(
                                     part,
                                     region,
@@ -139,16 +130,15 @@ internal sealed class Snapshot : ISnapshot
     }
 
     /// <summary>Sets the snapshot's timestamp to the present time, unless it has one already.</summary>
-    /// <returns>The snapshot's timestamp.</returns>
     internal async ValueTask<ulong> EnsureTimestampAsync(Call call)
     {
         if (ChecksTimestamp)
-            await _cluster.CheckIssuedAsync(Timestamp, call).ConfigureAwait(false);
+            await cluster.CheckIssuedAsync(Timestamp, call).ConfigureAwait(false);
         if (Timestamp != 0)
             return Timestamp;
-        var now = await _cluster.TimestampAsync(call).ConfigureAwait(false);
+        var now = await cluster.TimestampAsync(call).ConfigureAwait(false);
         if (Interlocked.CompareExchange(ref _timestamp, now, 0) == 0)
-            _cluster.SafePoints.Hold(now);
+            cluster.SafePoints.Hold(now);
         return Timestamp;
     }
 
@@ -163,41 +153,39 @@ internal sealed class Snapshot : ISnapshot
         [EnumeratorCancellation] CancellationToken cancellationToken
     )
     {
-        var first = await _cluster
-            .StartReadAsync(new CallDescription("starting a scan"), cancellationToken)
-            .ConfigureAwait(false);
+        var first = await cluster.StartReadAsync("starting a scan", cancellationToken).ConfigureAwait(false);
         await EnsureTimestampAsync(first).ConfigureAwait(false);
         // Keep the versions until the enumeration ends, however long the caller takes.
-        _cluster.SafePoints.Hold(Timestamp);
+        cluster.SafePoints.Hold(Timestamp);
         try
         {
             var cursor = new ScanCursor(
-                _cluster.Keys.ToRequestStart(start.Span),
-                _cluster.Keys.ToRequestEnd(end.Span),
+                cluster.Keys.ToRequestStart(start.Span),
+                cluster.Keys.ToRequestEnd(end.Span),
                 options.Reverse
             );
             var left = options.Limit ?? long.MaxValue;
-            var size = _cluster.NewPageSize();
+            var size = cluster.NewPageSize();
             while (left > 0 && !cursor.IsDone)
             {
-                var call = _cluster.Start(
+                var call = cluster.Start(
                     new CallDescription("scan from", (options.Reverse ? end : start).Memory),
                     CallKind.Read,
                     cancellationToken
                 );
-                var page = _cluster.Telemetry.ObserveAsync("txn.scan", () =>
+                var page = cluster.Telemetry.ObserveAsync("txn.scan", () =>
                     NextPageAsync(call, cursor, size, Math.Min(left, expected), options)
                 );
                 foreach (var pair in await page.ConfigureAwait(false))
                 {
-                    yield return new Pair(_cluster.Keys.ToUserKey(pair.Key).ToArray(), pair.Value.ToByteArray());
+                    yield return new Pair(cluster.Keys.ToUserKey(pair.Key).ToArray(), pair.Value.ToByteArray());
                     left--;
                 }
             }
         }
         finally
         {
-            _cluster.SafePoints.Release(Timestamp);
+            cluster.SafePoints.Release(Timestamp);
         }
     }
 
@@ -212,9 +200,9 @@ internal sealed class Snapshot : ISnapshot
         var replicas = ChooseReplicas();
         while (true)
         {
-            var region = await cursor.LocateAsync(_cluster.Router, call).ConfigureAwait(false);
+            var region = await cursor.LocateAsync(cluster.Router, call).ConfigureAwait(false);
             var limit = size.Next(left);
-            var page = await _cluster
+            var page = await cluster
                 .Router.TryAsync<ScanResponse>(
                     call,
                     region,
@@ -249,22 +237,22 @@ internal sealed class Snapshot : ISnapshot
     /// <returns>True if there were locks: the request must be sent again, with a new context.</returns>
     private async Task<bool> TryResolveLocksAsync(Call call, IEnumerable<KeyError?> errors)
     {
-        var locks = KeyErrorConverter.LocksIn(errors, call, _cluster.Keys);
+        var locks = KeyErrorConverter.LocksIn(errors, call, cluster.Keys);
         if (locks.Count == 0)
             return false;
-        await _cluster.Locks.ResolveForReadAsync(call, locks, Timestamp, _passed).ConfigureAwait(false);
+        await cluster.Locks.ResolveForReadAsync(call, locks, Timestamp, _passed).ConfigureAwait(false);
         return true;
     }
 
     private ReplicaSelector? ChooseReplicas() =>
         _options is { ReplicaRead: ReplicaRead.Leader, StaleRead: false }
             ? null
-            : new(_options, _cluster.Options.Site, _cluster.NextRandom);
+            : new(_options, cluster.Options.Site, cluster.NextRandom);
 
     private Context NewContext()
     {
-        _cluster.SafePoints.Read(Timestamp);
-        var context = _cluster.Router.NewContext();
+        cluster.SafePoints.Read(Timestamp);
+        var context = cluster.Router.NewContext();
         _passed.AddTo(context);
         return context;
     }

@@ -258,7 +258,7 @@ internal sealed class Transaction : ITransaction
                 if (_writes.Primary is not { } primary)
                     return;
                 var isNew = StartTimestamp == 0;
-                var call = _cluster.Start(new CallDescription("starting a commit"), CallKind.Read, cancellationToken);
+                var call = _cluster.Start("starting a commit", CallKind.Read, cancellationToken);
                 var startTs = await _start.EnsureTimestampAsync(call).ConfigureAwait(false);
                 var committer = new TwoPhaseCommitter(
                     _cluster,

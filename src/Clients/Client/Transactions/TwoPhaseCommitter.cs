@@ -395,7 +395,7 @@ internal sealed class TwoPhaseCommitter
     private async Task<TxnStatus> DecideAsync(Exception failure)
     {
         var call = _cluster.Start(
-            new CallDescription("looking up the outcome of a commit"),
+            "looking up the outcome of a commit",
             CallKind.Read,
             CancellationToken.None,
             _cluster.Options.AttemptTimeout
@@ -427,5 +427,5 @@ internal sealed class TwoPhaseCommitter
         );
 
     private Call StartBackgroundCall(string what) =>
-        _cluster.Start(new CallDescription(what), CallKind.Read, CancellationToken.None, Timeout);
+        _cluster.Start(what, CallKind.Read, CancellationToken.None, Timeout);
 }

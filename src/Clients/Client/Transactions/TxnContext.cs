@@ -57,7 +57,6 @@ internal sealed class TxnContext
     /// <summary>Cancelled when the client is disposed of.</summary>
     public CancellationToken Closing => _closing.Token;
 
-    /// <summary>Returns whether a transaction with these options is serializable.</summary>
     /// <exception cref="InvalidRequestException">The level is unknown, or the cluster doesn't have it.</exception>
     public bool IsSerializable(TransactionOptions? options) =>
         (options?.Isolation ?? Options.Isolation) switch
@@ -102,7 +101,6 @@ internal sealed class TxnContext
             );
     }
 
-    /// <summary>Returns the GC safe point. Versions that only older reads need may be gone.</summary>
     public async Task<ulong> GcSafePointAsync(Call call) =>
         (await _connection.Pd.AskAsync<GetGCStateResponse>(call, () => new GetGCStateRequest()).ConfigureAwait(false))
             .GcState
@@ -142,10 +140,7 @@ internal sealed class TxnContext
             ? throw new InvalidRequestException(problem)
             : Keys.ToRequestKey(key.Span);
 
-    /// <summary>Sends requests about keys, grouped by region, and retries each request until it succeeds.</summary>
-    /// <param name="build">Creates a request for some of the keys.</param>
-    /// <param name="take">Processes a response and the number of keys that it is about.</param>
-    /// <exception cref="TikvException">A store refuses a request.</exception>
+    /// <inheritdoc cref="ILockRequests.SendAllAsync"/>
     public Task SendAllAsync(
         Call call,
         IReadOnlyList<BatchItem> items,

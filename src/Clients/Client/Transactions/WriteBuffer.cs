@@ -1,6 +1,6 @@
 using Google.Protobuf;
+using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
-using TiKvActors.Protocol.Routing;
 
 namespace TiKvActors.Client.Transactions;
 
@@ -65,11 +65,14 @@ internal sealed class BufferedKey(ByteString requestKey)
 /// <param name="Value">Null if the key is absent.</param>
 internal readonly record struct BufferedValue(ByteString RequestKey, ByteString? Value);
 
-/// <summary>The keys that a transaction writes or locks, in key order. One caller at a time.</summary>
+/// <summary>
+/// The keys that a transaction writes or locks, in key order. A write that exceeds the limits throws a
+/// <see cref="TxnTooLargeException"/>, and changes nothing. One caller at a time.
+/// </summary>
 internal sealed class WriteBuffer(TikvClientOptions settings)
 {
     private static readonly Comparer<BufferedKey> KeyOrder = Comparer<BufferedKey>.Create(
-        (a, b) => ByteStringOrder.Instance.Compare(a.RequestKey, b.RequestKey)
+        (a, b) => KeyRanges.Compare(a.RequestKey, b.RequestKey)
     );
 
     private readonly SortedSet<BufferedKey> _keys = new(KeyOrder);
@@ -100,9 +103,6 @@ internal sealed class WriteBuffer(TikvClientOptions settings)
     public BufferedKey? Find(ByteString requestKey) =>
         _keys.TryGetValue(new BufferedKey(requestKey), out var own) ? own : null;
 
-    /// <exception cref="TxnTooLargeException">
-    /// The transaction would be too large. The buffer has not changed.
-    /// </exception>
     public void Put(ByteString requestKey, ByteString value)
     {
         var own = AddForChange(requestKey, value.Length);
@@ -114,9 +114,6 @@ internal sealed class WriteBuffer(TikvClientOptions settings)
     /// Writes a key that must not exist. If the transaction does not know whether the key exists, the commit checks it.
     /// </summary>
     /// <returns>False if the transaction knows that the key exists.</returns>
-    /// <exception cref="TxnTooLargeException">
-    /// The transaction would be too large. The buffer has not changed.
-    /// </exception>
     public bool TryInsert(ByteString requestKey, ByteString value)
     {
         var known = Find(requestKey);
@@ -129,9 +126,6 @@ internal sealed class WriteBuffer(TikvClientOptions settings)
         return true;
     }
 
-    /// <exception cref="TxnTooLargeException">
-    /// The transaction would be too large. The buffer has not changed.
-    /// </exception>
     public void Delete(ByteString requestKey)
     {
         var own = AddForChange(requestKey, 0);
@@ -166,13 +160,13 @@ internal sealed class WriteBuffer(TikvClientOptions settings)
     /// </returns>
     public List<BufferedValue> Range(ByteString start, ByteString end)
     {
-        if (_keys.Max is not { } last || ByteStringOrder.Instance.Compare(start, last.RequestKey) > 0)
+        if (_keys.Max is not { } last || KeyRanges.Compare(start, last.RequestKey) > 0)
             return [];
         return
         [
             .. _keys
                 .GetViewBetween(new BufferedKey(start), last)
-                .TakeWhile(own => end.IsEmpty || ByteStringOrder.Instance.Compare(own.RequestKey, end) < 0)
+                .TakeWhile(own => !KeyRanges.IsBelow(end, own.RequestKey))
                 .Where(own => own.IsKnown)
                 .Select(own => new BufferedValue(own.RequestKey, own.KnownValue)),
         ];

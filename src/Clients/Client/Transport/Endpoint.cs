@@ -30,7 +30,6 @@ internal readonly record struct Endpoint(string Host, int Port)
     /// HOST:PORT or http://HOST:PORT, which other tools of TiKV accept, too. If an IPv6 address has no brackets and can
     /// be read with or without a port, its last number is the port.
     /// </param>
-    /// <param name="defaultPort">The port to use if the text has none.</param>
     /// <exception cref="InvalidRequestException">The text is malformed.</exception>
     public static Endpoint Parse(string text, int defaultPort = DefaultPort)
     {

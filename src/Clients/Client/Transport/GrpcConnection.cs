@@ -23,7 +23,6 @@ internal sealed class GrpcConnection : IDisposable
         Invoker = _channel.CreateCallInvoker();
     }
 
-    /// <summary>The invoker for streams.</summary>
     public CallInvoker Invoker { get; }
 
     /// <summary>
@@ -68,7 +67,6 @@ internal sealed class GrpcConnection : IDisposable
         }
     }
 
-    /// <summary>Checks whether the server responds.</summary>
     /// <returns>True if the server has responded, with whatever status.</returns>
     public async Task<bool> PingAsync(TimeSpan timeout)
     {

@@ -7,7 +7,8 @@ using Grpc.Net.Client;
 namespace TiKvActors.Client.Transport;
 
 /// <summary>Opens gRPC channels to the ports of nodes, with the client's TLS. Thread-safe.</summary>
-internal sealed class GrpcConnector : IDisposable
+/// <exception cref="InvalidRequestException">A certificate or key cannot be read.</exception>
+internal sealed class GrpcConnector(TikvClientOptions options) : IDisposable
 {
     /// <summary>
     /// The initial HTTP/2 window of a stream. With a smaller one, large responses would have to wait for the window to
@@ -22,17 +23,9 @@ internal sealed class GrpcConnector : IDisposable
     private static readonly TimeSpan _keepAliveDelay = TimeSpan.FromSeconds(10);
     private static readonly TimeSpan _keepAliveTimeout = TimeSpan.FromSeconds(3);
 
-    private readonly TikvClientOptions _options;
-    private readonly ClientCertificates? _certificates;
+    private readonly ClientCertificates? _certificates = options.Tls is { } tls ? new(tls) : null;
 
-    /// <exception cref="InvalidRequestException">A certificate or key cannot be read.</exception>
-    public GrpcConnector(TikvClientOptions options)
-    {
-        _options = options;
-        _certificates = options.Tls is { } tls ? new ClientCertificates(tls) : null;
-    }
-
-    private bool UsesTls => _options.Tls is not null;
+    private bool UsesTls => options.Tls is not null;
 
     /// <param name="address">HOST:PORT. Nothing is sent before the first call.</param>
     /// <param name="connected">
@@ -40,7 +33,7 @@ internal sealed class GrpcConnector : IDisposable
     /// </param>
     public GrpcChannel Open(string address, Action<Stream?> connected) =>
         GrpcChannel.ForAddress(
-            $"{(UsesTls ? "https" : "http")}://{_options.TranslateAddress?.Invoke(address) ?? address}",
+            $"{(UsesTls ? "https" : "http")}://{options.TranslateAddress?.Invoke(address) ?? address}",
             new GrpcChannelOptions
             {
                 HttpHandler = NewHandler(connected),
@@ -99,7 +92,7 @@ internal sealed class GrpcConnector : IDisposable
             LingerState = new LingerOption(true, 0),
         };
         using var timeout = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
-        timeout.CancelAfter(_options.SilenceTimeout);
+        timeout.CancelAfter(options.SilenceTimeout);
         try
         {
             await socket.ConnectAsync(endpoint, timeout.Token).ConfigureAwait(false);
@@ -111,7 +104,7 @@ internal sealed class GrpcConnector : IDisposable
             throw new TimeoutException(
                 string.Create(
                     CultureInfo.InvariantCulture,
-                    $"no connection within {_options.SilenceTimeout.TotalSeconds:0.###} s"
+                    $"no connection within {options.SilenceTimeout.TotalSeconds:0.###} s"
                 ),
                 e
             );

@@ -12,7 +12,7 @@ using TiKvActors.Protocol.Tikvpb;
 namespace TiKvActors.Client.Transport;
 
 /// <summary>A request that is sent as a unary call.</summary>
-/// <param name="DeliveryState">
+/// <param name="Delivery">
 /// Records that the request is sent. That happens when gRPC serializes it, which it does once there is a connection.
 /// </param>
 internal sealed record UnaryRequest(IMessage Message, DeliveryState Delivery);
@@ -23,23 +23,13 @@ internal static class GrpcMethods
     private static readonly FrozenDictionary<Type, Method<UnaryRequest, IMessage>> _unary = UnaryMethods();
 
     public static Method<BatchCommandsRequest, BatchCommandsResponse> BatchCommands { get; } =
-        Stream(
-            TikvpbReflection.Descriptor.Services[0],
-            "BatchCommands",
-            BatchCommandsRequest.Parser,
-            BatchCommandsResponse.Parser
-        );
+        Stream(TikvpbReflection.Descriptor, "BatchCommands", BatchCommandsRequest.Parser, BatchCommandsResponse.Parser);
 
     public static Method<TsoRequest, TsoResponse> Tso { get; } =
-        Stream(PdpbReflection.Descriptor.Services[0], "Tso", TsoRequest.Parser, TsoResponse.Parser);
+        Stream(PdpbReflection.Descriptor, "Tso", TsoRequest.Parser, TsoResponse.Parser);
 
     public static Method<ChangeDataRequest, ChangeDataEvent> EventFeed =>
-        field ??= Stream(
-            CdcpbReflection.Descriptor.Services[0],
-            "EventFeed",
-            ChangeDataRequest.Parser,
-            ChangeDataEvent.Parser
-        );
+        field ??= Stream(CdcpbReflection.Descriptor, "EventFeed", ChangeDataRequest.Parser, ChangeDataEvent.Parser);
 
     /// <summary>
     /// gRPC's own health service. The content of the messages does not matter: any response shows that the server is
@@ -63,16 +53,18 @@ internal static class GrpcMethods
     private static FrozenDictionary<Type, Method<UnaryRequest, IMessage>> UnaryMethods()
     {
         var methods = new Dictionary<Type, Method<UnaryRequest, IMessage>>();
-        ServiceDescriptor[] services =
+        FileDescriptor[] files =
         [
-            TikvpbReflection.Descriptor.Services[0],
-            PdpbReflection.Descriptor.Services[0],
-            KeyspacepbReflection.Descriptor.Services[0],
-            AdministrationReflection.Descriptor.Services[0],
-            BulkReflection.Descriptor.Services[0],
+            TikvpbReflection.Descriptor,
+            PdpbReflection.Descriptor,
+            KeyspacepbReflection.Descriptor,
+            AdministrationReflection.Descriptor,
+            BulkReflection.Descriptor,
         ];
         foreach (
-            var method in services.SelectMany(s => s.Methods).Where(m => !m.IsClientStreaming && !m.IsServerStreaming)
+            var method in files
+                .SelectMany(file => file.Services[0].Methods)
+                .Where(m => !m.IsClientStreaming && !m.IsServerStreaming)
         )
         {
             // Two methods of PD take the same message; the second has its own type here, with the same fields.
@@ -86,7 +78,7 @@ internal static class GrpcMethods
                     new Marshaller<UnaryRequest>(Serialize, _ => throw new NotSupportedException()),
                     new Marshaller<IMessage>(
                         (_, _) => throw new NotSupportedException(),
-                        context => Deserialize(method.OutputType.Parser, context)
+                        context => method.OutputType.Parser.ParseFrom(context.PayloadAsReadOnlySequence())
                     )
                 )
             );
@@ -96,14 +88,20 @@ internal static class GrpcMethods
     }
 
     private static Method<TRequest, TResponse> Stream<TRequest, TResponse>(
-        ServiceDescriptor service,
+        FileDescriptor file,
         string name,
         MessageParser<TRequest> requests,
         MessageParser<TResponse> responses
     )
         where TRequest : class, IMessage<TRequest>
         where TResponse : class, IMessage<TResponse> =>
-        new(MethodType.DuplexStreaming, service.FullName, name, MarshallerOf(requests), MarshallerOf(responses));
+        new(
+            MethodType.DuplexStreaming,
+            file.Services[0].FullName,
+            name,
+            MarshallerOf(requests),
+            MarshallerOf(responses)
+        );
 
     private static Marshaller<T> MarshallerOf<T>(MessageParser<T> parser)
         where T : class, IMessage<T> => new(Write, context => parser.ParseFrom(context.PayloadAsReadOnlySequence()));
@@ -121,7 +119,4 @@ internal static class GrpcMethods
         message.WriteTo(context.GetBufferWriter());
         context.Complete();
     }
-
-    private static IMessage Deserialize(MessageParser parser, DeserializationContext context) =>
-        parser.ParseFrom(context.PayloadAsReadOnlySequence());
 }

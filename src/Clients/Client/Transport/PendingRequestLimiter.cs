@@ -7,8 +7,6 @@ internal sealed class PendingRequestLimiter(int limit)
 {
     private int _pending;
 
-    public int Count => Volatile.Read(ref _pending);
-
     /// <returns>False if the limit is reached. The caller must not call <see cref="Leave"/> then.</returns>
     public bool TryEnter()
     {
@@ -18,5 +16,5 @@ internal sealed class PendingRequestLimiter(int limit)
         return false;
     }
 
-    public void Leave(int count = 1) => Interlocked.Add(ref _pending, -count);
+    public void Leave() => Interlocked.Decrement(ref _pending);
 }

@@ -4,7 +4,6 @@ using TiKvActors.Protocol.Routing;
 namespace TiKvActors.Client.Transport;
 
 /// <summary>A request on the stream of a <see cref="StoreConnection"/>. Thread-safe.</summary>
-/// <param name="bytes">The request's size.</param>
 /// <param name="pending">The limit that counts this request until its caller resumes.</param>
 internal sealed class StreamedRequest(
     IRegionRequest request,

@@ -92,13 +92,7 @@ internal sealed class Subscriptions(ClusterConnection cluster, RegionRouter rout
     private async Task<(CachedRegion Region, string Address, ulong ReadIndex)> AskLeaderAsync(WatchSpan span)
     {
         var timeout = 2 * cluster.Environment.Options.AttemptTimeout;
-        var call = new Call(
-            new CallDescription("subscribing"),
-            CallKind.Read,
-            timeout,
-            cluster.Environment,
-            _end.Token
-        );
+        var call = cluster.Environment.StartRead("subscribing", timeout, _end.Token);
         while (true)
         {
             var region = await router.LocateAsync(call, span.Start).ConfigureAwait(false);

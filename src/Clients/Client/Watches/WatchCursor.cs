@@ -84,9 +84,6 @@ public readonly record struct WatchCursor
     /// <summary>Returns the cursor as numbers with dots between them.</summary>
     public override string ToString() =>
         Era == 0
-            ? string.Create(CultureInfo.InvariantCulture, $"{Timestamp}.{StartTimestamp}.{ClusterId}")
-            : string.Create(
-                CultureInfo.InvariantCulture,
-                $"{Timestamp}.{StartTimestamp}.{Era}.{LastCommit}.{ClusterId}"
-            );
+            ? $"{Timestamp}.{StartTimestamp}.{ClusterId}"
+            : $"{Timestamp}.{StartTimestamp}.{Era}.{LastCommit}.{ClusterId}";
 }

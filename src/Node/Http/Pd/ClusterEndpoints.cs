@@ -13,12 +13,12 @@ internal static class ClusterEndpoints
 
     public static void Map(PdEndpoints endpoints)
     {
-        endpoints.Get("v1/ping", _ => Task.FromResult<object?>(null));
-        endpoints.Get("v1/version", _ => Task.FromResult<object?>(new { Version }));
+        endpoints.GetConstant("v1/ping", null);
+        endpoints.GetConstant("v1/version", new { Version });
         endpoints.Get("v1/status", _ =>
             Task.FromResult<object?>(new { Version, StartTimestamp = ProcessStart().ToUnixTimeSeconds() })
         );
-        endpoints.Get("v1/config/cluster-version", _ => Task.FromResult<object?>(TikvVersion.Text));
+        endpoints.GetConstant("v1/config/cluster-version", TikvVersion.Text);
         endpoints.Get("v1/cluster", ClusterAsync);
         endpoints.Get("v1/cluster/status", StatusAsync);
         endpoints.Get("v1/members", MembersAsync);
@@ -70,7 +70,7 @@ internal static class ClusterEndpoints
     private static async Task<object?> HealthAsync(EndpointCall call)
     {
         var members = await call.MembersAsync();
-        var list = new MetaMembersRequest { List = new MetaMembersRequest.Types.List() };
+        var list = new MetaMembersRequest { List = new() };
         var group = await NodeActors.AskAsync<MetaMembersResponse>(call.Actors.Local("members"), list, call.Time);
         var healthy = group
             .Members.Where(m => m.Responds)

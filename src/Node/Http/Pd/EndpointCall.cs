@@ -16,41 +16,30 @@ namespace TiKvActors.Node.Http.Pd;
 /// in the query and in the body. Any other parameter is refused before the first change, and before the response. So an
 /// endpoint must read all its parameters before it changes anything, and can't ignore one.
 /// </summary>
-internal sealed class EndpointCall
+internal sealed class EndpointCall(HttpContext http, NodeActors actors, JsonInput body)
 {
     private const int MaxBodyBytes = 4 << 20;
 
     private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(5);
 
-    private readonly HttpContext _http;
-    private readonly JsonInput _body;
-
     /// <summary>The values of the query as bytes: keys need not be text.</summary>
-    private readonly ILookup<string, ByteString> _query;
+    private readonly ILookup<string, ByteString> _query = (http.Request.QueryString.Value ?? "")
+        .TrimStart('?')
+        .Split('&', StringSplitOptions.RemoveEmptyEntries)
+        .Select(pair => pair.Split('=', 2))
+        .ToLookup(
+            pair => HttpUtility.UrlDecode(pair[0]),
+            pair => EndpointKeys.Unescape(pair.ElementAtOrDefault(1) ?? "")
+        );
     private readonly HashSet<string> _read = [];
     private Task<GetMembersResponse>? _members;
 
-    private EndpointCall(HttpContext http, NodeActors actors, JsonInput body)
-    {
-        _http = http;
-        Actors = actors;
-        _body = body;
-        _query = (http.Request.QueryString.Value ?? "")
-            .TrimStart('?')
-            .Split('&', StringSplitOptions.RemoveEmptyEntries)
-            .Select(pair => pair.Split('=', 2))
-            .ToLookup(
-                pair => HttpUtility.UrlDecode(pair[0]),
-                pair => EndpointKeys.Unescape(pair.ElementAtOrDefault(1) ?? "")
-            );
-    }
-
-    public NodeActors Actors { get; }
+    public NodeActors Actors => actors;
 
     /// <summary>How long the endpoint waits for each response of an actor.</summary>
-    public CallDeadline Time => new(_timeout, _http.RequestAborted);
+    public CallDeadline Time => new(_timeout, http.RequestAborted);
 
-    public JsonInput Body => _body.Read();
+    public JsonInput Body => body.Read();
 
     /// <summary>The part <c>{id}</c> of the path.</summary>
     public ulong Id => ParseNumber("the id", Route("id"));
@@ -67,7 +56,7 @@ internal sealed class EndpointCall
 
     // ---- Parameters
 
-    public string Route(string name) => (string)_http.Request.RouteValues[name]!;
+    public string Route(string name) => (string)http.Request.RouteValues[name]!;
 
     /// <summary>
     /// Returns the bytes of the path after a prefix. The web server's own decoding would keep only text.
@@ -75,7 +64,7 @@ internal sealed class EndpointCall
     public ByteString PathAfter(string prefix)
     {
         var path = NulEscapeRewriter.Unmask(
-            _http.Features.GetRequiredFeature<IHttpRequestFeature>().RawTarget.Split('?')[0]
+            http.Features.GetRequiredFeature<IHttpRequestFeature>().RawTarget.Split('?')[0]
         );
         var start = path.IndexOf(prefix, StringComparison.OrdinalIgnoreCase);
         return start < 0 ? ByteString.Empty : EndpointKeys.Unescape(path[(start + prefix.Length)..]);
@@ -113,7 +102,7 @@ internal sealed class EndpointCall
     /// <exception cref="RpcException">The request has a parameter that the endpoint has not read.</exception>
     public void RefuseUnread()
     {
-        if (_query.Select(p => p.Key).Except(_read).Concat(_body.Unread()).Distinct().ToList() is { Count: > 0 } unread)
+        if (_query.Select(p => p.Key).Except(_read).Concat(body.Unread()).Distinct().ToList() is { Count: > 0 } unread)
             throw Invalid($"this endpoint does not support {string.Join(", ", unread)}");
     }
 

@@ -3,7 +3,6 @@ using TiKvActors.Node.Grpc.Services;
 
 namespace TiKvActors.Node.Http.Pd;
 
-/// <summary>Creates the exceptions with which an endpoint refuses a request.</summary>
 internal static class EndpointErrors
 {
     public static RpcException Invalid(string reason) => RpcErrors.Of(StatusCode.InvalidArgument, reason);

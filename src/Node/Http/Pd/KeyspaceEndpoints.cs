@@ -5,7 +5,6 @@ using static TiKvActors.Node.Http.Pd.EndpointErrors;
 
 namespace TiKvActors.Node.Http.Pd;
 
-/// <summary>The endpoints that show and create keyspaces, and change their states.</summary>
 internal static class KeyspaceEndpoints
 {
     public static void Map(PdEndpoints endpoints)

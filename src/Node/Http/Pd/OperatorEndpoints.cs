@@ -6,7 +6,6 @@ using static TiKvActors.Node.Http.Pd.EndpointErrors;
 
 namespace TiKvActors.Node.Http.Pd;
 
-/// <summary>The endpoints that show, begin and cancel operators.</summary>
 internal static class OperatorEndpoints
 {
     public static void Map(PdEndpoints endpoints)

@@ -19,7 +19,7 @@ internal delegate Task<object?> EndpointHandler(EndpointCall request);
 /// Serves <c>/pd/api</c> on PD's port, in the format that PD's tools read. Fields that this cluster doesn't know are
 /// omitted. A parameter that the endpoint has not read is refused: see <see cref="EndpointCall"/>.
 /// </summary>
-internal sealed class PdEndpoints
+internal sealed class PdEndpoints(IEndpointRouteBuilder routes, NodeActors actors)
 {
     /// <summary>The response to a change.</summary>
     public const string Done = "done";
@@ -30,15 +30,6 @@ internal sealed class PdEndpoints
         DefaultIgnoreCondition = JsonIgnoreCondition.WhenWritingNull,
         WriteIndented = true,
     };
-
-    private readonly IEndpointRouteBuilder _routes;
-    private readonly NodeActors _actors;
-
-    private PdEndpoints(IEndpointRouteBuilder routes, NodeActors actors)
-    {
-        _routes = routes;
-        _actors = actors;
-    }
 
     public static void Map(IEndpointRouteBuilder routes, NodeActors actors)
     {
@@ -70,20 +61,18 @@ internal sealed class PdEndpoints
     /// <param name="path">The route below <c>/pd/api/</c>.</param>
     public void Get(string path, EndpointHandler handler) => Add(HttpMethods.Get, path, handler);
 
-    /// <inheritdoc cref="Get"/>
+    public void GetConstant(string path, object? value) => Get(path, _ => Task.FromResult(value));
+
     public void Post(string path, EndpointHandler handler) => Add(HttpMethods.Post, path, handler);
 
-    /// <inheritdoc cref="Get"/>
     public void Put(string path, EndpointHandler handler) => Add(HttpMethods.Put, path, handler);
 
-    /// <inheritdoc cref="Get"/>
     public void Patch(string path, EndpointHandler handler) => Add(HttpMethods.Patch, path, handler);
 
-    /// <inheritdoc cref="Get"/>
     public void Delete(string path, EndpointHandler handler) => Add(HttpMethods.Delete, path, handler);
 
     private void Add(string method, string path, EndpointHandler handler) =>
-        _routes.MapMethods($"/pd/api/{path}", [method], (RequestDelegate)(http => AnswerAsync(http, handler)));
+        routes.MapMethods($"/pd/api/{path}", [method], (RequestDelegate)(http => AnswerAsync(http, handler)));
 
     private async Task AnswerAsync(HttpContext http, EndpointHandler handler)
     {
@@ -92,7 +81,7 @@ internal sealed class PdEndpoints
             // Any web page can make a browser send such a request to a port on its machine.
             if (!HttpMethods.IsGet(http.Request.Method) && http.Request.Headers.Origin.Count > 0)
                 throw RpcErrors.Of(StatusCode.PermissionDenied, "web endpoints may not change the cluster");
-            var request = await EndpointCall.ReadAsync(http, _actors);
+            var request = await EndpointCall.ReadAsync(http, actors);
             var response = await handler(request);
             request.RefuseUnread();
             await WriteAsync(http, StatusCodes.Status200OK, response);

@@ -9,7 +9,6 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 
 namespace TiKvActors.Node.Http.Pd;
 
-/// <summary>The endpoints that show regions.</summary>
 internal static class RegionEndpoints
 {
     /// <summary>The number of regions in a list that can have a limit, if the request has none.</summary>
@@ -63,7 +62,6 @@ internal static class RegionEndpoints
         (await call.AskAsync<GetRegionResponse>(new GetRegionByIDRequest { RegionId = id })).Region
         ?? throw NotFound($"region {id} not found");
 
-    /// <summary>Returns a region, or null if none.</summary>
     private static async Task<object?> OneAsync(EndpointCall call, IPdRequest request)
     {
         if (await call.AskAsync<GetRegionResponse>(request) is not { Region: { } region } found)

@@ -1,7 +1,9 @@
 using System.Text.Json;
 using Google.Protobuf;
 using TiKvActors.Protocol;
+using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Pdpb;
+using static TiKvActors.Node.Http.Pd.EndpointErrors;
 
 namespace TiKvActors.Node.Http.Pd;
 
@@ -37,8 +39,7 @@ internal static class RuleEndpoints
             Show(
                 (call, known) =>
                     RuleJson.Describe(
-                        GroupOf(call, known)
-                            ?? throw EndpointErrors.NotFound($"there is no rule group {call.Route("group")}")
+                        GroupOf(call, known) ?? throw NotFound($"there is no rule group {call.Route("group")}")
                     )
             )
         );
@@ -115,12 +116,12 @@ internal static class RuleEndpoints
     private static async Task<object?> OfRegionAsync(EndpointCall call)
     {
         var region = (await call.AskAsync<GetRegionResponse>(new GetRegionByIDRequest { RegionId = call.Id })).Region
-            ?? throw EndpointErrors.NotFound($"there is no region {call.Id}");
+            ?? throw NotFound($"there is no region {call.Id}");
         return (await ListAsync(call, region)).Rules.Select(RuleJson.Describe);
     }
 
     private static async Task<object?> OfKeyAsync(EndpointCall call, ByteString key) =>
-        (await ListAsync(call, new() { StartKey = key, EndKey = ByteString.CopyFrom([.. key.Span, 0]) })).Rules.Select(
+        (await ListAsync(call, new() { StartKey = key, EndKey = KeyRanges.After(key) })).Rules.Select(
             RuleJson.Describe
         );
 
@@ -153,18 +154,14 @@ internal static class RuleEndpoints
     }
 
     private static List<JsonInput> ListIn(EndpointCall call, string what) =>
-        call.Body.Kind == JsonValueKind.Array
-            ? call.Body.Items()
-            : throw EndpointErrors.Invalid($"the body must be a list of {what}");
+        call.Body.Kind == JsonValueKind.Array ? call.Body.Items() : throw Invalid($"the body must be a list of {what}");
 
     private static IEnumerable<PlacementRuleStatus> In(ListPlacementRulesResponse known, string group) =>
         known.Rules.Where(r => r.Rule.Group == group);
 
     private static PlacementRuleStatus RuleOf(EndpointCall call, ListPlacementRulesResponse known) =>
         In(known, call.Route("group")).FirstOrDefault(r => r.Rule.Id == call.Route("name"))
-        ?? throw EndpointErrors.NotFound(
-            $"there is no placement rule {call.Route("name")} in group {call.Route("group")}"
-        );
+        ?? throw NotFound($"there is no placement rule {call.Route("name")} in group {call.Route("group")}");
 
     private static IEnumerable<RuleGroup> GroupsOf(ListPlacementRulesResponse known) =>
         known
@@ -212,7 +209,7 @@ internal static class RuleEndpoints
                     .Where(r => isPrefix ? r.Rule.Id.StartsWith(id, StringComparison.Ordinal) : r.Rule.Id == id)
                     .Select(Removal);
             default:
-                throw EndpointErrors.Invalid("action must be add or del");
+                throw Invalid("action must be add or del");
         }
     }
 }

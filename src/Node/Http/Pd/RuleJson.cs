@@ -1,4 +1,5 @@
 using TiKvActors.Protocol;
+using static TiKvActors.Node.Http.Pd.EndpointErrors;
 
 namespace TiKvActors.Node.Http.Pd;
 
@@ -79,7 +80,7 @@ internal static class RuleJson
             EndKey = EndpointKeys.FromHex(body["end_key"].Text()),
             RoleName = PlacementRule.RoleNames.Contains(role)
                 ? role
-                : throw EndpointErrors.Invalid($"role must be one of {string.Join(", ", PlacementRule.RoleNames)}"),
+                : throw Invalid($"role must be one of {string.Join(", ", PlacementRule.RoleNames)}"),
             Count = (uint)Math.Min(body["count"].Number(), int.MaxValue),
             Constraints = { body["label_constraints"].Items().Select(ParseConstraint) },
             LocationLabels = { body["location_labels"].Items().Select(label => label.Text()) },
@@ -90,11 +91,11 @@ internal static class RuleJson
     private static string GroupId(JsonInput field, string known) =>
         (field.Text(), known) switch
         {
-            ("", "") => throw EndpointErrors.Invalid($"{field.Name} is missing"),
+            ("", "") => throw Invalid($"{field.Name} is missing"),
             (var own, "") => own,
             (var own, _) => own.Length == 0 || own == known
                 ? known
-                : throw EndpointErrors.Invalid($"{field.Name} must be {known}, not {own}"),
+                : throw Invalid($"{field.Name} must be {known}, not {own}"),
         };
 
     private static LabelConstraint ParseConstraint(JsonInput body) =>
@@ -105,7 +106,7 @@ internal static class RuleJson
                 .Where(o => o.Value == body["op"].Text())
                 .Select(o => (LabelOperator?)o.Key)
                 .FirstOrDefault()
-                ?? throw EndpointErrors.Invalid($"op must be one of {string.Join(", ", _labelOperators.Values)}"),
+                ?? throw Invalid($"op must be one of {string.Join(", ", _labelOperators.Values)}"),
             Values = { body["values"].Items().Select(value => value.Setting()) },
         };
 }

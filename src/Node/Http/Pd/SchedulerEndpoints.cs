@@ -3,7 +3,6 @@ using static TiKvActors.Node.Http.Pd.EndpointErrors;
 
 namespace TiKvActors.Node.Http.Pd;
 
-/// <summary>The endpoints that show and change schedulers.</summary>
 internal static class SchedulerEndpoints
 {
     /// <summary>The end of a scheduler's name in PD's tools; PD itself names it without.</summary>

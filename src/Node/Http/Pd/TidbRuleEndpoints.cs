@@ -25,22 +25,18 @@ internal static class TidbRuleEndpoints
 
     public static void Map(PdEndpoints endpoints)
     {
-        endpoints.Get($"v1/config/rule_group/{TiFlashGroup}", _ =>
-            Respond(new { Id = TiFlashGroup, Index = TiFlashIndex })
-        );
-        endpoints.Get("v1/config/region-label/rules", _ => Respond(_none));
+        endpoints.GetConstant($"v1/config/rule_group/{TiFlashGroup}", new { Id = TiFlashGroup, Index = TiFlashIndex });
+        endpoints.GetConstant("v1/config/region-label/rules", _none);
         endpoints.Get("v1/config/region-label/rules/ids", FindLabelRules);
         endpoints.Patch("v1/config/region-label/rules", ChangeLabelRules);
         endpoints.Post("v1/config/region-label/rule", PauseRangeAsync);
     }
 
-    private static Task<object?> Respond(object value) => Task.FromResult<object?>(value);
-
     private static Task<object?> FindLabelRules(EndpointCall call)
     {
         // No id matches, but a body that the endpoint has not read would be refused.
         call.Body.ReadAll();
-        return Respond(_none);
+        return Task.FromResult<object?>(_none);
     }
 
     private static Task<object?> ChangeLabelRules(EndpointCall call)

@@ -21,7 +21,6 @@ internal sealed class PluginStore
 
     private readonly ITikvClient _client;
     private readonly KeyLayout _keys;
-    private readonly ITransactionClient _transactions;
     private readonly ILoggingAdapter _log;
     private readonly Task _terminated;
     private long _nextWarning;
@@ -30,7 +29,7 @@ internal sealed class PluginStore
     public PluginStore(ActorSystem system, Config plugin)
     {
         _client = PluginClients.Of(system).For(plugin);
-        _transactions = _client.Transactions;
+        var transactions = _client.Transactions;
         _terminated = system.WhenTerminated;
         _log = Logging.GetLogger(system, "TiKvActors.Persistence");
         var keys = _keys = new KeyLayout(
@@ -40,10 +39,10 @@ internal sealed class PluginStore
                 )
         );
         ListsAllEvents = plugin.GetBoolean("all-events", true);
-        Events = new EventTable(_transactions, keys);
-        Indexes = new EventIndexes(_transactions, keys);
-        Writer = new EventWriter(_transactions, keys, Indexes, ListsAllEvents);
-        Snapshots = new SnapshotTable(_transactions, keys);
+        Events = new EventTable(transactions, keys);
+        Indexes = new EventIndexes(transactions, keys);
+        Writer = new EventWriter(transactions, keys, Indexes, ListsAllEvents);
+        Snapshots = new SnapshotTable(transactions, keys);
         Codec = new RowCodec((ExtendedActorSystem)system);
     }
 
@@ -118,7 +117,10 @@ internal sealed class PluginStore
         [EnumeratorCancellation] CancellationToken cancellationToken
     )
     {
-        using var snapshot = await RetryAsync(() => _transactions.SnapshotAsync(cancellationToken), cancellationToken)
+        using var snapshot = await RetryAsync(
+                () => _client.Transactions.SnapshotAsync(cancellationToken),
+                cancellationToken
+            )
             .ConfigureAwait(false);
         while (from <= to)
         {

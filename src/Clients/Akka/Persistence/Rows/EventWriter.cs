@@ -7,7 +7,6 @@ namespace TiKvActors.Persistence.Rows;
 /// Appends events. Entities that write concurrently share a transaction. No write waits for a timer: batches form while
 /// earlier ones commit. Thread-safe.
 /// </summary>
-/// <param name="listsAllEvents">Whether events are added to <see cref="IndexName.AllEvents"/>.</param>
 internal sealed class EventWriter(
     ITransactionClient transactions,
     KeyLayout keys,

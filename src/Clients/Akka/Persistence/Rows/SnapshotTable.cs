@@ -81,7 +81,6 @@ internal sealed class SnapshotTable(ITransactionClient transactions, KeyLayout k
         return new LoadedSnapshot(sequenceNr, row.Timestamp, row.Payload);
     }
 
-    /// <summary>Deletes the snapshots in a range.</summary>
     /// <inheritdoc cref="ChangeAsync"/>
     public Task DeleteAsync(
         string id,
