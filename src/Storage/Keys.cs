@@ -10,16 +10,16 @@ namespace TiKvActors.Storage;
 ///   column family        key                                           value                         written by
 ///   default|lock|write   'z' region key                                stored value                  appliers, snapshot installation
 ///   default              01 01                                         StoreIdentity                 StoreEngines
-///   default              01 05                                         number(8) of the last sync    Watermark
+///   default              01 05                                         number(8) of the last sync    SyncWatermark
 ///   default              01 04 key of MetaRegion                       see MetaRegion                appliers, snapshot installation
 ///   raft                 01 02 region(8) 03                            RaftApplyState                appliers, with the data
 ///   raft                 01 02 region(8) 04                            ApplyingSnapshot              snapshot installation
-///   raft                 01 02 region(8) 05                            SavedSizeScan                   reclaimer
+///   raft                 01 02 region(8) 05                            SavedSizeScan                 reclaimer
 ///   raft                 01 03 region(8) 01                            RegionLocalState              appliers, with the data
 ///
 /// raft/   (one column family, default)
 ///                        01 01                                         StoreIdentity                 StoreEngines
-///                        01 05                                         number(8) of the last sync    Watermark
+///                        01 05                                         number(8) of the last sync    SyncWatermark
 ///                        01 06 number(8) of its first sync             JournalPosition               journal, for each incarnation
 ///                        02 number(8) sequence(8)                      event record (JournalRecord)  journal
 ///                        03 persistence id (UTF-8)                     01 number(8)                  journal, with the id's first record

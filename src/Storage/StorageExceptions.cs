@@ -5,14 +5,7 @@ namespace TiKvActors.Storage;
 /// <summary>
 /// Thrown when a store's directory cannot be used as requested. The message says why, and what to do.
 /// </summary>
-internal class StorageException : Exception
-{
-    public StorageException(string message)
-        : base(message) { }
-
-    public StorageException(string message, Exception cause)
-        : base(message, cause) { }
-}
+internal class StorageException(string message, Exception? cause = null) : Exception(message, cause);
 
 /// <summary>
 /// Thrown when a directory is intact, but the cluster has continued without it: it lacks writes that it has
@@ -32,16 +25,10 @@ internal sealed class CorruptionException : StorageException
 
     internal const string RemedyForMissingFiles = $"If you still have the files, put them back. If not: {Remedy}";
 
-    public CorruptionException(string file, string what, Exception cause)
+    public CorruptionException(string file, string what, Exception? cause = null)
         : base($"corruption in {file}: {what}", cause) { }
 
-    public CorruptionException(string file, string what)
-        : base($"corruption in {file}: {what}") { }
-
-    public CorruptionException(string file, ReadOnlySpan<byte> key, string what)
-        : base($"corruption in {file}, key {KeyText.Brief(key)}: {what}") { }
-
-    public CorruptionException(string file, ReadOnlySpan<byte> key, string what, Exception cause)
+    public CorruptionException(string file, ReadOnlySpan<byte> key, string what, Exception? cause = null)
         : base($"corruption in {file}, key {KeyText.Brief(key)}: {what}", cause) { }
 }
 

@@ -19,7 +19,7 @@ public class GroupCommitTests
         disk.Release();
         await Task.WhenAll(others.Append(first)).WaitAsync(_timeout);
         Assert.Equal([1, 100], disk.BatchSizes);
-        Assert.Equal(new GroupCommitCounters(2, 101, 101, 101, 100), disk.Commits.Counters);
+        Assert.Equal(new JournalStatistics(2, 101, 101, 101, 100), disk.Commits.Counters);
     }
 
     [Fact]

@@ -11,14 +11,11 @@ namespace TiKvActors.Storage.Data;
 /// A batch of changes to the data engine that become visible and durable together. Keys are region keys. A later change
 /// of a key replaces an earlier one. Not thread-safe.
 /// </summary>
-internal sealed class DataBatch : IDataBatch
+internal sealed class DataBatch(DataEngine engine) : IDataBatch
 {
     private const int StackBytes = 512;
 
-    private readonly DataEngine _engine;
     private WriteBatch? _writes = new();
-
-    internal DataBatch(DataEngine engine) => _engine = engine;
 
     // RocksDbSharp doesn't check whether a batch is disposed, and RocksDB would crash the process.
     internal WriteBatch Writes => _writes ?? throw new ObjectDisposedException(nameof(DataBatch));
@@ -38,7 +35,7 @@ internal sealed class DataBatch : IDataBatch
         byte[]? rented = null;
         var length = Keys.DataPrefix(family).Length + regionKey.Length;
         var key = length <= StackBytes ? stackalloc byte[StackBytes] : rented = ArrayPool<byte>.Shared.Rent(length);
-        Writes.Put(WithPrefix(family, regionKey, key), value, _engine.Handle(family));
+        Writes.Put(WithPrefix(family, regionKey, key), value, engine.Handle(family));
         if (rented is not null)
             ArrayPool<byte>.Shared.Return(rented);
         PutBytes += regionKey.Length + value.Length;
@@ -49,7 +46,7 @@ internal sealed class DataBatch : IDataBatch
         byte[]? rented = null;
         var length = Keys.DataPrefix(family).Length + regionKey.Length;
         var key = length <= StackBytes ? stackalloc byte[StackBytes] : rented = ArrayPool<byte>.Shared.Rent(length);
-        Writes.Delete(WithPrefix(family, regionKey, key), _engine.Handle(family));
+        Writes.Delete(WithPrefix(family, regionKey, key), engine.Handle(family));
         if (rented is not null)
             ArrayPool<byte>.Shared.Return(rented);
     }
@@ -71,7 +68,7 @@ internal sealed class DataBatch : IDataBatch
             );
         if (order == 0)
             return;
-        Writes.DeleteRange(from, to, _engine.Handle(family));
+        Writes.DeleteRange(from, to, engine.Handle(family));
         if (family != ColumnFamily.Meta)
             DeletedRanges.Add((family, ByteString.CopyFrom(start), ByteString.CopyFrom(end)));
     }
@@ -86,15 +83,15 @@ internal sealed class DataBatch : IDataBatch
         PutLocal(ColumnFamily.Raft, Keys.ApplyingSnapshot(regionId), snapshot);
 
     public void DeleteApplyingSnapshot(ulong regionId) =>
-        Writes.Delete(Keys.ApplyingSnapshot(regionId), _engine.Handle(ColumnFamily.Raft));
+        Writes.Delete(Keys.ApplyingSnapshot(regionId), engine.Handle(ColumnFamily.Raft));
 
     /// <summary>
     /// Also deletes the region's size scan, which has no meaning without the state's MVCC statistics.
     /// </summary>
     public void DeleteApplyState(ulong regionId)
     {
-        Writes.Delete(Keys.ApplyState(regionId), _engine.Handle(ColumnFamily.Raft));
-        Writes.Delete(Keys.SizeScan(regionId), _engine.Handle(ColumnFamily.Raft));
+        Writes.Delete(Keys.ApplyState(regionId), engine.Handle(ColumnFamily.Raft));
+        Writes.Delete(Keys.SizeScan(regionId), engine.Handle(ColumnFamily.Raft));
     }
 
     public void PutSizeScan(ulong regionId, SavedSizeScan sizeScan) =>
@@ -118,7 +115,7 @@ internal sealed class DataBatch : IDataBatch
     public void Dispose() => Interlocked.Exchange(ref _writes, null)?.Dispose();
 
     internal void PutLocal(ColumnFamily family, ReadOnlySpan<byte> key, IMessage record) =>
-        Writes.Put(key, record.ToByteArray(), _engine.Handle(family));
+        Writes.Put(key, record.ToByteArray(), engine.Handle(family));
 
     private static ReadOnlySpan<byte> WithPrefix(ColumnFamily family, ReadOnlySpan<byte> regionKey, Span<byte> buffer)
     {

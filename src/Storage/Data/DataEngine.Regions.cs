@@ -36,30 +36,19 @@ internal sealed partial class DataEngine
     /// <exception cref="CorruptionException"/>
     public IReadOnlyList<RegionLocalState> ReadRegionStates()
     {
-        _gate.Enter();
-        try
-        {
-            var states = new List<RegionLocalState>();
-            using var iterator = _db.NewRangeIterator(
-                Keys.RegionMetaStart,
-                Keys.RegionMetaEnd,
-                Handle(ColumnFamily.Raft)
-            );
-            for (iterator.SeekToFirst(); iterator.ValidOrThrow(); iterator.Next())
-                states.Add(
-                    iterator.Value(
-                        new RecordReader<RegionLocalState>(
-                            NameOf(ColumnFamily.Raft),
-                            iterator.Key(),
-                            RegionLocalState.Parser
-                        )
+        using var scope = _gate.EnterScope();
+        var states = new List<RegionLocalState>();
+        using var iterator = _db.NewRangeIterator(Keys.RegionMetaStart, Keys.RegionMetaEnd, Handle(ColumnFamily.Raft));
+        for (iterator.SeekToFirst(); iterator.ValidOrThrow(); iterator.Next())
+            states.Add(
+                iterator.Value(
+                    new RecordReader<RegionLocalState>(
+                        NameOf(ColumnFamily.Raft),
+                        iterator.Key(),
+                        RegionLocalState.Parser
                     )
-                );
-            return states;
-        }
-        finally
-        {
-            _gate.Exit();
-        }
+                )
+            );
+        return states;
     }
 }

@@ -18,7 +18,6 @@ internal sealed partial class DataEngine : IDataEngine
     private readonly RocksDb _db;
     private readonly SyncWatermark _watermark;
     private readonly ColumnFamilyHandle[] _families;
-    private readonly FailPoints _failPoints;
     private readonly string _path;
     private readonly Lock _syncGate = new();
     private readonly EngineWatchdog _watch;
@@ -35,13 +34,13 @@ internal sealed partial class DataEngine : IDataEngine
     internal DataEngine(string path, string stagingFolder, SharedBlockCache cache, StoreEnginesOptions options)
     {
         _path = path;
-        _failPoints = options.FailPoints;
+        FailPoints = options.FailPoints;
         _gate = new EngineRefCount($"data engine {path}");
         var settings = options.Settings.Data;
         MaxOpenSstFiles = EngineOptions.MaxOpenSstFiles(settings);
         Staging = new Staging(
             new StagingDisk(stagingFolder, this, settings),
-            _failPoints,
+            FailPoints,
             options.Settings.SnapshotChunkBytes
         );
         var families = ColumnFamilies.Physical;
@@ -141,7 +140,7 @@ internal sealed partial class DataEngine : IDataEngine
     /// </summary>
     internal LogDamage? LogDamage { get; }
 
-    public FailPoints FailPoints => _failPoints;
+    public FailPoints FailPoints { get; }
 
     /// <summary>
     /// Returns an empty batch for <see cref="Write"/>. Dispose it, or reuse it after <see cref="DataBatch.Clear"/>.
@@ -157,7 +156,7 @@ internal sealed partial class DataEngine : IDataEngine
     public void Write(DataBatch batch) =>
         Change(() =>
         {
-            _failPoints.Hit(FailPoints.DataWrite);
+            FailPoints.Hit(FailPoints.DataWrite);
             var deleted =
                 batch.DeletedRanges.Count == 0
                     ? null
@@ -165,7 +164,7 @@ internal sealed partial class DataEngine : IDataEngine
             _db.Write(batch.Writes);
             deleted?.ForEach(Space.NoteDeleted);
             Interlocked.Increment(ref _writes);
-            _failPoints.Hit(FailPoints.DataWritten);
+            FailPoints.Hit(FailPoints.DataWritten);
         });
 
     /// <summary>Makes everything written before the call durable. Concurrent calls share one sync.</summary>
@@ -182,7 +181,7 @@ internal sealed partial class DataEngine : IDataEngine
                 if (_syncedWrites >= wanted)
                     return;
                 var covered = Volatile.Read(ref _writes);
-                _failPoints.Hit(FailPoints.DataSync);
+                FailPoints.Hit(FailPoints.DataSync);
                 using var stamp = new WriteBatch();
                 _watermark.Stamp(stamp);
                 _db.Write(stamp);
@@ -225,15 +224,8 @@ internal sealed partial class DataEngine : IDataEngine
     /// </summary>
     public string? GetProperty(string name, ColumnFamily family = ColumnFamily.Default)
     {
-        _gate.Enter();
-        try
-        {
-            return _db.GetProperty(name, Handle(family));
-        }
-        finally
-        {
-            _gate.Exit();
-        }
+        using var scope = _gate.EnterScope();
+        return _db.GetProperty(name, Handle(family));
     }
 
     internal RocksDb Db => _db;
@@ -369,7 +361,7 @@ internal sealed partial class DataEngine : IDataEngine
     private T? ReadLocal<T>(ColumnFamily family, ReadOnlySpan<byte> key, MessageParser<T> parser)
         where T : class, IMessage<T>, new()
     {
-        _gate.Enter();
+        using var scope = _gate.EnterScope();
         try
         {
             return _db.Get(key, new RecordReader<T>(NameOf(family), key.ToArray(), parser), Handle(family));
@@ -378,10 +370,6 @@ internal sealed partial class DataEngine : IDataEngine
         {
             NoteReadError(e);
             throw;
-        }
-        finally
-        {
-            _gate.Exit();
         }
     }
 }

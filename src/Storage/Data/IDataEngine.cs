@@ -62,7 +62,6 @@ internal interface IDataBatch : IDisposable
 
     void DeleteApplyState(ulong regionId);
 
-    /// <inheritdoc cref="DataBatch.SetSavePoint"/>
     void SetSavePoint();
 
     /// <inheritdoc cref="DataBatch.RollbackToSavePoint"/>

@@ -7,4 +7,7 @@ internal readonly record struct RangeSize(long Bytes, long Rows)
 {
     public static RangeSize operator +(RangeSize left, RangeSize right) =>
         new(left.Bytes + right.Bytes, left.Rows + right.Rows);
+
+    public static RangeSize operator -(RangeSize left, RangeSize right) =>
+        new(left.Bytes - right.Bytes, left.Rows - right.Rows);
 }

@@ -14,7 +14,7 @@ internal readonly record struct DeletedRange(ByteString Start, ByteString End, l
 /// Finds and removes the garbage in the data engine's SST files: rows that are deleted, overwritten or expired. Ranges
 /// are [start, end) in region keys, and an empty end means no upper bound. The methods block on disk I/O. Thread-safe.
 /// </summary>
-internal sealed class SstGarbageScanner
+internal sealed class SstGarbageScanner(DataEngine engine, ExpiryFilter filter)
 {
     /// <summary>
     /// The maximum overhead of a row in an uncompressed SST file besides its key and value, including filter and index.
@@ -27,24 +27,16 @@ internal sealed class SstGarbageScanner
     /// </summary>
     private const int MaxDeletedRanges = 1 << 15;
 
-    private readonly DataEngine _engine;
-    private readonly ExpiryFilter _filter;
     private readonly Lock _deletedGate = new();
     private List<DeletedRange> _deleted = [];
-
-    internal SstGarbageScanner(DataEngine engine, ExpiryFilter filter)
-    {
-        _engine = engine;
-        _filter = filter;
-    }
 
     /// <summary>
     /// The expired values that compactions drop, and that size scans count as garbage. At first there are none.
     /// </summary>
     public ExpiryRule Expiry
     {
-        get => _filter.Rule;
-        set => _filter.Rule = value;
+        get => filter.Rule;
+        set => filter.Rule = value;
     }
 
     /// <summary>Returns the ranges that were deleted since the last call.</summary>
@@ -80,8 +72,8 @@ internal sealed class SstGarbageScanner
         var rule = Expiry;
         long fileBytes = 0,
             garbage = 0;
-        using var snapshot = _engine.NewSnapshot();
-        var sequence = _engine.Db.GetLatestSequenceNumber();
+        using var snapshot = engine.NewSnapshot();
+        var sequence = engine.Db.GetLatestSequenceNumber();
         foreach (var family in ColumnFamilies.OfData)
         {
             var stored = SizeOf(family, start, end, SizeApproximationFlags.IncludeFiles);
@@ -100,7 +92,7 @@ internal sealed class SstGarbageScanner
                     live.Add(bytes, validUntil);
             }
 
-            var expansion = expectsCompression || expired > 0 ? Math.Max(1, _engine.ExpansionOf(family)) : 1;
+            var expansion = expectsCompression || expired > 0 ? Math.Max(1, engine.ExpansionOf(family)) : 1;
             var needed = live.Size.Bytes - before.Bytes + ((live.Size.Rows - before.Rows) * RowOverheadBytes);
             // Rows that are compressed, or still in a write buffer, need less. That must not hide the garbage of other
             // families and ranges.
@@ -121,7 +113,7 @@ internal sealed class SstGarbageScanner
     /// Returns whether a snapshot is open that is older than a <see cref="SizeScanResult.Sequence"/>.
     /// </summary>
     public bool HasSnapshotBefore(ulong sequence) =>
-        _engine.Files.Number("rocksdb.oldest-snapshot-sequence", _engine.Handle(ColumnFamily.Default))
+        engine.Files.Number("rocksdb.oldest-snapshot-sequence", engine.Handle(ColumnFamily.Default))
             is > 0
                 and var oldest
         && (ulong)oldest < sequence;
@@ -161,15 +153,15 @@ internal sealed class SstGarbageScanner
     }
 
     private bool Compact(ColumnFamily family, byte[] start, byte[] end, Func<bool> mustStop) =>
-        _engine.Damage is { } damage
+        engine.Damage is { } damage
             ? throw new StorageException(
                 $"the store has stopped compacting, because it has a damaged file and must be replaced: {damage}"
             )
-            : _engine.Files.Compact(_engine.Handle(family), start, end, mustStop);
+            : engine.Files.Compact(engine.Handle(family), start, end, mustStop);
 
     private long SizeOf(ColumnFamily family, ByteString start, ByteString end, SizeApproximationFlags include) =>
-        _engine.Files.SizeOf(
-            _engine.Handle(family),
+        engine.Files.SizeOf(
+            engine.Handle(family),
             Keys.Data(family, start.Span),
             Keys.DataRangeEnd(family, end.Span),
             include

@@ -6,41 +6,28 @@ namespace TiKvActors.Storage.Engines;
 /// <summary>
 /// Reads RocksDB's statistics about one engine. Thread-safe, also while the engine closes and afterwards.
 /// </summary>
-internal sealed class EngineCounters
+/// <param name="options">The options with which the engine was opened. They own its tickers.</param>
+internal sealed class EngineCounters(
+    RocksDb db,
+    EngineRefCount gate,
+    DbOptions options,
+    IReadOnlyList<(string Name, ColumnFamilyHandle Handle)> families
+)
 {
-    private readonly RocksDb _db;
-    private readonly EngineRefCount _gate;
-    private readonly DbOptions _options;
-    private readonly IReadOnlyList<(string Name, ColumnFamilyHandle Handle)> _families;
-
-    /// <param name="options">The options with which the engine was opened. They own its tickers.</param>
-    internal EngineCounters(
-        RocksDb db,
-        EngineRefCount gate,
-        DbOptions options,
-        IReadOnlyList<(string, ColumnFamilyHandle)> families
-    )
-    {
-        _db = db;
-        _gate = gate;
-        _options = options;
-        _families = families;
-    }
-
     /// <summary>Returns a numeric property, such as <c>rocksdb.estimate-num-keys</c>, of each column family.</summary>
     /// <returns>Empty if the engine is closing or closed.</returns>
     /// <exception cref="ArgumentException">RocksDB has no such property.</exception>
     public IReadOnlyList<(string Name, double Value)> ReadProperty(string property)
     {
-        if (!_gate.TryEnter())
+        if (!gate.TryEnter())
             return [];
         try
         {
-            return [.. _families.Select(family => (family.Name, Parse(_db.GetProperty(property, family.Handle))))];
+            return [.. families.Select(family => (family.Name, Parse(db.GetProperty(property, family.Handle))))];
         }
         finally
         {
-            _gate.Exit();
+            gate.Exit();
         }
 
         double Parse(string? text) =>
@@ -76,10 +63,10 @@ internal sealed class EngineCounters
     public long[] ReadTickers(params string[] names)
     {
         // RocksDB's numbers for the tickers change between its versions, so they are found by name.
-        var statistics = _options.GetStatisticsString() ?? "";
+        var statistics = options.GetStatisticsString() ?? "";
         // The engine may be closed and unreachable by now. The finalizer of the options must not free the statistics
         // during the call.
-        GC.KeepAlive(_options);
+        GC.KeepAlive(options);
         return Array.ConvertAll(names, name =>
         {
             var label = $"{name} COUNT : ";

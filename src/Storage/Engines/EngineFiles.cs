@@ -7,7 +7,12 @@ namespace TiKvActors.Storage.Engines;
 /// The files of one engine: how large they are, and the flushes and compactions that make them smaller. All members
 /// block on disk I/O. Thread-safe, but only one compaction may run at a time.
 /// </summary>
-internal sealed class EngineFiles
+internal sealed class EngineFiles(
+    RocksDb db,
+    EngineRefCount gate,
+    string path,
+    IReadOnlyList<ColumnFamilyHandle> families
+)
 {
     /// <summary>
     /// RocksDB's <c>kForceOptimized</c>: rewrites the lowest level, too, except for files that the same call has made.
@@ -16,45 +21,32 @@ internal sealed class EngineFiles
 
     private static readonly TimeSpan _stopCheckInterval = TimeSpan.FromMilliseconds(20);
 
-    private readonly RocksDb _db;
-    private readonly EngineRefCount _gate;
-    private readonly string _path;
-    private readonly IReadOnlyList<ColumnFamilyHandle> _families;
-
-    internal EngineFiles(RocksDb db, EngineRefCount gate, string path, IReadOnlyList<ColumnFamilyHandle> families)
-    {
-        _db = db;
-        _gate = gate;
-        _path = path;
-        _families = families;
-    }
-
     /// <summary>The size of the SST files, in bytes.</summary>
-    public long TableBytes => _families.Sum(TableBytesOf);
+    public long TableBytes => families.Sum(TableBytesOf);
 
     /// <summary>The size of the WALs, in bytes.</summary>
     /// <exception cref="IOException">The directory can't be read.</exception>
-    public long LogBytes => new DirectoryInfo(_path).EnumerateFiles("*.log").Sum(log => log.Exists ? log.Length : 0);
+    public long LogBytes => new DirectoryInfo(path).EnumerateFiles("*.log").Sum(log => log.Exists ? log.Length : 0);
 
     /// <summary>The size of the write buffers, in bytes. A flush writes at most about this much.</summary>
-    public long BufferedBytes => _families.Sum(family => Number("rocksdb.cur-size-all-mem-tables", family));
+    public long BufferedBytes => families.Sum(family => Number("rocksdb.cur-size-all-mem-tables", family));
 
-    private long BackgroundErrors => Number("rocksdb.background-errors", _families[0]);
+    private long BackgroundErrors => Number("rocksdb.background-errors", families[0]);
 
     /// <summary>Writes all write buffers to SST files, so that RocksDB deletes the WALs.</summary>
     /// <exception cref="RocksDbException">The disk failed. So will the engine's next write.</exception>
     public void Flush()
     {
         var options = new FlushOptions();
-        _gate.Enter();
+        gate.Enter();
         try
         {
-            foreach (var family in _families)
-                Native.Instance.rocksdb_flush_cf(_db.Handle, options.Handle, family.Handle);
+            foreach (var family in families)
+                Native.Instance.rocksdb_flush_cf(db.Handle, options.Handle, family.Handle);
         }
         finally
         {
-            _gate.Exit();
+            gate.Exit();
             GC.KeepAlive(options);
         }
     }
@@ -64,29 +56,15 @@ internal sealed class EngineFiles
     /// <summary>Returns a numeric property of RocksDB; 0 if it has no value.</summary>
     internal long Number(string property, ColumnFamilyHandle family)
     {
-        _gate.Enter();
-        try
-        {
-            return long.Parse(_db.GetProperty(property, family) ?? "0", CultureInfo.InvariantCulture);
-        }
-        finally
-        {
-            _gate.Exit();
-        }
+        using var scope = gate.EnterScope();
+        return long.Parse(db.GetProperty(property, family) ?? "0", CultureInfo.InvariantCulture);
     }
 
     /// <inheritdoc cref="RocksDbExtensions.ApproximateSize"/>
     internal long SizeOf(ColumnFamilyHandle family, byte[] start, byte[] end, SizeApproximationFlags include)
     {
-        _gate.Enter();
-        try
-        {
-            return (long)_db.ApproximateSize(family, start, end, include);
-        }
-        finally
-        {
-            _gate.Exit();
-        }
+        using var scope = gate.EnterScope();
+        return (long)db.ApproximateSize(family, start, end, include);
     }
 
     /// <summary>
@@ -104,7 +82,7 @@ internal sealed class EngineFiles
             return false;
         if (BackgroundErrors > errors)
             throw new StorageException(
-                $"a compaction in {_path} failed: the disk is full or fails, or an SST file is damaged"
+                $"a compaction in {path} failed: the disk is full or fails, or an SST file is damaged"
             );
         return true;
     }
@@ -112,12 +90,12 @@ internal sealed class EngineFiles
     private bool CompactOnThread(ColumnFamilyHandle family, byte[] start, byte[] end, Func<bool> mustStop)
     {
         var native = Native.Instance;
-        _gate.Enter();
+        gate.Enter();
         var options = native.rocksdb_compactoptions_create();
         native.rocksdb_compactoptions_set_bottommost_level_compaction(options, RewriteBottommostLevel);
         var call = new Thread(() =>
             native.rocksdb_compact_range_cf_opt(
-                _db.Handle,
+                db.Handle,
                 family.Handle,
                 options,
                 start,
@@ -145,13 +123,13 @@ internal sealed class EngineFiles
         {
             if (call.IsAlive)
             {
-                native.rocksdb_disable_manual_compaction(_db.Handle);
+                native.rocksdb_disable_manual_compaction(db.Handle);
                 call.Join();
-                native.rocksdb_enable_manual_compaction(_db.Handle);
+                native.rocksdb_enable_manual_compaction(db.Handle);
             }
 
             native.rocksdb_compactoptions_destroy(options);
-            _gate.Exit();
+            gate.Exit();
         }
     }
 }

@@ -24,6 +24,13 @@ internal sealed class EngineRefCount(string name)
             throw new ObjectDisposedException(name);
     }
 
+    /// <summary>Enters until the result is disposed.</summary>
+    public Scope EnterScope()
+    {
+        Enter();
+        return new Scope(this);
+    }
+
     /// <returns>False if the engine is closing or closed.</returns>
     public bool TryEnter()
     {
@@ -96,5 +103,10 @@ internal sealed class EngineRefCount(string name)
             }
         }
         return true;
+    }
+
+    public readonly ref struct Scope(EngineRefCount count)
+    {
+        public void Dispose() => count.Exit();
     }
 }

@@ -34,7 +34,7 @@ internal sealed class GroupCommit : IDisposable
     private EngineFailedException? _failure;
     private long _timeoutBegan;
     private bool _closing;
-    private GroupCommitCounters _counters;
+    private JournalStatistics _counters;
 
     /// <param name="commit">Writes and syncs a batch. Runs on the writer thread.</param>
     /// <param name="failed">Called once, after the first failure, on the writer thread or on a timer's thread.</param>
@@ -57,7 +57,7 @@ internal sealed class GroupCommit : IDisposable
         _watch = time.CreateTimer(_ => FailIfStuck(), null, period, period);
     }
 
-    public GroupCommitCounters Counters
+    public JournalStatistics Counters
     {
         get
         {
@@ -306,19 +306,4 @@ internal sealed class GroupCommit : IDisposable
 
         private static TaskCompletionSource NewDone() => new(TaskCreationOptions.RunContinuationsAsynchronously);
     }
-}
-
-/// <param name="Batches">The number of synced writes.</param>
-/// <param name="Requests">The number of requests in these batches: groups of events, snapshots and deletions.</param>
-/// <param name="LargestBatch">The highest number of requests in one batch.</param>
-internal readonly record struct GroupCommitCounters(
-    long Batches,
-    long Requests,
-    long Events,
-    long Bytes,
-    int LargestBatch
-)
-{
-    public GroupCommitCounters Add(int requests, int events, long bytes) =>
-        new(Batches + 1, Requests + requests, Events + events, Bytes + bytes, Math.Max(LargestBatch, requests));
 }

@@ -11,8 +11,39 @@ internal sealed partial class JournalEngine
     /// pending writes. Peers read old Raft entries with it.
     /// </summary>
     /// <exception cref="CorruptionException"/>
-    public IReadOnlyList<StoredEvent> ReadEvents(string persistenceId, long from, long to, long maxBytes) =>
-        ReadEvents(persistenceId, from, to, maxBytes, int.MaxValue);
+    public IReadOnlyList<StoredEvent> ReadEvents(
+        string persistenceId,
+        long from,
+        long to,
+        long maxBytes,
+        int maxEvents = int.MaxValue
+    )
+    {
+        using var scope = _gate.EnterScope();
+        var events = new List<StoredEvent>();
+        if (to < from || !_numbers.TryGetValue(persistenceId, out var number))
+            return events;
+        // Start after the deleted events, so that the iterator doesn't have to skip their tombstones.
+        var first = Math.Max(from, HeadOf(number).DeletedTo + 1);
+        if (to < first)
+            return events;
+        using var iterator = _db.NewRangeIterator(
+            Keys.Event(number, first),
+            to == long.MaxValue ? Keys.Event(number + 1, 0) : Keys.Event(number, to + 1)
+        );
+        long bytes = 0;
+        for (
+            iterator.SeekToFirst();
+            iterator.ValidOrThrow() && bytes < maxBytes && events.Count < maxEvents;
+            iterator.Next()
+        )
+        {
+            var stored = JournalRecords.DecodeEvent(_path, iterator.GetKeySpan(), iterator.GetValueSpan());
+            bytes += stored.Payload.Length;
+            events.Add(stored);
+        }
+        return events;
+    }
 
     /// <summary>
     /// Removes a persistence id with all its events and snapshots. Only for a destroyed peer whose Tombstone is
@@ -40,40 +71,6 @@ internal sealed partial class JournalEngine
             0
         );
     }
-
-    public IReadOnlyList<StoredEvent> ReadEvents(
-        string persistenceId,
-        long from,
-        long to,
-        long maxBytes,
-        int maxEvents
-    ) =>
-        Use(() =>
-        {
-            var events = new List<StoredEvent>();
-            if (to < from || !_numbers.TryGetValue(persistenceId, out var number))
-                return events;
-            // Start after the deleted events, so that the iterator doesn't have to skip their tombstones.
-            var first = Math.Max(from, HeadOf(number).DeletedTo + 1);
-            if (to < first)
-                return events;
-            using var iterator = _db.NewRangeIterator(
-                Keys.Event(number, first),
-                to == long.MaxValue ? Keys.Event(number + 1, 0) : Keys.Event(number, to + 1)
-            );
-            long bytes = 0;
-            for (
-                iterator.SeekToFirst();
-                iterator.ValidOrThrow() && bytes < maxBytes && events.Count < maxEvents;
-                iterator.Next()
-            )
-            {
-                var stored = JournalRecords.DecodeEvent(_path, iterator.GetKeySpan(), iterator.GetValueSpan());
-                bytes += stored.Payload.Length;
-                events.Add(stored);
-            }
-            return events;
-        });
 
     /// <summary>
     /// Appends events in order, all with the same sync; they are durable when the task completes. The caller encodes
@@ -105,20 +102,17 @@ internal sealed partial class JournalEngine
     /// Returns the highest sequence number ever stored for the id, or 0 for an unknown id. Sees only durable events:
     /// await <see cref="WhenDurable"/> first.
     /// </summary>
-    public long ReadHighestSequenceNr(string persistenceId) =>
-        Use(() =>
-        {
-            if (!_numbers.TryGetValue(persistenceId, out var number))
-                return 0;
-            var head = HeadOf(number);
-            using var iterator = _db.NewRangeIterator(
-                Keys.Event(number, head.DeletedTo + 1),
-                Keys.Event(number + 1, 0)
-            );
-            iterator.SeekToLast();
-            var last = iterator.ValidOrThrow() ? Keys.SequenceNrOf(iterator.GetKeySpan()) : 0;
-            return Math.Max(head.Highest, last);
-        });
+    public long ReadHighestSequenceNr(string persistenceId)
+    {
+        using var scope = _gate.EnterScope();
+        if (!_numbers.TryGetValue(persistenceId, out var number))
+            return 0;
+        var head = HeadOf(number);
+        using var iterator = _db.NewRangeIterator(Keys.Event(number, head.DeletedTo + 1), Keys.Event(number + 1, 0));
+        iterator.SeekToLast();
+        var last = iterator.ValidOrThrow() ? Keys.SequenceNrOf(iterator.GetKeySpan()) : 0;
+        return Math.Max(head.Highest, last);
+    }
 
     /// <summary>
     /// Deletes all events up to and including <paramref name="toSequenceNr"/>, but remembers the highest sequence
@@ -130,8 +124,12 @@ internal sealed partial class JournalEngine
             return Task.CompletedTask;
         var highest = ReadHighestSequenceNr(persistenceId);
         var head = new JournalHead(highest, Math.Min(toSequenceNr, highest));
-        if (head.DeletedTo <= Use(() => HeadOf(number)).DeletedTo)
-            return Task.CompletedTask;
+        using (_gate.EnterScope())
+        {
+            if (head.DeletedTo <= HeadOf(number).DeletedTo)
+                return Task.CompletedTask;
+        }
+
         _failPoints.Hit(FailPoints.JournalDeletion);
         return _commits.Submit(
             (Engine: this, persistenceId, number, head),

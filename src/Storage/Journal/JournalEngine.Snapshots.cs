@@ -69,22 +69,18 @@ internal sealed partial class JournalEngine
     }
 
     // Returns the newest snapshot first. A persistence id has few snapshots, so they are all read in one pass.
-    private List<StoredSnapshot> ReadSnapshots(string persistenceId, long minSequenceNr, long maxSequenceNr) =>
-        Use(() =>
-        {
-            var snapshots = new List<StoredSnapshot>();
-            if (
-                !_numbers.TryGetValue(persistenceId, out var number)
-                || maxSequenceNr < minSequenceNr
-                || maxSequenceNr < 0
-            )
-                return snapshots;
-            using var iterator = _db.NewRangeIterator(
-                Keys.Snapshot(number, Math.Max(0, minSequenceNr)),
-                maxSequenceNr == long.MaxValue ? Keys.Snapshot(number + 1, 0) : Keys.Snapshot(number, maxSequenceNr + 1)
-            );
-            for (iterator.SeekToLast(); iterator.ValidOrThrow(); iterator.Prev())
-                snapshots.Add(JournalRecords.DecodeSnapshot(_path, iterator.GetKeySpan(), iterator.GetValueSpan()));
+    private List<StoredSnapshot> ReadSnapshots(string persistenceId, long minSequenceNr, long maxSequenceNr)
+    {
+        using var scope = _gate.EnterScope();
+        var snapshots = new List<StoredSnapshot>();
+        if (!_numbers.TryGetValue(persistenceId, out var number) || maxSequenceNr < minSequenceNr || maxSequenceNr < 0)
             return snapshots;
-        });
+        using var iterator = _db.NewRangeIterator(
+            Keys.Snapshot(number, Math.Max(0, minSequenceNr)),
+            maxSequenceNr == long.MaxValue ? Keys.Snapshot(number + 1, 0) : Keys.Snapshot(number, maxSequenceNr + 1)
+        );
+        for (iterator.SeekToLast(); iterator.ValidOrThrow(); iterator.Prev())
+            snapshots.Add(JournalRecords.DecodeSnapshot(_path, iterator.GetKeySpan(), iterator.GetValueSpan()));
+        return snapshots;
+    }
 }

@@ -99,22 +99,11 @@ internal sealed partial class JournalEngine
     /// </summary>
     public Task<EngineFailedException> Failed => _failed.Task;
 
-    public JournalStatistics Statistics
-    {
-        get
+    public JournalStatistics Statistics =>
+        _commits.Counters with
         {
-            var counters = _commits.Counters;
-            var syncs = Counters.ReadTickers("rocksdb.wal.synced")[0];
-            return new JournalStatistics(
-                counters.Batches,
-                syncs,
-                counters.Requests,
-                counters.Events,
-                counters.Bytes,
-                counters.LargestBatch
-            );
-        }
-    }
+            Syncs = Counters.ReadTickers("rocksdb.wal.synced")[0],
+        };
 
     public int SlowScore => _commits.SlowScore;
 
@@ -171,16 +160,18 @@ internal sealed partial class JournalEngine
     {
         using var batch = new WriteBatch();
         batch.Put(Keys.StoreIdentity, identity.ToByteArray());
-        Use(() => _db.Write(batch, EngineOptions.SyncedWrite));
+        using var scope = _gate.EnterScope();
+        _db.Write(batch, EngineOptions.SyncedWrite);
     }
 
-    internal StoreIdentity? ReadIdentity() =>
-        Use(() =>
-            _db.Get(
-                Keys.StoreIdentity,
-                new RecordReader<StoreIdentity>(_path, Keys.StoreIdentity.ToArray(), StoreIdentity.Parser)
-            )
+    internal StoreIdentity? ReadIdentity()
+    {
+        using var scope = _gate.EnterScope();
+        return _db.Get(
+            Keys.StoreIdentity,
+            new RecordReader<StoreIdentity>(_path, Keys.StoreIdentity.ToArray(), StoreIdentity.Parser)
         );
+    }
 
     internal void Close(TimeSpan timeout)
     {
@@ -195,26 +186,6 @@ internal sealed partial class JournalEngine
         _watermark.Dispose();
         _db.Dispose();
     }
-
-    private T Use<T>(Func<T> call)
-    {
-        _gate.Enter();
-        try
-        {
-            return call();
-        }
-        finally
-        {
-            _gate.Exit();
-        }
-    }
-
-    private void Use(Action call) =>
-        Use(() =>
-        {
-            call();
-            return true;
-        });
 
     private void WriteDurably(WriteBatch batch)
     {

@@ -8,26 +8,19 @@ namespace TiKvActors.Storage.Journal;
 /// journal lacks that write has forgotten votes or entries. It learns this before it handles the batch, so it never
 /// forms a majority with a node that has seen the lost write. Does no I/O. Thread-safe.
 /// </summary>
-internal sealed class LostWriteDetector
+internal sealed class LostWriteDetector(JournalHistory history, ObservedPositions saved)
 {
     private static readonly JournalPosition _none = new();
 
     private readonly Lock _gate = new();
-    private readonly JournalHistory _history;
 
     /// <summary>The last position of each other node's journal.</summary>
-    private readonly Dictionary<string, JournalPosition> _seen;
+    private readonly Dictionary<string, JournalPosition> _seen = new(saved.Positions);
 
     /// <summary>
     /// The position that each other node has last seen of this journal, and that the journal contains.
     /// </summary>
     private readonly Dictionary<string, JournalPosition> _confirmed = [];
-
-    internal LostWriteDetector(JournalHistory history, ObservedPositions saved)
-    {
-        _history = history;
-        _seen = new(saved.Positions);
-    }
 
     /// <summary>Returns the report for a batch to another node. Call it after the batch's messages were made.</summary>
     /// <param name="node">A name of the other node that never changes, such as "store 5".</param>
@@ -37,7 +30,7 @@ internal sealed class LostWriteDetector
         {
             return new JournalReport
             {
-                Position = _history.Position,
+                Position = history.Position,
                 Seen = _seen.GetValueOrDefault(node),
                 Confirmed = _confirmed.GetValueOrDefault(node),
             };
@@ -52,7 +45,7 @@ internal sealed class LostWriteDetector
     /// </returns>
     public bool Accept(string node, JournalReport report)
     {
-        if (report.Seen is not null && !_history.Contains(report.Seen))
+        if (report.Seen is not null && !history.Contains(report.Seen))
             return false;
         lock (_gate)
         {

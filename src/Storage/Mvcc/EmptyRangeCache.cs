@@ -52,21 +52,16 @@ internal sealed class EmptyRangeCache(int minKeys = 64)
     }
 
     /// <summary>A range that a scan is still extending.</summary>
-    internal sealed class Search
+    internal sealed class Search(byte[] start)
     {
-        internal Search(byte[] start) => Start = start;
-
-        internal byte[] Start { get; }
+        internal byte[] Start => start;
 
         /// <summary>The first key in the range that was written after the scan's snapshot was taken.</summary>
         internal byte[]? Written { get; private set; }
 
         internal void Note(byte[] key)
         {
-            if (
-                key.AsSpan().SequenceCompareTo(Start) >= 0
-                && (Written is null || key.AsSpan().SequenceCompareTo(Written) < 0)
-            )
+            if (key.SequenceCompareTo(Start) >= 0 && (Written is null || key.SequenceCompareTo(Written) < 0))
                 Written = key;
         }
     }
@@ -130,7 +125,7 @@ internal sealed class EmptyRangeCache(int minKeys = 64)
     /// </param>
     public bool HasNoLocks(ulong appliedIndex) => Volatile.Read(ref _locklessSince) <= appliedIndex;
 
-    /// <summary>Finds the end of the cleared range that contains the key.</summary>
+    /// <summary>Finds the end of the empty range that contains the key.</summary>
     /// <returns>
     /// The exclusive end of the range in which no key has a value for readers at the timestamp; null if
     /// <paramref name="key"/> is in no such range.
@@ -142,7 +137,7 @@ internal sealed class EmptyRangeCache(int minKeys = 64)
             byte[]? end = null;
             for (var at = Find(key); at >= 0 && at < _ranges.Count && _ranges[at].Newest <= timestamp; at++)
             {
-                if (end is not null && !_ranges[at].Start.AsSpan().SequenceEqual(end))
+                if (end is not null && !_ranges[at].Start.SequenceEqual(end))
                     break;
                 end = _ranges[at].End;
             }
@@ -184,11 +179,11 @@ internal sealed class EmptyRangeCache(int minKeys = 64)
                 return;
             if (search.Written is { } written && end.SequenceCompareTo(written) > 0)
                 end = written;
-            var at = _ranges.FindIndex(r => r.Start.AsSpan().SequenceCompareTo(search.Start) > 0);
+            var at = _ranges.FindIndex(r => r.Start.SequenceCompareTo(search.Start) > 0);
             if (at < 0)
                 at = _ranges.Count;
             var overlaps =
-                (at > 0 && _ranges[at - 1].End.AsSpan().SequenceCompareTo(search.Start) > 0)
+                (at > 0 && _ranges[at - 1].End.SequenceCompareTo(search.Start) > 0)
                 || (at < _ranges.Count && end.SequenceCompareTo(_ranges[at].Start) > 0);
             if (overlaps || end.SequenceCompareTo(search.Start) <= 0)
                 return;
@@ -210,7 +205,7 @@ internal sealed class EmptyRangeCache(int minKeys = 64)
         {
             var left = _ranges[at - 1];
             var right = _ranges[at];
-            if (left.Keys > right.Keys || !left.End.AsSpan().SequenceEqual(right.Start))
+            if (left.Keys > right.Keys || !left.End.SequenceEqual(right.Start))
                 return;
             _ranges[at - 1] = new Range(
                 left.Start,
@@ -232,9 +227,9 @@ internal sealed class EmptyRangeCache(int minKeys = 64)
         if (half.Keys < minKeys)
             return;
         var afterKey = MvccKeys.EndOf(key);
-        if (afterKey.AsSpan().SequenceCompareTo(whole.End) < 0)
+        if (afterKey.SequenceCompareTo(whole.End) < 0)
             _ranges.Insert(at, half with { Start = afterKey });
-        if (key.AsSpan().SequenceCompareTo(whole.Start) > 0)
+        if (key.SequenceCompareTo(whole.Start) > 0)
             _ranges.Insert(at, half with { End = key });
     }
 

@@ -9,7 +9,7 @@ namespace TiKvActors.Storage.Mvcc;
 /// Searches for changes that invalidate a transaction's reads: a put or delete in (startTs, commitTs], or a lock that
 /// may become one. All keys are region keys. Not thread-safe. Dispose it before its snapshot.
 /// </summary>
-/// <param name="cleared">The cleared ranges of the region; null if none to use.</param>
+/// <param name="cleared">The region's ranges without values; null if unknown.</param>
 /// <param name="maxKeys">The number of keys in ranges after which the search stops.</param>
 internal sealed class ReadConflictScanner(
     IDataSnapshot snapshot,

@@ -48,7 +48,7 @@ internal sealed class SnapshotScanner : IDisposable
     private int _keyStart;
     private int _keyEnd;
 
-    /// <summary>Null if the scan may not skip cleared ranges.</summary>
+    /// <summary>Null if the scan may not skip empty ranges.</summary>
     private readonly EmptyRangeCache? _cleared;
     private readonly ulong _appliedIndex;
     private readonly bool _looksForLocks;
@@ -59,13 +59,13 @@ internal sealed class SnapshotScanner : IDisposable
     private ulong _runNewest;
     private EmptyRangeCache.Search? _search;
 
-    /// <summary>True if the next key may be in a cleared range.</summary>
+    /// <summary>True if the next key may be in an empty range.</summary>
     private bool _maySkip = true;
 
     /// <param name="expectedKeys">
     /// The number of keys to read at first. Keys that the caller doesn't take are read unnecessarily.
     /// </param>
-    /// <param name="cleared">The cleared ranges of the region; null if none to use.</param>
+    /// <param name="cleared">The region's ranges without values; null if unknown.</param>
     /// <param name="appliedIndex">
     /// The region's applied index in the snapshot. Only used with <paramref name="cleared"/>.
     /// </param>
@@ -89,7 +89,7 @@ internal sealed class SnapshotScanner : IDisposable
         _fillCache = fillCache;
         _appliedIndex = appliedIndex;
         _looksForLocks = view.SeesLocks && cleared?.HasNoLocks(appliedIndex) != true;
-        // Other reads must not skip cleared ranges, because they don't stop at the locks that represent deletions
+        // Other reads must not skip empty ranges, because they don't stop at the locks that represent deletions
         // missing in their snapshot.
         if (view is { Isolation: IsolationLevel.Si, SeesLocks: true, Timestamp: not ReadView.Latest } && !isReverse)
             _cleared = cleared;
@@ -180,7 +180,7 @@ internal sealed class SnapshotScanner : IDisposable
                 continue;
             SetKey(MvccKeys.RegionKeyOf(_writes.Key), _keyEnd);
             var newest = MvccKeys.TimestampOf(_writes.Key);
-            var row = ReadWrites();
+            var row = _isReverse ? ReadWritesFromOldest() : ReadWrites();
             _window.Add((_keyStart, _keyEnd, row));
             valueBytes += row.Value?.Length ?? 0;
             if (_isReverse)
@@ -197,7 +197,7 @@ internal sealed class SnapshotScanner : IDisposable
     }
 
     /// <summary>
-    /// Moves the cursor to the end of the cleared range that contains the key. Returns false if there is no such range.
+    /// Moves the cursor to the end of the empty range that contains the key. Returns false if there is no such range.
     /// </summary>
     private bool TrySkip(ReadOnlySpan<byte> key)
     {
@@ -283,8 +283,6 @@ internal sealed class SnapshotScanner : IDisposable
 
     private SnapshotRow ReadWrites()
     {
-        if (_isReverse)
-            return ReadWritesFromOldest();
         if (NewerThanAllowed() is { } conflict)
             return SnapshotRow.Failed(conflict);
         return VersionSeeker.MoveTo(_writes, Key, _view.Timestamp) ? ReadFromHere() : SnapshotRow.Nothing;
@@ -330,13 +328,7 @@ internal sealed class SnapshotScanner : IDisposable
     private SnapshotRow ReadWritesFromNewest()
     {
         _writes.Seek(Key);
-        SnapshotRow row;
-        if (NewerThanAllowed() is { } conflict)
-            row = SnapshotRow.Failed(conflict);
-        else if (VersionSeeker.MoveTo(_writes, Key, _view.Timestamp))
-            row = ReadFromHere();
-        else
-            row = SnapshotRow.Nothing;
+        var row = ReadWrites();
         // The cursor may be on another key now, or at the end: put it back on the key's newest record.
         _writes.Seek(Key);
         return row;

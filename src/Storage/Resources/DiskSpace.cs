@@ -39,7 +39,7 @@ internal static class DiskSpace
             $"the disk of {directory}{MountOf(directory)} is full: {freeBytes} bytes free, too few to open a store. "
                 + $"Free some space, then start again"
         );
-        return cause is null ? new StorageException(message) : new StorageException(message, cause);
+        return new StorageException(message, cause);
     }
 
     /// <returns>The mount point in parentheses; empty if unknown.</returns>

@@ -17,7 +17,7 @@ namespace TiKvActors.Storage.Stores;
 /// identity   StoreIdentity: format and cluster version, and, once known, cluster id, store id, API mode. Written before anything else
 /// data/      the data engine
 /// raft/      the journal
-/// *.mark     for each engine, the number of its last sync (Watermark)
+/// *.mark     for each engine, the number of its last sync (SyncWatermark)
 /// *.manifest for each engine, the durable length of its MANIFEST (ManifestTruncationDetector)
 /// witness    how far the journals of other nodes have come (ObservedPositionsFile)
 /// stale      only in a directory that must not be used again: the reason, as text
@@ -45,7 +45,7 @@ internal sealed class StoreDirectory : IDisposable
 
     public string Staging => Path.Combine(Root, "staging");
 
-    public string LostWriteDetector => Path.Combine(Root, "witness");
+    public string PositionsFile => Path.Combine(Root, "witness");
 
     private string StaleFile => Path.Combine(Root, "stale");
 
@@ -88,8 +88,6 @@ internal sealed class StoreDirectory : IDisposable
         }
     }
 
-    /// <summary>Returns the identity; null if the directory is new.</summary>
-    /// <exception cref="CorruptionException"/>
     public StoreIdentity? ReadIdentity() => ReadIdentity(Root);
 
     /// <summary>
@@ -134,8 +132,6 @@ internal sealed class StoreDirectory : IDisposable
         );
     }
 
-    /// <summary>Returns the membership in the meta group; null if the directory doesn't belong to a member.</summary>
-    /// <exception cref="CorruptionException"/>
     public MetaMembership? ReadMeta() => ReadMeta(Root);
 
     /// <summary>

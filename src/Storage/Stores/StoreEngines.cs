@@ -25,7 +25,7 @@ internal sealed class StoreEngines : IDisposable
     private readonly StoreDirectory _directory;
     private readonly Lock _identityGate = new();
     private readonly Lock _syncPositionsGate = new();
-    private readonly ObservedPositionsFile _lostWriteDetector;
+    private readonly ObservedPositionsFile _positions;
     private readonly TimeProvider _time;
     private readonly long _openedAt;
     private readonly TimeSpan _support;
@@ -51,7 +51,7 @@ internal sealed class StoreEngines : IDisposable
             Journal = DiskErrors.TranslateErrors(directory.Raft, () =>
                 new JournalEngine(directory.Raft, cache, options)
             );
-            _lostWriteDetector = new ObservedPositionsFile(directory.LostWriteDetector, Journal.History);
+            _positions = new ObservedPositionsFile(directory.PositionsFile, Journal.History);
         }
         catch
         {
@@ -97,7 +97,7 @@ internal sealed class StoreEngines : IDisposable
     /// What this node has seen of other nodes' journals. A restart finds it as of the last
     /// <see cref="SaveSyncPositions"/>.
     /// </summary>
-    public LostWriteDetector LostWriteDetector => _lostWriteDetector.LostWriteDetector;
+    public LostWriteDetector LostWriteDetector => _positions.LostWriteDetector;
 
     /// <summary>The bytes in both engines' SST files and write buffers. The buffers represent the WALs.</summary>
     public long UsedBytes =>
@@ -194,8 +194,7 @@ internal sealed class StoreEngines : IDisposable
             var identity = new StoreIdentity(_identity) { Ident = ident.Clone() };
             Data.WriteIdentity(identity);
             Journal.WriteIdentity(identity);
-            _directory.WriteIdentity(identity);
-            _identity = identity;
+            SaveIdentity(identity);
         }
     }
 
@@ -217,9 +216,7 @@ internal sealed class StoreEngines : IDisposable
                 throw Mismatch(Directory, "kind of keys", NameOf(_identity.KeyKind), NameOf(kind));
             // Only the identity file contains the kind of keys. The copies in the engines only say which store owns
             // them.
-            var identity = new StoreIdentity(_identity) { KeyKind = kind };
-            _directory.WriteIdentity(identity);
-            _identity = identity;
+            SaveIdentity(new StoreIdentity(_identity) { KeyKind = kind });
         }
     }
 
@@ -243,9 +240,7 @@ internal sealed class StoreEngines : IDisposable
         {
             if (version <= _identity.ClusterVersion)
                 return;
-            var identity = new StoreIdentity(_identity) { ClusterVersion = version };
-            _directory.WriteIdentity(identity);
-            _identity = identity;
+            SaveIdentity(new StoreIdentity(_identity) { ClusterVersion = version });
         }
     }
 
@@ -266,7 +261,7 @@ internal sealed class StoreEngines : IDisposable
     {
         lock (_syncPositionsGate)
         {
-            _lostWriteDetector.Save();
+            _positions.Save();
             ManifestTruncationDetector.Raise(_directory.Data);
             ManifestTruncationDetector.Raise(_directory.Raft);
             RecordSupport();
@@ -284,9 +279,7 @@ internal sealed class StoreEngines : IDisposable
         {
             if (millis == _identity.SupportMillis || FormerSupportLeft > _support)
                 return;
-            var identity = new StoreIdentity(_identity) { SupportMillis = millis };
-            _directory.WriteIdentity(identity);
-            _identity = identity;
+            SaveIdentity(new StoreIdentity(_identity) { SupportMillis = millis });
         }
     }
 
@@ -316,6 +309,12 @@ internal sealed class StoreEngines : IDisposable
         {
             new Thread(() => Close(_noTimeout)) { IsBackground = true, Name = $"closing {Directory}" }.Start();
         }
+    }
+
+    private void SaveIdentity(StoreIdentity identity)
+    {
+        _directory.WriteIdentity(identity);
+        _identity = identity;
     }
 
     private void Close(TimeSpan timeout)
