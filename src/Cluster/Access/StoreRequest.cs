@@ -16,7 +16,7 @@ internal readonly record struct StoreRequest(AccessLevel AccessLevel, KeyspaceFi
     /// <returns>A level that admits only nodes if the request is not classified.</returns>
     public static StoreRequest Of(IRegionRequest request, bool hasKeyspaces)
     {
-        // All keys of a plain request are in the keyspace DEFAULT, whatever they begin with.
+        // All keys of an API V1 request are in the keyspace DEFAULT, whatever they begin with.
         var hasPrefixes = hasKeyspaces && !ApiV1Requests.IsApiV1(request, APIVersion.V2);
         var keys = new KeyspaceFinder(hasPrefixes);
         return request switch

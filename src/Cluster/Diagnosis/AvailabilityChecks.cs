@@ -15,8 +15,7 @@ internal static class AvailabilityChecks
             yield break;
         if (outage.PdLacksMajority)
         {
-            yield return Found(
-                Severity.Critical,
+            yield return Critical(
                 CheckNames.Pd,
                 "PD has no majority, because most of its nodes run without their data",
                 "give them their directories back. If the data is permanently lost, recover PD "
@@ -25,8 +24,7 @@ internal static class AvailabilityChecks
         }
         else if (report.PdError.Length > 0)
         {
-            yield return Found(
-                Severity.Critical,
+            yield return Critical(
                 CheckNames.Pd,
                 $"PD does not serve ({report.PdError}), so clients can't connect or begin transactions",
                 "PD needs a few seconds to start or to move to another node. "
@@ -35,8 +33,7 @@ internal static class AvailabilityChecks
         }
         else if (report.Meta is null && report.Cluster.Members.Count > 0)
         {
-            yield return Found(
-                Severity.Warning,
+            yield return Warning(
                 CheckNames.Pd,
                 "the meta group, which stores PD's state, does not respond",
                 "an election takes a few seconds. If this lasts longer, check the disks and the logs of the PD nodes"

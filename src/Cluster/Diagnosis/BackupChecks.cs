@@ -31,20 +31,17 @@ internal static class BackupChecks
             : "it has no good backup";
         return schedule switch
         {
-            { Failures: 0 } or { IsPaused: true } when status.MissingBackup.Length > 0 => Found(
-                Severity.Warning,
+            { Failures: 0 } or { IsPaused: true } when status.MissingBackup.Length > 0 => Warning(
                 CheckNames.Backups,
                 $"backup schedule {name} has lost its backup {status.MissingBackup}, and {lastGood}",
                 $"check that all PD nodes share its location, and make a new one with tkv backup schedule run {name}"
             ),
-            { IsPaused: true } => Found(
-                Severity.Note,
+            { IsPaused: true } => Note(
                 CheckNames.Backups,
                 $"backup schedule {name} is paused, and {lastGood}",
                 $"resume it with tkv backup schedule resume {name}"
             ),
-            { Failures: > 0 } => Found(
-                    Severity.Warning,
+            { Failures: > 0 } => Warning(
                     CheckNames.Backups,
                     $"backup schedule {name} has had {Count((ulong)schedule.Failures, "failed attempt")}, "
                         + $"and {lastGood}",
@@ -52,15 +49,13 @@ internal static class BackupChecks
                         + $"and try immediately with tkv backup schedule run {name}"
                 )
                 .Quoting(schedule.LastError),
-            _ when status.IsOverdue => Found(
-                Severity.Warning,
+            _ when status.IsOverdue => Warning(
                 CheckNames.Backups,
                 $"backup schedule {name} is overdue: {lastGood}",
                 "look at its progress with tkv backup schedule list. "
                     + "If backups take too long, raise their rate or make fewer"
             ),
-            { LastGood.Error.Length: > 0 } => Found(
-                    Severity.Warning,
+            { LastGood.Error.Length: > 0 } => Warning(
                     CheckNames.Backups,
                     $"backup schedule {name} cannot delete its old backups",
                     "allow the PD nodes to delete in its location. They try again with the next backup"
@@ -77,8 +72,7 @@ internal static class BackupChecks
             names += $" and {location.Diverged.Count - MaxNames} more";
         return location switch
         {
-            { Diverged.Count: > 0 } => Found(
-                    Severity.Warning,
+            { Diverged.Count: > 0 } => Warning(
                     CheckNames.Backups,
                     "a location has backups or logs of another history of this cluster, so nothing expires there",
                     "if this cluster is a copy, remove its schedules and log backup tasks. "
@@ -86,8 +80,7 @@ internal static class BackupChecks
                         + "or delete them with tkv backup delete"
                 )
                 .Quoting($"in {location.Location}, these are not of this cluster's history: {names}"),
-            { Error.Length: > 0 } => Found(
-                    Severity.Warning,
+            { Error.Length: > 0 } => Warning(
                     CheckNames.Backups,
                     "PD cannot check the backups in a location",
                     "make the location readable for all PD nodes"
@@ -112,29 +105,25 @@ internal static class BackupChecks
                 "it keeps old versions on the stores' disks, up to its limit. "
                     + $"Resume it with tkv backup log resume {name}"
             ),
-            LogBackupStatus.Types.State.Failing => Found(
-                    Severity.Warning,
+            LogBackupStatus.Types.State.Failing => Warning(
                     CheckNames.Backups,
                     $"log backup task {name} fails, and its log is {behind}",
                     "PD keeps trying. Remove the cause on all PD nodes"
                 )
                 .Quoting(progress.Error),
-            _ when minutes > 0 => Found(
-                    Severity.Warning,
+            _ when minutes > 0 => Warning(
                     CheckNames.Backups,
                     $"the log of task {name} is {behind}",
                     "the changes since then can't be restored yet"
                 )
                 .Quoting(progress.WaitingFor.Length > 0 ? $"it waits for {progress.WaitingFor}" : ""),
-            LogBackupStatus.Types.State.Starting => Found(
-                    Severity.Warning,
+            LogBackupStatus.Types.State.Starting => Warning(
                     CheckNames.Backups,
                     $"the end of the log of task {name} can't be restored yet",
                     "the task is taking a full backup"
                 )
                 .Quoting(progress.GapReason),
-            _ when progress.GapEnd != 0 => Found(
-                    Severity.Note,
+            _ when progress.GapEnd != 0 => Note(
                     CheckNames.Backups,
                     $"the log of task {name} has a gap, which can't be restored",
                     "the task has begun again with a full backup"
@@ -149,8 +138,7 @@ internal static class BackupChecks
         var minutes = (now - import.ChangedAt) / TimeSpan.MillisecondsPerMinute;
         return minutes < MaxIdleMinutes
             ? null
-            : Found(
-                Severity.Warning,
+            : Warning(
                 CheckNames.Backups,
                 $"import {import.Id} has made no progress for {Count((ulong)minutes, "minute")}, "
                     + "and its keys are closed to clients",

@@ -21,6 +21,15 @@ internal static class FindingText
             Remedy = Sentence(remedy),
         };
 
+    public static Finding Note(string check, string problem, string remedy) =>
+        Found(Severity.Note, check, problem, remedy);
+
+    public static Finding Warning(string check, string problem, string remedy) =>
+        Found(Severity.Warning, check, problem, remedy);
+
+    public static Finding Critical(string check, string problem, string remedy) =>
+        Found(Severity.Critical, check, problem, remedy);
+
     /// <summary>Adds messages of a node or of PD before the remedy.</summary>
     public static Finding Quoting(this Finding finding, params IEnumerable<string> messages)
     {

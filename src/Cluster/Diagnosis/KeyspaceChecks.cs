@@ -1,6 +1,5 @@
 using TiKvActors.Protocol;
 using static TiKvActors.Cluster.Diagnosis.FindingText;
-using Severity = TiKvActors.Protocol.Finding.Types.Severity;
 
 namespace TiKvActors.Cluster.Diagnosis;
 
@@ -11,8 +10,7 @@ internal static class KeyspaceChecks
         from limit in report.Limits?.Policy.Limits ?? []
         let size = report.Limits!.Sizes.GetValueOrDefault(limit.KeyspaceId)
         where limit.MaxBytes > 0 && size >= limit.MaxBytes / 10 * 9
-        select Found(
-            Severity.Warning,
+        select Warning(
             CheckNames.Disks,
             size >= limit.MaxBytes
                 ? $"keyspace {limit.Keyspace} has reached its size limit, and refuses writes that add data"

@@ -1,7 +1,6 @@
 using System.Globalization;
 using TiKvActors.Protocol;
 using static TiKvActors.Cluster.Diagnosis.FindingText;
-using Severity = TiKvActors.Protocol.Finding.Types.Severity;
 
 namespace TiKvActors.Cluster.Diagnosis;
 
@@ -33,8 +32,7 @@ internal static class NodeMismatchChecks
         if (wrong.MaxBy(n => Math.Abs(Offset(n))) is not { } worst)
             return null;
         var seconds = string.Create(CultureInfo.InvariantCulture, $"{Math.Abs(Offset(worst)) / 1000.0:0.0} s");
-        return Found(
-            Severity.Warning,
+        return Warning(
             CheckNames.Clocks,
             wrong.Count == 1
                 ? $"the clock of {Nodes(wrong)} is {seconds} {(Offset(worst) > 0 ? "ahead of" : "behind")} that of "
@@ -52,8 +50,7 @@ internal static class NodeMismatchChecks
     public static Finding? Timestamps(long leadMillis) =>
         leadMillis <= MaxOffsetMillis
             ? null
-            : Found(
-                Severity.Note,
+            : Note(
                 CheckNames.Clocks,
                 string.Create(
                     CultureInfo.InvariantCulture,
@@ -80,16 +77,10 @@ internal static class NodeMismatchChecks
         }
 
         if (problems.Count > 0)
-            return Found(
-                Severity.Warning,
-                CheckNames.Versions,
-                string.Join("; ", problems),
-                $"finish the upgrade ({Guide})"
-            );
+            return Warning(CheckNames.Versions, string.Join("; ", problems), $"finish the upgrade ({Guide})");
         return status is not { IsHeld: true, Next: > 0 }
             ? null
-            : Found(
-                Severity.Note,
+            : Note(
                 CheckNames.Versions,
                 $"the cluster version is held at {status.Version}, although the nodes support {status.Next}",
                 "once no node has to go back to its former release, turn the new features on: "
@@ -116,14 +107,12 @@ internal static class NodeMismatchChecks
         foreach (var settings in different)
         {
             var finding = settings.Key
-                ? Found(
-                    Severity.Warning,
+                ? Warning(
                     CheckNames.Settings,
                     $"the nodes differ in settings on which leases rely: {List(settings)}",
                     $"give all nodes the same values, {Restart}"
                 )
-                : Found(
-                    Severity.Note,
+                : Note(
                     CheckNames.Settings,
                     $"the nodes differ in {List(settings)}",
                     $"unless that is intended, give all nodes the same values, {Restart}"

@@ -31,8 +31,7 @@ internal static class RedundancyChecks
         var incomplete = Math.Max(replication.Incomplete, missing?.Regions ?? 0);
         if (incomplete > 0)
         {
-            yield return Found(
-                    Severity.Warning,
+            yield return Warning(
                     CheckNames.Redundancy,
                     $"{RegionsHave(incomplete)} too few replicas",
                     "PD adds them as soon as there are stores that can take them"
@@ -41,8 +40,7 @@ internal static class RedundancyChecks
         }
         else if (outage is { HasNodes: false, RegionsAtRisk: > 0 })
         {
-            yield return Found(
-                Severity.Warning,
+            yield return Warning(
                 CheckNames.Redundancy,
                 $"a store was destroyed, so one more failure could stop {Count(outage.RegionsAtRisk, "region")}",
                 "stop no node until PD has replaced the lost replicas"
@@ -51,8 +49,7 @@ internal static class RedundancyChecks
 
         foreach (var member in outage.MissingMembers.Where(m => outage.Silent.All(n => n.Address != m.Address)))
         {
-            yield return Found(
-                Severity.Warning,
+            yield return Warning(
                 CheckNames.Redundancy,
                 $"the node at {member.Address} does not run member {member.Id} of the meta group, so PD lacks a voter",
                 "if its directory was lost, a node with the role pd replaces the member automatically. "
@@ -72,8 +69,7 @@ internal static class RedundancyChecks
             )
             .ToList();
         if (others.Count > 0)
-            yield return Found(Severity.Warning, CheckNames.Pd, $"PD has {Count((ulong)others.Count, "warning")}", "")
-                .Quoting(others);
+            yield return Warning(CheckNames.Pd, $"PD has {Count((ulong)others.Count, "warning")}", "").Quoting(others);
     }
 
     /// <summary>Returns a finding if the cluster was set up so that it can't lose a node.</summary>

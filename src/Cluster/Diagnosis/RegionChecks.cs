@@ -1,7 +1,6 @@
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Common;
 using static TiKvActors.Cluster.Diagnosis.FindingText;
-using Severity = TiKvActors.Protocol.Finding.Types.Severity;
 
 namespace TiKvActors.Cluster.Diagnosis;
 
@@ -19,8 +18,7 @@ internal static class RegionChecks
             yield break;
         if (outage is { HasNodes: false, RegionsWithoutMajority: > 0 })
         {
-            yield return Found(
-                Severity.Critical,
+            yield return Critical(
                 CheckNames.Regions,
                 $"{RegionsHave(outage.RegionsWithoutMajority)} no majority, because stores were destroyed",
                 "recover them (docs/operating/recovery.md#recover-regions-that-lost-their-majority)"
@@ -33,8 +31,7 @@ internal static class RegionChecks
             && leaderless.Regions > outage.RegionsWithoutMajority
         )
         {
-            yield return Found(
-                Severity.Critical,
+            yield return Critical(
                 CheckNames.Regions,
                 $"{RegionsHave(leaderless.Regions)} no leader{Examples(leaderless)}",
                 "an election takes a few seconds. If this lasts longer, read the logs of their stores, "
@@ -44,8 +41,7 @@ internal static class RegionChecks
 
         if (Of(RegionProblem.InconsistentPeer) is { } different)
         {
-            yield return Found(
-                Severity.Critical,
+            yield return Critical(
                 CheckNames.Regions,
                 $"{RegionsHave(different.Regions)} replicas that differ{Examples(different)}",
                 "decide which replica is right, and replace the others "
@@ -56,8 +52,7 @@ internal static class RegionChecks
         yield return Damage(report, Of(RegionProblem.DamagedPeer));
         if (Of(RegionProblem.MisplacedPeer) is { WithoutOperator: > 0 } misplaced)
         {
-            yield return Found(
-                Severity.Warning,
+            yield return Warning(
                 CheckNames.Regions,
                 $"{RegionsHave(misplaced.Regions)} a replica on a store that a placement rule "
                     + $"forbids{Examples(misplaced)}",
@@ -67,8 +62,7 @@ internal static class RegionChecks
 
         if (Of(RegionProblem.MisplacedLeader) is { } away && !outage.HasNodes)
         {
-            yield return Found(
-                Severity.Note,
+            yield return Note(
                 CheckNames.Regions,
                 $"{RegionsHave(away.Regions)} a leader outside of the preferred stores{Examples(away)}",
                 "PD moves leaders back within a minute of a store's return. "
@@ -78,8 +72,7 @@ internal static class RegionChecks
 
         if (Of(RegionProblem.PendingPeer) is { WithoutOperator: > 0 } pending && !outage.HasNodes)
         {
-            yield return Found(
-                Severity.Note,
+            yield return Note(
                 CheckNames.Regions,
                 $"{RegionsHave(pending.WithoutOperator)} a replica that is catching up",
                 "wait for it before you stop a node. tikv.snapshot.min-rate sets the rate under load"
@@ -90,8 +83,7 @@ internal static class RegionChecks
             (Of(RegionProblem.ExtraPeer)?.WithoutOperator ?? 0) + (Of(RegionProblem.LearnerPeer)?.WithoutOperator ?? 0);
         if (surplus > 0)
         {
-            yield return Found(
-                Severity.Note,
+            yield return Note(
                 CheckNames.Regions,
                 $"{RegionsHave(surplus)} more replicas than needed",
                 "PD removes them, unless remove-extra-replica is off"
@@ -100,8 +92,7 @@ internal static class RegionChecks
 
         if (!check.CoversAllKeys)
         {
-            yield return Found(
-                Severity.Note,
+            yield return Note(
                 CheckNames.Regions,
                 "PD knows no region for some keys",
                 "after a split that lasts a moment. If it lasts longer, check that all stores run"
@@ -112,8 +103,7 @@ internal static class RegionChecks
         {
             var progress =
                 leaving.Regions == 0 ? "has no regions left" : $"still has {Count(leaving.Regions, "region")}";
-            yield return Found(
-                    Severity.Note,
+            yield return Note(
                     CheckNames.Regions,
                     $"store {leaving.Store.Id} is being removed, and {progress}",
                     "wait until it is a tombstone"
@@ -136,8 +126,7 @@ internal static class RegionChecks
         if (report.Stores.Where(s => s.Damage.Length > 0).ToList() is [_, ..] stores)
         {
             var names = $"{EnglishText.Plural(stores.Count, "store")} {List(stores.Select(s => $"{s.Store.Id}"))}";
-            return Found(
-                    Severity.Warning,
+            return Warning(
                     CheckNames.Disks,
                     $"files of {names} are damaged",
                     $"replace {names} (docs/operating/recovery.md#replace-a-damaged-store)"
@@ -147,8 +136,7 @@ internal static class RegionChecks
 
         return replicas is null
             ? null
-            : Found(
-                Severity.Warning,
+            : Warning(
                 CheckNames.Regions,
                 $"{RegionsHave(replicas.Regions)} a damaged replica{Examples(replicas)}",
                 $"PD replaces damaged replicas. {AskPd}"

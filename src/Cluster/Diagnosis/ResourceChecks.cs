@@ -93,8 +93,7 @@ internal static class ResourceChecks
             if (affected.MinBy(n => resource.Left(n.Resources)) is not { } worst)
                 continue;
             var (verb, where) = affected.Count == 1 ? ("is", "") : ("are", $" on {worst.Address}");
-            yield return Found(
-                Severity.Warning,
+            yield return Warning(
                 resource.Check,
                 $"{Nodes(affected)} {verb} short of {resource.Name}: {resource.Statistics(worst.Resources)}{where}",
                 resource.Remedy

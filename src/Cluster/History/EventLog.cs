@@ -16,7 +16,6 @@ internal sealed class EventLog(TimeProvider time)
     private long _count;
 
     /// <summary>Records that something has just happened.</summary>
-    /// <param name="kind">The ring that gets the event.</param>
     /// <param name="text">One sentence. It is truncated after 500 characters.</param>
     /// <param name="regionId">0 if the event is about no region.</param>
     /// <exception cref="ArgumentOutOfRangeException">There is no such kind.</exception>

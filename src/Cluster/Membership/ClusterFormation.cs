@@ -189,13 +189,13 @@ internal sealed class ClusterFormation
         Observe(view);
         if (request.From is null)
             return null;
-        var membershipStatus = CurrentStatus();
+        var status = CurrentStatus();
         return new MembershipResponse
         {
             Round = request.Round,
             From = _self,
-            MembershipStatus = membershipStatus,
-            Incarnation = membershipStatus switch
+            MembershipStatus = status,
+            Incarnation = status switch
             {
                 MembershipStatus.Outside => 0,
                 MembershipStatus.Forming => _newestIncarnation,
@@ -360,7 +360,7 @@ internal sealed class ClusterFormation
             JoinOneOf(contacts, now);
             EndRound(now);
         }
-        else if (complete && leads && CanFoundCluster)
+        else if (complete && leads && CanBootstrap)
         {
             Current = Step.Committing;
             var incarnation = new ClusterIncarnation { Id = _newId(), Initiator = _self };
@@ -389,7 +389,7 @@ internal sealed class ClusterFormation
     /// Whether this node may bootstrap a new incarnation. A majority of the voters, including this node, must have
     /// responded, and none of them may be a member of the newest incarnation.
     /// </summary>
-    private bool CanFoundCluster =>
+    private bool CanBootstrap =>
         IsVoter && _responses.Values.All(IsOutside) && IsMajority([_self.Address, .. _responses.Keys]);
 
     private bool IsOutside(MembershipResponse reply) =>

@@ -65,21 +65,14 @@ internal static class MemberTable
     public static int FinalSize(MetaMemberTable table) =>
         table.Members.Count(m => !m.Removed && Find(table, m.Replaces) is not { Removed: false });
 
-    /// <param name="view">Reports which members are voters, and which of them are alive.</param>
     public static MemberDecision Change(MetaMembersRequest request, MetaMemberTable table, MemberView view) =>
-        request.KindCase switch
+        request switch
         {
-            MetaMembersRequest.KindOneofCase.List => Unchanged(table),
-            MetaMembersRequest.KindOneofCase.Add => Add(request.Add.Id, request.Add.Address, table),
-            MetaMembersRequest.KindOneofCase.Join => Join(request.Join, table, view),
-            MetaMembersRequest.KindOneofCase.Remove => Remove(request.Remove.Id, table, view),
-            MetaMembersRequest.KindOneofCase.Replace => Replace(
-                request.Replace.OldId,
-                request.Replace.NewId,
-                request.Replace.Address,
-                table,
-                view
-            ),
+            { List: not null } => Unchanged(table),
+            { Add: { } add } => Add(add.Id, add.Address, table),
+            { Join: { } join } => Join(join, table, view),
+            { Remove: { } remove } => Remove(remove.Id, table, view),
+            { Replace: { } replace } => Replace(replace.OldId, replace.NewId, replace.Address, table, view),
             _ => Refused(
                 "this member does not support the request: it may run an older version than the sender",
                 table
@@ -130,7 +123,7 @@ internal static class MemberTable
     private static MemberDecision Remove(ulong id, MetaMemberTable table, MemberView view)
     {
         if (Find(table, id) is not { } member)
-            return new MemberDecision(Verdict.NotFound, $"the group has never had member {id} ({Show(table)})", table);
+            return NotFound(id, table);
         if (member.Removed)
             return Unchanged(table);
         if (view.IsVoter(id))
@@ -158,11 +151,7 @@ internal static class MemberTable
     )
     {
         if (Find(table, oldId) is not { } old)
-            return new MemberDecision(
-                Verdict.NotFound,
-                $"the group has never had member {oldId} ({Show(table)})",
-                table
-            );
+            return NotFound(oldId, table);
         if (oldId == newId)
             return Refused(
                 $"the member that replaces member {oldId} needs a new id, "
@@ -204,7 +193,7 @@ internal static class MemberTable
     {
         if (id == 0)
             return "0 is not a valid member id: ids begin with 1";
-        if (!IsHostAndPort(address))
+        if (NetworkAddress.Split(address) is null)
             return $"\"{address}\" is not the address of a node: it must have the form HOST:PORT";
         if (Find(table, id) is { } known)
         {
@@ -218,8 +207,6 @@ internal static class MemberTable
             ? $"{address} is the address of member {neighbour.Id}: a node can have only one member"
             : null;
     }
-
-    private static bool IsHostAndPort(string address) => NetworkAddress.Split(address) is not null;
 
     /// <summary>Returns the voters that are not to be removed.</summary>
     private static IEnumerable<ulong> Staying(MetaMemberTable table, MemberView view) =>
@@ -337,6 +324,9 @@ internal static class MemberTable
     }
 
     private static MemberDecision Unchanged(MetaMemberTable table) => new(Verdict.Accepted, "", table);
+
+    private static MemberDecision NotFound(ulong id, MetaMemberTable table) =>
+        new(Verdict.NotFound, $"the group has never had member {id} ({Show(table)})", table);
 
     private static MemberDecision Refused(string reason, MetaMemberTable table) => new(Verdict.Refused, reason, table);
 

@@ -13,34 +13,26 @@ namespace TiKvActors.Cluster.Membership;
 /// member that lost its directory no longer knows its votes and acknowledged entries. It comes with a new token, and is
 /// refused. Does no I/O.
 /// </summary>
-internal sealed class MetaAdmission
+/// <param name="members">
+/// The first configuration: the one stored in this directory, or the one to bootstrap. Empty for an added member.
+/// </param>
+/// <param name="membership">The membership as stored in this directory.</param>
+internal sealed class MetaAdmission(IReadOnlyList<MetaMember> members, MetaMembership membership)
 {
-    private readonly IReadOnlyList<MetaMember> _members;
-    private readonly ulong _self;
+    private readonly ulong _self = membership.MemberId;
     private readonly HashSet<ulong> _met = [];
-
-    /// <param name="members">
-    /// The first configuration: the one stored in this directory, or the one to bootstrap. Empty for an added member.
-    /// </param>
-    /// <param name="membership">The membership as stored in this directory.</param>
-    public MetaAdmission(IReadOnlyList<MetaMember> members, MetaMembership membership)
-    {
-        _members = members;
-        _self = membership.MemberId;
-        Membership = membership;
-    }
 
     /// <summary>
     /// The membership with all accepted tokens. Must be durable before the hello with a new token is answered.
     /// </summary>
-    public MetaMembership Membership { get; private set; }
+    public MetaMembership Membership { get; private set; } = membership;
 
     /// <summary>
     /// Whether the group can be bootstrapped: this member and the other initial members have recorded each other's
     /// tokens.
     /// </summary>
     public bool IsComplete =>
-        _members.Any(m => m.Id == _self) && Others.All(m => _met.Contains(m.Id) && TokenOf(m.Id) is not null);
+        members.Any(m => m.Id == _self) && Others.All(m => _met.Contains(m.Id) && TokenOf(m.Id) is not null);
 
     /// <summary>
     /// Returns an id that distinguishes the meta group from all others, even from one whose members have the same ids
@@ -50,7 +42,7 @@ internal sealed class MetaAdmission
     {
         using var hash = IncrementalHash.CreateHash(HashAlgorithmName.SHA256);
         Span<byte> id = stackalloc byte[sizeof(ulong)];
-        foreach (var initialMember in _members.Select(m => m.Id).Order())
+        foreach (var initialMember in members.Select(m => m.Id).Order())
         {
             var token = initialMember == _self ? Membership.Token : TokenOf(initialMember);
             if (token is null)
@@ -84,7 +76,7 @@ internal sealed class MetaAdmission
         && _self < notice.InitialMemberId
         && Membership.Superseded.Any(m => m.Id == notice.InitialMemberId);
 
-    private IEnumerable<MetaMember> Others => _members.Where(m => m.Id != _self);
+    private IEnumerable<MetaMember> Others => members.Where(m => m.Id != _self);
 
     /// <summary>
     /// Returns the hellos for all members that haven't recorded this directory's token. They have to be sent
@@ -95,7 +87,7 @@ internal sealed class MetaAdmission
     /// </param>
     /// <param name="more">Further members, which the first configuration doesn't contain.</param>
     public IEnumerable<(MetaMember To, MetaHello Hello)> Hellos(string address, IEnumerable<MetaMember> more) =>
-        _members
+        members
             .Concat(more)
             .DistinctBy(m => m.Id)
             .Where(m => m.Id != _self && m.Address != address && !_met.Contains(m.Id))
@@ -106,7 +98,7 @@ internal sealed class MetaAdmission
                     {
                         Header = HeaderTo(m.Id),
                         Token = Membership.Token,
-                        Members = { _members },
+                        Members = { members },
                         Address = address,
                     }
                 )
@@ -118,7 +110,7 @@ internal sealed class MetaAdmission
     /// </summary>
     public bool IsFromInitialMember(MetaHello hello) =>
         Membership.First.Count > 0
-        && hello.Members.Select(m => m.Id).Order().SequenceEqual(_members.Select(m => m.Id).Order());
+        && hello.Members.Select(m => m.Id).Order().SequenceEqual(members.Select(m => m.Id).Order());
 
     /// <summary>Returns the response to a member that is not an initial member.</summary>
     /// <param name="admission">The decision according to the group's member table.</param>
@@ -177,7 +169,7 @@ internal sealed class MetaAdmission
     {
         Membership = new MetaMembership(Membership);
         Membership.First.Clear();
-        Membership.First.Add(_members);
+        Membership.First.Add(members);
         Membership.GroupId = ComputeGroupId();
         return Membership;
     }
@@ -210,14 +202,14 @@ internal sealed class MetaAdmission
         if (CheckRecipient(hello) is { } stray)
             return stray;
         var header = hello.Header;
-        if (Text(hello.Members) != Text(_members))
+        if (Text(hello.Members) != Text(members))
         {
             return $"member {header.FromStoreId} has the member list {Text(hello.Members)}, "
-                + $"but member {_self} has {Text(_members)}: restart both with the same {JoinSettings.Option}";
+                + $"but member {_self} has {Text(members)}: restart both with the same {JoinSettings.Option}";
         }
 
         if (Others.All(m => m.Id != header.FromStoreId))
-            return $"member {header.FromStoreId} is not in the member list {Text(_members)}";
+            return $"member {header.FromStoreId} is not in the member list {Text(members)}";
         if (hello.Token.IsEmpty || TokenOf(header.FromStoreId) is { } known && known != hello.Token)
         {
             return $"member {header.FromStoreId} has a different directory than before "

@@ -24,7 +24,9 @@ internal static class MetaCallTimes
 /// of the same writer would be fenced. The caller passes in the time. Messages to send are collected in
 /// <see cref="Attempts"/>, results for callers in <see cref="Outcomes"/>.
 /// </summary>
-internal sealed class MetaCalls<TCaller>
+/// <param name="members">Empty if they are not known yet. Calls wait for them.</param>
+/// <param name="nearest">The index of the member that is asked first.</param>
+internal sealed class MetaCalls<TCaller>(IReadOnlyList<MetaMember> members, int nearest)
 {
     public sealed record Attempt(MetaMember To, MetaRequest Request);
 
@@ -55,7 +57,7 @@ internal sealed class MetaCalls<TCaller>
         public string LastError { get; set; } = "an earlier call was not answered either";
     }
 
-    private IReadOnlyList<MetaMember> _members;
+    private IReadOnlyList<MetaMember> _members = members;
 
     /// <summary>
     /// The waiting calls by key. No queue is empty, and only the first call of each queue is attempted.
@@ -65,15 +67,7 @@ internal sealed class MetaCalls<TCaller>
     private readonly Dictionary<ulong, (string Key, Call Call)> _attempts = [];
     private readonly Dictionary<string, TimeSpan> _lost = [];
     private ulong _lastAttempt;
-    private int _target;
-
-    /// <param name="members">Empty if they are not known yet. Calls wait for them.</param>
-    /// <param name="nearest">The index of the member that is asked first.</param>
-    public MetaCalls(IReadOnlyList<MetaMember> members, int nearest)
-    {
-        _members = members;
-        _target = nearest;
-    }
+    private int _target = nearest;
 
     /// <summary>Sets the members according to the newest table. Current attempts continue.</summary>
     /// <param name="members">Not empty.</param>

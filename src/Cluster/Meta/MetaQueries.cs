@@ -11,15 +11,15 @@ internal static class MetaQueries
     /// <exception cref="ArgumentException">The query is of an unknown kind, probably from a newer version.</exception>
     /// <exception cref="CorruptionException"/>
     public static MetaQueryResult Execute(MetaQuery query, IMetaView view) =>
-        query.KindCase switch
+        query switch
         {
-            MetaQuery.KindOneofCase.ReadEvents => ReadEvents(query.ReadEvents, view),
-            MetaQuery.KindOneofCase.ReadHighestSequenceNr => new MetaQueryResult
+            { ReadEvents: { } read } => ReadEvents(read, view),
+            { ReadHighestSequenceNr: { } read } => new MetaQueryResult
             {
-                HighestSequenceNr = HeadOf(query.ReadHighestSequenceNr.PersistenceId, view).Highest,
+                HighestSequenceNr = view.HeadOf(read.PersistenceId).Highest,
             },
-            MetaQuery.KindOneofCase.LoadSnapshot => LoadSnapshot(query.LoadSnapshot, view),
-            MetaQuery.KindOneofCase.ReadRecord => ReadRecord(query.ReadRecord, view),
+            { LoadSnapshot: { } load } => LoadSnapshot(load, view),
+            { ReadRecord: { } read } => new MetaQueryResult { Record = MetaRecords.Read(view, read.Name) },
             _ => throw new ArgumentException(
                 "the kind of the query is unknown: a newer release may have sent it",
                 nameof(query)
@@ -29,12 +29,12 @@ internal static class MetaQueries
     private static MetaQueryResult ReadEvents(Query.ReadEvents read, IMetaView view)
     {
         var id = read.PersistenceId;
-        var head = HeadOf(id, view);
+        var head = view.HeadOf(id);
         var response = new MetaQueryResult
         {
             HighestSequenceNr = head.Highest,
             DeletedTo = head.DeletedTo,
-            NewestSnapshot = TableOf(id, view)?.Entries.LastOrDefault()?.SequenceNr ?? 0,
+            NewestSnapshot = view.SnapshotsOf(id).Entries.LastOrDefault()?.SequenceNr ?? 0,
         };
         var from = Math.Max(read.FromSequenceNr, head.DeletedTo + 1);
         var to = Math.Min(read.ToSequenceNr, head.Highest);
@@ -64,38 +64,18 @@ internal static class MetaQueries
         var response = new MetaQueryResult();
         if (
             load.Bounds is null
-            || TableOf(load.PersistenceId, view)?.Entries.LastOrDefault(e => MetaStateMachine.IsWithin(e, load.Bounds))
+            || view.SnapshotsOf(load.PersistenceId)
+                .Entries.LastOrDefault(e => MetaStateMachine.IsWithin(e, load.Bounds))
                 is not { } entry
         )
             return response;
         var key = MetaRegion.Snapshot(load.PersistenceId, entry.SequenceNr);
-        response.Snapshot = MetaRecords.Parse(key, view.Get(key), MetaSnapshot.Parser)
+        response.Snapshot = view.Read(key, MetaSnapshot.Parser)
             ?? throw new CorruptionException(
                 "the meta group's rows",
                 key,
                 $"snapshot {entry.SequenceNr} is in the table of snapshots, but its data is missing"
             );
         return response;
-    }
-
-    private static MetaQueryResult ReadRecord(Query.ReadRecord read, IMetaView view)
-    {
-        var response = new MetaQueryResult();
-        var key = MetaRegion.Record(read.Name);
-        if (MetaRecords.Parse(key, view.Get(key), MetaRecord.Parser) is { } record)
-            response.Record = record;
-        return response;
-    }
-
-    private static MetaSnapshotTable? TableOf(string id, IMetaView view)
-    {
-        var key = MetaRegion.SnapshotTable(id);
-        return MetaRecords.Parse(key, view.Get(key), MetaSnapshotTable.Parser);
-    }
-
-    private static MetaJournalHead HeadOf(string id, IMetaView view)
-    {
-        var key = MetaRegion.Head(id);
-        return MetaRecords.Parse(key, view.Get(key), MetaJournalHead.Parser) ?? new MetaJournalHead();
     }
 }

@@ -5,19 +5,23 @@ using TiKvActors.Storage;
 
 namespace TiKvActors.Regions.Meta;
 
+/// <summary>
+/// Parses the meta group's rows. A malformed row causes a <see cref="CorruptionException"/>.
+/// </summary>
 internal static class MetaRecords
 {
-    /// <summary>Reads a named record from this member's rows.</summary>
-    /// <returns>Null if none.</returns>
-    /// <exception cref="CorruptionException">The row is not what belongs under its key.</exception>
-    public static MetaRecord? Read(IMetaView view, string name)
-    {
-        var key = MetaRegion.Record(name);
-        return Parse(key, view.Get(key), MetaRecord.Parser);
-    }
+    public static MetaRecord? Read(IMetaView view, string name) =>
+        view.Read(MetaRegion.Record(name), MetaRecord.Parser);
 
-    /// <returns>Null if there is no such row.</returns>
-    /// <exception cref="CorruptionException">The row is not what belongs under its key.</exception>
+    public static MetaJournalHead HeadOf(this IMetaReader rows, string id) =>
+        rows.Read(MetaRegion.Head(id), MetaJournalHead.Parser) ?? new();
+
+    public static MetaSnapshotTable SnapshotsOf(this IMetaReader rows, string id) =>
+        rows.Read(MetaRegion.SnapshotTable(id), MetaSnapshotTable.Parser) ?? new();
+
+    public static T? Read<T>(this IMetaReader rows, byte[] key, MessageParser<T> parser)
+        where T : class, IMessage<T>, new() => Parse(key, rows.Get(key), parser);
+
     public static T? Parse<T>(byte[] key, byte[]? row, MessageParser<T> parser)
         where T : class, IMessage<T>, new()
     {

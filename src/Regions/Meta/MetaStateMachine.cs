@@ -23,13 +23,13 @@ internal static class MetaStateMachine
     /// </exception>
     /// <exception cref="CorruptionException"/>
     public static MetaResult Execute(MetaCommand command, IMetaRows rows) =>
-        command.KindCase switch
+        command switch
         {
-            MetaCommand.KindOneofCase.AppendEvents => Append(command.AppendEvents, rows),
-            MetaCommand.KindOneofCase.DeleteEvents => Delete(command.DeleteEvents, rows),
-            MetaCommand.KindOneofCase.SaveSnapshot => Save(command.SaveSnapshot, rows),
-            MetaCommand.KindOneofCase.DeleteSnapshots => Delete(command.DeleteSnapshots, rows),
-            MetaCommand.KindOneofCase.PutRecord => Put(command.PutRecord, rows),
+            { AppendEvents: { } append } => Append(append, rows),
+            { DeleteEvents: { } delete } => Delete(delete, rows),
+            { SaveSnapshot: { } save } => Save(save, rows),
+            { DeleteSnapshots: { } delete } => Delete(delete, rows),
+            { PutRecord: { } put } => Put(put, rows),
             _ => throw new InvariantViolationException(
                 "the kind of a command of the meta group is unknown: a newer release may have written it"
             ),
@@ -40,7 +40,7 @@ internal static class MetaStateMachine
     /// <summary>Appends an event after the highest stored one. Only for a group that isn't running.</summary>
     public static void AppendNext(string persistenceId, IMetaRows rows, MetaEvent next)
     {
-        var numbered = new MetaEvent(next) { SequenceNr = HeadOf(persistenceId, rows).Highest + 1 };
+        var numbered = new MetaEvent(next) { SequenceNr = rows.HeadOf(persistenceId).Highest + 1 };
         Append(new Command.AppendEvents { PersistenceId = persistenceId, Events = { numbered } }, rows);
     }
 
@@ -50,7 +50,7 @@ internal static class MetaStateMachine
         var events = append.Events;
         if (Validate(events) is { } reason)
             return Invalid(reason);
-        var head = HeadOf(id, rows);
+        var head = rows.HeadOf(id);
         if (events[0].SequenceNr != head.Highest + 1)
             return events.All(e => IsStored(id, e, head, rows))
                 ? Done(duplicate: true)
@@ -83,7 +83,7 @@ internal static class MetaStateMachine
         if (sequenceNr <= head.DeletedTo || sequenceNr > head.Highest)
             return null;
         var key = MetaRegion.Event(id, sequenceNr);
-        return MetaRecords.Parse(key, rows.Get(key), MetaEvent.Parser)
+        return rows.Read(key, MetaEvent.Parser)
             ?? throw new CorruptionException(
                 "the meta group's rows",
                 key,
@@ -94,7 +94,7 @@ internal static class MetaStateMachine
     private static MetaResult Delete(Command.DeleteEvents delete, IMetaRows rows)
     {
         var id = delete.PersistenceId;
-        var head = HeadOf(id, rows);
+        var head = rows.HeadOf(id);
         var to = Math.Min(delete.ToSequenceNr, head.Highest);
         if (to <= head.DeletedTo)
             return Done();
@@ -102,12 +102,6 @@ internal static class MetaStateMachine
         head.DeletedTo = to;
         rows.Put(MetaRegion.Head(id), head.ToByteArray());
         return Done();
-    }
-
-    private static MetaJournalHead HeadOf(string id, IMetaRows rows)
-    {
-        var key = MetaRegion.Head(id);
-        return MetaRecords.Parse(key, rows.Get(key), MetaJournalHead.Parser) ?? new MetaJournalHead();
     }
 
     // ---- snapshots
@@ -118,7 +112,7 @@ internal static class MetaStateMachine
         var snapshot = save.Snapshot;
         if (snapshot is null || snapshot.SequenceNr < 0)
             return Invalid("the request has no snapshot, or a snapshot with a negative sequence number");
-        var table = TableOf(id, rows);
+        var table = rows.SnapshotsOf(id);
         var at = 0;
         while (at < table.Entries.Count && table.Entries[at].SequenceNr < snapshot.SequenceNr)
             at++;
@@ -138,7 +132,7 @@ internal static class MetaStateMachine
         if (delete.Bounds is null)
             return Invalid("the request to delete snapshots has no bounds");
         var id = delete.PersistenceId;
-        var table = TableOf(id, rows);
+        var table = rows.SnapshotsOf(id);
         var left = new MetaSnapshotTable();
         foreach (var entry in table.Entries)
         {
@@ -163,12 +157,6 @@ internal static class MetaStateMachine
         && entry.Timestamp >= bounds.MinTimestamp
         && entry.Timestamp <= bounds.MaxTimestamp;
 
-    private static MetaSnapshotTable TableOf(string id, IMetaRows rows)
-    {
-        var key = MetaRegion.SnapshotTable(id);
-        return MetaRecords.Parse(key, rows.Get(key), MetaSnapshotTable.Parser) ?? new MetaSnapshotTable();
-    }
-
     // ---- named records
 
     /// <summary>
@@ -178,7 +166,7 @@ internal static class MetaStateMachine
     private static MetaResult Put(Command.PutRecord put, IMetaRows rows)
     {
         var key = MetaRegion.Record(put.Name);
-        var current = MetaRecords.Parse(key, rows.Get(key), MetaRecord.Parser);
+        var current = rows.Read(key, MetaRecord.Parser);
         var revision = current?.Revision ?? 0;
         if (revision == put.ExpectedRevision)
         {
@@ -188,13 +176,10 @@ internal static class MetaStateMachine
 
         if (revision == put.ExpectedRevision + 1 && current!.Value.Equals(put.Value))
             return Done(duplicate: true);
-        var conflict = new Result.Conflict();
-        if (current is not null)
-            conflict.Current = current;
-        return new MetaResult { Conflict = conflict };
+        return new MetaResult { Conflict = new Result.Conflict { Current = current } };
     }
 
-    // ---- answers
+    // ---- results
 
     private static MetaResult Done(bool duplicate = false) =>
         new() { Done = new Result.Done { Duplicate = duplicate } };
