@@ -19,10 +19,8 @@ internal abstract record ApplyEffect(ulong Index)
     internal sealed record PeersChanged(ulong Index, ConfChangeV2 Change, Region Region, bool RemovedSelf)
         : ApplyEffect(Index);
 
-    /// <param name="Region">
-    /// The region with a new safe point or time of range deletion, because versions were removed.
-    /// </param>
-    internal sealed record Collected(ulong Index, Region Region) : ApplyEffect(Index);
+    /// <summary>The region's safe point, range deletions or flashback state has changed.</summary>
+    internal sealed record RegionUpdated(ulong Index, Region Region) : ApplyEffect(Index);
 
     /// <param name="Regions">All regions that resulted from the split, in key order.</param>
     /// <param name="Created">
@@ -37,9 +35,6 @@ internal abstract record ApplyEffect(ulong Index)
 
     /// <param name="Result">The result that the meta group's state machine computed.</param>
     internal sealed record Executed(ulong Index, MetaResult Result) : ApplyEffect(Index);
-
-    /// <summary>A flashback begins or ends.</summary>
-    internal sealed record FlashbackChanged(ulong Index, Region Region) : ApplyEffect(Index);
 
     /// <summary>An import has fenced or unfenced the region.</summary>
     internal sealed record Fenced(ulong Index, Region Region) : ApplyEffect(Index);

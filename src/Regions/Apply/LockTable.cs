@@ -71,9 +71,7 @@ internal sealed class LockTable
     }
 
     public void DeleteRange(ByteString startKey, ByteString endKey) =>
-        DeleteAll(key =>
-            KeyRanges.Compare(key, startKey) >= 0 && (endKey.IsEmpty || KeyRanges.Compare(key, endKey) < 0)
-        );
+        DeleteAll(key => RegionKeys.Contains(startKey.Span, endKey.Span, key.Span));
 
     /// <summary>Removes the locks outside the region's new range after a split.</summary>
     public void RemoveOutside(Region region) => DeleteAll(key => !KeyRanges.Contains(region, key));

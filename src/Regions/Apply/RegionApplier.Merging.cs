@@ -15,14 +15,11 @@ internal sealed partial class RegionApplier
     /// <summary>The merge that the region has prepared; null if none.</summary>
     public MergeState? Merge { get; private set; } = merge;
 
-    private void PrepareMerge(ulong index, RaftCmdRequest command, IRegionBatch batch, List<ApplyEffect> effects)
+    private Error? PrepareMerge(ulong index, RaftCmdRequest command, IRegionBatch batch, List<ApplyEffect> effects)
     {
         var target = command.AdminRequest.PrepareMerge.Target;
         if (RefusalOf(command, Region, target) is { } refusal)
-        {
-            effects.Add(new ApplyEffect.Refused(index, refusal));
-            return;
-        }
+            return refusal;
 
         Region = RegionState.WithNextVersion(Region);
         Merge = new MergeState { Target = target, Commit = index };
@@ -35,6 +32,7 @@ internal sealed partial class RegionApplier
             }
         );
         effects.Add(new ApplyEffect.MergePrepared(index, Region, Merge));
+        return null;
     }
 
     private Error? RefusalOf(RaftCmdRequest command, Region source, Region target)
@@ -42,24 +40,21 @@ internal sealed partial class RegionApplier
         if (Merge is not null)
             return RegionErrors.ProposalInMergingMode(Region.Id);
         if (!command.Header.RegionEpoch.Equals(Region.RegionEpoch))
-            return RegionErrors.EpochNotMatch(command.Header.RegionEpoch, [Region]);
+            return EpochNotMatch(command);
         return RegionState.CheckMerge(source, target) is { } reason ? RegionErrors.Other(reason) : null;
     }
 
-    private void CommitMerge(ulong index, RaftCmdRequest command, IRegionBatch batch, List<ApplyEffect> effects)
+    private Error? CommitMerge(ulong index, RaftCmdRequest command, IRegionBatch batch, List<ApplyEffect> effects)
     {
         var commit = command.AdminRequest.CommitMerge;
         if (commit.Source is null)
         {
             SettleMerge(index, commit.Commit, batch, effects);
-            return;
+            return null;
         }
 
         if (RefusalOf(command, commit.Source, Region) is { } refusal)
-        {
-            effects.Add(new ApplyEffect.Refused(index, refusal));
-            return;
-        }
+            return refusal;
 
         var source = batch.ReadRegionState(commit.Source.Id);
         Invariant.Check(
@@ -78,7 +73,7 @@ internal sealed partial class RegionApplier
         // Locks and Cleared don't cover the rows that come from the other region.
         Locks = null;
         Cleared.Clear(index);
-        batch.PutRegionState(new RegionLocalState { State = PeerState.Normal, Region = Region });
+        PutRegion(batch);
         batch.PutRegionState(
             new RegionLocalState
             {
@@ -88,6 +83,7 @@ internal sealed partial class RegionApplier
             }
         );
         effects.Add(new ApplyEffect.Merged(index, Region, source.Region, commit.Commit));
+        return null;
     }
 
     /// <summary>All replicas have stored the merge at <paramref name="mergeIndex"/>.</summary>
@@ -96,30 +92,26 @@ internal sealed partial class RegionApplier
         if (!Region.MergeIsUnsettled || Region.MergeIndex != mergeIndex || Merge is not null)
             return;
         Region = RegionState.WithSettledMerge(Region);
-        batch.PutRegionState(new RegionLocalState { State = PeerState.Normal, Region = Region });
+        PutRegion(batch);
         effects.Add(new ApplyEffect.MergeEnded(index, Region));
     }
 
     /// <summary>
     /// Ends the region's own merge, or raises the epoch of a region into which another one wants to merge.
     /// </summary>
-    private void RollBackMerge(ulong index, RaftCmdRequest command, IRegionBatch batch, List<ApplyEffect> effects)
+    private Error? RollBackMerge(ulong index, RaftCmdRequest command, IRegionBatch batch, List<ApplyEffect> effects)
     {
         if (
             !command.Header.RegionEpoch.Equals(Region.RegionEpoch)
             || command.AdminRequest.RollbackMerge.Commit != (Merge?.Commit ?? 0)
         )
-        {
-            effects.Add(
-                new ApplyEffect.Refused(index, RegionErrors.EpochNotMatch(command.Header.RegionEpoch, [Region]))
-            );
-            return;
-        }
+            return EpochNotMatch(command);
 
         var isRolledBack = Merge is not null;
         Region = RegionState.WithNextVersion(Region);
         Merge = null;
-        batch.PutRegionState(new RegionLocalState { State = PeerState.Normal, Region = Region });
+        PutRegion(batch);
         effects.Add(new ApplyEffect.MergeEnded(index, Region, isRolledBack));
+        return null;
     }
 }

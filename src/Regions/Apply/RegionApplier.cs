@@ -2,6 +2,7 @@ using Google.Protobuf;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Commands;
 using TiKvActors.Protocol.Eraftpb;
+using TiKvActors.Protocol.Errorpb;
 using TiKvActors.Protocol.Errors;
 using TiKvActors.Protocol.Metapb;
 using TiKvActors.Protocol.RaftCmdpb;
@@ -20,7 +21,6 @@ namespace TiKvActors.Regions.Apply;
 /// result depends only on the entries and the region, never on a clock or a random number, so that all replicas compute
 /// the same. Compare TiKV's components/raftstore/src/store/fsm/apply.rs.
 /// </summary>
-/// <param name="merge">The merge that the region has prepared; null if none.</param>
 internal sealed partial class RegionApplier(
     Region region,
     ulong peerId,
@@ -100,7 +100,9 @@ internal sealed partial class RegionApplier(
                 : null;
             if (Unpublished is [_, ..] && command is { Requests: [{ DeleteRange: not null }, ..] })
                 return;
-            Apply(entry, command, batch, effects);
+            var refusal = Apply(entry, command, batch, effects);
+            if (refusal is not null)
+                effects.Add(new ApplyEffect.Refused(entry.Index, refusal));
             AppliedIndex = entry.Index;
             Cleared.NoteLocks(LockCount, entry.Index);
             if (effects is [.., ApplyEffect.HashWanted wanted] && wanted.Index == entry.Index)
@@ -136,19 +138,19 @@ internal sealed partial class RegionApplier(
         );
     }
 
-    private void Apply(Entry entry, RaftCmdRequest? command, IRegionBatch batch, List<ApplyEffect> effects)
+    /// <returns>The error with which every replica refuses the entry; null if it was applied.</returns>
+    private Error? Apply(Entry entry, RaftCmdRequest? command, IRegionBatch batch, List<ApplyEffect> effects)
     {
         if (entry.EntryType == EntryType.EntryNormal)
         {
             if (command is null)
-                return;
+                return null;
             if (command.AdminRequest is not null)
-                ApplyAdmin(entry, command, batch, effects);
-            else if (command.MetaCommand is not null)
-                ApplyMeta(entry.Index, command.MetaCommand, batch, effects);
-            else
-                ApplyMutations(entry.Index, command, batch, effects);
-            return;
+                return ApplyAdmin(entry, command, batch, effects);
+            if (command.MetaCommand is null)
+                return ApplyMutations(entry.Index, command, batch, effects);
+            ApplyMeta(entry.Index, command.MetaCommand, batch, effects);
+            return null;
         }
 
         Invariant.Check(
@@ -159,18 +161,12 @@ internal sealed partial class RegionApplier(
         {
             // Raft writes such an entry when it leaves a joint configuration automatically. This binary always leaves
             // explicitly, so that it never occurs.
-            effects.Add(
-                new ApplyEffect.Refused(
-                    entry.Index,
-                    RegionErrors.Other(
-                        $"region {Region.Id}, entry {entry.Index}: the configuration change has no command"
-                    )
-                )
+            return RegionErrors.Other(
+                $"region {Region.Id}, entry {entry.Index}: the configuration change has no command"
             );
-            return;
         }
 
-        ApplyConfChange(entry, RaftCommandCodec.Decode(entry.Context.Span), batch, effects);
+        return ApplyConfChange(entry, RaftCommandCodec.Decode(entry.Context.Span), batch, effects);
     }
 
     private void ApplyMeta(ulong index, MetaCommand command, IRegionBatch batch, List<ApplyEffect> effects)
@@ -182,7 +178,7 @@ internal sealed partial class RegionApplier(
         effects.Add(new ApplyEffect.Executed(index, MetaStateMachine.Execute(command, batch.Meta)));
     }
 
-    private void ApplyMutations(ulong index, RaftCmdRequest command, IRegionBatch batch, List<ApplyEffect> effects)
+    private Error? ApplyMutations(ulong index, RaftCmdRequest command, IRegionBatch batch, List<ApplyEffect> effects)
     {
         Invariant.Check(
             Region.Id != MetaRegion.Id,
@@ -190,29 +186,18 @@ internal sealed partial class RegionApplier(
         );
         // The range may have changed between proposal and application.
         if (command.Header.RegionEpoch.Version != Region.RegionEpoch.Version)
-        {
-            effects.Add(
-                new ApplyEffect.Refused(index, RegionErrors.EpochNotMatch(command.Header.RegionEpoch, [Region]))
-            );
-            return;
-        }
+            return EpochNotMatch(command);
 
         if (Merge is not null)
-        {
-            effects.Add(new ApplyEffect.Refused(index, RegionErrors.ProposalInMergingMode(Region.Id)));
-            return;
-        }
+            return RegionErrors.ProposalInMergingMode(Region.Id);
 
         // A flashback may have started, too. Writes that were proposed before it must not be applied after it has
         // started, because it would miss them.
         if (RegionState.CheckFlashback(Region, command.Header.Flags) is { } barred)
-        {
-            effects.Add(new ApplyEffect.Refused(index, barred));
-            return;
-        }
+            return barred;
 
         if (command.GcSafePoint > Region.GcSafePoint)
-            NoteChangedHistory(index, RegionState.WithSafePoint(Region, command.GcSafePoint), batch, effects);
+            UpdateRegion(index, RegionState.WithSafePoint(Region, command.GcSafePoint), batch, effects);
 
         Unpublished?.Add(command);
         var bytes = 0L;
@@ -257,7 +242,7 @@ internal sealed partial class RegionApplier(
                     // confirmed.
                     batch.DeleteRange(request.DeleteRange.Cf, request.DeleteRange.StartKey, request.DeleteRange.EndKey);
                     if (request.DeleteRange.CommitTs != 0 || request.DeleteRange.RangeDeletedAt > Region.RangeDeletedAt)
-                        NoteChangedHistory(index, WithRangeDeletion(request.DeleteRange), batch, effects);
+                        UpdateRegion(index, WithRangeDeletion(request.DeleteRange), batch, effects);
                     if (request.DeleteRange.Cf == _lockFamily)
                         Locks?.DeleteRange(request.DeleteRange.StartKey, request.DeleteRange.EndKey);
                     break;
@@ -276,6 +261,7 @@ internal sealed partial class RegionApplier(
             Written.Stored + stored,
             Written.DeletedRows + deleted
         );
+        return null;
     }
 
     private RangeSize PutRows(ulong index, PutRowsRequest puts, IRegionBatch batch)
@@ -311,11 +297,11 @@ internal sealed partial class RegionApplier(
         return next;
     }
 
-    private void NoteChangedHistory(ulong index, Region next, IRegionBatch batch, List<ApplyEffect> effects)
+    private void UpdateRegion(ulong index, Region next, IRegionBatch batch, List<ApplyEffect> effects)
     {
         Region = next;
-        batch.PutRegionState(new RegionLocalState { State = PeerState.Normal, Region = Region });
-        effects.Add(new ApplyEffect.Collected(index, Region));
+        PutRegion(batch);
+        effects.Add(new ApplyEffect.RegionUpdated(index, Region));
     }
 
     private void PutLock(ByteString key, ByteString value, IRegionBatch batch)
@@ -328,7 +314,7 @@ internal sealed partial class RegionApplier(
         Locks?.Put(key, value.Span);
     }
 
-    private void ApplyAdmin(Entry entry, RaftCmdRequest command, IRegionBatch batch, List<ApplyEffect> effects)
+    private Error? ApplyAdmin(Entry entry, RaftCmdRequest command, IRegionBatch batch, List<ApplyEffect> effects)
     {
         switch (command.AdminRequest.CmdType)
         {
@@ -336,83 +322,67 @@ internal sealed partial class RegionApplier(
                 var compact = command.AdminRequest.CompactLog;
                 // A repeated or late command: compaction only moves forward.
                 if (compact.CompactIndex <= _truncated.Index || compact.CompactIndex > AppliedIndex)
-                    return;
+                    return null;
                 _truncated = new RaftTruncatedState { Index = compact.CompactIndex, Term = compact.CompactTerm };
                 effects.Add(new ApplyEffect.LogCompacted(entry.Index, compact.CompactIndex, compact.CompactTerm));
-                return;
-            case AdminCmdType.BatchSplit when Region.Id != MetaRegion.Id:
-                ApplySplit(entry.Index, command, batch, effects);
-                return;
-            case AdminCmdType.PrepareFlashback or AdminCmdType.FinishFlashback when Region.Id != MetaRegion.Id:
-                ApplyFlashback(entry.Index, command, batch, effects);
-                return;
-            case AdminCmdType.FenceRegion when Region.Id != MetaRegion.Id:
-                ApplyFence(entry.Index, command, batch, effects);
-                return;
-            case AdminCmdType.IngestFiles when Region.Id != MetaRegion.Id:
-                ApplyIngestion(entry, command, batch, effects);
-                return;
-            case AdminCmdType.PrepareMerge when Region.Id != MetaRegion.Id:
-                PrepareMerge(entry.Index, command, batch, effects);
-                return;
-            case AdminCmdType.CommitMerge when Region.Id != MetaRegion.Id:
-                CommitMerge(entry.Index, command, batch, effects);
-                return;
-            case AdminCmdType.RollbackMerge when Region.Id != MetaRegion.Id:
-                RollBackMerge(entry.Index, command, batch, effects);
-                return;
-            case AdminCmdType.FinishGc when Region.Id != MetaRegion.Id:
+                return null;
+            case var _ when Region.Id == MetaRegion.Id:
+                // The meta group has none of the other commands.
+                break;
+            case AdminCmdType.BatchSplit:
+                return ApplySplit(entry.Index, command, batch, effects);
+            case AdminCmdType.PrepareFlashback or AdminCmdType.FinishFlashback:
+                return ApplyFlashback(entry.Index, command, batch, effects);
+            case AdminCmdType.FenceRegion:
+                return ApplyFence(entry.Index, command, batch, effects);
+            case AdminCmdType.IngestFiles:
+                return ApplyIngestion(entry, command, batch, effects);
+            case AdminCmdType.PrepareMerge:
+                return PrepareMerge(entry.Index, command, batch, effects);
+            case AdminCmdType.CommitMerge:
+                return CommitMerge(entry.Index, command, batch, effects);
+            case AdminCmdType.RollbackMerge:
+                return RollBackMerge(entry.Index, command, batch, effects);
+            case AdminCmdType.FinishGc:
                 // GC has not seen the rows that a merge has added since it began.
                 if (Merge is null && Region.MergeIndex <= command.AdminRequest.GcResult.BeganAt)
                     _mvccStats.Collected(command.AdminRequest.GcResult);
-                return;
-            case AdminCmdType.ComputeHash when Region.Id != MetaRegion.Id:
+                return null;
+            case AdminCmdType.ComputeHash:
                 // On some stores the target of the merge may already write to the range.
-                effects.Add(
-                    Merge is null
-                        ? new ApplyEffect.HashWanted(entry.Index, Region, command.AdminRequest.ComputeHash)
-                        : new ApplyEffect.Refused(entry.Index, RegionErrors.ProposalInMergingMode(Region.Id))
-                );
-                return;
-            default:
-                throw new InvariantViolationException(
-                    $"region {Region.Id}, entry {entry.Index}: admin command {command.AdminRequest.CmdType} is "
-                        + "unknown: a newer release may have written it"
-                );
+                if (Merge is not null)
+                    return RegionErrors.ProposalInMergingMode(Region.Id);
+                effects.Add(new ApplyEffect.HashWanted(entry.Index, Region, command.AdminRequest.ComputeHash));
+                return null;
         }
+
+        throw new InvariantViolationException(
+            $"region {Region.Id}, entry {entry.Index}: admin command {command.AdminRequest.CmdType} is "
+                + "unknown: a newer release may have written it"
+        );
     }
 
-    private void ApplyFlashback(ulong index, RaftCmdRequest command, IRegionBatch batch, List<ApplyEffect> effects)
+    private Error? ApplyFlashback(ulong index, RaftCmdRequest command, IRegionBatch batch, List<ApplyEffect> effects)
     {
         if (Merge is not null || command.Header.RegionEpoch.Version != Region.RegionEpoch.Version)
-        {
-            effects.Add(
-                new ApplyEffect.Refused(index, RegionErrors.EpochNotMatch(command.Header.RegionEpoch, [Region]))
-            );
-            return;
-        }
+            return EpochNotMatch(command);
 
         if (ImportFence.CheckOpen(Region) is { } closed)
-        {
-            effects.Add(new ApplyEffect.Refused(index, closed));
-            return;
-        }
+            return closed;
 
-        Region = RegionState.WithFlashback(Region, command.AdminRequest.PrepareFlashback?.StartTs ?? 0);
-        batch.PutRegionState(new RegionLocalState { State = PeerState.Normal, Region = Region });
-        effects.Add(new ApplyEffect.FlashbackChanged(index, Region));
+        var next = RegionState.WithFlashback(Region, command.AdminRequest.PrepareFlashback?.StartTs ?? 0);
+        UpdateRegion(index, next, batch, effects);
+        return null;
     }
 
-    private void ApplyFence(ulong index, RaftCmdRequest command, IRegionBatch batch, List<ApplyEffect> effects)
+    private Error? ApplyFence(ulong index, RaftCmdRequest command, IRegionBatch batch, List<ApplyEffect> effects)
     {
-        var (next, refusal) =
-            Merge is null && command.Header.RegionEpoch.Version == Region.RegionEpoch.Version
-                ? ImportFence.Apply(Region, command.AdminRequest.Fence)
-                : (Region, RegionErrors.EpochNotMatch(command.Header.RegionEpoch, [Region]));
-        if (refusal is not null)
-            effects.Add(new ApplyEffect.Refused(index, refusal));
+        if (Merge is not null || command.Header.RegionEpoch.Version != Region.RegionEpoch.Version)
+            return EpochNotMatch(command);
+
+        var (next, refusal) = ImportFence.Apply(Region, command.AdminRequest.Fence);
         if (ReferenceEquals(next, Region))
-            return;
+            return refusal;
         if (ImportFence.Discards(Region, command.AdminRequest.Fence))
         {
             _newLocks.MoveTo(batch, _lockFamily);
@@ -422,8 +392,9 @@ internal sealed partial class RegionApplier(
         }
 
         Region = next;
-        batch.PutRegionState(new RegionLocalState { State = PeerState.Normal, Region = Region });
+        PutRegion(batch);
         effects.Add(new ApplyEffect.Fenced(index, Region));
+        return null;
     }
 
     /// <summary>Returns whether a split or the end of the import has overtaken a command that ingests files.</summary>
@@ -431,48 +402,33 @@ internal sealed partial class RegionApplier(
         command.Header.RegionEpoch.Version != region.RegionEpoch.Version;
 
     /// <summary>Counts the rows of an entry's files, which the peer has already ingested.</summary>
-    private void ApplyIngestion(Entry entry, RaftCmdRequest command, IRegionBatch batch, List<ApplyEffect> effects)
+    private Error? ApplyIngestion(Entry entry, RaftCmdRequest command, IRegionBatch batch, List<ApplyEffect> effects)
     {
         if (RefusesFiles(Region, command))
-        {
-            effects.Add(
-                new ApplyEffect.Refused(entry.Index, RegionErrors.EpochNotMatch(command.Header.RegionEpoch, [Region]))
-            );
-            return;
-        }
+            return EpochNotMatch(command);
 
         if (command.AdminRequest.Ingestion is { } ingestion)
-            NoteChangedHistory(entry.Index, RangeDeletions.Add(Region, ingestion), batch, effects);
+            UpdateRegion(entry.Index, RangeDeletions.Add(Region, ingestion), batch, effects);
         var files = RaftCommandCodec.FilesOf(entry)!;
         Cleared.Clear(entry.Index);
         // Imports are for keys that had no values, so these rows turn no others into garbage.
         var stored = new RangeSize(files.RowBytes, files.Rows);
         _mvccStats.AddRows(stored, deletedRows: 0);
         Written = Written with { Stored = Written.Stored + stored };
+        return null;
     }
 
-    private void ApplySplit(ulong index, RaftCmdRequest command, IRegionBatch batch, List<ApplyEffect> effects)
+    private Error? ApplySplit(ulong index, RaftCmdRequest command, IRegionBatch batch, List<ApplyEffect> effects)
     {
         if (Merge is not null || !command.Header.RegionEpoch.Equals(Region.RegionEpoch))
-        {
-            effects.Add(
-                new ApplyEffect.Refused(index, RegionErrors.EpochNotMatch(command.Header.RegionEpoch, [Region]))
-            );
-            return;
-        }
+            return EpochNotMatch(command);
 
         if (RegionState.CheckFlashback(Region, command.Header.Flags) is { } barred)
-        {
-            effects.Add(new ApplyEffect.Refused(index, barred));
-            return;
-        }
+            return barred;
 
         var (error, regions, derivedAt) = RegionState.Split(Region, command.AdminRequest.Splits);
         if (error is not null)
-        {
-            effects.Add(new ApplyEffect.Refused(index, RegionErrors.Other(error)));
-            return;
-        }
+            return RegionErrors.Other(error);
 
         // The locks of the new regions have to be in the rows, which the new regions take over.
         _newLocks.MoveTo(batch, _lockFamily);
@@ -495,26 +451,19 @@ internal sealed partial class RegionApplier(
 
         Region = regions[derivedAt];
         Locks?.RemoveOutside(Region);
-        batch.PutRegionState(new RegionLocalState { State = PeerState.Normal, Region = Region });
+        PutRegion(batch);
         effects.Add(new ApplyEffect.Split(index, Region, regions, created));
+        return null;
     }
 
-    private void ApplyConfChange(Entry entry, RaftCmdRequest command, IRegionBatch batch, List<ApplyEffect> effects)
+    private Error? ApplyConfChange(Entry entry, RaftCmdRequest command, IRegionBatch batch, List<ApplyEffect> effects)
     {
         if (Merge is not null || !command.Header.RegionEpoch.Equals(Region.RegionEpoch))
-        {
-            effects.Add(
-                new ApplyEffect.Refused(entry.Index, RegionErrors.EpochNotMatch(command.Header.RegionEpoch, [Region]))
-            );
-            return;
-        }
+            return EpochNotMatch(command);
 
         var (error, next) = RegionState.ChangePeers(Region, command.AdminRequest.ChangePeerV2);
         if (error is not null)
-        {
-            effects.Add(new ApplyEffect.Refused(entry.Index, RegionErrors.Other(error)));
-            return;
-        }
+            return RegionErrors.Other(error);
 
         Region = next;
         IsRemoved = RegionState.FindPeer(next, peerId) is null;
@@ -526,5 +475,12 @@ internal sealed partial class RegionApplier(
         effects.Add(
             new ApplyEffect.PeersChanged(entry.Index, ConfChangeV2.Parser.ParseFrom(entry.Data), next, IsRemoved)
         );
+        return null;
     }
+
+    private void PutRegion(IRegionBatch batch) =>
+        batch.PutRegionState(new RegionLocalState { State = PeerState.Normal, Region = Region });
+
+    private Error EpochNotMatch(RaftCmdRequest command) =>
+        RegionErrors.EpochNotMatch(command.Header.RegionEpoch, [Region]);
 }

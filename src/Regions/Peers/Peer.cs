@@ -558,11 +558,8 @@ internal sealed class Peer
                 Merge.OnEnded();
                 Replica.Out.ReportToPd |= IsLeader;
                 break;
-            case ApplyEffect.Collected collected:
-                Replica.Region = collected.Region;
-                break;
-            case ApplyEffect.FlashbackChanged changed:
-                Replica.Region = changed.Region;
+            case ApplyEffect.RegionUpdated updated:
+                Replica.Region = updated.Region;
                 break;
             case ApplyEffect.Fenced fenced:
                 Replica.Region = fenced.Region;
