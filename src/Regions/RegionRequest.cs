@@ -44,7 +44,7 @@ internal abstract class RegionRequest(Context context, TimeSpan deadline)
     public virtual int AddedBytes => 0;
 
     /// <returns>Null if every key that the request touches lies in the region, else <c>key_not_in_region</c>.</returns>
-    public abstract Error? CheckKeys(Region region);
+    public virtual Error? CheckKeys(Region region) => null;
 
     /// <returns>
     /// Null if the region accepts the request. During a flashback or an import it accepts only their requests.
@@ -60,6 +60,20 @@ internal abstract class RegionRequest(Context context, TimeSpan deadline)
 
     /// <summary>Completes the request with an error. Thread-safe.</summary>
     public abstract void Fail(Error error);
+
+    protected static Error? CheckKey(Region region, ByteString regionKey) =>
+        KeyRanges.Contains(region, regionKey) ? null : RegionErrors.KeyNotInRegion(regionKey, region);
+
+    protected static Error? CheckKeys(Region region, IReadOnlyList<ByteString> regionKeys)
+    {
+        for (var i = 0; i < regionKeys.Count; i++)
+        {
+            if (CheckKey(region, regionKeys[i]) is { } error)
+                return error;
+        }
+
+        return null;
+    }
 }
 
 /// <summary>A read. It is answered from a snapshot of the data engine that is known to be linearizable.</summary>
@@ -101,6 +115,8 @@ internal abstract class ReadRequest(Context context, TimeSpan deadline) : Region
 
     /// <summary>True if the request reads only data that was committed at or below <see cref="ReadTs"/>.</summary>
     public virtual bool IsOfSnapshot => false;
+
+    public abstract override Error? CheckKeys(Region region);
 
     /// <summary>
     /// Also accepts reads from before the flashback or import, which don't change the versions that these reads see.
@@ -314,16 +330,7 @@ internal abstract class LatchedRequest(Context context, TimeSpan deadline) : Reg
 
     public override ByteString? PickKey(Random random) => Keys.Count == 0 ? null : Keys[random.Next(Keys.Count)];
 
-    public override Error? CheckKeys(Region region)
-    {
-        foreach (var key in Keys)
-        {
-            if (!KeyRanges.Contains(region, key))
-                return RegionErrors.KeyNotInRegion(key, region);
-        }
-
-        return null;
-    }
+    public override Error? CheckKeys(Region region) => CheckKeys(region, Keys);
 }
 
 /// <summary>What a <see cref="LatchedRequest"/> wants to do after it has decided.</summary>
@@ -382,8 +389,6 @@ internal abstract class MetaWriteRequest(Context context, TimeSpan deadline, Met
     public int Bytes { get; } = command.CalculateSize();
 
     public abstract void Complete(MetaResult result);
-
-    public override Error? CheckKeys(Region region) => null;
 }
 
 /// <summary>
@@ -403,16 +408,7 @@ internal abstract class SplitRequest(Context context, TimeSpan deadline) : Regio
     /// <param name="regions">All regions that resulted from the split, in key order.</param>
     public abstract void Succeed(IReadOnlyList<Region> regions);
 
-    public override Error? CheckKeys(Region region)
-    {
-        foreach (var key in SplitKeys)
-        {
-            if (!KeyRanges.Contains(region, key))
-                return RegionErrors.KeyNotInRegion(key, region);
-        }
-
-        return null;
-    }
+    public override Error? CheckKeys(Region region) => CheckKeys(region, SplitKeys);
 }
 
 /// <summary>
@@ -425,8 +421,6 @@ internal abstract class MergeRequest(Context context, TimeSpan deadline) : Regio
     public abstract Region Target { get; }
 
     public abstract void Succeed();
-
-    public override Error? CheckKeys(Region region) => null;
 }
 
 /// <summary>
@@ -438,8 +432,6 @@ internal abstract class ChangePeersRequest(Context context, TimeSpan deadline) :
     public abstract Protocol.RaftCmdpb.ChangePeerV2Request Changes { get; }
 
     public abstract void Succeed(Region region);
-
-    public override Error? CheckKeys(Region region) => null;
 
     public override Error? CheckOpen(Region region) => null;
 }
@@ -454,8 +446,6 @@ internal abstract class TransferLeaderRequest(Context context, TimeSpan deadline
 
     public abstract void Succeed();
 
-    public override Error? CheckKeys(Region region) => null;
-
     public override Error? CheckOpen(Region region) => null;
 }
 
@@ -465,8 +455,6 @@ internal abstract class FenceRequest(Context context, TimeSpan deadline, Fence f
     public Fence Fence => fence;
 
     public abstract void Succeed();
-
-    public override Error? CheckKeys(Region region) => null;
 
     public override Error? CheckOpen(Region region) => null;
 }
@@ -505,8 +493,6 @@ internal abstract class UploadRequest(Context context, TimeSpan deadline, Upload
 
     /// <summary>Responds with an error for invalid rows.</summary>
     public abstract void Refuse(string reason);
-
-    public override Error? CheckKeys(Region region) => null;
 }
 
 /// <summary>
@@ -518,8 +504,6 @@ internal sealed class HashRequest(Context context, RegionToVerify wanted, IRegio
 {
     public Protocol.RaftCmdpb.ComputeHashRequest Command =>
         new() { VerificationId = wanted.VerificationId, ExpiredAt = wanted.ExpiredAt };
-
-    public override Error? CheckKeys(Region region) => null;
 
     public override Error? CheckOpen(Region region) => null;
 

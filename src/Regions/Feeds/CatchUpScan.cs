@@ -72,7 +72,9 @@ internal sealed class CatchUpScan(
         var key = MvccKeys.RegionKeyOf(cursor.Key);
         var isIngested = record.StartTs == commitTs;
         if (!isIngested)
-            return subscription.Wants(commitTs) ? emit(reader.Committed(key, commitTs, record, subscription.Shape)) : 0;
+            return subscription.Wants(commitTs)
+                ? emit(reader.Committed(key, commitTs, record, subscription.RowOptions))
+                : 0;
 
         // The row was ingested after its commit timestamp. So it counts as committed when it was ingested, unless a
         // newer version hid it then.
@@ -83,7 +85,7 @@ internal sealed class CatchUpScan(
         {
             if (!reader.IsValueAt(key, commitTs, ingestedAt))
                 continue;
-            var row = reader.Committed(key, commitTs, record, subscription.Shape);
+            var row = reader.Committed(key, commitTs, record, subscription.RowOptions);
             row.CommitTs = ingestedAt;
             bytes += emit(row);
         }
@@ -107,7 +109,7 @@ internal sealed class CatchUpScan(
 
             var value = reader.DecodeRaw(cursor.Key, cursor.Value);
             if (!value.IsExpiredAt(unixMilliseconds))
-                bytes += emit(reader.RawPut(cursor.Key, value, subscription.Shape));
+                bytes += emit(reader.RawPut(cursor.Key, value, subscription.RowOptions));
         }
 
         return false;

@@ -31,7 +31,7 @@ internal sealed class EventRowReader(IDataSnapshot? snapshot, APIVersion mode) :
     public static bool IsWriteRecord(Request write) => write.Put?.Cf == _writeFamily;
 
     /// <param name="key">A region key, as in all methods.</param>
-    public Row Committed(ReadOnlySpan<byte> key, ulong commitTs, WriteRecord record, EventRowOptions shape)
+    public Row Committed(ReadOnlySpan<byte> key, ulong commitTs, WriteRecord record, EventRowOptions options)
     {
         var row = NewRow(
             record.Kind == WriteKind.Put ? Row.Types.OpType.Put : Row.Types.OpType.Delete,
@@ -41,12 +41,12 @@ internal sealed class EventRowReader(IDataSnapshot? snapshot, APIVersion mode) :
         row.StartTs = record.StartTs;
         row.CommitTs = commitTs;
         row.TxnSource = record.TxnSource;
-        if (shape.HasValue && record.Kind == WriteKind.Put)
+        if (options.HasValue && record.Kind == WriteKind.Put)
             row.Value = Versions.ReadValue(key, record);
-        if (shape.HasOldValue && Versions.FindPut(key, commitTs - 1, commitTs - 1) is { } old)
+        if (options.HasOldValue && Versions.FindPut(key, commitTs - 1, commitTs - 1) is { } old)
         {
             row.HadValue = true;
-            row.OldValue = shape.HasValue ? Versions.ReadValue(key, old.Write) : ByteString.Empty;
+            row.OldValue = options.HasValue ? Versions.ReadValue(key, old.Write) : ByteString.Empty;
         }
         return row;
     }
@@ -57,10 +57,10 @@ internal sealed class EventRowReader(IDataSnapshot? snapshot, APIVersion mode) :
 
     public RawValue DecodeRaw(ReadOnlySpan<byte> key, ReadOnlySpan<byte> stored) => RawValue.Decode(mode, key, stored);
 
-    public Row RawPut(ReadOnlySpan<byte> key, RawValue value, EventRowOptions shape)
+    public Row RawPut(ReadOnlySpan<byte> key, RawValue value, EventRowOptions options)
     {
         var row = NewRow(Row.Types.OpType.Put, key, isRaw: true);
-        row.Value = shape.HasValue ? ByteString.CopyFrom(value.UserValue) : ByteString.Empty;
+        row.Value = options.HasValue ? ByteString.CopyFrom(value.UserValue) : ByteString.Empty;
         row.ExpireTsUnixSecs = value.ValidUntil == long.MaxValue ? 0 : (ulong)(value.ValidUntil / 1000) + 1;
         return row;
     }

@@ -13,7 +13,7 @@ namespace TiKvActors.Regions.Feeds;
 /// <see cref="Work"/> until that has nothing left to do. Deterministic; not thread-safe; may wait for disk I/O. Compare
 /// TiKV's components/cdc/src/endpoint.rs.
 /// </summary>
-internal sealed class FeedHub(IFeedHost host, ChangeObserver tap, FeedStreamTotals totals, FeedSettings settings)
+internal sealed class FeedHub(IFeedHost host, ChangeObserver observer, FeedStreamTotals totals, FeedSettings settings)
     : IDisposable
 {
     /// <summary>The number of calls of <see cref="Tick"/> in <see cref="FeedSettings.ProgressInterval"/>.</summary>
@@ -121,7 +121,7 @@ internal sealed class FeedHub(IFeedHost host, ChangeObserver tap, FeedStreamTota
 
     public void Dispose()
     {
-        tap.Dispose();
+        observer.Dispose();
         foreach (var client in _streams.Keys.ToList())
             Abort(client, "the store has stopped or is restarting");
     }
@@ -175,7 +175,7 @@ internal sealed class FeedHub(IFeedHost host, ChangeObserver tap, FeedStreamTota
             return FeedErrors.RegionNotFound(regionId);
         if (!progress.IsLeader)
             return FeedErrors.NotLeader(regionId);
-        tap.Watch(regionId);
+        observer.Watch(regionId);
         try
         {
             using var snapshot = host.Engine.NewSnapshot();
@@ -187,7 +187,7 @@ internal sealed class FeedHub(IFeedHost host, ChangeObserver tap, FeedStreamTota
         finally
         {
             if (!_feeds.ContainsKey(regionId))
-                tap.Unwatch(regionId);
+                observer.Unwatch(regionId);
         }
     }
 
@@ -196,7 +196,7 @@ internal sealed class FeedHub(IFeedHost host, ChangeObserver tap, FeedStreamTota
 
     private void End(RegionFeed feed, Error error)
     {
-        tap.Unwatch(feed.Region.Id);
+        observer.Unwatch(feed.Region.Id);
         _feeds.Remove(feed.Region.Id);
         foreach (var subscription in feed.Subscriptions)
             subscription.Stop(error);
@@ -204,7 +204,7 @@ internal sealed class FeedHub(IFeedHost host, ChangeObserver tap, FeedStreamTota
 
     private void PublishApplied()
     {
-        var batches = tap.TakeAll();
+        var batches = observer.TakeAll();
         EndSubscriptionsOfOtherKind();
         foreach (var batch in batches)
         {

@@ -137,11 +137,11 @@ internal sealed class RegionFeed(Region region, ulong appliedIndex, ReadProgress
                 continue;
             if (commitTs <= Region.GcSafePoint)
                 subscription.Stop(FeedErrors.Collected(Region.GcSafePoint));
-            else if (_rows.TryGetValue(subscription.Shape, out var row))
+            else if (_rows.TryGetValue(subscription.RowOptions, out var row))
                 subscription.Add(row);
             else
                 subscription.Add(
-                    _rows[subscription.Shape] = reader.Committed(key, commitTs, record, subscription.Shape)
+                    _rows[subscription.RowOptions] = reader.Committed(key, commitTs, record, subscription.RowOptions)
                 );
         }
     }
@@ -155,10 +155,10 @@ internal sealed class RegionFeed(Region region, ulong appliedIndex, ReadProgress
         {
             if (!subscription.Lacks(batch))
                 continue;
-            if (!_rows.TryGetValue(subscription.Shape, out var row))
+            if (!_rows.TryGetValue(subscription.RowOptions, out var row))
             {
-                _rows[subscription.Shape] = row = write.Put is { } put
-                    ? reader.RawPut(key, reader.DecodeRaw(key, put.Value.Span), subscription.Shape)
+                _rows[subscription.RowOptions] = row = write.Put is { } put
+                    ? reader.RawPut(key, reader.DecodeRaw(key, put.Value.Span), subscription.RowOptions)
                     : reader.RawDelete(key);
             }
 

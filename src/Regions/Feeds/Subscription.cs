@@ -50,7 +50,7 @@ internal sealed class Subscription(
     /// <summary>False for TiKV's clients, which know no range deletions.</summary>
     public bool TakesRanges => request.Options is not null;
 
-    public EventRowOptions Shape => new(!Options.KeysOnly, request.ExtraOp == ExtraOp.ReadOldValue);
+    public EventRowOptions RowOptions => new(!Options.KeysOnly, request.ExtraOp == ExtraOp.ReadOldValue);
 
     public bool HasBegun => _begunAt != ulong.MaxValue;
 

@@ -21,43 +21,33 @@ internal sealed class RequestMetrics : IDisposable
     private static readonly Histogram<double> _duration = NewHistogram(
         "tikv.grpc.msg.duration",
         "Time from the arrival of a client's request to its response",
-        5e-5,
-        20
+        first: 5e-5,
+        buckets: 20
     );
 
     private static readonly Histogram<double> _stages = NewHistogram(
         "tikv.request.stage.duration",
-        $"Time in each stage, of every write and of one in {ReadsPerSample} reads",
-        1e-5,
-        22
+        $"Time in each stage, of every write and of one in {ReadsPerSample} reads"
     );
 
     private static readonly Histogram<double> _latchWait = NewHistogram(
         "tikv.scheduler.latch_wait.duration",
-        "Time that writes wait for other writes to their keys",
-        1e-5,
-        22
+        "Time that writes wait for other writes to their keys"
     );
 
     private static readonly Histogram<double> _commit = NewHistogram(
         "tikv.raftstore.commit_log.duration",
-        "Time from the start of the leader's journal write to the commit of a write",
-        1e-5,
-        22
+        "Time from the start of the leader's journal write to the commit of a write"
     );
 
     private static readonly Histogram<double> _append = NewHistogram(
         "tikv.raftstore.append_log.duration",
-        "Time that a leader or follower waits for a write to the journal",
-        1e-5,
-        22
+        "Time that a leader or follower waits for a write to the journal"
     );
 
     private static readonly Histogram<double> _apply = NewHistogram(
         "tikv.raftstore.apply.duration",
-        "Time from the commit of entries until the leader has applied them",
-        1e-5,
-        22
+        "Time from the commit of entries until the leader has applied them"
     );
 
     private readonly KeyValuePair<string, object?> _node;
@@ -120,7 +110,12 @@ internal sealed class RequestMetrics : IDisposable
     /// <summary>
     /// Creates a histogram of seconds, in which each bucket ends at twice the end of the previous one.
     /// </summary>
-    private static Histogram<double> NewHistogram(string name, string description, double first, int buckets)
+    private static Histogram<double> NewHistogram(
+        string name,
+        string description,
+        double first = 1e-5,
+        int buckets = 22
+    )
     {
         double[] ends = [.. Enumerable.Range(0, buckets).Select(i => first * (1 << i))];
         return _meter.CreateHistogram(

@@ -12,41 +12,30 @@ namespace TiKvActors.Regions.Monitoring;
 internal sealed record RequestMonitorSettings(TimeSpan SlowThreshold, double TraceSampleRatio);
 
 /// <summary>Counts, times and traces the requests of one node, and keeps the slow ones. Thread-safe.</summary>
-internal sealed class RequestMonitor : IDisposable
+/// <param name="node">host:port of the node.</param>
+/// <param name="logSlow">See <see cref="SlowLog"/>. Called on any thread.</param>
+internal sealed class RequestMonitor(
+    string node,
+    RequestMonitorSettings settings,
+    TimeProvider time,
+    Action<SlowRequest, int> logSlow
+) : IDisposable
 {
     private const int MaxKeyBytes = 256;
 
-    private readonly RequestMonitorSettings _settings;
-    private readonly double _slowSeconds;
-    private readonly SlowLog _slowLog;
+    private readonly double _slowSeconds = settings.SlowThreshold.TotalSeconds;
+    private readonly SlowLog _slowLog = new(time, logSlow);
     private readonly RecentLatencies _reads = new();
     private readonly RecentLatencies _writes = new();
     private readonly RecentLatencies _coprocessor = new();
     private ulong _coprocessorKeys;
     private long _errors;
 
-    /// <param name="node">host:port of the node.</param>
-    /// <param name="logSlow">See <see cref="SlowLog"/>. Called on any thread.</param>
-    public RequestMonitor(
-        string node,
-        RequestMonitorSettings settings,
-        TimeProvider time,
-        Action<SlowRequest, int> logSlow
-    )
-    {
-        Node = node;
-        _settings = settings;
-        Time = time;
-        _slowSeconds = settings.SlowThreshold.TotalSeconds;
-        _slowLog = new SlowLog(time, logSlow);
-        Metrics = new RequestMetrics(node);
-    }
+    internal string Node { get; } = node;
 
-    internal string Node { get; }
+    public TimeProvider Time { get; } = time;
 
-    public TimeProvider Time { get; }
-
-    internal RequestMetrics Metrics { get; }
+    internal RequestMetrics Metrics { get; } = new(node);
 
     /// <summary>
     /// Sets the sample's reads, writes, errors and their 99th percentiles to those of the requests that were answered
@@ -113,7 +102,7 @@ internal sealed class RequestMonitor : IDisposable
             && ActivityContext.TryParse(context.TraceParent, traceState: null, isRemote: true, out parent)
                 ? parent.TraceFlags.HasFlag(ActivityTraceFlags.Recorded)
                 : context?.Sender != RequestSender.LocalSubrequest
-                    && Random.Shared.NextDouble() < _settings.TraceSampleRatio;
+                    && Random.Shared.NextDouble() < settings.TraceSampleRatio;
         return isSampled
             ? RequestTrace.Start(
                 kind.Name,

@@ -3,6 +3,7 @@ using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Pdpb;
 using TiKvActors.Protocol.RaftCmdpb;
 using TiKvActors.Protocol.RaftServerpb;
+using Error = TiKvActors.Protocol.Errorpb.Error;
 using Region = TiKvActors.Protocol.Metapb.Region;
 
 namespace TiKvActors.Regions.Peers;
@@ -22,7 +23,7 @@ internal sealed class PdChangePeersRequest(Context context, ChangePeerV2 changes
 
     public override void Succeed(Region region) { }
 
-    public override void Fail(Protocol.Errorpb.Error error) =>
+    public override void Fail(Error error) =>
         events.PdStepFailed(Context.RegionId, $"change the peers ({Changes})", error.Message);
 }
 
@@ -34,7 +35,7 @@ internal sealed class PdTransferLeaderRequest(Context context, MetaPeer to, IReg
 
     public override void Succeed() { }
 
-    public override void Fail(Protocol.Errorpb.Error error) =>
+    public override void Fail(Error error) =>
         events.PdStepFailed(
             Context.RegionId,
             $"transfer the leadership to peer {to.Id} on store {to.StoreId}",
@@ -52,7 +53,7 @@ internal sealed class PdMergeRequest(Context context, Region target, IRegionEven
 
     public override void Succeed() { }
 
-    public override void Fail(Protocol.Errorpb.Error error) =>
+    public override void Fail(Error error) =>
         events.PdStepFailed(Context.RegionId, $"merge into region {target.Id}", error.Message);
 }
 
@@ -64,7 +65,7 @@ internal sealed class PdSplitRequest(Context context, IReadOnlyList<ByteString> 
 
     public override void Succeed(IReadOnlyList<Region> regions) { }
 
-    public override void Fail(Protocol.Errorpb.Error error) =>
+    public override void Fail(Error error) =>
         events.PdStepFailed(Context.RegionId, $"split into {keys.Count + 1} regions", error.Message);
 }
 
@@ -82,7 +83,7 @@ internal sealed class AutoSplitRequest(
 
     public override void Succeed(IReadOnlyList<Region> regions) { }
 
-    public override void Fail(Protocol.Errorpb.Error error) => events.SplitFailed(Context.RegionId, error.Message);
+    public override void Fail(Error error) => events.SplitFailed(Context.RegionId, error.Message);
 }
 
 /// <summary>Records a GC in the log. If that fails, the region is only collected once more.</summary>
@@ -90,7 +91,5 @@ internal sealed class FinishGcRequest(Context context, GcResult result) : Region
 {
     public AdminRequest Command => new() { CmdType = AdminCmdType.FinishGc, GcResult = result };
 
-    public override Protocol.Errorpb.Error? CheckKeys(Region region) => null;
-
-    public override void Fail(Protocol.Errorpb.Error error) { }
+    public override void Fail(Error error) { }
 }

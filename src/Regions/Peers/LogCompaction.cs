@@ -1,4 +1,3 @@
-using TiKvActors.Protocol.Commands;
 using TiKvActors.Protocol.RaftCmdpb;
 using TiKvActors.Raft;
 
@@ -116,12 +115,8 @@ internal sealed class LogCompaction(
             return;
 
         var compact = new CompactLogRequest { CompactIndex = target, CompactTerm = term };
-        var command = new RaftCmdRequest
-        {
-            Header = replica.CommandHeader(),
-            AdminRequest = new AdminRequest { CmdType = AdminCmdType.CompactLog, CompactLog = compact },
-        };
-        var result = raft.Propose(RaftCommandCodec.Encode(command));
+        var command = new AdminRequest { CmdType = AdminCmdType.CompactLog, CompactLog = compact };
+        var result = raft.Propose(replica.Encode(command));
         if (result.Accepted)
             _proposedCompactIndex = target;
     }

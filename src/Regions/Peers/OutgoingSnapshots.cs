@@ -3,6 +3,7 @@ using TiKvActors.Protocol.Eraftpb;
 using TiKvActors.Protocol.Metapb;
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Raft;
+using State = TiKvActors.Protocol.RaftServerpb.DelegatedSnapshot.Types.State;
 
 namespace TiKvActors.Regions.Peers;
 
@@ -127,9 +128,7 @@ internal sealed class OutgoingSnapshots(Replica replica, RaftNode raft, PeerConf
                 || !raft.Followers.Any(f => f.Id == to && f.State != ReplicationState.Replicate)
             )
                 _requests.RemoveAt(i);
-            else if (request.HasEnded)
-                continue;
-            else
+            else if (!request.HasEnded)
             {
                 request.WaitedTicks++;
                 if (request.WaitedTicks > MaxElectionTimeouts * config.Raft.ElectionTimeoutTicks + topology.ExtraTicks)
@@ -140,11 +139,11 @@ internal sealed class OutgoingSnapshots(Replica replica, RaftNode raft, PeerConf
         }
     }
 
-    public void Step(Protocol.Metapb.Peer from, DelegatedSnapshot message)
+    public void Step(MetaPeer from, DelegatedSnapshot message)
     {
         if (message.Term != raft.Term)
             return;
-        if (message.State == DelegatedSnapshot.Types.State.Wanted)
+        if (message.State == State.Wanted)
             Respond(from, message);
         else if (
             _requests.TryGetValue(message.ForPeerId, out var request)
@@ -154,12 +153,11 @@ internal sealed class OutgoingSnapshots(Replica replica, RaftNode raft, PeerConf
             OnResponse(request, message);
     }
 
-    /// <param name="region">Null if the snapshot could not be made.</param>
     private void OnMade(ulong to, Region? region, ulong index, MvccStats? stats)
     {
         if (!_responses.TryGetValue(to, out var response))
             return;
-        var state = region is null ? DelegatedSnapshot.Types.State.Failed : DelegatedSnapshot.Types.State.Offered;
+        var state = region is null ? State.Failed : State.Offered;
         _responses[to] = new DelegatedSnapshot(response)
         {
             State = state,
@@ -171,7 +169,7 @@ internal sealed class OutgoingSnapshots(Replica replica, RaftNode raft, PeerConf
 
     private void OnEnded(ulong to, bool delivered)
     {
-        var state = delivered ? DelegatedSnapshot.Types.State.Delivered : DelegatedSnapshot.Types.State.Failed;
+        var state = delivered ? State.Delivered : State.Failed;
         if (_responses.TryGetValue(to, out var response))
             _responses[to] = new DelegatedSnapshot(response) { State = state, Region = null };
     }
@@ -183,7 +181,7 @@ internal sealed class OutgoingSnapshots(Replica replica, RaftNode raft, PeerConf
 
     private static bool Matches(DelegatedSnapshot a, DelegatedSnapshot b) => (a.Term, a.Number) == (b.Term, b.Number);
 
-    private void Respond(Protocol.Metapb.Peer leader, DelegatedSnapshot query)
+    private void Respond(MetaPeer leader, DelegatedSnapshot query)
     {
         if (
             _responses.TryGetValue(query.ForPeerId, out var known)
@@ -191,7 +189,7 @@ internal sealed class OutgoingSnapshots(Replica replica, RaftNode raft, PeerConf
             && known.Number >= query.Number
         )
         {
-            if (known.State != DelegatedSnapshot.Types.State.Wanted)
+            if (known.State != State.Wanted)
                 Send(leader, known);
         }
         else if (raft.AppliedIndex >= query.Index)
@@ -207,13 +205,9 @@ internal sealed class OutgoingSnapshots(Replica replica, RaftNode raft, PeerConf
 
     private void OnResponse(Request request, DelegatedSnapshot response)
     {
-        if (response.State != DelegatedSnapshot.Types.State.Offered)
+        if (response.State != State.Offered)
         {
-            End(
-                request,
-                delivered: response.State == DelegatedSnapshot.Types.State.Delivered
-                    && response.Index == request.OfferedIndex
-            );
+            End(request, delivered: response.State == State.Delivered && response.Index == request.OfferedIndex);
             return;
         }
 
@@ -240,19 +234,14 @@ internal sealed class OutgoingSnapshots(Replica replica, RaftNode raft, PeerConf
         raft.ReportSnapshot(request.Delegation.ForPeerId, delivered);
     }
 
-    private void Send(Protocol.Metapb.Peer to, DelegatedSnapshot message) =>
-        replica.Out.Messages.Add(
-            new RaftMessage
-            {
-                RegionId = replica.Region.Id,
-                FromPeer = replica.Self,
-                ToPeer = to,
-                RegionEpoch = replica.Region.RegionEpoch,
-                DelegatedSnapshot = message,
-            }
-        );
+    private void Send(MetaPeer to, DelegatedSnapshot message)
+    {
+        var envelope = replica.MessageTo(to);
+        envelope.DelegatedSnapshot = message;
+        replica.Out.Messages.Add(envelope);
+    }
 
-    private sealed record Request(Protocol.Metapb.Peer Delegate, DelegatedSnapshot Delegation)
+    private sealed record Request(MetaPeer Delegate, DelegatedSnapshot Delegation)
     {
         public int WaitedTicks { get; set; }
 

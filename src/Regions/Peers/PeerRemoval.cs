@@ -82,15 +82,7 @@ internal sealed class PeerRemoval(Replica replica, RaftNode raft, PeerRequests r
         foreach (var peer in replica.Region.Peers)
         {
             if (peer.Id != replica.Self.Id)
-                replica.Out.Messages.Add(
-                    new RaftMessage
-                    {
-                        RegionId = replica.Region.Id,
-                        FromPeer = replica.Self,
-                        ToPeer = peer,
-                        RegionEpoch = replica.Region.RegionEpoch,
-                    }
-                );
+                replica.Out.Messages.Add(replica.MessageTo(peer));
         }
     }
 
@@ -107,7 +99,11 @@ internal sealed class PeerRemoval(Replica replica, RaftNode raft, PeerRequests r
             message.Message is null or { MsgType: MessageType.MsgRequestVote or MessageType.MsgRequestPreVote }
             || IsFromFormerLeader(message.Message)
         )
-            replica.Out.Messages.Add(TombstoneReply(message));
+        {
+            var reply = replica.MessageTo(message.FromPeer);
+            reply.IsTombstone = true;
+            replica.Out.Messages.Add(reply);
+        }
     }
 
     /// <summary>
@@ -116,14 +112,4 @@ internal sealed class PeerRemoval(Replica replica, RaftNode raft, PeerRequests r
     /// </summary>
     private bool IsFromFormerLeader(Message message) =>
         message.MsgType == MessageType.MsgHeartbeat && raft.LeaderId != 0 && raft.LeaderId != message.From;
-
-    private RaftMessage TombstoneReply(RaftMessage message) =>
-        new()
-        {
-            RegionId = replica.Region.Id,
-            FromPeer = replica.Self,
-            ToPeer = message.FromPeer,
-            RegionEpoch = replica.Region.RegionEpoch,
-            IsTombstone = true,
-        };
 }

@@ -104,10 +104,10 @@ internal sealed class PeerStorage(Replica replica, RaftNode raft, RaftSender sen
     {
         _wantedTruncation = (index, term);
         if (_truncating is null)
-            BeginTruncation();
+            BeginNextTruncation();
     }
 
-    private void BeginTruncation()
+    private void BeginNextTruncation()
     {
         _truncating = _wantedTruncation;
         _wantedTruncation = null;
@@ -125,8 +125,7 @@ internal sealed class PeerStorage(Replica replica, RaftNode raft, RaftSender sen
             return;
         if (target.Index <= raft.TruncatedIndex || replica.State != PeerState.Normal)
         {
-            _truncating = null;
-            BeginTruncation();
+            BeginNextTruncation();
             return;
         }
 
@@ -143,11 +142,7 @@ internal sealed class PeerStorage(Replica replica, RaftNode raft, RaftSender sen
     }
 
     /// <summary>Records that the journal has executed <see cref="PeerOutput.Truncate"/>.</summary>
-    public void Truncated()
-    {
-        _truncating = null;
-        BeginTruncation();
-    }
+    public void Truncated() => BeginNextTruncation();
 
     /// <summary>
     /// Drops all truncations, because a snapshot has replaced the log and nothing is left to truncate. Responses that

@@ -90,9 +90,7 @@ internal sealed class Proposer(Replica replica, RaftNode raft, TxnScheduler sche
     {
         // The accepted writes carry the old epoch.
         ProposeOpenBatch();
-        var result = raft.Propose(
-            RaftCommandCodec.Encode(new RaftCmdRequest { Header = replica.CommandHeader(), AdminRequest = command })
-        );
+        var result = raft.Propose(replica.Encode(command));
         if (result.Accepted)
             _lastAdminIndex = result.Index;
         return result;
@@ -103,12 +101,8 @@ internal sealed class Proposer(Replica replica, RaftNode raft, TxnScheduler sche
     public ProposeResult ProposeIngestion(UploadRequest request, ImportedFiles files, RangeDeletion? ingestion)
     {
         scheduler.NoteUnknownWrites(request.CommitTs);
-        var command = new RaftCmdRequest
-        {
-            Header = replica.CommandHeader(),
-            AdminRequest = new AdminRequest { CmdType = AdminCmdType.IngestFiles, Ingestion = ingestion },
-        };
-        var result = raft.Propose(RaftCommandCodec.Encode(command), requiredTerm: files.Term, files.ToByteString());
+        var command = new AdminRequest { CmdType = AdminCmdType.IngestFiles, Ingestion = ingestion };
+        var result = raft.Propose(replica.Encode(command), requiredTerm: files.Term, files.ToByteString());
         if (result.Accepted && ingestion is not null)
             scheduler.NoteIngestion(result.Index);
         Track(result, [request], 0);
@@ -118,12 +112,8 @@ internal sealed class Proposer(Replica replica, RaftNode raft, TxnScheduler sche
     /// <param name="request">Null if no request waits for the change.</param>
     public void ProposeConfChange(ChangePeersRequest? request, ChangePeerV2Request changes)
     {
-        var command = new RaftCmdRequest
-        {
-            Header = replica.CommandHeader(),
-            AdminRequest = new AdminRequest { CmdType = AdminCmdType.ChangePeerV2, ChangePeerV2 = changes },
-        };
-        var result = raft.ProposeConfChange(RegionState.ToConfChange(changes), 0, RaftCommandCodec.Encode(command));
+        var command = new AdminRequest { CmdType = AdminCmdType.ChangePeerV2, ChangePeerV2 = changes };
+        var result = raft.ProposeConfChange(RegionState.ToConfChange(changes), 0, replica.Encode(command));
         Track(result, request is null ? [] : [request], 0);
     }
 

@@ -1,5 +1,4 @@
 using TiKvActors.Protocol.Eraftpb;
-using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Raft;
 
 namespace TiKvActors.Regions.Peers;
@@ -21,15 +20,8 @@ internal sealed class RaftSender(Replica replica, RaftNode raft, OutgoingSnapsho
         // removed.
         if (to is null)
             return;
-        var envelope = new RaftMessage
-        {
-            RegionId = replica.Region.Id,
-            FromPeer = replica.Self,
-            ToPeer = to,
-            Message = message,
-        };
-        if (replica.Region.RegionEpoch is not null)
-            envelope.RegionEpoch = replica.Region.RegionEpoch;
+        var envelope = replica.MessageTo(to);
+        envelope.Message = message;
         // A peer snapshot means that no leader can be elected without it. Heartbeats tell a follower that a snapshot
         // has become urgent.
         if (message.MsgType is MessageType.MsgSnapshot or MessageType.MsgHeartbeat)

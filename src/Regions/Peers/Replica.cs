@@ -1,3 +1,5 @@
+using Google.Protobuf;
+using TiKvActors.Protocol.Commands;
 using TiKvActors.Protocol.Errorpb;
 using TiKvActors.Protocol.Errors;
 using TiKvActors.Protocol.Metapb;
@@ -75,6 +77,18 @@ internal sealed class Replica(PeerConfig config, RaftNode raft, PeerInitialState
             Term = raft.Term,
             // During a flashback the region accepts only the flashback's own commands, so this is one of them.
             Flags = Region.IsInFlashback ? RegionState.FlashbackFlag : 0,
+        };
+
+    public ByteString Encode(AdminRequest command) =>
+        RaftCommandCodec.Encode(new RaftCmdRequest { Header = CommandHeader(), AdminRequest = command });
+
+    public RaftMessage MessageTo(MetaPeer to) =>
+        new()
+        {
+            RegionId = Region.Id,
+            FromPeer = Self,
+            ToPeer = to,
+            RegionEpoch = Region.RegionEpoch,
         };
 
     public Error NotLeader() => RegionErrors.NotLeader(Region.Id, raft.IsLeader ? null : Leader);

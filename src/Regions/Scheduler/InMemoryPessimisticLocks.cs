@@ -2,7 +2,6 @@ using System.Collections.Immutable;
 using Google.Protobuf;
 using TiKvActors.Protocol.Errorpb;
 using TiKvActors.Protocol.Kvrpcpb;
-using TiKvActors.Protocol.Metapb;
 using TiKvActors.Protocol.RaftCmdpb;
 using TiKvActors.Storage;
 using TiKvActors.Storage.Mvcc;
@@ -21,10 +20,7 @@ internal sealed class InMemoryPessimisticLocks(PeerConfig config, MemoryQuota qu
     private const int LockOverheadBytes = 200;
 
     private static readonly string _lockFamily = ColumnFamilies.NameOf(ColumnFamily.Lock);
-    private static readonly ImmutableDictionary<ByteString, LockRecord> _noLocks = ImmutableDictionary<
-        ByteString,
-        LockRecord
-    >.Empty;
+    private static readonly ImmutableDictionary<ByteString, LockRecord> _noLocks = [];
 
     /// <summary>
     /// The dictionary is replaced, never modified: readers on other threads continue with the one that they were given.
@@ -147,8 +143,6 @@ internal sealed class PersistLocksRequest(IReadOnlyList<KeyValuePair<ByteString,
     : RegionRequest(new Context(), TimeSpan.MaxValue)
 {
     public IReadOnlyList<KeyValuePair<ByteString, LockRecord>> Locks => locks;
-
-    public override Error? CheckKeys(Region region) => null;
 
     public override void Fail(Error error) { }
 }

@@ -145,10 +145,7 @@ internal sealed class Latches<T>
 /// <param name="End">Exclusive; empty: to the end of all keys.</param>
 internal readonly record struct LatchRange(ByteString Start, ByteString End)
 {
-    public bool Contains(ByteString key) =>
-        KeyRanges.Compare(key, Start) >= 0 && (End.IsEmpty || KeyRanges.Compare(key, End) < 0);
+    public bool Contains(ByteString key) => RegionKeys.Contains(Start.Span, End.Span, key.Span);
 
-    public bool Overlaps(LatchRange other) =>
-        (End.IsEmpty || KeyRanges.Compare(other.Start, End) < 0)
-        && (other.End.IsEmpty || KeyRanges.Compare(Start, other.End) < 0);
+    public bool Overlaps(LatchRange other) => KeyRanges.Overlaps(Start, End, other.Start, other.End);
 }

@@ -72,12 +72,12 @@ internal sealed class ServedSnapshots<TPeer>(
         try
         {
             var reader = new RegionSnapshotReader(engine, regionId);
-            if (reader.ApplyState.AppliedIndex < minIndex)
+            var index = reader.ApplyState.AppliedIndex;
+            if (index < minIndex)
             {
                 reader.Dispose();
                 throw new InvalidOperationException(
-                    $"the applied index {reader.ApplyState.AppliedIndex} is below {minIndex}, "
-                        + "the first index of the log"
+                    $"the applied index {index} is below {minIndex}, the first index of the log"
                 );
             }
 
@@ -85,17 +85,9 @@ internal sealed class ServedSnapshots<TPeer>(
             events.SnapshotReady(
                 regionId,
                 reader.State.Region.Peers.FirstOrDefault(p => p.Id == toPeer)?.StoreId ?? 0,
-                reader.ApplyState.AppliedIndex
+                index
             );
-            tell(
-                peer,
-                new PeerMessage.SnapshotMade(
-                    toPeer,
-                    reader.State.Region,
-                    reader.ApplyState.AppliedIndex,
-                    reader.ApplyState.MvccStats
-                )
-            );
+            tell(peer, new PeerMessage.SnapshotMade(toPeer, reader.State.Region, index, reader.ApplyState.MvccStats));
         }
         catch (Exception e)
         {

@@ -41,13 +41,7 @@ internal sealed class SnapshotPulls<TPeer, TReceiver>(
     {
         if (_byRegion.ContainsKey(announcement.RegionId))
         {
-            fail(
-                peer,
-                new PeerMessage.SnapshotPullFailed(
-                    announcement,
-                    "an earlier transfer of a snapshot of the region has not ended yet"
-                )
-            );
+            Fail(peer, announcement, "an earlier transfer of a snapshot of the region has not ended yet");
             return;
         }
 
@@ -77,7 +71,7 @@ internal sealed class SnapshotPulls<TPeer, TReceiver>(
     public void Cancel(TPeer peer)
     {
         foreach (var pull in _waiting.Where(pull => pull.Peer.Equals(peer)))
-            fail(peer, new PeerMessage.SnapshotPullFailed(pull.Announcement, "it is no longer needed"));
+            Fail(peer, pull.Announcement, "it is no longer needed");
         PeerStopped(peer);
     }
 
@@ -103,7 +97,7 @@ internal sealed class SnapshotPulls<TPeer, TReceiver>(
             _urgent.Remove(pull.Peer);
             // The receiver may have stopped without reporting a failure, and the peer would wait forever. In all other
             // cases the peer ignores this message.
-            fail(pull.Peer, new PeerMessage.SnapshotPullFailed(pull.Announcement, "the receiver has stopped"));
+            Fail(pull.Peer, pull.Announcement, "the receiver has stopped");
             StartWaiting(now);
             return true;
         }
@@ -125,12 +119,10 @@ internal sealed class SnapshotPulls<TPeer, TReceiver>(
             }
 
             _urgent.Remove(pull.Peer);
-            fail(
+            Fail(
                 pull.Peer,
-                new PeerMessage.SnapshotPullFailed(
-                    pull.Announcement,
-                    "it has waited too long for other snapshots (tikv.snapshot.max-receiving)"
-                )
+                pull.Announcement,
+                "it has waited too long for other snapshots (tikv.snapshot.max-receiving)"
             );
         }
     }
@@ -140,4 +132,6 @@ internal sealed class SnapshotPulls<TPeer, TReceiver>(
 
     private TReceiver? ReceiverOf(TPeer peer) =>
         _byRegion.Values.FirstOrDefault(pull => pull.Peer.Equals(peer)).Receiver;
+
+    private void Fail(TPeer peer, RaftMessage announcement, string reason) => fail(peer, new(announcement, reason));
 }

@@ -17,11 +17,11 @@ internal sealed class CompactionPlanner
 
     private const long MinGarbageBytes = 1 << 20;
 
-    private List<SpaceRange> _sections = [];
+    private List<SpaceRange> _ranges = [];
     private IEnumerable<Region>? _regions;
 
     /// <summary>All ranges, in key order. They cover the whole key space.</summary>
-    public IReadOnlyList<SpaceRange> Sections => _sections;
+    public IReadOnlyList<SpaceRange> Ranges => _ranges;
 
     /// <summary>Returns whether freeing so many bytes is worth rewriting SST files of this size.</summary>
     /// <param name="engineBytes">The size of all SST files of the engine.</param>
@@ -47,12 +47,12 @@ internal sealed class CompactionPlanner
     {
         if (!ReferenceEquals(regions, _regions))
             SetRegions(regions);
-        foreach (var section in _sections)
-            section.Written(changes.GetValueOrDefault(section.RegionId));
-        foreach (var range in deleted)
+        foreach (var range in _ranges)
+            range.Written(changes.GetValueOrDefault(range.RegionId));
+        foreach (var deletion in deleted)
         {
-            for (var i = IndexOf(range.Start); i < _sections.Count && IsBefore(_sections[i].Start, range.End); i++)
-                _sections[i].RangeDeleted(range.Bytes);
+            for (var i = IndexOf(deletion.Start); i < _ranges.Count && IsBefore(_ranges[i].Start, deletion.End); i++)
+                _ranges[i].RangeDeleted(deletion.Bytes);
         }
     }
 
@@ -61,18 +61,18 @@ internal sealed class CompactionPlanner
     /// count together.
     /// </summary>
     /// <inheritdoc cref="IsWorthCompacting"/>
-    public List<List<SpaceRange>> FindSubranges(long engineBytes, bool isDiskFull)
+    public List<List<SpaceRange>> FindChunks(long engineBytes, bool isDiskFull)
     {
         var chunks = new List<List<SpaceRange>>();
-        for (var next = 0; next < _sections.Count; )
+        for (var next = 0; next < _ranges.Count; )
         {
             var first = next;
             long garbage = 0,
                 files = 0;
             while (
-                next < _sections.Count
+                next < _ranges.Count
                 && files < ChunkBytes
-                && _sections[next].SizeScan is { IsFailed: false } sizeScan
+                && _ranges[next].SizeScan is { IsFailed: false } sizeScan
                 && HasMuchGarbage(garbage + sizeScan.GarbageBytes, files + sizeScan.FileBytes, isDiskFull)
                 && (next > first || sizeScan.GarbageBytes > 0)
             )
@@ -88,8 +88,8 @@ internal sealed class CompactionPlanner
             }
             else if (IsWorthCompacting(garbage, files, engineBytes, isDiskFull))
             {
-                var last = _sections.FindLastIndex(next - 1, s => s.SizeScan!.GarbageBytes > 0);
-                chunks.Add(_sections[first..(last + 1)]);
+                var last = _ranges.FindLastIndex(next - 1, s => s.SizeScan!.GarbageBytes > 0);
+                chunks.Add(_ranges[first..(last + 1)]);
             }
         }
 
@@ -99,8 +99,8 @@ internal sealed class CompactionPlanner
     private void SetRegions(IEnumerable<Region> regions)
     {
         _regions = regions;
-        var known = _sections.ToDictionary(s => (s.RegionId, s.Version, s.Start, s.End));
-        _sections =
+        var known = _ranges.ToDictionary(s => (s.RegionId, s.Version, s.Start, s.End));
+        _ranges =
         [
             .. Divide(regions)
                 .Select(s =>
@@ -138,11 +138,11 @@ internal sealed class CompactionPlanner
     private int IndexOf(ByteString key)
     {
         int low = 0,
-            high = _sections.Count - 1;
+            high = _ranges.Count - 1;
         while (low < high)
         {
             var middle = (low + high) / 2;
-            if (IsBefore(key, _sections[middle].End))
+            if (IsBefore(key, _ranges[middle].End))
                 high = middle;
             else
                 low = middle + 1;

@@ -14,26 +14,20 @@ internal static class SavedSizeScans
     /// <summary>Returns an upper bound of a region's size; null if it has no recent size scan.</summary>
     public static RangeSize? FindSize(DataEngine engine, Region region)
     {
-        var section = new SpaceRange(
-            region.Id,
-            region.RegionEpoch.Version,
-            region.StartKey,
-            region.EndKey,
-            isNew: false
-        );
-        Restore(engine, section);
-        return section.HasChangedMuch ? null : section.MaxSize;
+        var range = new SpaceRange(region.Id, region.RegionEpoch.Version, region.StartKey, region.EndKey, isNew: false);
+        Restore(engine, range);
+        return range.HasChangedMuch ? null : range.MaxSize;
     }
 
     /// <summary>
     /// Restores a range's saved size scan and the changes since, if the MVCC statistics cover all of them.
     /// </summary>
-    internal static void Restore(DataEngine engine, SpaceRange section)
+    internal static void Restore(DataEngine engine, SpaceRange range)
     {
-        if (engine.ReadSizeScan(section.RegionId) is not { } saved || saved.Version != section.Version)
+        if (engine.ReadSizeScan(range.RegionId) is not { } saved || saved.Version != range.Version)
             return;
         var then = saved.MvccStats;
-        var now = MvccStatsUpdates.Of(engine.ReadApplyState(section.RegionId));
+        var now = MvccStatsUpdates.Of(engine.ReadApplyState(range.RegionId));
         if (now.CountedSince != then.CountedSince)
             return;
 
@@ -46,19 +40,19 @@ internal static class SavedSizeScans
             FirstExpiry = saved.FirstExpiry,
             PartExpiry = saved.PartExpiry,
         };
-        section.OnScanned(sizeScan, then);
+        range.OnScanned(sizeScan, then);
         var stored = new RangeSize(now.StoredBytes - then.StoredBytes, now.StoredRows - then.StoredRows);
-        section.Written(new RowChanges(stored, now.DeletedRows - then.DeletedRows));
+        range.Written(new RowChanges(stored, now.DeletedRows - then.DeletedRows));
     }
 
     /// <summary>Saves the size scan of a region, without a sync: one that is lost is only repeated.</summary>
-    internal static void Save(DataEngine engine, SpaceRange section)
+    internal static void Save(DataEngine engine, SpaceRange range)
     {
-        if (section is not { SizeScan: { } sizeScan, MvccStats: { } stats })
+        if (range is not { SizeScan: { } sizeScan, MvccStats: { } stats })
             return;
         var saved = new SavedSizeScan
         {
-            Version = section.Version,
+            Version = range.Version,
             MvccStats = stats,
             LiveBytes = sizeScan.Live.Bytes,
             LiveRows = sizeScan.Live.Rows,
@@ -69,7 +63,7 @@ internal static class SavedSizeScans
             PartExpiry = sizeScan.PartExpiry,
         };
         using var batch = engine.NewBatch();
-        batch.PutSizeScan(section.RegionId, saved);
+        batch.PutSizeScan(range.RegionId, saved);
         engine.Write(batch);
     }
 }

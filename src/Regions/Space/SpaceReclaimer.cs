@@ -71,29 +71,25 @@ internal sealed class SpaceReclaimer(
         yield return new(UrgentPause, () => FlushIfDue(engines.Data.Files));
 
         var due = _plan
-            .Sections.Select(section =>
-                (SpaceRange: section, ScanPriority: section.UrgencyAt(Space.Expiry.Before, _isDiskFull))
-            )
-            .Where(s => s.ScanPriority != ScanPriority.None)
-            .ToLookup(s => s.ScanPriority, s => s.SpaceRange);
-        foreach (var section in due[ScanPriority.Removed])
-            yield return new(UrgentPause, () => SizeScan(section));
+            .Ranges.Select(range => (Range: range, Priority: range.UrgencyAt(Space.Expiry.Before, _isDiskFull)))
+            .Where(s => s.Priority != ScanPriority.None)
+            .ToLookup(s => s.Priority, s => s.Range);
+        foreach (var range in due[ScanPriority.Removed])
+            yield return new(UrgentPause, () => SizeScan(range));
         foreach (
-            var subrange in engines.Data.Damage is null
-                ? _plan.FindSubranges(engines.Data.Files.TableBytes, _isDiskFull)
-                : []
+            var chunk in engines.Data.Damage is null ? _plan.FindChunks(engines.Data.Files.TableBytes, _isDiskFull) : []
         )
         {
             if (
-                subrange.TrueForAll(s =>
+                chunk.TrueForAll(s =>
                     s.RetryRound <= _round && (s.SizeScan!.GarbageBytes <= 0 || !Space.HasSnapshotBefore(s.Sequence))
                 )
             )
-                yield return new(UrgentPause, () => Compact(subrange));
+                yield return new(UrgentPause, () => Compact(chunk));
         }
 
-        foreach (var section in due[ScanPriority.Written].Concat(due[ScanPriority.Unknown]))
-            yield return new(BackgroundPause, () => SizeScan(section), CanWait: true);
+        foreach (var range in due[ScanPriority.Written].Concat(due[ScanPriority.Unknown]))
+            yield return new(BackgroundPause, () => SizeScan(range), CanWait: true);
     }
 
     /// <summary>
@@ -107,15 +103,15 @@ internal sealed class SpaceReclaimer(
         List<Action> steps = [() => Rewrite(journal, engines.Journal.Compact), () => Rewrite(data, Space.CompactLocal)];
         var start = ByteString.Empty;
         var bytes = 0L;
-        foreach (var section in _plan.Sections)
+        foreach (var range in _plan.Ranges)
         {
-            section.RequestSizeScan();
-            bytes += Space.FileBytes(section.Start, section.End);
-            if (bytes < CompactionPlanner.ChunkBytes && !section.End.IsEmpty)
+            range.RequestSizeScan();
+            bytes += Space.FileBytes(range.Start, range.End);
+            if (bytes < CompactionPlanner.ChunkBytes && !range.End.IsEmpty)
                 continue;
             var from = start;
-            steps.Add(() => Rewrite(data, mustStop => Space.Compact(from, section.End, mustStop)));
-            start = section.End;
+            steps.Add(() => Rewrite(data, mustStop => Space.Compact(from, range.End, mustStop)));
+            start = range.End;
             bytes = 0;
         }
 
@@ -129,12 +125,12 @@ internal sealed class SpaceReclaimer(
         if (host.Regions is not { } regions)
             return;
         Space.Expiry = host.Expiry;
-        var isFirst = _plan.Sections.Count == 0;
+        var isFirst = _plan.Ranges.Count == 0;
         _plan.Update(regions, host.Changes.Take(), Space.TakeDeletedRanges());
         if (!isFirst)
             return;
-        foreach (var section in _plan.Sections)
-            SavedSizeScans.Restore(engines.Data, section);
+        foreach (var range in _plan.Ranges)
+            SavedSizeScans.Restore(engines.Data, range);
     }
 
     private void FlushIfDue(EngineFiles files)
@@ -178,43 +174,40 @@ internal sealed class SpaceReclaimer(
         host.Compacted("the journal", before, SizeOf(journal.Files));
     }
 
-    private void SizeScan(SpaceRange section)
+    private void SizeScan(SpaceRange range)
     {
         try
         {
             // Read the MVCC statistics first, so that a concurrent write counts twice rather than not at all.
-            var stats = engines.Data.ReadApplyState(section.RegionId) is { } state ? MvccStatsUpdates.Of(state) : null;
-            section.OnScanned(
-                Space.SizeScan(section.Start, section.End, section.HasDeletions, cancellationToken),
-                stats
-            );
+            var stats = engines.Data.ReadApplyState(range.RegionId) is { } state ? MvccStatsUpdates.Of(state) : null;
+            range.OnScanned(Space.SizeScan(range.Start, range.End, range.HasDeletions, cancellationToken), stats);
         }
         catch (Exception e) when (DiskErrors.Is(e))
         {
             // Skip the range until it changes. A compaction that hits the same error would stop the engine.
-            section.OnScanned(new SizeScanResult { IsFailed = true }, stats: null);
+            range.OnScanned(new SizeScanResult { IsFailed = true }, stats: null);
             throw;
         }
 
-        ReportTrimmer(section);
-        Save(section);
+        ReportSize(range);
+        Save(range);
     }
 
-    private void Compact(List<SpaceRange> subrange)
+    private void Compact(List<SpaceRange> chunk)
     {
         var files = engines.Data.Files;
-        var start = subrange[0].Start;
-        var end = subrange[^1].End;
+        var start = chunk[0].Start;
+        var end = chunk[^1].End;
         var before = SizeOf(files);
         // This has an effect only if the compaction fails.
-        subrange.ForEach(section => section.RetryRound = _round + RoundsBeforeRetry);
+        chunk.ForEach(range => range.RetryRound = _round + RoundsBeforeRetry);
         Rewrite(files, mustStop => Space.Compact(start, end, mustStop));
-        foreach (var section in subrange)
+        foreach (var range in chunk)
         {
-            section.Compacted();
+            range.Compacted();
             // A peer that has become the leader since the size scan has counted the garbage in its estimate.
-            ReportTrimmer(section);
-            Save(section);
+            ReportSize(range);
+            Save(range);
         }
 
         host.Compacted(
@@ -224,17 +217,17 @@ internal sealed class SpaceReclaimer(
         );
     }
 
-    private void Save(SpaceRange section)
+    private void Save(SpaceRange range)
     {
         // A write that finds the disk full would stop the store.
         if (!_isDiskFull)
-            SavedSizeScans.Save(engines.Data, section);
+            SavedSizeScans.Save(engines.Data, range);
     }
 
-    private void ReportTrimmer(SpaceRange section)
+    private void ReportSize(SpaceRange range)
     {
-        if (section is { RegionId: not 0, MaxSize: { } size })
-            host.Counted(section.RegionId, section.Version, size + host.Changes.Of(section.RegionId).Stored);
+        if (range is { RegionId: not 0, MaxSize: { } size })
+            host.Counted(range.RegionId, range.Version, size + host.Changes.Of(range.RegionId).Stored);
     }
 
     /// <summary>

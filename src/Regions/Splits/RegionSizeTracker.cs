@@ -34,33 +34,30 @@ internal sealed class RegionSizeTracker(SplitSettings settings)
     private static readonly TimeSpan _minRetryPause = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan _maxRetryPause = TimeSpan.FromMinutes(10);
 
-    private RangeSize _size;
     private RangeSize _grown;
     private RangeSize _grownAtMeasurement;
     private RangeSize _grownAtSearch;
-    private bool _isKnown;
     private bool _hasSearched;
     private SizeCheckKind _running;
-    private bool _hasChanged;
     private TimeSpan _measuredAt;
     private TimeSpan _searchAgainAt;
     private TimeSpan _retryPause = _minRetryPause;
 
     /// <summary>The estimated size; 0 until the region was measured.</summary>
-    public RangeSize Size => _size;
+    public RangeSize Size { get; private set; }
 
-    public bool IsKnown => _isKnown;
+    public bool IsKnown { get; private set; }
 
     /// <summary>Whether entries were applied since the last measurement began.</summary>
-    public bool HasChanged => _hasChanged;
+    public bool HasChanged { get; private set; }
 
-    public bool IsEstimateDue => !_isKnown && _running == SizeCheckKind.None;
+    public bool IsEstimateDue => !IsKnown && _running == SizeCheckKind.None;
 
     /// <summary>
     /// Whether the region is too large, and no search has shown since that it needs no split or cannot be split.
     /// </summary>
     public bool IsSplitDue =>
-        IsTooLarge(_size)
+        IsTooLarge(Size)
         && (
             !_hasSearched
             || IsTooLarge(
@@ -72,14 +69,13 @@ internal sealed class RegionSizeTracker(SplitSettings settings)
         );
 
     /// <summary>The write pressure from an overdue split: from 0 at twice the split size to 1 at 1 GiB more.</summary>
-    public double SplitPressure =>
-        IsSplitDue ? Math.Clamp((_size.Bytes - (2.0 * settings.Bytes)) / (1 << 30), 0, 1) : 0;
+    public double SplitPressure => IsSplitDue ? Math.Clamp((Size.Bytes - (2.0 * settings.Bytes)) / (1 << 30), 0, 1) : 0;
 
     /// <summary>Discards the size: the peer has become the leader, or the region's range may have changed.</summary>
     public void Reset()
     {
-        _size = default;
-        _isKnown = _hasSearched = false;
+        Size = default;
+        IsKnown = _hasSearched = false;
         _running = SizeCheckKind.None;
         _searchAgainAt = default;
         _retryPause = _minRetryPause;
@@ -88,10 +84,10 @@ internal sealed class RegionSizeTracker(SplitSettings settings)
     /// <param name="stored">The rows that were put.</param>
     public void Written(RangeSize stored)
     {
-        _hasChanged = true;
+        HasChanged = true;
         _grown += stored;
-        if (_isKnown)
-            _size += stored;
+        if (IsKnown)
+            Size += stored;
     }
 
     /// <summary>
@@ -99,8 +95,8 @@ internal sealed class RegionSizeTracker(SplitSettings settings)
     /// </summary>
     public void LowerTo(RangeSize size)
     {
-        _size = _isKnown ? Min(_size, size) : size;
-        _isKnown = true;
+        Size = IsKnown ? Min(Size, size) : size;
+        IsKnown = true;
     }
 
     private static RangeSize Min(RangeSize left, RangeSize right) =>
@@ -111,17 +107,15 @@ internal sealed class RegionSizeTracker(SplitSettings settings)
     {
         if (_running != SizeCheckKind.None)
             return SizeCheckKind.None;
-        if (!_isKnown)
+        if (!IsKnown)
             _running = SizeCheckKind.Estimate;
         else if (IsSplitDue && now >= _searchAgainAt)
             _running = SizeCheckKind.Search;
-        else if (_hasChanged && now - _measuredAt >= EstimateInterval)
+        else if (HasChanged && now - _measuredAt >= EstimateInterval)
             _running = SizeCheckKind.Estimate;
-        else
-            _running = SizeCheckKind.None;
         if (_running != SizeCheckKind.None)
         {
-            _hasChanged = false;
+            HasChanged = false;
             _measuredAt = now;
             _grownAtMeasurement = _grown;
         }
@@ -135,15 +129,12 @@ internal sealed class RegionSizeTracker(SplitSettings settings)
     {
         var wasSearch = _running == SizeCheckKind.Search;
         _running = SizeCheckKind.None;
-        var grownSince = new RangeSize(
-            _grown.Bytes - _grownAtMeasurement.Bytes,
-            _grown.Rows - _grownAtMeasurement.Rows
-        );
+        var grownSince = _grown - _grownAtMeasurement;
         var size = result.Size + grownSince;
         // An estimate counts overwritten rows, too, until RocksDB has removed them. So it never raises a size that is
         // known.
-        _size = _isKnown && !result.IsExact ? Min(_size, size) : size;
-        _isKnown = true;
+        Size = IsKnown && !result.IsExact ? Min(Size, size) : size;
+        IsKnown = true;
         if (!wasSearch)
             return;
         _hasSearched = result is { IsExact: true, SplitKeys.Count: 0 };

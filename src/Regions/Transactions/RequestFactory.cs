@@ -60,34 +60,32 @@ internal sealed class RequestFactory(
         (Handler[])
             [
                 Raw<RawGetRequest>(
-                    (m, keys) => keys.CheckKeyOfGet(m.Key) ?? RawKeys.CheckFamily(m.Cf, keys.Mode),
+                    (m, keys) => keys.CheckKeyOfGet(m.Key) ?? keys.CheckFamily(m.Cf),
                     (m, at) => new RawGet(m, at.Deadline, at.Scope)
                 ),
                 Raw<RawBatchGetRequest>(
-                    (m, keys) => First(m.Keys, keys.CheckKey) ?? RawKeys.CheckFamily(m.Cf, keys.Mode),
+                    (m, keys) => First(m.Keys, keys.CheckKey) ?? keys.CheckFamily(m.Cf),
                     (m, at) => new RawBatchGet(m, at.Deadline, at.Scope)
                 ),
                 Raw<RawGetKeyTTLRequest>(
                     (m, keys) =>
                         keys.Mode == APIVersion.V1
                             ? "ttl is not enabled in API mode v1"
-                            : keys.CheckKey(m.Key) ?? RawKeys.CheckFamily(m.Cf, keys.Mode),
+                            : keys.CheckKey(m.Key) ?? keys.CheckFamily(m.Cf),
                     (m, at) => new RawGetTtl(m, at.Deadline, at.Scope)
                 ),
                 Raw<RawScanRequest>(
                     (m, keys) =>
-                        (m.Reverse ? CheckReverse(m.StartKey, m.EndKey, keys) : keys.CheckRange(m.StartKey, m.EndKey))
+                        CheckScan(m.StartKey, m.EndKey, m.Reverse, keys)
                         ?? CheckLimit(m.Limit)
-                        ?? RawKeys.CheckFamily(m.Cf, keys.Mode),
+                        ?? keys.CheckFamily(m.Cf),
                     (m, at) => new RawScan(m, at.Deadline, at.Scope)
                 ),
                 Raw<RawBatchScanRequest>(
                     (m, keys) =>
-                        First(m.Ranges, r =>
-                            m.Reverse ? CheckReverse(r.StartKey, r.EndKey, keys) : keys.CheckRange(r.StartKey, r.EndKey)
-                        )
+                        First(m.Ranges, r => CheckScan(r.StartKey, r.EndKey, m.Reverse, keys))
                         ?? CheckLimit(m.EachLimit)
-                        ?? RawKeys.CheckFamily(m.Cf, keys.Mode),
+                        ?? keys.CheckFamily(m.Cf),
                     (m, at) => new RawBatchScan(m, at.Deadline, at.Scope)
                 ),
                 Raw<RawChecksumRequest>(
@@ -99,9 +97,7 @@ internal sealed class RequestFactory(
                 ),
                 Raw<RawPutRequest>(
                     (m, keys) =>
-                        keys.CheckEntry(m.Key, m.Value.Length)
-                        ?? keys.CheckTtl(m.Ttl)
-                        ?? RawKeys.CheckFamily(m.Cf, keys.Mode),
+                        keys.CheckEntry(m.Key, m.Value.Length) ?? keys.CheckTtl(m.Ttl) ?? keys.CheckFamily(m.Cf),
                     (m, at) =>
                         Write(
                             m,
@@ -111,12 +107,12 @@ internal sealed class RequestFactory(
                         )
                 ),
                 Raw<RawDeleteRequest>(
-                    (m, keys) => keys.CheckKey(m.Key) ?? RawKeys.CheckFamily(m.Cf, keys.Mode),
+                    (m, keys) => keys.CheckKey(m.Key) ?? keys.CheckFamily(m.Cf),
                     (m, at) => Write(m, new RawDeleteResponse(), at, [RawWrite.Delete(at.Scope.Mode, m.Cf, m.Key)])
                 ),
                 Raw<RawBatchPutRequest>(CheckBatch, (m, at) => Write(m, new RawBatchPutResponse(), at, Puts(m, at))),
                 Raw<RawBatchDeleteRequest>(
-                    (m, keys) => First(m.Keys, keys.CheckKey) ?? RawKeys.CheckFamily(m.Cf, keys.Mode),
+                    (m, keys) => First(m.Keys, keys.CheckKey) ?? keys.CheckFamily(m.Cf),
                     (m, at) =>
                         Write(
                             m,
@@ -126,7 +122,7 @@ internal sealed class RequestFactory(
                         )
                 ),
                 Raw<RawDeleteRangeRequest>(
-                    (m, keys) => keys.CheckRange(m.StartKey, m.EndKey) ?? RawKeys.CheckFamily(m.Cf, keys.Mode),
+                    (m, keys) => keys.CheckRange(m.StartKey, m.EndKey) ?? keys.CheckFamily(m.Cf),
                     (m, at) =>
                         Write(
                             m,
@@ -137,9 +133,7 @@ internal sealed class RequestFactory(
                 ),
                 Raw<RawCASRequest>(
                     (m, keys) =>
-                        keys.CheckEntry(m.Key, m.Value.Length)
-                        ?? keys.CheckTtl(m.Ttl)
-                        ?? RawKeys.CheckFamily(m.Cf, keys.Mode),
+                        keys.CheckEntry(m.Key, m.Value.Length) ?? keys.CheckTtl(m.Ttl) ?? keys.CheckFamily(m.Cf),
                     (m, at) => new RawCompareAndSwap(m, at.Deadline, at.Scope)
                 ),
                 Txn<GetRequest>((m, keys) => keys.CheckKey(m.Key), (m, at) => new KvGet(m, at.Deadline, at.Scope)),
@@ -328,13 +322,7 @@ internal sealed class RequestFactory(
         ByteString start,
         ByteString end,
         Arrival at
-    ) =>
-        new(
-            message,
-            KeysOf(message, at).PartsOf(RegionKeys.FromTxnKey(start), RegionKeys.FromTxnKey(end)),
-            at.Deadline,
-            at.Scope
-        );
+    ) => new(message, KeysOf(message, at).RegionRangesOf(start, end), at.Deadline, at.Scope);
 
     private static string? First<T>(IEnumerable<T> items, Func<T, string?> check)
     {
@@ -350,10 +338,9 @@ internal sealed class RequestFactory(
     private static string? CheckLimit(uint limit) =>
         limit <= int.MaxValue ? null : $"scan limit {limit} is too high: the maximum is {int.MaxValue}";
 
-    /// <summary>
-    /// Checks the range of a reverse scan. Its start is the upper bound; if that is empty, there is no upper limit.
-    /// </summary>
-    private static string? CheckReverse(ByteString start, ByteString end, RawKeys keys) => keys.CheckRange(end, start);
+    /// <summary>The start of a reverse scan is its upper bound.</summary>
+    private static string? CheckScan(ByteString start, ByteString end, bool isReverse, RawKeys keys) =>
+        isReverse ? keys.CheckRange(end, start) : keys.CheckRange(start, end);
 
     private static string? CheckBatch(RawBatchPutRequest request, RawKeys keys)
     {
@@ -367,7 +354,7 @@ internal sealed class RequestFactory(
 #pragma warning disable CS0612 // Old clients set it.
             ?? keys.CheckTtl(request.Ttl)
 #pragma warning restore CS0612
-            ?? RawKeys.CheckFamily(request.Cf, keys.Mode);
+            ?? keys.CheckFamily(request.Cf);
     }
 
     private static Request[] Puts(RawBatchPutRequest request, Arrival at)

@@ -80,12 +80,13 @@ public sealed class TxnKeysTests
         var keys = Keys(APIVersion.V1);
         Assert.Equal(
             [("", "r\0"), ("r\u0001", "x\0"), ("x\u0001", "")],
-            keys.PartsOf(ByteString.Empty, ByteString.Empty).Select(part => (Text(part.Start), Text(part.End)))
+            keys.RegionRangesOf(ByteString.Empty, ByteString.Empty).Select(part => (Text(part.Start), Text(part.End)))
         );
-        var start = RegionKeys.FromTxnKey(ByteString.CopyFromUtf8("a"));
-        var end = RegionKeys.FromTxnKey(ByteString.CopyFromUtf8("b"));
-        Assert.Equal([(start, end)], keys.PartsOf(start, end));
-        Assert.Equal([(start, end)], new TxnKeys(null, APIVersion.V1).PartsOf(start, end));
+        var start = ByteString.CopyFromUtf8("a");
+        var end = ByteString.CopyFromUtf8("b");
+        var whole = (RegionKeys.FromTxnKey(start), RegionKeys.FromTxnKey(end));
+        Assert.Equal([whole], keys.RegionRangesOf(start, end));
+        Assert.Equal([whole], new TxnKeys(null, APIVersion.V1).RegionRangesOf(start, end));
     }
 
     [Theory]

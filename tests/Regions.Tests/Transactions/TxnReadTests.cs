@@ -228,7 +228,7 @@ public sealed class TxnReadTests : IDisposable
         return new RequestFactory(_clock, pdTime, Random.Shared).Create(request, TimeSpan.MaxValue, scope).Refusal;
     }
 
-    private TxnRead Read(IRegionRequest request, IResponder responder, int maxResponseBytes = int.MaxValue)
+    private ClientRead Read(IRegionRequest request, IResponder responder, int maxResponseBytes = int.MaxValue)
     {
         request.Context = new Context { ApiVersion = APIVersion.V1 };
         var scope = new RequestScope(responder, APIVersion.V1, maxResponseBytes, IRegionEvents.None);
@@ -238,7 +238,7 @@ public sealed class TxnReadTests : IDisposable
             scope
         );
         Assert.Null(refusal);
-        return Assert.IsAssignableFrom<TxnRead>(read);
+        return Assert.IsAssignableFrom<ClientRead>(read);
     }
 
     private static string Describe(KvPair pair) =>

@@ -491,14 +491,16 @@ internal sealed class PeerDriver
             RegionEpoch = response.RegionEpoch,
             Peer = response.TargetPeer,
         };
-        if (response.TransferLeader?.Peer is { } to)
-            _peer.Submit(new PdTransferLeaderRequest(context, to, _context.Events), _context.Now);
-        else if (response.ChangePeerV2 is { } changes)
-            _peer.Submit(new PdChangePeersRequest(context, changes, _context.Events), _context.Now);
-        else if (response.SplitRegion is { } split)
-            _peer.Submit(new PdSplitRequest(context, split.Keys, _context.Events), _context.Now);
-        else if (response.Merge?.Target is { } target)
-            _peer.Submit(new PdMergeRequest(context, target, _context.Events), _context.Now);
+        RegionRequest? step = response switch
+        {
+            { TransferLeader.Peer: { } to } => new PdTransferLeaderRequest(context, to, _context.Events),
+            { ChangePeerV2: { } changes } => new PdChangePeersRequest(context, changes, _context.Events),
+            { SplitRegion: { } split } => new PdSplitRequest(context, split.Keys, _context.Events),
+            { Merge.Target: { } target } => new PdMergeRequest(context, target, _context.Events),
+            _ => null,
+        };
+        if (step is not null)
+            _peer.Submit(step, _context.Now);
     }
 
     /// <summary>Runs the periodic work that is due after the shell has ticked the peer.</summary>

@@ -104,7 +104,7 @@ internal sealed class PeerReporter(
     }
 
     /// <summary>Tells PD the size. The heartbeats of a new leader don't contain it until it is measured.</summary>
-    public void ReportTrimmer()
+    public void ReportSize()
     {
         UpdateLeadership();
         SendHeartbeat();

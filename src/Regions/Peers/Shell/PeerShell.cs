@@ -20,7 +20,7 @@ namespace TiKvActors.Regions.Peers.Shell;
 ///       └──► Refusing ──► Destroying             (damaged: neither votes nor answers until it is replaced)
 /// </code>
 /// Actors or the simulation do the work, behind the constructor's interfaces. None of their methods blocks or calls
-/// back. A result comes later, as the call or the message that the method's comment names after "Then".
+/// back. A result comes later, as the call or the message that the method's comment names after "Completes with".
 /// </summary>
 internal sealed class PeerShell(
     PeerContext context,

@@ -4,7 +4,6 @@ using TiKvActors.Protocol.Pdpb;
 using TiKvActors.Regions.Apply;
 using TiKvActors.Regions.Splits;
 using TiKvActors.Storage;
-using TiKvActors.Storage.Data;
 
 namespace TiKvActors.Regions.Peers.Shell;
 
@@ -62,10 +61,7 @@ internal sealed class SplitChecker(
     public void CountWritten(WrittenTotals totals)
     {
         load.AddWritten(totals.Bytes - _applierTotals.Bytes, totals.Rows - _applierTotals.Rows);
-        var stored = new RangeSize(
-            totals.Stored.Bytes - _applierTotals.Stored.Bytes,
-            totals.Stored.Rows - _applierTotals.Stored.Rows
-        );
+        var stored = totals.Stored - _applierTotals.Stored;
         size.Written(stored);
         context.Counters.Changes.Add(
             context.RegionId,
@@ -94,7 +90,7 @@ internal sealed class SplitChecker(
         if (!peer.IsLeader)
             return;
         if (!wasKnown)
-            reporter.ReportTrimmer();
+            reporter.ReportSize();
         MeasureIfDue();
         if (result.SplitKeys.Count == 0)
             return;
@@ -132,9 +128,9 @@ internal sealed class SplitChecker(
         );
     }
 
-    private void Split(IReadOnlyList<ByteString> keys, SplitReason reason, string error)
+    private void Split(IReadOnlyList<ByteString> keys, SplitReason reason, string description)
     {
-        context.Events.SplitRequested(context.RegionId, context.PeerId, keys.Count + 1, error);
+        context.Events.SplitRequested(context.RegionId, context.PeerId, keys.Count + 1, description);
         peer.Submit(new AutoSplitRequest(replica.CurrentContext(), keys, reason, context.Events), context.Now);
     }
 }

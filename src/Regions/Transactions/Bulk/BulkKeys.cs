@@ -23,7 +23,7 @@ internal static class BulkKeys
 
     public static string? CheckSpace(RowSpace? space, APIVersion mode) =>
         CheckKind(space?.Kind ?? KeyKind.Unknown, mode)
-        ?? RawKeys.CheckFamily(space!.Cf, mode)
+        ?? new RawKeys(mode).CheckFamily(space!.Cf)
         ?? (space.Prefix.Length <= KeyspaceKeys.PrefixBytes ? null : "the prefix is longer than that of a keyspace");
 
     /// <summary>Checks that all keys of a range have the prefix, and are of the right kind.</summary>

@@ -22,7 +22,7 @@ internal sealed class ExportRows(
     TimeSpan deadline,
     RequestScope scope,
     PinnedSnapshots? pins
-) : TxnRead(request, deadline, scope)
+) : ClientRead(request, deadline, scope)
 {
     private readonly ByteString _start = RegionKeyOf(request.StartKey, request.Kind, scope.Mode);
     private readonly ByteString _end = RegionKeyOf(request.EndKey, request.Kind, scope.Mode);

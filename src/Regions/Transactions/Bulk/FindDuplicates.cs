@@ -17,7 +17,7 @@ namespace TiKvActors.Regions.Transactions.Bulk;
 /// this is how TiDB finds the violations of a unique index.
 /// </summary>
 internal sealed class FindDuplicates(DuplicateDetectRequest request, TimeSpan deadline, RequestScope scope)
-    : TxnRead(request, deadline, scope)
+    : ClientRead(request, deadline, scope)
 {
     private const int BatchBytes = 1 << 20;
 

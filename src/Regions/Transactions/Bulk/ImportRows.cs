@@ -2,8 +2,6 @@ using System.Buffers;
 using Google.Protobuf;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Errorpb;
-using TiKvActors.Protocol.Errors;
-using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Metapb;
 using TiKvActors.Protocol.RaftCmdpb;
@@ -79,13 +77,9 @@ internal sealed class ImportRows(ImportRowsRequest request, TimeSpan deadline, R
     }
 
     public override Error? CheckKeys(Region region) =>
-        new[] { _lowestKey, _highestKey }
-            .OfType<byte[]>()
-            .Select(key => UnsafeByteOperations.UnsafeWrap(key))
-            .FirstOrDefault(key => !KeyRanges.Contains(region, key))
-            is { } outside
-            ? RegionErrors.KeyNotInRegion(outside, region)
-            : null;
+        _lowestKey is null
+            ? null
+            : CheckKeys(region, [ByteString.CopyFrom(_lowestKey), ByteString.CopyFrom(_highestKey)]);
 
     public override Error? CheckOpen(Region region) => ImportFence.CheckClosedBy(region, request.ImportId);
 

@@ -12,7 +12,7 @@ namespace TiKvActors.Regions.Transactions.Commands;
 /// </summary>
 internal sealed class CheckSecondaryLocks(CheckSecondaryLocksRequest request) : TxnCommand
 {
-    private readonly ByteString[] _keys = RequestKeys.Sorted(RequestKeys.Of(request.Keys));
+    private readonly ByteString[] _keys = RequestKeys.SortedOf(request.Keys);
 
     public override IReadOnlyList<ByteString> Keys => _keys;
 

@@ -11,7 +11,7 @@ namespace TiKvActors.Regions.Transactions.Commands;
 /// </summary>
 internal sealed class Commit(CommitRequest request) : TxnCommand
 {
-    private readonly ByteString[] _keys = RequestKeys.Sorted(RequestKeys.Of(request.Keys));
+    private readonly ByteString[] _keys = RequestKeys.SortedOf(request.Keys);
 
     public override IReadOnlyList<ByteString> Keys => _keys;
 

@@ -127,7 +127,7 @@ internal static class KeyErrors
         new() { Abort = Protocol.Errors.BelowSafePoint.Describe(startTs, safePoint) };
 
     /// <summary>An error that a client can only report, not handle.</summary>
-    /// <param name="error">Follows the key in the message.</param>
-    public static KeyError Abort(ByteString key, ulong startTs, string error) =>
-        new() { Abort = $"transaction {startTs}, key {KeyText.Brief(RegionKeys.ToTxnKey(key).Span)}: {error}" };
+    /// <param name="reason">Follows the key in the message.</param>
+    public static KeyError Abort(ByteString key, ulong startTs, string reason) =>
+        new() { Abort = $"transaction {startTs}, key {KeyText.Brief(RegionKeys.ToTxnKey(key).Span)}: {reason}" };
 }

@@ -23,8 +23,7 @@ internal readonly struct RequestChecks(Func<ByteString, long, string?> checkEntr
             BatchRollbackRequest m => CheckStart(m.StartVersion) ?? CheckKeys(m.Keys),
             CleanupRequest m => CheckStart(m.StartVersion) ?? checkEntry(m.Key, 0),
             PessimisticLockRequest m => Check(m),
-            PessimisticRollbackRequest m => CheckStart(m.StartVersion)
-                ?? (m.Keys.Count == 0 ? null : CheckKeys(m.Keys)),
+            PessimisticRollbackRequest m => CheckStart(m.StartVersion) ?? CheckEach(m.Keys),
             TxnHeartBeatRequest m => CheckStart(m.StartVersion)
                 ?? checkEntry(m.PrimaryLock, 0)
                 ?? CheckTtl(m.AdviseLockTtl),
@@ -43,10 +42,7 @@ internal readonly struct RequestChecks(Func<ByteString, long, string?> checkEntr
 
     private string? Check(PrewriteRequest request)
     {
-        if (
-            (CheckStart(request.StartVersion) ?? CheckTtl(request.LockTtl) ?? CheckPrimary(request.PrimaryLock)) is
-            { } reason
-        )
+        if (CheckLock(request.StartVersion, request.LockTtl, request.PrimaryLock) is { } reason)
             return reason;
         if (request.Mutations.Count == 0)
             return "no mutations: a prewrite needs at least one";
@@ -63,13 +59,7 @@ internal readonly struct RequestChecks(Func<ByteString, long, string?> checkEntr
         }
 
         // A resolver must be able to ask for each secondary, or the lock would stop GC permanently.
-        foreach (var key in request.Secondaries)
-        {
-            if (checkEntry(key, 0) is { } invalid)
-                return invalid;
-        }
-
-        return CheckMutations(request);
+        return CheckEach(request.Secondaries) ?? CheckMutations(request);
     }
 
     private string? CheckMutations(PrewriteRequest request)
@@ -99,10 +89,7 @@ internal readonly struct RequestChecks(Func<ByteString, long, string?> checkEntr
 
     private string? Check(PessimisticLockRequest request)
     {
-        if (
-            (CheckStart(request.StartVersion) ?? CheckTtl(request.LockTtl) ?? CheckPrimary(request.PrimaryLock)) is
-            { } reason
-        )
+        if (CheckLock(request.StartVersion, request.LockTtl, request.PrimaryLock) is { } reason)
             return reason;
         if (request.ForUpdateTs is 0 or ulong.MaxValue)
             return $"for_update_ts {request.ForUpdateTs} is not a valid timestamp";
@@ -129,7 +116,7 @@ internal readonly struct RequestChecks(Func<ByteString, long, string?> checkEntr
         if (request.StartVersion != 0 || request.Keys.Count > 0)
             return CheckStart(request.StartVersion)
                 ?? CheckOutcome(request.StartVersion, request.CommitVersion)
-                ?? (request.Keys.Count == 0 ? null : CheckKeys(request.Keys));
+                ?? CheckEach(request.Keys);
         foreach (var transaction in request.TxnInfos)
         {
             if ((CheckStart(transaction.Txn) ?? CheckOutcome(transaction.Txn, transaction.Status)) is { } reason)
@@ -158,12 +145,16 @@ internal readonly struct RequestChecks(Func<ByteString, long, string?> checkEntr
             ? null
             : $"lock TTL of {milliseconds} ms is too long: the limit is {RequestLimits.MaxLockTtl.TotalHours} hours";
 
-    private string? CheckPrimary(ByteString key) => key.IsEmpty ? "the request has no primary key" : checkEntry(key, 0);
+    private string? CheckLock(ulong startTs, ulong ttl, ByteString primary) =>
+        CheckStart(startTs)
+        ?? CheckTtl(ttl)
+        ?? (primary.IsEmpty ? "the request has no primary key" : checkEntry(primary, 0));
 
-    private string? CheckKeys(RepeatedField<ByteString> keys)
+    private string? CheckKeys(RepeatedField<ByteString> keys) =>
+        keys.Count == 0 ? "the request has no keys" : CheckEach(keys);
+
+    private string? CheckEach(RepeatedField<ByteString> keys)
     {
-        if (keys.Count == 0)
-            return "the request has no keys";
         foreach (var key in keys)
         {
             if (checkEntry(key, 0) is { } reason)

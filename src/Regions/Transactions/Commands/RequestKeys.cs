@@ -7,12 +7,12 @@ namespace TiKvActors.Regions.Transactions.Commands;
 /// <summary>Converts the keys of a request to region keys.</summary>
 internal static class RequestKeys
 {
-    public static ByteString[] Of(RepeatedField<ByteString> userKeys)
+    public static ByteString[] SortedOf(RepeatedField<ByteString> userKeys)
     {
         var keys = new ByteString[userKeys.Count];
         for (var i = 0; i < keys.Length; i++)
             keys[i] = RegionKeys.FromTxnKey(userKeys[i]);
-        return keys;
+        return Sorted(keys);
     }
 
     public static (ByteString Start, ByteString End) RangeOf(ByteString start, ByteString end) =>

@@ -19,7 +19,7 @@ internal sealed class ResolveLock : TxnCommand, ILockSweep
 
     public ResolveLock(ResolveLockRequest request)
     {
-        _keys = RequestKeys.Sorted(RequestKeys.Of(request.Keys));
+        _keys = RequestKeys.SortedOf(request.Keys);
         _startTs = request.StartVersion;
         if (_startTs != 0)
             _outcomes[_startTs] = request.CommitVersion;

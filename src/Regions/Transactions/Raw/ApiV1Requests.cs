@@ -57,7 +57,7 @@ internal static class ApiV1Requests
     }
 
     /// <summary>Returns the request for the keyspace DEFAULT. It names no region.</summary>
-    /// <param name="request">A plain request. It is not changed.</param>
+    /// <param name="request">An API V1 request. It is not changed.</param>
     /// <param name="region">The region that it names, to whose bounds ranges are clamped. Null: it names none.</param>
     public static IRegionRequest Translate(IRegionRequest request, Leadership? region)
     {

@@ -92,7 +92,7 @@ internal readonly struct RawKeys(APIVersion mode)
     /// Checks the column family. In API mode v2, raw and transactional data share the store, and transactions own the
     /// families lock and write.
     /// </summary>
-    public static string? CheckFamily(string cf, APIVersion mode)
+    public string? CheckFamily(string cf)
     {
         if (mode == APIVersion.V2 && cf.Length > 0)
             return $"column family \"{cf}\" is not allowed: in API mode v2 a raw request must not name one. "

@@ -17,13 +17,9 @@ namespace TiKvActors.Regions.Transactions.Raw;
 /// and limits the size of responses.
 /// </summary>
 internal abstract class RawRead(IRegionRequest request, TimeSpan deadline, RequestScope scope)
-    : ReadRequest(request.Context, deadline)
+    : ClientRead(request, deadline, scope)
 {
-    protected RequestScope Scope => scope;
-
-    protected APIVersion Mode => scope.Mode;
-
-    public override (int Bytes, int Rows) Sent => scope.Sent;
+    protected APIVersion Mode => Scope.Mode;
 
     /// <summary>
     /// Uses a region error if the response has no other field for it. TiKV's clients ignore an error in a raw pair, and
@@ -31,10 +27,10 @@ internal abstract class RawRead(IRegionRequest request, TimeSpan deadline, Reque
     /// </summary>
     public override void FailRead(string reason)
     {
-        if (request is RawScanRequest or RawBatchScanRequest or RawBatchGetRequest)
+        if (Message is RawScanRequest or RawBatchScanRequest or RawBatchGetRequest)
             Fail(RegionErrors.Other(reason));
         else
-            scope.Responder.Respond(scope.Fail(request, reason));
+            base.FailRead(reason);
     }
 
     /// <returns>The value and its remaining TTL; null if there is no value, or if it has expired.</returns>
@@ -55,9 +51,6 @@ internal abstract class RawRead(IRegionRequest request, TimeSpan deadline, Reque
     }
 
     protected ByteString RegionKey(ByteString requestKey) => RegionKeys.FromRawRequestKey(Mode, requestKey);
-
-    protected static Error? CheckKey(Region region, ByteString regionKey) =>
-        KeyRanges.Contains(region, regionKey) ? null : RegionErrors.KeyNotInRegion(regionKey, region);
 
     protected Error? CheckStarts(Region region, IEnumerable<KeyRange> ranges, bool isReverse)
     {
@@ -91,8 +84,6 @@ internal sealed class RawGet(RawGetRequest request, TimeSpan deadline, RequestSc
             live is { } found ? new RawGetResponse { Value = found.Value } : new RawGetResponse { NotFound = true }
         );
     }
-
-    public override void Fail(Error error) => Scope.Responder.Respond(new RawGetResponse { RegionError = error });
 }
 
 internal sealed class RawGetTtl(RawGetKeyTTLRequest request, TimeSpan deadline, RequestScope scope)
@@ -115,8 +106,6 @@ internal sealed class RawGetTtl(RawGetKeyTTLRequest request, TimeSpan deadline, 
                 : new RawGetKeyTTLResponse { NotFound = true }
         );
     }
-
-    public override void Fail(Error error) => Scope.Responder.Respond(new RawGetKeyTTLResponse { RegionError = error });
 }
 
 internal sealed class RawBatchGet(RawBatchGetRequest request, TimeSpan deadline, RequestScope scope)
@@ -133,16 +122,7 @@ internal sealed class RawBatchGet(RawBatchGetRequest request, TimeSpan deadline,
 
     public override ByteString? PickKey(Random random) => _keys.Length == 0 ? null : _keys[random.Next(_keys.Length)];
 
-    public override Error? CheckKeys(Region region)
-    {
-        foreach (var key in _keys)
-        {
-            if (CheckKey(region, key) is { } error)
-                return error;
-        }
-
-        return null;
-    }
+    public override Error? CheckKeys(Region region) => CheckKeys(region, _keys);
 
     public override void Execute(IDataSnapshot snapshot, Region region, MonotonicClock clock)
     {
@@ -159,8 +139,6 @@ internal sealed class RawBatchGet(RawBatchGetRequest request, TimeSpan deadline,
 
         Scope.Respond(response);
     }
-
-    public override void Fail(Error error) => Scope.Responder.Respond(new RawBatchGetResponse { RegionError = error });
 }
 
 internal sealed class RawScan(RawScanRequest request, TimeSpan deadline, RequestScope scope)
@@ -224,8 +202,6 @@ internal sealed class RawScan(RawScanRequest request, TimeSpan deadline, Request
             response.ResumeKey = scan.ResumeKey;
         Scope.Respond(response);
     }
-
-    public override void Fail(Error error) => Scope.Responder.Respond(new RawScanResponse { RegionError = error });
 }
 
 /// <summary>
@@ -280,8 +256,6 @@ internal sealed class RawBatchScan(RawBatchScanRequest request, TimeSpan deadlin
 
         Scope.Respond(response);
     }
-
-    public override void Fail(Error error) => Scope.Responder.Respond(new RawBatchScanResponse { RegionError = error });
 }
 
 internal sealed class RawChecksumRead(RawChecksumRequest request, TimeSpan deadline, RequestScope scope)
@@ -326,6 +300,4 @@ internal sealed class RawChecksumRead(RawChecksumRequest request, TimeSpan deadl
             }
         );
     }
-
-    public override void Fail(Error error) => Scope.Responder.Respond(new RawChecksumResponse { RegionError = error });
 }

@@ -12,43 +12,34 @@ namespace TiKvActors.Regions.Transactions.Raw;
 /// <summary>
 /// A raw put, delete or range delete. It contains the mutations in the form in which the engine stores them.
 /// </summary>
-internal sealed class RawWrite : WriteRequest
+/// <param name="success">The response to send when the mutations are certain to be applied.</param>
+internal sealed class RawWrite(
+    IRegionRequest request,
+    IMessage success,
+    TimeSpan deadline,
+    RequestScope scope,
+    IReadOnlyList<Request> mutations
+) : WriteRequest(request.Context, deadline)
 {
     /// <summary>The estimated size of a mutation in a log entry, in addition to its key and value.</summary>
     private const int MutationOverheadBytes = 24;
 
-    private readonly RequestScope _scope;
-    private readonly IMessage _request;
-    private readonly IMessage _success;
+    public override IReadOnlyList<Request> Mutations { get; } = mutations;
 
-    /// <param name="success">The response to send when the mutations are certain to be applied.</param>
-    public RawWrite(
-        IRegionRequest request,
-        IMessage success,
-        TimeSpan deadline,
-        RequestScope scope,
-        IReadOnlyList<Request> mutations
-    )
-        : base(request.Context, deadline)
+    public override int Bytes { get; } = SizeOf(mutations);
+
+    private static int SizeOf(IReadOnlyList<Request> mutations)
     {
-        _scope = scope;
-        _request = request;
-        _success = success;
-        Mutations = mutations;
         var bytes = 0;
         foreach (var mutation in mutations)
             bytes += (mutation.Put?.Key.Length ?? mutation.Delete?.Key.Length ?? 0) + (mutation.Put?.Value.Length ?? 0);
         // Do not count the overhead of a single mutation: a log entry may exceed the limit by that much.
-        Bytes = bytes + (Math.Max(0, mutations.Count - 1) * MutationOverheadBytes);
+        return bytes + (Math.Max(0, mutations.Count - 1) * MutationOverheadBytes);
     }
 
-    public override IReadOnlyList<Request> Mutations { get; }
+    public override void Succeed() => scope.Responder.Respond(success);
 
-    public override int Bytes { get; }
-
-    public override void Succeed() => _scope.Responder.Respond(_success);
-
-    public override void Fail(Error error) => _scope.Responder.Respond(RequestScope.Fail(_request, error));
+    public override void Fail(Error error) => scope.Responder.Respond(RequestScope.Fail(request, error));
 
     /// <param name="ttl">
     /// The TTL in seconds; 0 if the key does not expire. It is converted to an absolute expiry time here, before the

@@ -13,7 +13,7 @@ namespace TiKvActors.Regions.Transactions.Reads;
 /// Checks that what a serializable transaction has read is unchanged at its commit timestamp. The check is a read at
 /// that timestamp: it waits for the async and one-phase commits in progress, and later ones get higher timestamps.
 /// </summary>
-internal sealed class CheckReads : TxnRead
+internal sealed class CheckReads : ClientRead
 {
     /// <summary>The number of keys after which the client has to ask again, so that other scans can run.</summary>
     public const int MaxKeys = 16_384;
@@ -34,7 +34,7 @@ internal sealed class CheckReads : TxnRead
         foreach (var range in request.Ranges)
         {
             var isOneKey = KeyRanges.IsOneKey(range.StartKey, range.EndKey);
-            var parts = keys.PartsOf(RegionKeys.FromTxnKey(range.StartKey), RegionKeys.FromTxnKey(range.EndKey));
+            var parts = keys.RegionRangesOf(range.StartKey, range.EndKey);
             foreach (var (start, end) in parts)
                 _ranges.Add((start, end, isOneKey));
         }

@@ -68,11 +68,7 @@ internal sealed class CoprocessorRead : SnapshotRead
         _nonce = nonce;
         _keyspaceBytes = request.Context.ApiVersion == APIVersion.V2 ? KeyspaceKeys.PrefixBytes : 0;
         var keys = new TxnKeys(request.Context, scope.Mode);
-        _ranges =
-        [
-            .. RangesOf(request)
-                .SelectMany(r => keys.PartsOf(RegionKeys.FromTxnKey(r.Start), RegionKeys.FromTxnKey(r.End))),
-        ];
+        _ranges = [.. RangesOf(request).SelectMany(r => keys.RegionRangesOf(r.Start, r.End))];
         _bounds =
             _ranges.Count == 0
                 ? null

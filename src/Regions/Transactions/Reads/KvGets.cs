@@ -58,16 +58,7 @@ internal sealed class KvBatchGet(BatchGetRequest request, TimeSpan deadline, Req
 
     public override bool Covers(ByteString regionKey) => _keys.AsSpan().Contains(regionKey);
 
-    public override Error? CheckKeys(Region region)
-    {
-        foreach (var key in _keys)
-        {
-            if (CheckKey(region, key) is { } error)
-                return error;
-        }
-
-        return null;
-    }
+    public override Error? CheckKeys(Region region) => CheckKeys(region, _keys);
 
     protected override void Read(IDataSnapshot snapshot, Region region, MonotonicClock clock)
     {

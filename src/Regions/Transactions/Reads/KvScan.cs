@@ -23,9 +23,9 @@ internal sealed class KvScan(ScanRequest request, TimeSpan deadline, RequestScop
     private readonly IReadOnlyList<(ByteString Start, ByteString End)> _parts = new TxnKeys(
         request.Context,
         scope.Mode
-    ).PartsOf(
-        RegionKeys.FromTxnKey(request.Reverse ? request.EndKey : request.StartKey),
-        RegionKeys.FromTxnKey(request.Reverse ? request.StartKey : request.EndKey)
+    ).RegionRangesOf(
+        request.Reverse ? request.EndKey : request.StartKey,
+        request.Reverse ? request.StartKey : request.EndKey
     );
 
     public override bool IsScan => true;

@@ -14,17 +14,14 @@ namespace TiKvActors.Regions.Transactions.Reads;
 /// having seen all of them, so the request fails if they don't fit the response.
 /// </summary>
 internal sealed class KvScanLock(ScanLockRequest request, TimeSpan deadline, RequestScope scope)
-    : TxnRead(request, deadline, scope)
+    : ClientRead(request, deadline, scope)
 {
     private const int LocksBetweenClockReadings = 256;
 
     private readonly ByteString _start = RegionKeys.FromTxnKey(request.StartKey);
     private readonly IReadOnlyList<(ByteString Start, ByteString End)> _parts = request.AllKeyspaces
         ? [(RegionKeys.FromTxnKey(request.StartKey), RegionKeys.FromTxnKey(request.EndKey))]
-        : new TxnKeys(request.Context, scope.Mode).PartsOf(
-            RegionKeys.FromTxnKey(request.StartKey),
-            RegionKeys.FromTxnKey(request.EndKey)
-        );
+        : new TxnKeys(request.Context, scope.Mode).RegionRangesOf(request.StartKey, request.EndKey);
 
     public override bool IsScan => true;
 

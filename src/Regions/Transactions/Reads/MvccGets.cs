@@ -12,7 +12,7 @@ namespace TiKvActors.Regions.Transactions.Reads;
 
 /// <summary>Returns everything that is stored for a key: its lock, its write records and its values.</summary>
 internal sealed class MvccGetByKey(MvccGetByKeyRequest request, TimeSpan deadline, RequestScope scope)
-    : TxnRead(request, deadline, scope)
+    : ClientRead(request, deadline, scope)
 {
     private readonly ByteString _key = RegionKeys.FromTxnKey(request.Key);
 
@@ -37,14 +37,14 @@ internal sealed class MvccGetByKey(MvccGetByKeyRequest request, TimeSpan deadlin
 /// for it.
 /// </summary>
 internal sealed class MvccGetByStartTs(MvccGetByStartTsRequest request, TimeSpan deadline, RequestScope scope)
-    : TxnRead(request, deadline, scope)
+    : ClientRead(request, deadline, scope)
 {
     private const int RecordsBetweenClockReadings = 1024;
 
     private readonly IReadOnlyList<(ByteString Start, ByteString End)> _parts = new TxnKeys(
         request.Context,
         scope.Mode
-    ).PartsOf(ByteString.Empty, ByteString.Empty);
+    ).RegionRangesOf(ByteString.Empty, ByteString.Empty);
 
     public override bool IsScan => true;
 

@@ -10,7 +10,8 @@ namespace TiKvActors.Regions.Transactions.Reads;
 /// keyspace. A request of V1 may use all keys; in an API v2 cluster, only those outside <see cref="KeyspaceKeys"/>.
 /// Each check returns null if the request is valid. Otherwise it returns a sentence that names the input and the limit.
 /// </summary>
-internal readonly struct TxnKeys
+/// <param name="context">The context of the request. Null: the request uses the cluster's API mode.</param>
+internal readonly struct TxnKeys(Context? context, APIVersion cluster)
 {
     // The ranges that requests of V1 may use in an API v2 cluster, in region keys.
     private static readonly (ByteString Start, ByteString End)[] _outsideOfKeyspaces =
@@ -20,15 +21,8 @@ internal readonly struct TxnKeys
         RegionRangeOf(KeyspaceKeys.Transactional.End, ByteString.Empty),
     ];
 
-    private readonly APIVersion _cluster;
-    private readonly APIVersion _request;
-
-    /// <param name="context">The context of the request. Null: the request uses the cluster's API mode.</param>
-    public TxnKeys(Context? context, APIVersion cluster)
-    {
-        _cluster = cluster;
-        _request = context?.ApiVersion ?? cluster;
-    }
+    private readonly APIVersion _cluster = cluster;
+    private readonly APIVersion _request = context?.ApiVersion ?? cluster;
 
     private bool HasKeyspacePrefix => _request == APIVersion.V2;
 
@@ -96,10 +90,11 @@ internal readonly struct TxnKeys
 
     /// <summary>
     /// Returns the parts of a range that the request may access, in ascending order. <see cref="CheckRange"/> must have
-    /// accepted the range. All bounds are region keys.
+    /// accepted the range. Takes request keys, and returns region keys.
     /// </summary>
-    public IReadOnlyList<(ByteString Start, ByteString End)> PartsOf(ByteString start, ByteString end)
+    public IReadOnlyList<(ByteString Start, ByteString End)> RegionRangesOf(ByteString startKey, ByteString endKey)
     {
+        var (start, end) = RegionRangeOf(startKey, endKey);
         if (!IsV1InV2Cluster)
             return [(start, end)];
         var parts = new List<(ByteString, ByteString)>();

@@ -1,7 +1,5 @@
-using Google.Protobuf;
 using TiKvActors.Protocol.Errorpb;
 using TiKvActors.Protocol.Errors;
-using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Metapb;
 using TiKvActors.Storage.Data;
@@ -9,9 +7,12 @@ using TiKvActors.Storage.Mvcc;
 
 namespace TiKvActors.Regions.Transactions.Reads;
 
-internal abstract class TxnRead(IRegionRequest request, TimeSpan deadline, RequestScope scope)
+/// <summary>A raw or transactional read whose response goes to a client.</summary>
+internal abstract class ClientRead(IRegionRequest request, TimeSpan deadline, RequestScope scope)
     : ReadRequest(request.Context, deadline)
 {
+    protected IRegionRequest Message => request;
+
     protected RequestScope Scope => scope;
 
     public override (int Bytes, int Rows) Sent => scope.Sent;
@@ -21,9 +22,6 @@ internal abstract class TxnRead(IRegionRequest request, TimeSpan deadline, Reque
     public override void FailRead(string reason) => scope.Responder.Respond(scope.Fail(request, reason));
 
     protected void FailKey(KeyError error) => scope.Responder.Respond(RequestScope.Fail(request, error));
-
-    protected static Error? CheckKey(Region region, ByteString regionKey) =>
-        KeyRanges.Contains(region, regionKey) ? null : RegionErrors.KeyNotInRegion(regionKey, region);
 }
 
 /// <summary>A read at a timestamp, with the isolation level of the request's context.</summary>
@@ -33,7 +31,7 @@ internal abstract class SnapshotRead(
     TimeSpan deadline,
     RequestScope scope,
     bool needsCommitTs = false
-) : TxnRead(request, deadline, scope)
+) : ClientRead(request, deadline, scope)
 {
     protected ReadView View { get; } = new(version, request.Context, needsCommitTs);
 
