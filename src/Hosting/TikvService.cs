@@ -187,7 +187,7 @@ public sealed class TikvService
     private async Task StartNodeAsync()
     {
         new ThreadPoolMonitor(_config.GetBoolean("tikv.resources.add-threads"), _log).Start(_ended.Token);
-        await HostNameResolver.WaitAsync(_config, _log.NameAwaited, _stopping.Token).ConfigureAwait(false);
+        await HostNameResolver.WaitAsync(_config, _log.HostNameUnresolved, _stopping.Token).ConfigureAwait(false);
         _node = await OpenNodeAsync().ConfigureAwait(false);
         _watching = StopApplicationWithAsync(_node);
         await StartActorsAsync().ConfigureAwait(false);

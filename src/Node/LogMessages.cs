@@ -10,16 +10,16 @@ namespace TiKvActors.Node;
 /// </summary>
 internal static partial class LogMessages
 {
-    private const string NameAwaitedText = "TKA166 Waiting to start the actor system: {Reason}";
+    private const string HostNameUnresolvedText = "TKA166 Waiting to start the actor system: {Reason}";
 
     /// <remarks>
     /// The node's name does not resolve to its machine. Wait, or correct the name or its DNS record.
     /// </remarks>
-    public static void NameAwaited(this ILoggingAdapter log, string reason) => log.Warning(NameAwaitedText, reason);
+    public static void HostNameUnresolved(this ILoggingAdapter log, string reason) => log.Warning(HostNameUnresolvedText, reason);
 
     /// <summary>Logs to the application's logger, because the node has no actor system yet.</summary>
-    [LoggerMessage(166, LogLevel.Warning, NameAwaitedText)]
-    public static partial void NameAwaited(this ILogger log, string reason);
+    [LoggerMessage(166, LogLevel.Warning, HostNameUnresolvedText)]
+    public static partial void HostNameUnresolved(this ILogger log, string reason);
 
     /// <remarks>Remove the cause, then start the application again.</remarks>
     [LoggerMessage(190, LogLevel.Critical, "TKA190 Stopping the application, because its node has failed: {Reason}")]

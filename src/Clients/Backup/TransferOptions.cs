@@ -143,7 +143,7 @@ public sealed record RestoreOptions : TransferOptions
     public DateTimeOffset? ToTime { get; init; }
 
     /// <summary>
-    /// The directory in which a log is sorted. It needs space for twice the changes. By default, the system's.
+    /// Where a restore sorts the changes of a log backup. Needs twice their size. Null: the system's temp directory.
     /// </summary>
     public string? TemporaryFolder { get; init; }
 }

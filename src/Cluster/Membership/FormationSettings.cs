@@ -2,7 +2,7 @@ namespace TiKvActors.Cluster.Membership;
 
 internal sealed record FormationSettings
 {
-    /// <summary>The time between two rounds of a node that isn't Up.</summary>
+    /// <summary>How often a node that hasn't joined tries to find or form its cluster.</summary>
     public TimeSpan RetryInterval { get; init; } = TimeSpan.FromMilliseconds(100);
 
     /// <summary>The time between two rounds of a member.</summary>

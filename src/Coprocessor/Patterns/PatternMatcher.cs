@@ -26,7 +26,7 @@ internal sealed class PatternMatcher
     /// <summary>The slots of the path that <see cref="Follow"/> is on.</summary>
     private readonly int[] _path;
 
-    /// <summary>The slots of the last match.</summary>
+    /// <summary>The start and end offsets of the last match's groups.</summary>
     private readonly int[] _found;
 
     /// <summary>The backtracking stack of <see cref="Follow"/>. Each state adds at most one entry.</summary>

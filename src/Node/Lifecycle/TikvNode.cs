@@ -32,7 +32,7 @@ internal sealed class TikvNode : IAsyncDisposable
 
     private static readonly TimeSpan _stopCheckInterval = TimeSpan.FromSeconds(1);
 
-    /// <summary>How long a restart with another role waits until it is safe.</summary>
+    /// <summary>The longest wait for a safe moment when the node restarts to gain or lose the PD role.</summary>
     private static readonly TimeSpan _roleChangeWait = TimeSpan.FromSeconds(30);
 
     private readonly NodeConfig _config;
@@ -80,6 +80,7 @@ internal sealed class TikvNode : IAsyncDisposable
     /// The store's files are corrupt, the store was removed by force, the directory belongs to another cluster, the
     /// program is too old or too new for the cluster, or the process must be restarted.
     /// </exception>
+    /// <exception cref="IOException">Akka has terminated the actor system after a failure.</exception>
     public Task Ended { get; private set; } = Task.CompletedTask;
 
     /// <summary>Starts a node. Its host names must resolve: see <see cref="HostNameResolver"/>.</summary>
@@ -126,7 +127,8 @@ internal sealed class TikvNode : IAsyncDisposable
             if (actors.KeepsData)
                 await actors.Started.ConfigureAwait(false);
 
-            // Step 3: keep the grants up to date. They are cached in the directory, so this must follow the lock.
+            // Step 3: start fetching the users' permissions. They are cached in the directory, so a second process
+            // that was started on it by mistake must not get here.
             StartAccessControl();
 
             // Step 4: open the gRPC and HTTP ports of PD and the store. At first they respond with UNAVAILABLE.
@@ -152,6 +154,7 @@ internal sealed class TikvNode : IAsyncDisposable
     {
         if (_config.Ports.Enabled)
             NodeBackups.Get(_system).Client = new NodeBackupClient(CreateClient);
+        // An Akka extension starts at its first Get.
         var actors = Tikv.Get(_system);
 
         // Applications can run transactions and watches by actor messages. The node executes them with its own client.
@@ -183,7 +186,7 @@ internal sealed class TikvNode : IAsyncDisposable
         ConnectSessions();
     }
 
-    /// <summary>Starts the transaction sessions. They refuse requests until the ports are open.</summary>
+    /// <summary>Starts the transaction sessions if needed, and gives them a client once the ports are open.</summary>
     private void ConnectSessions() =>
         SessionsExtension.Get(_system).CreateClient = _ports is null ? null : CreateClient;
 
@@ -241,6 +244,7 @@ internal sealed class TikvNode : IAsyncDisposable
         var actors = Tikv.Get(_system);
         var stop = Task.Delay(Timeout.Infinite, _stop.Token);
         var restart = actors.Membership.RestartNeeded;
+        // Files are corrupt; .NET has failed to load code; the cluster rejects this directory or version.
         Task<string>[] failures = [actors.Damaged, actors.Broken, actors.Membership.Refused];
         var first = await Task.WhenAny([stop, .. failures, actors.Removed, restart, _system.WhenTerminated])
             .ConfigureAwait(false);
@@ -248,6 +252,7 @@ internal sealed class TikvNode : IAsyncDisposable
             return await restart.ConfigureAwait(false);
 
         actors.HandsOver = _handsOver;
+        // This runs the coordinated shutdown.
         await _system.Terminate().ConfigureAwait(false);
         if (first is Task<string> failure)
             throw new StorageException(await failure.ConfigureAwait(false));
@@ -284,7 +289,7 @@ internal sealed class TikvNode : IAsyncDisposable
         try
         {
             // A new actor system can't listen until its host name resolves. Meanwhile the old one keeps serving.
-            await HostNameResolver.WaitAsync(_config.Hocon, _system.Log.NameAwaited, _stop.Token).ConfigureAwait(false);
+            await HostNameResolver.WaitAsync(_config.Hocon, _system.Log.HostNameUnresolved, _stop.Token).ConfigureAwait(false);
         }
         catch (OperationCanceledException) when (_stop.IsCancellationRequested)
         {
@@ -302,7 +307,10 @@ internal sealed class TikvNode : IAsyncDisposable
         return true;
     }
 
-    /// <summary>Waits until every region, and the meta group, would keep a quorum without this node.</summary>
+    /// <summary>
+    /// Waits until every region, and the meta group, would keep a quorum without this node. From then on, other nodes
+    /// count it as stopped, so the caller must stop it.
+    /// </summary>
     /// <param name="report">Receives the reason for the wait whenever it changes.</param>
     /// <param name="giveUp">
     /// Ends the wait. It needs a limit, because the other nodes may have stopped permanently.

@@ -183,7 +183,7 @@ internal sealed partial class BackupFiles(IBackupStorage storage, string name, B
     {
         if (await FindLostFileAsync(content, cancellation) is { } lost)
             throw new BackupException($"{lost} was deleted or changed while the backup ran");
-        // If the manifest fails, the next attempt resumes with all files.
+        // Save the progress first, so that a retry reuses all files if writing the manifest fails.
         if (content.AllFiles().Any(file => _unlisted.ContainsKey(file.Name)))
             await WriteProgressAsync(summary with { EndTimestamp = 0 }, content, cancellation);
         // If two jobs write the same backup, only one may delete the files that it doesn't know. The manifest that

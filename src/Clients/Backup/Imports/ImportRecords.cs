@@ -112,7 +112,7 @@ internal sealed class ImportRecords(BulkClient cluster)
     {
         var change = import switch
         {
-            // Without a commit timestamp nothing was written, and the regions may have keys of clients.
+            // An import without a commit timestamp wrote nothing. Clearing its range could delete clients' keys.
             { State: ImportState.Committed } or { State: ImportState.Aborted, CommitTs: 0 } => Fence.Types.Change.Open,
             { State: ImportState.Aborted } => Fence.Types.Change.Discard,
             _ => throw new InvalidOperationException($"import {import.Id} is neither committed nor aborted"),
